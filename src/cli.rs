@@ -129,10 +129,10 @@ impl Cli {
     ///
     /// If the program runs as a kubectl plugin (a file named `kubectl-noderotation`), help shows `kubectl
     /// noderotation`.
-    pub fn typed() -> Self {
+    pub fn parse_arguments() -> Self {
         let arguments: Vec<_> = std::env::args_os().collect();
-        if let Some(question) = completion::Question::of(&arguments) {
-            std::process::exit(question.answer() as i32);
+        if let Some(question) = completion::CompletionRequest::from_arguments(&arguments) {
+            std::process::exit(question.print_matches() as i32);
         }
         let is_empty = |flag: &clap::Arg| flag.get_env().and_then(std::env::var_os).is_some_and(|value| value.is_empty());
         // Help must not show the values of variables: they may hold a password.
@@ -142,7 +142,7 @@ impl Cli {
         if name.is_some_and(|name| name.starts_with("kubectl-")) {
             command = command.bin_name("kubectl noderotation");
         }
-        command.try_get_matches().and_then(|matches| Self::from_arg_matches(&matches)).unwrap_or_else(|error| exit::usage(&error))
+        command.try_get_matches().and_then(|matches| Self::from_arg_matches(&matches)).unwrap_or_else(|error| exit::exit_with_usage(&error))
     }
 
     /// Runs the parsed command, and returns its exit code.
@@ -181,6 +181,13 @@ impl OnCluster {
 #[deprecated = "renamed to `connection`"]
 pub mod reach {
     pub use crate::cli::connection::*;
+}
+
+impl Cli {
+    #[deprecated = "renamed to `parse_arguments`"]
+    pub fn typed() -> Self {
+        Self::parse_arguments()
+    }
 }
 
 #[cfg(test)]

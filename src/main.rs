@@ -9,5 +9,5 @@ use noderotation::cli::Cli;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
-    Cli::typed().execute().into()
+    Cli::parse_arguments().execute().into()
 }

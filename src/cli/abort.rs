@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use clap::Args;
 use tracing::{instrument::WithSubscriber, subscriber::NoSubscriber};
 
-use super::{confirmation::ConsentArgs, connection::Reached, exit::Ended};
+use super::{confirmation::ConfirmArgs, connection::Connection, exit::CommandError};
 use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, keys, marks::Marks, meta::Meta, state::State},
     cluster::Cluster,
@@ -47,20 +47,20 @@ pub struct AbortArgs {
     pool: String,
 
     #[command(flatten)]
-    pub consent: ConsentArgs,
+    pub consent: ConfirmArgs,
 }
 
 /// Rolls back the NodePool's abortable rotations, after confirmation. Returns the message to print.
 ///
 /// The request is first written to the NodePool, so that any later pass completes the rollback. The command then takes
 /// the Lease and performs the step itself, so that it also works while no passes run.
-pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended> {
+pub async fn abort(args: &AbortArgs, reached: &Connection) -> Result<String, CommandError> {
     let first = reached.session().await?;
     let config = Config { rollouts: reached.config(&first).await.rollouts, rehearse: true, ..reached.setup.config() };
     let shown = decide(&first, first.load().await?, &config, &args.pool).await?;
     let claims = shown.claims.join(",");
     let request = (keys::ABORT, Some(claims.as_str()));
-    let mut session = args.consent.write(reached, &told(&args.pool, &shown), (Kind::NodePool, &shown.pool), request).await?;
+    let mut session = args.consent.confirm_and_annotate(reached, &told(&args.pool, &shown), (Kind::NodePool, &shown.pool), request).await?;
     if let Some(held) = session.take_lease(PATIENCE).await? {
         return Ok(format!("The abort is requested, and the next pass rolls back the rotation in NodePool {}: {held}", args.pool));
     }
@@ -71,7 +71,7 @@ pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended>
 
 /// Performs the confirmed rollback while holding the Lease, and returns the message to print. Fails if a different
 /// rotation is now in flight, or if the rollback is incomplete.
-async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) -> Result<String, Ended> {
+async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) -> Result<String, CommandError> {
     let view = session.load().await?;
     // A pass may have acquired the Lease first, and already carried out the request.
     if shown.claims.iter().all(|claim| is_undone(&view, pool, claim)) {
@@ -82,7 +82,7 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
         return Err(unchanged(&format!("a different rotation is now in flight in NodePool {pool}. Run the command again")));
     }
     if told(pool, &now) != told(pool, shown) {
-        super::exit::say(&format!("The rotation has progressed in the meantime:\n{}", told(pool, &now)));
+        super::exit::print_to_stderr(&format!("The rotation has progressed in the meantime:\n{}", told(pool, &now)));
     }
     // Suppress the log, which would only repeat the Events.
     let performed = take_step(session, &now.step).with_subscriber(NoSubscriber::default()).await;
@@ -150,7 +150,7 @@ impl InFlight {
 }
 
 /// Computes the step that rolls back the abortable rotations of NodePool `name`, without performing it.
-async fn decide(session: &Session, mut view: View, config: &Config, name: &str) -> Result<InFlight, Ended> {
+async fn decide(session: &Session, mut view: View, config: &Config, name: &str) -> Result<InFlight, CommandError> {
     let claims = abortable(&view, name).map_err(|why| unchanged(&why))?;
     view.pools.retain(|pool, _| pool == name);
     let pool = view.pools[name].metadata.clone();
@@ -165,7 +165,7 @@ async fn decide(session: &Session, mut view: View, config: &Config, name: &str) 
 }
 
 /// Builds an error that says that nothing was changed, and why.
-fn unchanged(why: &str) -> Ended {
+fn unchanged(why: &str) -> CommandError {
     format!("nothing was changed: {why}").into()
 }
 

@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 
 use super::{
     ExitCode,
-    exit::{fail, print, print_commands},
+    exit::{fail, print, print_workflow_commands},
     objects::Input,
     screen::Screen,
     value_parsers,
@@ -97,7 +97,7 @@ enum Format {
 pub fn run(args: CheckArgs) -> ExitCode {
     let input = match Input::default().read(&[args.files, args.filenames].concat()) {
         Ok(input) => input,
-        Err(why) => return fail(ExitCode::Usage, &why).tell(),
+        Err(why) => return fail(ExitCode::Usage, &why).report(),
     };
     let pool = args.expire_after.map(|expire_after| {
         let mut pool = NodePool::default();
@@ -112,7 +112,7 @@ pub fn run(args: CheckArgs) -> ExitCode {
         Format::Wide => print(&details::text(&verdict, &terms, Screen::stdout(true))),
         Format::Json => print(&details::json(&verdict, &terms)),
         Format::Sarif => print(&ci::sarif(&verdict.diagnostics)),
-        Format::Github => print_commands(&ci::github(&verdict.diagnostics)),
+        Format::Github => print_workflow_commands(&ci::github(&verdict.diagnostics)),
     };
     match printed {
         ExitCode::Done => verdict.exit_code(),

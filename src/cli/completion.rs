@@ -44,18 +44,18 @@ pub fn run(args: CompletionArgs) -> ExitCode {
 /// The kubectl script sends it as `COMPLETE=SHELL noderotation -- noderotation WORD…`, and so do scripts saved from
 /// earlier versions.
 #[derive(Debug)]
-pub struct Question(Vec<String>);
+pub struct CompletionRequest(Vec<String>);
 
-impl Question {
+impl CompletionRequest {
     /// Returns the completion request in the process's arguments, or `None` for an ordinary invocation.
-    pub fn of(arguments: &[OsString]) -> Option<Self> {
+    pub fn from_arguments(arguments: &[OsString]) -> Option<Self> {
         let is_asked = std::env::var_os("COMPLETE").is_some() && arguments.get(1)? == "--";
         let cursor = std::env::var("_CLAP_COMPLETE_INDEX").ok().and_then(|index| index.parse().ok()).unwrap_or(usize::MAX);
         is_asked.then(|| Self(arguments.iter().skip(3).take(cursor).map(|word| word.to_string_lossy().into()).collect()))
     }
 
     /// Prints the commands or long flags that complete the last word, one per line.
-    pub fn answer(self) -> ExitCode {
+    pub fn print_matches(self) -> ExitCode {
         let program = Cli::command();
         let mut words: Vec<String> = match &self.0[..] {
             [] | [_] => program.get_subcommands().map(|command| command.get_name().into()).collect(),

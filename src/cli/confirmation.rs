@@ -7,8 +7,8 @@ use clap::Args;
 
 use super::{
     ExitCode,
-    connection::{ReachArgs, Reached},
-    exit::{Ended, fail, print, say},
+    connection::{ClusterAccessArgs, Connection},
+    exit::{CommandError, fail, print, print_to_stderr},
     screen::printable,
 };
 use crate::{
@@ -23,18 +23,18 @@ const TRIES: usize = 5;
 
 /// The flags shared by all commands that ask for confirmation.
 #[derive(Debug, Args)]
-pub struct ConsentArgs {
+pub struct ConfirmArgs {
     /// Apply the change without asking for confirmation
     #[arg(short, long)]
     yes: bool,
 
     #[command(flatten)]
-    reach: ReachArgs,
+    reach: ClusterAccessArgs,
 }
 
-impl ConsentArgs {
+impl ConfirmArgs {
     /// Connects to the cluster, runs `command`, and prints the result message that it returns.
-    pub fn run(&self, command: impl AsyncFnOnce(&Reached) -> Result<String, Ended>) -> ExitCode {
+    pub fn run(&self, command: impl AsyncFnOnce(&Connection) -> Result<String, CommandError>) -> ExitCode {
         self.reach.run(async |reached| Ok(print(&(command(reached).await? + "\n"))))
     }
 
@@ -42,23 +42,23 @@ impl ConsentArgs {
     /// removes it.
     ///
     /// Fails if the user declines, if the object no longer exists, or if another client has changed the annotation.
-    pub async fn write(
+    pub async fn confirm_and_annotate(
         &self,
-        reached: &Reached,
+        reached: &Connection,
         change: &str,
         object: (Kind, &Meta),
         annotation: (&str, Option<&str>),
-    ) -> Result<Session, Ended> {
-        self.ask(reached, change)?;
-        write_without_asking(reached, object, annotation).await
+    ) -> Result<Session, CommandError> {
+        self.confirm(reached, change)?;
+        annotate(reached, object, annotation).await
     }
 
     /// Prints the cluster's name and the change, and asks the user to confirm it unless `--yes` is set.
     ///
     /// Fails if the user declines, or without a terminal. The name comes from `reached`, so no caller can omit it.
-    pub fn ask(&self, reached: &Reached, change: &str) -> Result<(), Ended> {
+    pub fn confirm(&self, reached: &Connection, change: &str) -> Result<(), CommandError> {
         let cluster = printable(&reached.cluster_label());
-        say(&format!("Cluster: {cluster}\n{change}"));
+        print_to_stderr(&format!("Cluster: {cluster}\n{change}"));
         if self.yes {
             return Ok(());
         }
@@ -78,11 +78,11 @@ impl ConsentArgs {
 /// Sets or removes an annotation on a NodePool or NodeClaim, and returns the session that wrote it.
 ///
 /// A conflict is retried only while the object's UID, deletion timestamp and this annotation are still as in `shown`.
-pub async fn write_without_asking(
-    reached: &Reached,
+pub async fn annotate(
+    reached: &Connection,
     (kind, shown): (Kind, &Meta),
     (key, value): (&str, Option<&str>),
-) -> Result<Session, Ended> {
+) -> Result<Session, CommandError> {
     // Open a new session: the first one may have timed out while the prompt was waiting.
     let session = reached.session().await?;
     let target = Target { kind, namespace: String::new(), name: shown.name.clone() };
@@ -91,7 +91,7 @@ pub async fn write_without_asking(
     for _ in 0..TRIES {
         match session.annotate(&target, &seen, key, value).await? {
             Written::Landed => return Ok(session),
-            Written::Gone => return Err(unchanged(format!("{target} no longer exists")).into()),
+            Written::Gone => return Err(with_nothing_changed(format!("{target} no longer exists")).into()),
             Written::Changed => {}
         }
         let view = session.load_as_stored().await?;
@@ -108,6 +108,6 @@ pub async fn write_without_asking(
 }
 
 /// Appends "nothing was changed" to an error message.
-pub fn unchanged(why: String) -> String {
+pub fn with_nothing_changed(why: String) -> String {
     why + "; nothing was changed"
 }

@@ -12,8 +12,8 @@ use http::Uri;
 
 use super::{
     ExitCode,
-    exit::{Ended, fail, wants_json},
-    pool_filter::OnlyArgs,
+    exit::{CommandError, fail, wants_json},
+    pool_filter::PoolFilterArgs,
     screen::has_colour,
     setup::SetupArgs,
     value_parsers,
@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// The time limit of each session of an interactive command.
-const BUDGET: Duration = Duration::from_secs(45);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 /// The default log filter of interactive commands. The client library's log would only repeat the command's error.
 const FILTER: &str = "warn,kube_client=off";
 /// The heading of the connection flags in `--help`.
@@ -49,7 +49,7 @@ const NOT_INSTALLED: &str = "noderotation is not installed: the cluster has no R
 
 /// The flags that select a cluster and describe how its passes are configured.
 #[derive(Debug, Clone, Args)]
-pub struct ReachArgs {
+pub struct ClusterAccessArgs {
     #[command(flatten)]
     pub setup: SetupArgs,
 
@@ -79,7 +79,7 @@ pub struct ConnectionArgs {
 }
 
 /// A client for one cluster, from which a command opens sessions. Creating it sends no request.
-pub struct Reached {
+pub struct Connection {
     client: kube::Client,
     /// The API server's URL, for messages.
     server: Uri,
@@ -88,7 +88,7 @@ pub struct Reached {
     /// The namespace, time limits and stop signal of each session.
     pub terms: SessionSettings,
     pub setup: SetupArgs,
-    /// The clock shared by all sessions from [`Self::unproven`].
+    /// The clock shared by all sessions from [`Self::unchecked_session`].
     clock: Arc<Clock>,
 }
 
@@ -98,7 +98,7 @@ pub type LogClock = Arc<OnceLock<Arc<Clock>>>;
 /// The result of reading the Lease. `Ok(None)` means that it doesn't exist.
 pub type Lease = Result<Option<Record>, Failure>;
 
-impl ReachArgs {
+impl ClusterAccessArgs {
     /// Builds a client from the kubeconfig, and returns it with the API server's URL.
     pub async fn connect(&self) -> Result<(kube::Client, Uri), ConnectError> {
         reach(&self.target()).await
@@ -111,15 +111,22 @@ impl ReachArgs {
     }
 
     /// Connects to the cluster, runs `command` with logging and signal handling, and returns its exit code.
-    pub fn run(&self, command: impl AsyncFnOnce(&Reached) -> Result<ExitCode, Ended>) -> ExitCode {
-        operate(async |stop| command(&self.reach(stop).await?).await)
+    pub fn run(&self, command: impl AsyncFnOnce(&Connection) -> Result<ExitCode, CommandError>) -> ExitCode {
+        run_interactive(async |stop| command(&self.reach(stop).await?).await)
     }
 
     /// Builds the client for the selected cluster, without sending a request. A failure has exit code 3.
-    pub async fn reach(&self, stop: &Stop) -> Result<Reached, Ended> {
+    pub async fn reach(&self, stop: &Stop) -> Result<Connection, CommandError> {
         let (client, server, context) =
             reach_with_context(&self.target()).await.map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
-        Ok(Reached { client, server, context, terms: self.terms(BUDGET, stop), setup: self.setup.clone(), clock: Arc::new(Clock::local()) })
+        Ok(Connection {
+            client,
+            server,
+            context,
+            terms: self.terms(SESSION_TIMEOUT, stop),
+            setup: self.setup.clone(),
+            clock: Arc::new(Clock::local()),
+        })
     }
 
     /// Returns the session settings that the flags select, with the given time limit and stop signal.
@@ -129,7 +136,7 @@ impl ReachArgs {
     }
 }
 
-impl Reached {
+impl Connection {
     /// Returns the cluster's name for a prompt: its kubeconfig context, and the URL of its API server.
     pub(super) fn cluster_label(&self) -> String {
         format!("{} ({})", self.context.as_deref().unwrap_or("in-cluster"), self.server)
@@ -137,8 +144,8 @@ impl Reached {
 
     /// Opens a session after checking that the required APIs are readable. The check also sets its clock to the
     /// server's time.
-    pub async fn session(&self) -> Result<Session, Ended> {
-        Session::open(self.client.clone(), self.terms.clone()).await.map_err(|error| self.not_ready(&error))
+    pub async fn session(&self) -> Result<Session, CommandError> {
+        Session::open(self.client.clone(), self.terms.clone()).await.map_err(|error| self.preflight_error(&error))
     }
 
     /// Returns the settings that scheduled passes recorded on the Lease, overridden by this command's flags. If the
@@ -151,11 +158,11 @@ impl Reached {
     /// the result of reading the Lease, and the settings after `adjust` has changed them.
     ///
     /// The preflight check runs in parallel with the first reads, which saves one round trip.
-    pub async fn look(&self, only: &OnlyArgs, adjust: impl FnOnce(Config) -> Config) -> Result<(Look, Lease, Config), Ended> {
-        let session = self.unproven();
+    pub async fn look(&self, only: &PoolFilterArgs, adjust: impl FnOnce(Config) -> Config) -> Result<(Look, Lease, Config), CommandError> {
+        let session = self.unchecked_session();
         let (proven, view) = futures::join!(session.preflight(), session.load());
         // Report the preflight's error first, because it is more specific.
-        proven.map_err(|error| self.not_ready(&error))?;
+        proven.map_err(|error| self.preflight_error(&error))?;
         let view = view?;
         let config = adjust(Config { look_ahead: LookAhead::OnlyPace, ..self.config(&session).await });
         let schedules = schedules(&view, session.now());
@@ -164,12 +171,12 @@ impl Reached {
     }
 
     /// Returns a new session without running the preflight check.
-    pub fn unproven(&self) -> Session {
+    pub fn unchecked_session(&self) -> Session {
         Session::begin(self.client.clone(), self.terms.clone()).with_clock(Arc::clone(&self.clock))
     }
 
     /// Converts a failed preflight check or first read into a command error with exit code 3 and the server's URL.
-    pub fn not_ready(&self, error: &Failure) -> Ended {
+    pub fn preflight_error(&self, error: &Failure) -> CommandError {
         let is_not_installed = matches!(error, Failure::NotInstalled(_));
         let why = if is_not_installed { NOT_INSTALLED.into() } else { chain(error) };
         let mut ended = fail(ExitCode::NotConnected, &format!("{}: {why}", self.server));
@@ -179,9 +186,9 @@ impl Reached {
 }
 
 /// Runs a command that makes its own connections, and prints its error if it fails. A signal overrides the exit code.
-pub fn operate(command: impl AsyncFnOnce(&Stop) -> Result<ExitCode, Ended>) -> ExitCode {
+pub fn run_interactive(command: impl AsyncFnOnce(&Stop) -> Result<ExitCode, CommandError>) -> ExitCode {
     start(if wants_json() { LogFormat::Json } else { LogFormat::Text }, FILTER, async |stop, _| {
-        let code = command(stop).await.unwrap_or_else(Ended::tell);
+        let code = command(stop).await.unwrap_or_else(CommandError::report);
         stop.requested().map_or(code, ExitCode::from)
     })
 }
@@ -194,16 +201,16 @@ pub fn start(format: LogFormat, filter: &str, command: impl AsyncFnOnce(&Stop, &
     let now = move || heard.get().map_or_else(|| local.now(), |clock| clock.now());
     let given = std::env::var(log::FILTER_VARIABLE).ok().filter(|given| !given.is_empty());
     if let Err(error) = log::init(format, given.as_deref().unwrap_or(filter), has_colour(&std::io::stderr()), now) {
-        return fail(ExitCode::Usage, &chain(&error)).tell();
+        return fail(ExitCode::Usage, &chain(&error)).report();
     }
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return fail(ExitCode::Failed, &format!("can't start the async runtime: {error}")).tell(),
+        Err(error) => return fail(ExitCode::Failed, &format!("can't start the async runtime: {error}")).report(),
     };
     let code = runtime.block_on(async {
         match Stop::on_signals() {
             Ok(stop) => command(&stop, &clock).await,
-            Err(error) => fail(ExitCode::Failed, &format!("can't install handlers for SIGINT and SIGTERM: {error}")).tell(),
+            Err(error) => fail(ExitCode::Failed, &format!("can't install handlers for SIGINT and SIGTERM: {error}")).report(),
         }
     });
     // A normal shutdown would block until any pending DNS lookup finishes.
@@ -217,5 +224,28 @@ impl From<Signal> for ExitCode {
             Signal::Interrupt => Self::Interrupted,
             Signal::Terminate => Self::Terminated,
         }
+    }
+}
+
+#[deprecated = "renamed to `Connection`"]
+pub type Reached = Connection;
+
+#[deprecated = "renamed to `ClusterAccessArgs`"]
+pub type ReachArgs = ClusterAccessArgs;
+
+#[deprecated = "renamed to `run_interactive`"]
+pub fn operate(command: impl AsyncFnOnce(&Stop) -> Result<ExitCode, CommandError>) -> ExitCode {
+    run_interactive(command)
+}
+
+impl Connection {
+    #[deprecated = "renamed to `unchecked_session`"]
+    pub fn unproven(&self) -> Session {
+        self.unchecked_session()
+    }
+
+    #[deprecated = "renamed to `preflight_error`"]
+    pub fn not_ready(&self, error: &Failure) -> CommandError {
+        self.preflight_error(error)
     }
 }

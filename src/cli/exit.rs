@@ -33,9 +33,9 @@ impl From<ExitCode> for std::process::ExitCode {
     }
 }
 
-/// The error that ends a command early, with its exit code. [`Ended::tell`] prints it.
+/// The error that ends a command early, with its exit code. [`CommandError::report`] prints it.
 #[derive(Debug)]
-pub struct Ended {
+pub struct CommandError {
     code: ExitCode,
     pub why: String,
     /// Whether the cause is that the cluster lacks the RotationPolicy CRD.
@@ -43,10 +43,10 @@ pub struct Ended {
     pub is_not_installed: bool,
 }
 
-impl Ended {
+impl CommandError {
     /// Prints the error to standard error, as JSON if `-o json` was given, and returns its exit code.
-    pub fn tell(self) -> ExitCode {
-        say(&match wants_json() {
+    pub fn report(self) -> ExitCode {
+        print_to_stderr(&match wants_json() {
             true => json!({"error": self.why.replace(char::is_control, " "), "exitCode": self.code as u8}).to_string(),
             false => format!("error: {}", self.why),
         });
@@ -54,13 +54,13 @@ impl Ended {
     }
 }
 
-impl From<Failure> for Ended {
+impl From<Failure> for CommandError {
     fn from(failure: Failure) -> Self {
         failure.to_string().into()
     }
 }
 
-impl From<String> for Ended {
+impl From<String> for CommandError {
     fn from(why: String) -> Self {
         fail(ExitCode::Failed, &why)
     }
@@ -72,7 +72,7 @@ pub fn print(text: &str) -> ExitCode {
 }
 
 /// Writes GitHub Actions workflow commands to standard output, adding the `::` prefix to each.
-pub fn print_commands(commands: &[String]) -> ExitCode {
+pub fn print_workflow_commands(commands: &[String]) -> ExitCode {
     write(&String::from_iter(commands.iter().map(|command| format!("::{}\n", printable(command)))))
 }
 
@@ -83,30 +83,30 @@ fn write(text: &str) -> ExitCode {
         Ok(()) => ExitCode::Done,
         Err(error) if error.kind() == ErrorKind::BrokenPipe => ExitCode::Done,
         Err(error) => {
-            say(&format!("error: writing to standard output: {error}"));
+            print_to_stderr(&format!("error: writing to standard output: {error}"));
             ExitCode::Failed
         }
     }
 }
 
 /// Writes a line to standard error, with control characters escaped.
-pub fn say(text: &str) {
+pub fn print_to_stderr(text: &str) {
     eprintln!("{}", printable(text));
 }
 
 /// Builds the error that ends a command with this exit code and message.
-pub fn fail(code: ExitCode, why: &str) -> Ended {
-    Ended { code, why: why.into(), is_not_installed: false }
+pub fn fail(code: ExitCode, why: &str) -> CommandError {
+    CommandError { code, why: why.into(), is_not_installed: false }
 }
 
 /// Prints the help, version or usage error that clap returned, and exits. With `-o json`, errors are printed as JSON.
-pub fn usage(error: &clap::Error) -> ! {
+pub fn exit_with_usage(error: &clap::Error) -> ! {
     if !(error.use_stderr() && wants_json()) {
         error.exit();
     }
     let text = error.to_string();
     let why = text.trim_start_matches("error: ").split("\n\n").next().unwrap_or_default();
-    std::process::exit(fail(ExitCode::Usage, why).tell() as i32)
+    std::process::exit(fail(ExitCode::Usage, why).report() as i32)
 }
 
 /// Returns whether the command line contains `-o json`. This reads the raw arguments, because clap returns no values

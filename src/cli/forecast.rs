@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{calendar::Calendar, connection::Reached};
+use super::{calendar::Calendar, connection::Connection};
 use crate::{
     api::{karpenter::NodeClaim, time::Time},
     cluster::Cluster,
@@ -38,21 +38,21 @@ pub enum Depth<'a> {
 }
 
 /// Returns the forecast of each NodePool, after reading the Nodes and Pods that `depth` selects to find held nodes.
-pub async fn read<'a>(reached: &Reached, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Forecasts {
+pub async fn read<'a>(reached: &Connection, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Forecasts {
     let Look { view, decision, now } = look;
     let schedules = schedules(view, *now);
     let governed = decision.steps.iter().filter(|(_, step)| step.assessment.governed).map(|(pool, _)| pool);
     let pools: Vec<&String> = governed.filter(|pool| !matches!(depth(pool), Depth::None)).collect();
     let unknown = pools.iter().filter(|pool| view.nodes_of_pool(pool).is_err());
     let lists: BTreeSet<Need> = unknown.map(|pool| Need::NodesOfPool((*pool).clone())).collect();
-    reached.unproven().read(view, &lists).await;
+    reached.unchecked_session().read(view, &lists).await;
 
     let wanted =
         |pool: &&String| chosen(view.claims_of(pool), depth(pool)).into_iter().map(|claim| ((*pool).clone(), claim)).collect::<Vec<_>>();
     let wanted: Vec<(String, String)> = pools.iter().flat_map(wanted).collect();
     let mut holds = Holds::new();
     for batch in wanted.chunks(BATCH) {
-        let session = reached.unproven();
+        let session = reached.unchecked_session();
         for _ in 0..ROUNDS {
             let basis = Basis { view, now: *now, config, schedules: &schedules };
             let mut needs = BTreeSet::new();

@@ -7,10 +7,10 @@ use clap::Args;
 use super::{
     ExitCode,
     calendar::{Calendar, is_endless},
-    confirmation::ConsentArgs,
-    connection::Reached,
-    exit::{Ended, fail},
-    pool_filter::exists,
+    confirmation::ConfirmArgs,
+    connection::Connection,
+    exit::{CommandError, fail},
+    pool_filter::ensure_exists,
     screen::counted,
     value_parsers,
 };
@@ -72,7 +72,7 @@ pub struct FreezeArgs {
     span: Option<TimeDelta>,
 
     #[command(flatten)]
-    pub consent: ConsentArgs,
+    pub consent: ConfirmArgs,
 }
 
 /// Resume rotations after a freeze
@@ -88,7 +88,7 @@ pub struct UnfreezeArgs {
     all: bool,
 
     #[command(flatten)]
-    pub consent: ConsentArgs,
+    pub consent: ConfirmArgs,
 }
 
 /// Returns the end time that is stored for an indefinite freeze: the last second of the year 9999.
@@ -97,7 +97,7 @@ fn without_end() -> Time {
 }
 
 /// Freezes one NodePool, or all of them, after confirmation. Returns the message to print.
-pub async fn freeze(args: &FreezeArgs, reached: &Reached) -> Result<String, Ended> {
+pub async fn freeze(args: &FreezeArgs, reached: &Connection) -> Result<String, CommandError> {
     let session = reached.session().await?;
     let now = session.now();
     let until = args.until.or_else(|| args.span.map(|span| later(now, span))).unwrap_or_else(without_end);
@@ -109,12 +109,12 @@ pub async fn freeze(args: &FreezeArgs, reached: &Reached) -> Result<String, Ende
     let (view, pool) = find(&session, name).await?;
     let calendar = Calendar::of_pool(&view, name, now);
     let change = told(&pool, until, calendar) + &expiries(view.claims_of(name), until, calendar) + &drift_goes_on([&*pool]);
-    args.consent.write(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
+    args.consent.confirm_and_annotate(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
     Ok(format!("NodePool {name} is frozen until {}.", end(until, name, calendar)))
 }
 
 /// Freezes all NodePools by annotating the Lease, after confirmation. Returns the message to print.
-async fn freeze_all(args: &FreezeArgs, reached: &Reached, session: &Session, until: Time) -> Result<String, Ended> {
+async fn freeze_all(args: &FreezeArgs, reached: &Connection, session: &Session, until: Time) -> Result<String, CommandError> {
     let before = lease(session, reached).await?.freeze;
     // An emergency stop must work even if these lists fail.
     let view = session.load_as_stored().await;
@@ -128,7 +128,7 @@ async fn freeze_all(args: &FreezeArgs, reached: &Reached, session: &Session, unt
     };
     let end = end(until, "--all", calendar);
     let earlier = earlier(before.as_deref(), calendar);
-    args.consent.ask(
+    args.consent.confirm(
         reached,
         &format!("All NodePools: no rotation starts until {end}{earlier}. Drains that have already started continue.{rest}"),
     )?;
@@ -139,7 +139,7 @@ async fn freeze_all(args: &FreezeArgs, reached: &Reached, session: &Session, unt
 }
 
 /// Removes the freeze of one NodePool, or the cluster-wide freeze, after confirmation. Returns the message to print.
-pub async fn unfreeze(args: &UnfreezeArgs, reached: &Reached) -> Result<String, Ended> {
+pub async fn unfreeze(args: &UnfreezeArgs, reached: &Connection) -> Result<String, CommandError> {
     let Some(name) = &args.pool else { return Ok(unfreeze_all(args, reached).await?.into()) };
     let session = reached.session().await?;
     let (view, pool) = find(&session, name).await?;
@@ -151,17 +151,17 @@ pub async fn unfreeze(args: &UnfreezeArgs, reached: &Reached) -> Result<String, 
         return Ok(format!("NodePool {name} is not frozen; nothing was changed.{but}"));
     };
     let change = format!("NodePool {name}: the freeze until {} will be removed, and rotations can start again.", calendar.retell(frozen));
-    let session = args.consent.write(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, None)).await?;
+    let session = args.consent.confirm_and_annotate(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, None)).await?;
     forget(&session, |pool, _| pool == name).await;
     Ok(format!("NodePool {name} is no longer frozen.{but}"))
 }
 
 /// Removes the cluster-wide freeze from the Lease, after confirmation. Returns the message to print.
-async fn unfreeze_all(args: &UnfreezeArgs, reached: &Reached) -> Result<&'static str, Ended> {
+async fn unfreeze_all(args: &UnfreezeArgs, reached: &Connection) -> Result<&'static str, CommandError> {
     if lease(&reached.session().await?, reached).await?.freeze.is_none() {
         return Ok("There is no freeze of all NodePools; nothing was changed.");
     }
-    args.consent.ask(reached, "All NodePools: the freeze will be removed, and rotations can start again.")?;
+    args.consent.confirm(reached, "All NodePools: the freeze will be removed, and rotations can start again.")?;
     let session = reached.session().await?;
     session.annotate_lease(keys::FREEZE, None).await?;
     forget(&session, |_, freeze| freeze.all).await;
@@ -178,7 +178,7 @@ async fn forget(session: &Session, is_ended: impl Fn(&str, &Freeze) -> bool) {
 
 /// Reads the Lease, and fails if it doesn't exist. Creating it in a wrong namespace would appear to pause passes that
 /// never read it.
-async fn lease(session: &Session, reached: &Reached) -> Result<Record, Ended> {
+async fn lease(session: &Session, reached: &Connection) -> Result<Record, CommandError> {
     let missing = format!(
         "there is no Lease in namespace {}: either no pass has run yet, or noderotation is installed in another namespace (use -n)",
         reached.terms.namespace
@@ -235,9 +235,9 @@ fn drift_goes_on<'a>(pools: impl IntoIterator<Item = &'a NodePool>) -> String {
 }
 
 /// Reads the cluster, and returns it with the named NodePool. Fails if that NodePool is missing or unreadable.
-async fn find(session: &Session, name: &str) -> Result<(View, Shared<NodePool>), Ended> {
+async fn find(session: &Session, name: &str) -> Result<(View, Shared<NodePool>), CommandError> {
     let view = session.load_as_stored().await?;
-    exists(&view, "NodePool", name, &view.pools)?;
+    ensure_exists(&view, "NodePool", name, &view.pools)?;
     let unreadable = || format!("NodePool {name} can't be read: run `noderotation plan` to see why");
     let pool = view.pools.get(name).cloned().ok_or_else(unreadable)?;
     Ok((view, pool))

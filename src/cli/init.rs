@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{
     ExitCode,
-    exit::{Ended, fail, print, say},
+    exit::{CommandError, fail, print, print_to_stderr},
     screen::{Screen, structured},
     simulate::{
         ClusterArgs, PolicyArgs, TrialArgs,
@@ -113,7 +113,7 @@ pub fn run(args: &InitArgs) -> ExitCode {
     };
     let answer = answer(args, found, &progress::show);
     progress::clear();
-    answer.map_or_else(|why| Ended::tell(fail(ExitCode::Usage, &why)), |answer| tell(args, &answer))
+    answer.map_or_else(|why| CommandError::report(fail(ExitCode::Usage, &why)), |answer| tell(args, &answer))
 }
 
 /// Reads the fleet from the cluster, unless `-f` is given.
@@ -177,15 +177,15 @@ fn tell(args: &InitArgs, answer: &Answer) -> ExitCode {
     if let Some(path) = &args.html
         && let Err(why) = std::fs::write(path, html::page(&report, Some(&manifest)))
     {
-        return fail(ExitCode::Usage, &format!("writing {}: {why}", path.display())).tell();
+        return fail(ExitCode::Usage, &format!("writing {}: {why}", path.display())).report();
     }
     let printed = match args.output {
         Format::Json => print(&structured(&Json { answer, answers: report.three_answers() }, false)),
         Format::Yaml | Format::Wide => print(&manifest),
     };
     match args.output {
-        Format::Yaml => say(summary(&report, Screen::stderr()).trim_end()),
-        Format::Wide => say(wide(&report, Screen::stderr()).trim_end()),
+        Format::Yaml => print_to_stderr(summary(&report, Screen::stderr()).trim_end()),
+        Format::Wide => print_to_stderr(wide(&report, Screen::stderr()).trim_end()),
         Format::Json => {}
     }
     if printed == ExitCode::Done { answer.exit_code() } else { printed }

@@ -5,8 +5,8 @@ use clap::{Args, ValueEnum};
 
 use super::{
     ExitCode,
-    connection::{ReachArgs, Reached},
-    exit::{Ended, print},
+    connection::{ClusterAccessArgs, Connection},
+    exit::{CommandError, print},
     forecast::{self, Depth, describe::without_passes},
     screen::{Screen, structured},
     slow_drains, value_parsers,
@@ -54,7 +54,7 @@ pub struct NodesArgs {
     no_headers: bool,
 
     #[command(flatten)]
-    reach: ReachArgs,
+    reach: ClusterAccessArgs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
@@ -84,10 +84,10 @@ pub fn run(args: NodesArgs) -> ExitCode {
     args.reach.run(async |reached| nodes(&args, reached).await)
 }
 
-async fn nodes(args: &NodesArgs, reached: &Reached) -> Result<ExitCode, Ended> {
-    let session = reached.unproven();
+async fn nodes(args: &NodesArgs, reached: &Connection) -> Result<ExitCode, CommandError> {
+    let session = reached.unchecked_session();
     let (view, lease) = futures::join!(fleet(&session), session.lease());
-    let mut view = view.map_err(|error| reached.not_ready(&error))?;
+    let mut view = view.map_err(|error| reached.preflight_error(&error))?;
     if let Ok(Some(Record { freeze: Some(freeze), .. })) = &lease {
         freeze_all(&mut view, freeze);
     }

@@ -5,10 +5,10 @@ use clap::Args;
 
 use super::{
     calendar::Calendar,
-    confirmation::{ConsentArgs, unchanged, write_without_asking},
-    connection::Reached,
-    exit::Ended,
-    pool_filter::exists,
+    confirmation::{ConfirmArgs, annotate, with_nothing_changed},
+    connection::Connection,
+    exit::CommandError,
+    pool_filter::ensure_exists,
     screen::counted,
     value_parsers,
 };
@@ -60,7 +60,7 @@ pub struct OpenArgs {
     span: TimeDelta,
 
     #[command(flatten)]
-    pub consent: ConsentArgs,
+    pub consent: ConfirmArgs,
 }
 
 /// Close a one-off maintenance window early
@@ -74,7 +74,7 @@ pub struct CloseArgs {
     pools: Pools,
 
     #[command(flatten)]
-    pub consent: ConsentArgs,
+    pub consent: ConfirmArgs,
 }
 
 #[derive(Debug, Args)]
@@ -98,7 +98,7 @@ fn span(text: &str) -> Result<TimeDelta, &'static str> {
 impl Pools {
     /// Returns the NodePools that the arguments select. Fails if the named one doesn't exist.
     fn among<'a>(&self, view: &'a View) -> Result<Vec<&'a NodePool>, String> {
-        self.pool.iter().try_for_each(|name| exists(view, "NodePool", name, &view.pools))?;
+        self.pool.iter().try_for_each(|name| ensure_exists(view, "NodePool", name, &view.pools))?;
         let is_meant = |pool: &&NodePool| self.pool.as_ref().is_none_or(|name| *name == pool.metadata.name);
         Ok(view.all_pools().into_iter().filter(is_meant).collect())
     }
@@ -111,14 +111,14 @@ impl Pools {
 
 /// Opens a one-off window in the selected NodePools that have a policy, after confirmation. Returns the message to
 /// print.
-pub async fn open(args: &OpenArgs, reached: &Reached) -> Result<String, Ended> {
+pub async fn open(args: &OpenArgs, reached: &Connection) -> Result<String, CommandError> {
     let session = reached.session().await?;
     let (view, now) = (session.load().await?, session.now().trunc_subsecs(0));
     let mut pools = args.pools.among(&view)?;
     pools.retain(|pool| !governing(&view.policies, &pool.metadata.labels).is_empty());
     let Some(first) = pools.first() else {
         let meant = args.pools.pool.as_ref().map_or("any NodePool".into(), |name| format!("NodePool {name}"));
-        return Err(unchanged(format!("no RotationPolicy governs {meant}, so a window would have no effect")).into());
+        return Err(with_nothing_changed(format!("no RotationPolicy governs {meant}, so a window would have no effect")).into());
     };
     let end = later(now, args.span);
     let until = Calendar::of_pool(&view, &first.metadata.name, now).in_zone(end);
@@ -128,7 +128,7 @@ pub async fn open(args: &OpenArgs, reached: &Reached) -> Result<String, Ended> {
     let Outlook { going, obstacles } = outlook::of(reached, &session, view.clone(), &windows).await;
     let going = if going == 0 { "No node".into() } else { counted(going, "node", "nodes") };
     let change = format!("{}: a one-off window will be open from now until {until}. {going} will be replaced in it.", names(&pools));
-    args.consent.ask(reached, &[vec![change], obstacles].concat().join("\n"))?;
+    args.consent.confirm(reached, &[vec![change], obstacles].concat().join("\n"))?;
     for (pool, window) in windows {
         write(reached, pool, window).await?;
     }
@@ -139,7 +139,7 @@ pub async fn open(args: &OpenArgs, reached: &Reached) -> Result<String, Ended> {
 }
 
 /// Ends the open one-off windows of the selected NodePools now, after confirmation. Returns the message to print.
-pub async fn close(args: &CloseArgs, reached: &Reached) -> Result<String, Ended> {
+pub async fn close(args: &CloseArgs, reached: &Connection) -> Result<String, CommandError> {
     let session = reached.session().await?;
     let (view, now) = (session.load().await?, session.now().trunc_subsecs(0));
     let mut pools = args.pools.among(&view)?;
@@ -147,8 +147,10 @@ pub async fn close(args: &CloseArgs, reached: &Reached) -> Result<String, Ended>
     if pools.is_empty() {
         return Ok("No one-off window is open; nothing was changed.".into());
     }
-    args.consent
-        .ask(reached, &format!("{}: the one-off window will close now. Rotations that have already started continue.", names(&pools)))?;
+    args.consent.confirm(
+        reached,
+        &format!("{}: the one-off window will close now. Rotations that have already started continue.", names(&pools)),
+    )?;
     for pool in &pools {
         let start = open_now(pool, now).map_or(now, |open| open.start);
         write(reached, pool, Occurrence { start, end: now }).await?;
@@ -162,8 +164,8 @@ fn open_now(pool: &NodePool, now: Time) -> Option<Occurrence> {
 }
 
 /// Stores a one-off window in the NodePool's annotation.
-async fn write(reached: &Reached, pool: &NodePool, window: Occurrence) -> Result<(), Ended> {
-    write_without_asking(reached, (Kind::NodePool, &pool.metadata), (keys::OPEN, Some(&one_off_window::annotation(window)))).await.map(drop)
+async fn write(reached: &Connection, pool: &NodePool, window: Occurrence) -> Result<(), CommandError> {
+    annotate(reached, (Kind::NodePool, &pool.metadata), (keys::OPEN, Some(&one_off_window::annotation(window)))).await.map(drop)
 }
 
 /// Lists the NodePools for a message, such as `NodePool web` or `NodePools api, web`.

@@ -6,10 +6,10 @@ use clap::Args;
 
 use super::{
     ExitCode,
-    connection::{ReachArgs, Reached},
-    exit::Ended,
+    connection::{ClusterAccessArgs, Connection},
+    exit::CommandError,
     forecast::{Depth, describe::without_passes, read},
-    pool_filter::OnlyArgs,
+    pool_filter::PoolFilterArgs,
     relative_time::Reader,
     screen::{Format, OutputArgs, Screen, structured},
 };
@@ -38,7 +38,7 @@ const CHECKED: usize = 20;
 #[command(after_help = EXAMPLES)]
 pub struct PlanArgs {
     #[command(flatten)]
-    only: OnlyArgs,
+    only: PoolFilterArgs,
 
     /// Test the writes that start a rotation with a server-side dry run. Requires the permissions of a pass
     #[arg(long)]
@@ -56,7 +56,7 @@ pub struct PlanArgs {
     output: OutputArgs,
 
     #[command(flatten)]
-    reach: ReachArgs,
+    reach: ClusterAccessArgs,
 }
 
 const EXAMPLES: &str = "\
@@ -89,13 +89,18 @@ pub fn run(args: PlanArgs) -> ExitCode {
 }
 
 /// Prints the plan of a pass with these settings.
-pub fn dry_run(reach: &ReachArgs, config: &Config) -> ExitCode {
-    reach.run(async |reached| plan(reached, |_| config.clone(), &OnlyArgs::default(), OutputArgs::default()).await)
+pub fn dry_run(reach: &ClusterAccessArgs, config: &Config) -> ExitCode {
+    reach.run(async |reached| plan(reached, |_| config.clone(), &PoolFilterArgs::default(), OutputArgs::default()).await)
 }
 
 /// Reads the cluster and prints the plan. Returns the failure code if an object can't be evaluated or a NodePool's step
 /// has an error.
-async fn plan(reached: &Reached, adjust: impl FnOnce(Config) -> Config, only: &OnlyArgs, output: OutputArgs) -> Result<ExitCode, Ended> {
+async fn plan(
+    reached: &Connection,
+    adjust: impl FnOnce(Config) -> Config,
+    only: &PoolFilterArgs,
+    output: OutputArgs,
+) -> Result<ExitCode, CommandError> {
     let (mut look, lease, config) = reached.look(only, adjust).await?;
     let forecasts = read(reached, &mut look, &config, |_| if only.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
     let mut plan = Plan::of(&look, forecasts);

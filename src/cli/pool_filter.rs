@@ -16,7 +16,7 @@ const NAMED: usize = 20;
 
 /// The arguments that select NodePools. Without them, all NodePools are selected.
 #[derive(Debug, Default, Args)]
-pub struct OnlyArgs {
+pub struct PoolFilterArgs {
     /// Show only this NodePool. `plan` also lists its nodes and blockers
     #[arg(value_name = "POOL")]
     pub pool: Option<String>,
@@ -26,21 +26,21 @@ pub struct OnlyArgs {
     pub policy: Option<String>,
 }
 
-impl OnlyArgs {
+impl PoolFilterArgs {
     /// Removes the steps and errors of unselected NodePools from `look`. Fails if the named NodePool or policy doesn't
     /// exist.
     pub fn select(&self, mut look: Look) -> Result<Look, String> {
         let Look { view, decision, .. } = &mut look;
         if let Some(pool) = &self.pool {
-            exists(view, "NodePool", pool, &view.pools)?;
+            ensure_exists(view, "NodePool", pool, &view.pools)?;
             view.unreadable.retain(|broken| broken.kind == "NodePool");
         }
         if let Some(policy) = &self.policy {
-            exists(view, "RotationPolicy", policy, &view.policies)?;
+            ensure_exists(view, "RotationPolicy", policy, &view.policies)?;
         }
         let is_selected = |name: &String| match self {
             Self { pool: Some(pool), .. } => pool == name,
-            Self { policy: Some(policy), .. } => is_under(view, name, policy),
+            Self { policy: Some(policy), .. } => is_governed_by(view, name, policy),
             _ => true,
         };
         decision.steps.retain(|name, _| is_selected(name));
@@ -51,13 +51,13 @@ impl OnlyArgs {
 
 /// Returns whether the policy governs the NodePool, or conflicts with another policy over it. An unreadable NodePool
 /// matches every policy.
-fn is_under(view: &View, pool: &str, policy: &str) -> bool {
+fn is_governed_by(view: &View, pool: &str, policy: &str) -> bool {
     let is_among = |pool: &Shared<NodePool>| governing(&view.policies, &pool.metadata.labels).iter().any(|one| one.name == policy);
     view.pools.get(pool).is_none_or(is_among)
 }
 
 /// Checks that an object of this kind and name exists, even if it is unreadable. The error lists the known names.
-pub fn exists<T>(view: &View, kind: &str, name: &str, known: &BTreeMap<String, T>) -> Result<(), String> {
+pub fn ensure_exists<T>(view: &View, kind: &str, name: &str, known: &BTreeMap<String, T>) -> Result<(), String> {
     if known.contains_key(name) || view.why_unreadable(kind, name).is_some() {
         return Ok(());
     }
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn a_policy_means_the_pools_that_it_governs_or_is_in_conflict_on() {
         let taken = |pool: Option<&str>, policy: Option<&str>| {
-            let only = OnlyArgs { pool: pool.map(str::to_owned), policy: policy.map(str::to_owned) };
+            let only = PoolFilterArgs { pool: pool.map(str::to_owned), policy: policy.map(str::to_owned) };
             only.select(fixture::look()).map(|look| look.decision.steps.into_keys().collect::<Vec<_>>().join(" "))
         };
         assert_eq!(taken(None, None).unwrap(), "alone api batch tied web");
@@ -87,8 +87,8 @@ mod tests {
         assert_eq!(taken(Some("web"), None).unwrap(), "web");
         assert_eq!(taken(Some("wbe"), None).unwrap_err(), "there is no NodePool wbe; the cluster has alone, api, batch, tied, web");
         assert_eq!(taken(None, Some("night")).unwrap_err(), "there is no RotationPolicy night; the cluster has a, b, nights, weekdays");
-        assert!(is_under(&fixture::view(), "a pool that can't be read", "nights"));
-        let missing = exists(&View::default(), "NodePool", "web", &BTreeMap::<String, ()>::new()).unwrap_err();
+        assert!(is_governed_by(&fixture::view(), "a pool that can't be read", "nights"));
+        let missing = ensure_exists(&View::default(), "NodePool", "web", &BTreeMap::<String, ()>::new()).unwrap_err();
         assert_eq!(missing, "there is no NodePool web; the cluster has none");
     }
 }

@@ -9,9 +9,9 @@ use clap::Args;
 
 use super::{
     calendar::Calendar,
-    confirmation::{ConsentArgs, unchanged},
-    connection::Reached,
-    exit::Ended,
+    confirmation::{ConfirmArgs, with_nothing_changed},
+    connection::Connection,
+    exit::CommandError,
     forecast::{self, Depth, Forecasts, describe},
 };
 use crate::{
@@ -64,11 +64,11 @@ pub struct RotateArgs {
     cancel: bool,
 
     #[command(flatten)]
-    pub consent: ConsentArgs,
+    pub consent: ConfirmArgs,
 }
 
 /// Requests or cancels the rotation of a node or a whole NodePool, after confirmation. Returns the message to print.
-pub async fn rotate(args: &RotateArgs, reached: &Reached) -> Result<String, Ended> {
+pub async fn rotate(args: &RotateArgs, reached: &Connection) -> Result<String, CommandError> {
     if let Some(name) = &args.pool {
         return pool::restart(args, reached, name).await;
     }
@@ -90,13 +90,15 @@ pub async fn rotate(args: &RotateArgs, reached: &Reached) -> Result<String, Ende
     let mut look = decide_with_facts(&session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| shown.pool() == Some(pool));
     let forecasts = forecast::read(reached, &mut look, &config, |_| Depth::Only(name)).await;
-    let change = told(&look, &forecasts, &shown).map_err(unchanged)?;
-    args.consent.write(reached, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now)))).await?;
+    let change = told(&look, &forecasts, &shown).map_err(with_nothing_changed)?;
+    args.consent
+        .confirm_and_annotate(reached, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now))))
+        .await?;
     Ok(format!("Requested the rotation of NodeClaim {name}. To cancel, run `noderotation rotate {name} --cancel`."))
 }
 
 /// Removes the rotation request from a NodeClaim, after confirmation. A rotation that has started is not rolled back.
-async fn cancel(args: &RotateArgs, reached: &Reached, view: &View, claim: &NodeClaim) -> Result<String, Ended> {
+async fn cancel(args: &RotateArgs, reached: &Connection, view: &View, claim: &NodeClaim) -> Result<String, CommandError> {
     let name = &claim.metadata.name;
     if claim.metadata.annotation(keys::ROTATE_REQUESTED).is_none() {
         return Ok(format!("NodeClaim {name} has no rotation request; nothing was changed."));
@@ -111,7 +113,7 @@ async fn cancel(args: &RotateArgs, reached: &Reached, view: &View, claim: &NodeC
         String::new()
     };
     let change = format!("The rotation request for NodeClaim {name} will be canceled.{rest}");
-    args.consent.write(reached, &change, (Kind::NodeClaim, &claim.metadata), (keys::ROTATE_REQUESTED, None)).await?;
+    args.consent.confirm_and_annotate(reached, &change, (Kind::NodeClaim, &claim.metadata), (keys::ROTATE_REQUESTED, None)).await?;
     Ok(format!("Canceled the rotation request for NodeClaim {name}."))
 }
 

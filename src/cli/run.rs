@@ -9,7 +9,7 @@ use clap::{
     builder::{BoolishValueParser, NonEmptyStringValueParser},
 };
 
-use super::{ExitCode, connection::ReachArgs, exit::fail, plan, setup::DEFAULT_PLACEHOLDER_IMAGE, value_parsers};
+use super::{ExitCode, connection::ClusterAccessArgs, exit::fail, plan, setup::DEFAULT_PLACEHOLDER_IMAGE, value_parsers};
 use crate::{
     api::keys::SURGE_PRIORITY_CLASS,
     kube::{
@@ -48,7 +48,7 @@ pub struct RunArgs {
     rehearse: bool,
 
     #[command(flatten)]
-    reach: ReachArgs,
+    reach: ClusterAccessArgs,
 
     /// Record this pass's settings on the Lease, for read-only commands [default: on when using a Pod's ServiceAccount]
     #[arg(long, env = "NODEROTATION_SCHEDULED", value_parser = BoolishValueParser::new())]
@@ -181,7 +181,7 @@ pub fn run(args: RunArgs) -> ExitCode {
     };
     match (gateway, Prometheus::new(address.as_deref(), credentials)) {
         (Ok(gateway), Ok(prometheus)) => execute::execute(&args, gateway.as_ref(), prometheus),
-        (Err(why), _) | (_, Err(why)) => fail(ExitCode::Usage, &why).tell(),
+        (Err(why), _) | (_, Err(why)) => fail(ExitCode::Usage, &why).report(),
     }
 }
 

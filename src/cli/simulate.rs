@@ -272,7 +272,7 @@ pub fn run(args: SimulateArgs) -> ExitCode {
     progress::clear();
     match forecast {
         Ok(forecast) => print(&args.told, &forecast),
-        Err(why) => fail(ExitCode::Usage, &why).tell(),
+        Err(why) => fail(ExitCode::Usage, &why).report(),
     }
 }
 
@@ -308,7 +308,7 @@ fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {
     let page = told.html.iter().map(|path| (path, html::page(&report, None)));
     for (path, text) in page.chain(told.picture.iter().map(|path| (path, picture::file(forecast)))) {
         if let Err(why) = std::fs::write(path, text) {
-            return fail(ExitCode::Failed, &format!("writing {}: {why}", path.display())).tell();
+            return fail(ExitCode::Failed, &format!("writing {}: {why}", path.display())).report();
         }
     }
     let screen = Screen::stdout(true);

@@ -6,10 +6,10 @@ use clap::{ArgAction, Args};
 
 use super::{
     ExitCode,
-    connection::{self, ReachArgs, Reached},
-    exit::{Ended, fail, print},
+    connection::{self, ClusterAccessArgs, Connection},
+    exit::{CommandError, fail, print},
     forecast::{self, Depth},
-    pool_filter::OnlyArgs,
+    pool_filter::PoolFilterArgs,
     relative_time::Reader,
     screen::{CLEAR, Format, OutputArgs, Screen, structured},
     slow_drains,
@@ -61,7 +61,7 @@ Examples:
 #[command(after_help = EXAMPLES, mut_arg("context", |flag| flag.action(ArgAction::Append).help(CONTEXT)))]
 pub struct StatusArgs {
     #[command(flatten)]
-    only: OnlyArgs,
+    only: PoolFilterArgs,
 
     /// Refresh every two seconds until you press Ctrl-C
     #[arg(short, long)]
@@ -75,20 +75,20 @@ pub struct StatusArgs {
     output: OutputArgs,
 
     #[command(flatten)]
-    reach: ReachArgs,
+    reach: ClusterAccessArgs,
 }
 
 /// Prints the status of one cluster, or of several if `--context` is repeated or has a pattern.
 pub fn run(args: StatusArgs) -> ExitCode {
     let contexts = &args.reach.connection.context;
     if contexts.len() > 1 || contexts.iter().any(|name| name.contains('*')) {
-        return connection::operate(async |stop| of_many(&args, stop).await);
+        return connection::run_interactive(async |stop| of_many(&args, stop).await);
     }
     args.reach.run(async |reached| of_one(&args, reached).await)
 }
 
 /// Reads one cluster, and builds the status of the selected NodePools.
-async fn read(only: &OnlyArgs, reached: &Reached) -> Result<Status, Ended> {
+async fn read(only: &PoolFilterArgs, reached: &Connection) -> Result<Status, CommandError> {
     let (mut look, lease, config) = reached.look(only, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
     let rolling: Vec<String> = look.view.pools.keys().filter(|pool| history::has_rollout(&look.view, pool)).cloned().collect();
     let depth = |pool: &str| if rolling.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
@@ -96,13 +96,13 @@ async fn read(only: &OnlyArgs, reached: &Reached) -> Result<Status, Ended> {
     slow_drains::read_blocking_pods(reached, &mut look, &config, &mut forecasts).await;
     if !config.rollouts {
         // No decision needs the Namespaces here, but `status` reports a label that has no effect.
-        reached.unproven().read(&mut look.view, &[Need::RolloutNamespaces].into()).await;
+        reached.unchecked_session().read(&mut look.view, &[Need::RolloutNamespaces].into()).await;
     }
     Ok(Status::of(&look, &forecasts, lease.map_err(|failure| failure.to_string()), &config))
 }
 
 /// Prints one row for each selected cluster, repeatedly with `--watch`, and returns the exit code.
-async fn of_many(args: &StatusArgs, stop: &Stop) -> Result<ExitCode, Ended> {
+async fn of_many(args: &StatusArgs, stop: &Stop) -> Result<ExitCode, CommandError> {
     if args.output.output == Format::Name {
         return Err(fail(ExitCode::Usage, "-o name requires a single context, because NodeClaim names don't identify the cluster"));
     }
@@ -133,7 +133,7 @@ fn ended(args: &StatusArgs, printed: ExitCode, needs_somebody: bool) -> ExitCode
 }
 
 /// Prints the status of a single cluster, repeatedly with `--watch`, and returns the exit code.
-async fn of_one(args: &StatusArgs, reached: &Reached) -> Result<ExitCode, Ended> {
+async fn of_one(args: &StatusArgs, reached: &Connection) -> Result<ExitCode, CommandError> {
     let stop = &reached.terms.stop;
     let mut shown = false;
     loop {
@@ -141,7 +141,7 @@ async fn of_one(args: &StatusArgs, reached: &Reached) -> Result<ExitCode, Ended>
             Ok(status) => Status { context: args.reach.connection.context.first().cloned(), ..status },
             // After the first success, `--watch` prints a failure and continues.
             Err(ended) if shown && stop.requested().is_none() => {
-                ended.tell();
+                ended.report();
                 pause(stop).await;
                 continue;
             }

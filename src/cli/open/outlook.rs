@@ -4,7 +4,7 @@ use crate::{
     api::{karpenter::NodePool, keys, time::Time},
     cli::{
         calendar::Calendar,
-        connection::Reached,
+        connection::Connection,
         forecast::{self, Depth, describe},
         screen::counted,
     },
@@ -33,7 +33,7 @@ pub struct Outlook {
 }
 
 /// Forecasts the NodePools as if their one-off `windows` were already open. Nothing is written.
-pub async fn of(reached: &Reached, session: &Session, mut view: View, windows: &[(&NodePool, Occurrence)]) -> Outlook {
+pub async fn of(reached: &Connection, session: &Session, mut view: View, windows: &[(&NodePool, Occurrence)]) -> Outlook {
     let window_of = |name: &str| windows.iter().find(|(pool, _)| pool.metadata.name == name).map(|(_, window)| *window);
     // Apply the annotations to the local copy only.
     for (name, pool) in &mut view.pools {

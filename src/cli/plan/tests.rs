@@ -13,7 +13,7 @@ use crate::{
 const SCREEN: Screen = Screen { width: Some(120), height: None, colour: false, headers: true };
 
 fn plan(pool: Option<&str>) -> Plan {
-    let only = OnlyArgs { pool: pool.map(str::to_owned), policy: None };
+    let only = PoolFilterArgs { pool: pool.map(str::to_owned), policy: None };
     let look = only.select(fixture::look()).unwrap();
     Plan::of(&look, known(&look, &fixture::config()))
 }

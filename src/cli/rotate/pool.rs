@@ -7,11 +7,11 @@ use crate::{
     api::{keys, time::to_annotation},
     cli::{
         calendar::Calendar,
-        confirmation::unchanged,
-        connection::Reached,
-        exit::Ended,
+        confirmation::with_nothing_changed,
+        connection::Connection,
+        exit::CommandError,
         forecast::{self, Depth, Forecasts, describe},
-        pool_filter::exists,
+        pool_filter::ensure_exists,
         screen::{Styled, counted},
     },
     cluster::Cluster,
@@ -29,13 +29,13 @@ use crate::{
 const LISTED: usize = 7;
 
 /// Requests or cancels the restart of a NodePool, after confirmation. Returns the message to print.
-pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result<String, Ended> {
+pub async fn restart(args: &RotateArgs, reached: &Connection, name: &str) -> Result<String, CommandError> {
     let session = reached.session().await?;
     let config = &reached.config(&session).await;
     let mut view = session.load().await?;
-    exists(&view, "NodePool", name, &view.pools).map_err(unchanged)?;
+    ensure_exists(&view, "NodePool", name, &view.pools).map_err(with_nothing_changed)?;
     let calendar = Calendar::of_pool(&view, name, session.now());
-    let pool = view.pools.get_mut(name).ok_or_else(|| unchanged(format!("NodePool {name} can't be read")))?;
+    let pool = view.pools.get_mut(name).ok_or_else(|| with_nothing_changed(format!("NodePool {name} can't be read")))?;
     let (shown, now) = (pool.metadata.clone(), session.now().trunc_subsecs(0));
     let earlier = shown.annotation(keys::RESTART_REQUESTED).map(|earlier| calendar.retell(earlier));
     if args.cancel {
@@ -43,7 +43,7 @@ pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result
         let change = format!(
             "The restart of NodePool {name} requested on {earlier} will be canceled. Rotations that have already started continue."
         );
-        args.consent.write(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, None)).await?;
+        args.consent.confirm_and_annotate(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, None)).await?;
         return Ok(format!("Canceled the restart of NodePool {name}."));
     }
     // Apply the request to the local copy, to forecast its effect.
@@ -52,11 +52,13 @@ pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result
     let schedules = schedules(&view, now);
     let mut look = decide_with_facts(&session, view, config, &schedules).await;
     let forecasts = forecast::read(reached, &mut look, config, |_| Depth::All).await;
-    let mut change = told(&look, &forecasts, name).map_err(unchanged)?;
+    let mut change = told(&look, &forecasts, name).map_err(with_nothing_changed)?;
     change.extend(earlier.map(|earlier| {
         format!("\nThe restart requested on {earlier} has not finished. The nodes that it launched will be replaced again.")
     }));
-    args.consent.write(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, Some(&to_annotation(now)))).await?;
+    args.consent
+        .confirm_and_annotate(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, Some(&to_annotation(now))))
+        .await?;
     Ok(format!("Requested a restart of NodePool {name}. Run `noderotation status` to follow its progress."))
 }
 

@@ -11,8 +11,8 @@ use crate::{
     api::{deployment::Deployment, pod::Pod, scale::Controller, shared::Shared},
     cli::{
         ExitCode,
-        connection::{ReachArgs, Reached},
-        exit::{Ended, fail},
+        connection::{ClusterAccessArgs, Connection},
+        exit::{CommandError, fail},
     },
     cluster::Cluster,
     kube::{
@@ -33,7 +33,7 @@ pub fn found(args: &ClusterArgs) -> Result<Found, ExitCode> {
     if !args.fleet.from_cluster {
         return Ok(found);
     }
-    let reach = ReachArgs { setup: args.setup.clone(), connection: args.connection.clone() };
+    let reach = ClusterAccessArgs { setup: args.setup.clone(), connection: args.connection.clone() };
     let code = reach.run(async |reached| {
         progress::show("Reading the cluster ");
         let loaded = load(reached).await;
@@ -45,9 +45,9 @@ pub fn found(args: &ClusterArgs) -> Result<Found, ExitCode> {
 }
 
 /// Reads the policies, the CronJob's settings and all objects that a forecast needs. Fails if there is no NodePool.
-async fn load(reached: &Reached) -> Result<Found, Ended> {
-    let session = reached.unproven();
-    let View { policies, pools, claims, unreadable, .. } = fleet(&session).await.map_err(|error| reached.not_ready(&error))?;
+async fn load(reached: &Connection) -> Result<Found, CommandError> {
+    let session = reached.unchecked_session();
+    let View { policies, pools, claims, unreadable, .. } = fleet(&session).await.map_err(|error| reached.preflight_error(&error))?;
     let config = reached.config(&session).await;
     let left_out = unreadable.iter().map(|Unreadable { kind, name, why, .. }| format!("{kind} {name} can't be read: {why}")).collect();
     let mut reader = Reader { reached, objects: Objects { pools, claims, left_out, ..Objects::default() } };
@@ -62,12 +62,12 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
 
 /// Collects the objects of a fleet from the cluster.
 struct Reader<'a> {
-    reached: &'a Reached,
+    reached: &'a Connection,
     objects: Objects,
 }
 
 impl Reader<'_> {
-    async fn read_nodes_and_pods(&mut self) -> Result<(), Ended> {
+    async fn read_nodes_and_pods(&mut self) -> Result<(), CommandError> {
         let pools = self.objects.pools.keys().cloned().chain([NO_POOL.into()]);
         self.read_each(pools.map(Need::NodesOfPool).collect()).await?;
         let of_claims = self.objects.claims.values().filter_map(|claim| claim.node().map(str::to_owned));
@@ -78,7 +78,7 @@ impl Reader<'_> {
     }
 
     /// Reads the PodDisruptionBudgets, replica counts, volumes and namespace labels that apply to the Pods.
-    async fn read_workloads(&mut self) -> Result<(), Ended> {
+    async fn read_workloads(&mut self) -> Result<(), CommandError> {
         let mut needs = BTreeSet::from([Need::RolloutNamespaces]);
         for pod in &self.objects.pods {
             let namespace = &pod.metadata.namespace;
@@ -91,10 +91,10 @@ impl Reader<'_> {
     }
 
     /// Reads the Deployments of the Pods. Their strategies decide whether a rollout can prevent an outage.
-    async fn read_deployments(&mut self) -> Result<(), Ended> {
+    async fn read_deployments(&mut self) -> Result<(), CommandError> {
         let reached = self.reached;
         let namespaces = namespaces_with_deployments(&self.objects.pods);
-        let read = async |namespace| (namespace, fleet::deployments(&reached.unproven(), namespace).await);
+        let read = async |namespace| (namespace, fleet::deployments(&reached.unchecked_session(), namespace).await);
         let mut lists = stream::iter(namespaces.iter().map(String::as_str)).map(read).buffered(AT_ONCE);
         while let Some((namespace, list)) = lists.next().await {
             match list {
@@ -106,7 +106,7 @@ impl Reader<'_> {
     }
 
     /// Reads the requested objects concurrently, each request in its own session, and stores them.
-    async fn read_each(&mut self, needs: BTreeSet<Need>) -> Result<(), Ended> {
+    async fn read_each(&mut self, needs: BTreeSet<Need>) -> Result<(), CommandError> {
         let reached = self.reached;
         let claims = Vec::from_iter(self.objects.claims.values().cloned());
         let claim_on = BTreeMap::from_iter(claims.iter().filter_map(|claim| Some((claim.node()?, claim))));
@@ -115,7 +115,7 @@ impl Reader<'_> {
             let claim = if let Need::PodsOn(node) = &need { claim_on.get(node.as_str()).copied() } else { None };
             let mut view = View::default();
             view.claims.extend(claim.map(|claim| (claim.metadata.name.clone(), claim.clone())));
-            reached.unproven().read(&mut view, &[need].into()).await;
+            reached.unchecked_session().read(&mut view, &[need].into()).await;
             view.facts
         };
         let mut answers = stream::iter(needs).map(read).buffered(AT_ONCE);
@@ -126,7 +126,7 @@ impl Reader<'_> {
     }
 
     /// Adds the objects that were read to the fleet. Fails if a request failed for a reason other than a size limit.
-    fn store(&mut self, facts: Facts) -> Result<(), Ended> {
+    fn store(&mut self, facts: Facts) -> Result<(), CommandError> {
         facts.failed.iter().try_for_each(|(need, why)| self.leave_out(&need.to_string(), why))?;
         let objects = &mut self.objects;
         objects.nodes.extend(facts.nodes_of_pool.values().flat_map(|nodes| nodes.as_ref().clone()));
@@ -146,7 +146,7 @@ impl Reader<'_> {
     }
 
     /// Records that a list was left out because it exceeds a size limit. Returns an error for any other failure.
-    fn leave_out(&mut self, list: &str, why: &Unread) -> Result<(), Ended> {
+    fn leave_out(&mut self, list: &str, why: &Unread) -> Result<(), CommandError> {
         match why {
             Unread::OverLimit(why) => self.objects.left_out.push(format!("{list}: {why}")),
             Unread::Failed(why) => return Err(fail(ExitCode::NotConnected, why)),

@@ -9,8 +9,8 @@ use super::{model::Status, problems::FROZEN, summary};
 use crate::{
     cli::{
         ExitCode,
-        connection::{ReachArgs, Reached},
-        exit::{Ended, fail},
+        connection::{ClusterAccessArgs, Connection},
+        exit::{CommandError, fail},
         screen::{Format, Screen, Styled, Tone, counted, or_dash, structured},
     },
     kube::{call::chain, connect::contexts, stop::Stop},
@@ -71,7 +71,11 @@ impl State {
 
 /// Calls `read` for all selected contexts in parallel, and returns the results, the most serious first. A cluster that
 /// fails or times out gets an entry with its error.
-pub async fn ask(reach: &ReachArgs, stop: &Stop, read: impl AsyncFn(&Reached) -> Result<Status, Ended>) -> Result<Clusters, Ended> {
+pub async fn ask(
+    reach: &ClusterAccessArgs,
+    stop: &Stop,
+    read: impl AsyncFn(&Connection) -> Result<Status, CommandError>,
+) -> Result<Clusters, CommandError> {
     let connection = &reach.connection;
     let names =
         contexts(connection.kubeconfig.as_deref(), &connection.context).map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
@@ -91,7 +95,7 @@ pub async fn ask(reach: &ReachArgs, stop: &Stop, read: impl AsyncFn(&Reached) ->
         answer.unwrap_or_else(|_| Err(format!("no complete response within {patience:?}").into()))
     };
     let answers = join_all(names.iter().map(status_of)).await;
-    let cluster = |(context, answer): (String, Result<Status, Ended>)| match answer {
+    let cluster = |(context, answer): (String, Result<Status, CommandError>)| match answer {
         Ok(status) => Cluster { context, state: State::of(&status), error: None, status: Some(status) },
         Err(ended) => {
             let state = if ended.is_not_installed { State::NotInstalled } else { State::NoAnswer };

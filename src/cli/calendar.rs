@@ -29,7 +29,7 @@ pub struct Calendar {
 
 impl Calendar {
     /// Returns a calendar in the time zone of the NodePool's windows, or in UTC if it has no policy.
-    pub fn of_pool(view: &View, pool: &str, now: Time) -> Self {
+    pub fn for_pool(view: &View, pool: &str, now: Time) -> Self {
         let policy = view.pools.get(pool).and_then(|pool| governing(&view.policies, &pool.metadata.labels).first().copied());
         Self { now, zone: policy.map(|policy| policy.settings.zone()).unwrap_or_default() }
     }
@@ -40,36 +40,36 @@ impl Calendar {
     }
 
     /// Formats a time of day, such as `01:00`.
-    pub fn clock(self, time: Time) -> String {
+    pub fn time_of_day(self, time: Time) -> String {
         self.zone.local(time).format("%H:%M").to_string()
     }
 
     /// Formats a date and time, such as `Sat 26 Dec 01:00`.
-    pub fn moment(self, time: Time) -> String {
-        format!("{} {}", self.day(time), self.clock(time))
+    pub fn date_time(self, time: Time) -> String {
+        format!("{} {}", self.day(time), self.time_of_day(time))
     }
 
     /// Formats a date and time with the zone, such as `Sat 26 Dec 01:00 Europe/Berlin`. Each screen names its zone
     /// once.
-    pub fn in_zone(self, time: Time) -> String {
-        format!("{} {}", self.moment(time), self.zone)
+    pub fn date_time_with_zone(self, time: Time) -> String {
+        format!("{} {}", self.date_time(time), self.zone)
     }
 
     /// Formats a time range, such as `Sat 26 Dec 01:00 to 05:00`.
-    pub fn stretch(self, from: Time, to: Time) -> String {
-        let end = if self.day(from) == self.day(to) { self.clock(to) } else { self.moment(to) };
-        format!("{} to {end}", self.moment(from))
+    pub fn time_range(self, from: Time, to: Time) -> String {
+        let end = if self.day(from) == self.day(to) { self.time_of_day(to) } else { self.date_time(to) };
+        format!("{} to {end}", self.date_time(from))
     }
 
     /// Rewrites the RFC 3339 timestamps in a message as local dates, or as `further notice` for an indefinite freeze.
-    pub fn retell(self, message: &str) -> String {
+    pub fn localize_timestamps(self, message: &str) -> String {
         let mut told = String::new();
         let mut rest = message;
         while let Some(letter) = rest.chars().next() {
             let stamp = rest.get(..STAMP).filter(|stamp| letter.is_ascii_digit() && stamp.ends_with('Z'));
             match stamp.and_then(parse_annotation) {
                 Some(time) => {
-                    told += &if is_endless(time) { "further notice".into() } else { self.moment(time) };
+                    told += &if is_indefinite(time) { "further notice".into() } else { self.date_time(time) };
                     rest = &rest[STAMP..];
                 }
                 None => {
@@ -83,7 +83,7 @@ impl Calendar {
 }
 
 /// Returns whether a freeze with this end time is meant to last until a user removes it.
-pub fn is_endless(freeze: Time) -> bool {
+pub fn is_indefinite(freeze: Time) -> bool {
     freeze.year() >= LAST_YEAR || parse_annotation(EMERGENCY_FREEZE_END) == Some(freeze)
 }
 
@@ -96,9 +96,10 @@ mod tests {
     fn messages_of_passes_get_the_dates_of_the_screen() {
         let calendar = Calendar { now: at(NOW), zone: "Europe/Berlin".parse().unwrap() };
         assert_eq!(
-            calendar.retell("größer: from 2026-12-05T23:30:00Z, to 2027-12-05T00:00:00Z until 9999-12-31T23:59:59Z; 2026-12-05"),
+            calendar
+                .localize_timestamps("größer: from 2026-12-05T23:30:00Z, to 2027-12-05T00:00:00Z until 9999-12-31T23:59:59Z; 2026-12-05"),
             "größer: from Sun 6 Dec 00:30, to Sun 5 Dec 2027 01:00 until further notice; 2026-12-05"
         );
-        assert_eq!(calendar.stretch(at(NOW), at("2026-12-05T23:00:00Z")), "Sat 5 Dec 03:00 to Sun 6 Dec 00:00");
+        assert_eq!(calendar.time_range(at(NOW), at("2026-12-05T23:00:00Z")), "Sat 5 Dec 03:00 to Sun 6 Dec 00:00");
     }
 }

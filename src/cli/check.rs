@@ -43,11 +43,11 @@ pub struct CheckArgs {
     filenames: Vec<PathBuf>,
 
     /// Check every policy against a NodePool with this expireAfter: a duration or Never
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::expire_after)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_expire_after)]
     expire_after: Option<String>,
 
     /// The terminationGracePeriod of that NodePool [default: unset]
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::tgp, requires = "expire_after")]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_grace_period, requires = "expire_after")]
     tgp: Option<String>,
 
     /// The number of nodes in each NodePool, to check whether the windows are long enough
@@ -55,11 +55,11 @@ pub struct CheckArgs {
     nodes: usize,
 
     /// How often the CronJob runs a pass. Deadlines include a margin of four passes
-    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = value_parsers::span)]
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = value_parsers::parse_span)]
     cadence: TimeDelta,
 
     /// Evaluate the windows as of this date or timestamp [default: now]
-    #[arg(long, value_name = "TIME", value_parser = value_parsers::instant)]
+    #[arg(long, value_name = "TIME", value_parser = value_parsers::parse_time)]
     at: Option<Time>,
 
     /// Output format

@@ -14,7 +14,7 @@ use super::{
     ExitCode,
     exit::{CommandError, fail, wants_json},
     pool_filter::PoolFilterArgs,
-    screen::has_colour,
+    screen::has_color,
     setup::SetupArgs,
     value_parsers,
 };
@@ -74,7 +74,7 @@ pub struct ConnectionArgs {
     impersonate: Option<String>,
 
     /// The timeout of each request to the API server [default: 15s for reads, 10s for writes]
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout, env = "NODEROTATION_REQUEST_TIMEOUT", help_heading = CONNECTION)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_timeout, env = "NODEROTATION_REQUEST_TIMEOUT", help_heading = CONNECTION)]
     pub request_timeout: Option<Duration>,
 }
 
@@ -200,7 +200,7 @@ pub fn start(format: LogFormat, filter: &str, command: impl AsyncFnOnce(&Stop, &
     let (local, heard) = (Clock::local(), Arc::clone(&clock));
     let now = move || heard.get().map_or_else(|| local.now(), |clock| clock.now());
     let given = std::env::var(log::FILTER_VARIABLE).ok().filter(|given| !given.is_empty());
-    if let Err(error) = log::init(format, given.as_deref().unwrap_or(filter), has_colour(&std::io::stderr()), now) {
+    if let Err(error) = log::init(format, given.as_deref().unwrap_or(filter), has_color(&std::io::stderr()), now) {
         return fail(ExitCode::Usage, &chain(&error)).report();
     }
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {

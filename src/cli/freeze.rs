@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::{
     ExitCode,
-    calendar::{Calendar, is_endless},
+    calendar::{Calendar, is_indefinite},
     confirmation::ConfirmArgs,
     connection::Connection,
     exit::{CommandError, fail},
@@ -64,11 +64,11 @@ pub struct FreezeArgs {
     all: bool,
 
     /// End the freeze at this time. A date alone means 00:00 UTC
-    #[arg(long, value_name = "TIME", value_parser = value_parsers::instant, conflicts_with = "span")]
+    #[arg(long, value_name = "TIME", value_parser = value_parsers::parse_time, conflicts_with = "span")]
     until: Option<Time>,
 
     /// End the freeze after this duration, such as 2h or 3d
-    #[arg(long = "for", id = "span", value_name = "DURATION", value_parser = value_parsers::span)]
+    #[arg(long = "for", id = "span", value_name = "DURATION", value_parser = value_parsers::parse_span)]
     span: Option<TimeDelta>,
 
     #[command(flatten)]
@@ -107,7 +107,7 @@ pub async fn freeze(args: &FreezeArgs, reached: &Connection) -> Result<String, C
     }
     let Some(name) = &args.pool else { return freeze_all(args, reached, &session, until).await };
     let (view, pool) = find(&session, name).await?;
-    let calendar = Calendar::of_pool(&view, name, now);
+    let calendar = Calendar::for_pool(&view, name, now);
     let change = told(&pool, until, calendar) + &expiries(view.claims_of(name), until, calendar) + &drift_goes_on([&*pool]);
     args.consent.confirm_and_annotate(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
     Ok(format!("NodePool {name} is frozen until {}.", end(until, name, calendar)))
@@ -143,14 +143,17 @@ pub async fn unfreeze(args: &UnfreezeArgs, reached: &Connection) -> Result<Strin
     let Some(name) = &args.pool else { return Ok(unfreeze_all(args, reached).await?.into()) };
     let session = reached.session().await?;
     let (view, pool) = find(&session, name).await?;
-    let calendar = Calendar::of_pool(&view, name, session.now());
+    let calendar = Calendar::for_pool(&view, name, session.now());
     let of_all = session.lease().await.ok().flatten().and_then(|lease| lease.freeze);
     let of_all = of_all.filter(|until| parse_annotation(until).is_none_or(|until| session.now() < until));
     let but = if of_all.is_some() { " The freeze of all NodePools still applies: `noderotation unfreeze --all` removes it." } else { "" };
     let Some(frozen) = pool.metadata.annotation(keys::FREEZE) else {
         return Ok(format!("NodePool {name} is not frozen; nothing was changed.{but}"));
     };
-    let change = format!("NodePool {name}: the freeze until {} will be removed, and rotations can start again.", calendar.retell(frozen));
+    let change = format!(
+        "NodePool {name}: the freeze until {} will be removed, and rotations can start again.",
+        calendar.localize_timestamps(frozen)
+    );
     let session = args.consent.confirm_and_annotate(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, None)).await?;
     forget(&session, |pool, _| pool == name).await;
     Ok(format!("NodePool {name} is no longer frozen.{but}"))
@@ -189,12 +192,12 @@ async fn lease(session: &Session, reached: &Connection) -> Result<Record, Comman
 /// Describes when a freeze ends: its date, or for an indefinite freeze the command `unfreeze` with the argument
 /// `target`.
 fn end(until: Time, target: &str, calendar: Calendar) -> String {
-    if is_endless(until) { format!("you run `noderotation unfreeze {target}`") } else { calendar.in_zone(until) }
+    if is_indefinite(until) { format!("you run `noderotation unfreeze {target}`") } else { calendar.date_time_with_zone(until) }
 }
 
 /// Describes the end of the freeze that is being replaced, in parentheses. Returns an empty string if there is none.
 fn earlier(before: Option<&str>, calendar: Calendar) -> String {
-    before.map(|before| format!(" (previously until {})", calendar.retell(before))).unwrap_or_default()
+    before.map(|before| format!(" (previously until {})", calendar.localize_timestamps(before))).unwrap_or_default()
 }
 
 /// Returns a line that warns about nodes that expire during the freeze, or an empty string if none do.
@@ -202,8 +205,8 @@ fn expiries<'a>(claims: impl Iterator<Item = &'a NodeClaim>, until: Time, calend
     let deadlines = claims.filter(|claim| !claim.is_leaving()).filter_map(NodeClaim::deadline);
     let deadlines: Vec<Time> = deadlines.filter(|deadline| *deadline < until).collect();
     let Some(first) = deadlines.iter().min() else { return String::new() };
-    let nodes = if is_endless(until) { "nodes".into() } else { counted(deadlines.len(), "node", "nodes") };
-    format!("\nKarpenter still expires {nodes} during the freeze, starting {}.", calendar.in_zone(*first))
+    let nodes = if is_indefinite(until) { "nodes".into() } else { counted(deadlines.len(), "node", "nodes") };
+    format!("\nKarpenter still expires {nodes} during the freeze, starting {}.", calendar.date_time_with_zone(*first))
 }
 
 /// Describes a freeze for the confirmation prompt: when it ends, and what happens to each rotation in flight.
@@ -251,7 +254,7 @@ mod tests {
     #[test]
     fn what_a_freeze_means_is_told_for_the_pool_as_it_is() {
         let view = view();
-        let calendar = Calendar::of_pool(&view, "web", at(NOW));
+        let calendar = Calendar::for_pool(&view, "web", at(NOW));
         let told = |pool: &str, until: Time| told(&view.pools[pool], until, calendar);
         assert_eq!(told("web", without_end()), "NodePool web: no rotation starts until you run `noderotation unfreeze web`.");
         assert_eq!(

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{
     ExitCode,
     exit::{CommandError, fail, print, print_to_stderr},
-    screen::{Screen, structured},
+    screen::{Screen, to_json_or_yaml},
     simulate::{
         ClusterArgs, PolicyArgs, TrialArgs,
         command_line::CommandLine,
@@ -59,11 +59,11 @@ pub struct InitArgs {
     windows: Vec<Value>,
 
     /// The maximum age of a node (sets maxAge)
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::span)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_span)]
     max_age: Option<TimeDelta>,
 
     /// The date or timestamp at which the forecasts start [default: now; with -f, the next midnight in UTC]
-    #[arg(long, value_name = "TIME", value_parser = value_parsers::instant)]
+    #[arg(long, value_name = "TIME", value_parser = value_parsers::parse_time)]
     from: Option<Time>,
 
     /// The seed for the random durations in the forecasts
@@ -180,7 +180,7 @@ fn tell(args: &InitArgs, answer: &Answer) -> ExitCode {
         return fail(ExitCode::Usage, &format!("writing {}: {why}", path.display())).report();
     }
     let printed = match args.output {
-        Format::Json => print(&structured(&Json { answer, answers: report.three_answers() }, false)),
+        Format::Json => print(&to_json_or_yaml(&Json { answer, answers: report.three_answers() }, false)),
         Format::Yaml | Format::Wide => print(&manifest),
     };
     match args.output {

@@ -8,7 +8,7 @@ use super::{
     connection::{ClusterAccessArgs, Connection},
     exit::{CommandError, print},
     forecast::{self, Depth, describe::without_passes},
-    screen::{Screen, structured},
+    screen::{Screen, to_json_or_yaml},
     slow_drains, value_parsers,
 };
 use crate::{
@@ -42,7 +42,7 @@ pub struct NodesArgs {
     name: Option<String>,
 
     /// Exit with code 1 if a node is older than this, such as 21d
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::span)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_span)]
     max_age: Option<TimeDelta>,
 
     /// Output format
@@ -122,8 +122,8 @@ fn render(nodes: &Nodes, format: Format, screen: Screen) -> String {
     match format {
         Format::Table => show::table(nodes, false, screen),
         Format::Wide => show::table(nodes, true, screen),
-        Format::Json => structured(nodes, false),
-        Format::Yaml => structured(nodes, true),
+        Format::Json => to_json_or_yaml(nodes, false),
+        Format::Yaml => to_json_or_yaml(nodes, true),
         Format::Csv => show::csv(nodes, screen.headers),
         Format::Name => nodes.nodes.iter().map(|node| format!("nodeclaim.karpenter.sh/{}\n", node.claim)).collect(),
     }

@@ -90,7 +90,7 @@ struct Pools {
 
 /// Parses the duration of a one-off window, and rejects one that is longer than 24 hours.
 fn span(text: &str) -> Result<TimeDelta, &'static str> {
-    Some(value_parsers::span(text)?)
+    Some(value_parsers::parse_span(text)?)
         .filter(|span| *span <= one_off_window::LONGEST)
         .ok_or("use 24h at most, or add a longer window to the RotationPolicy")
 }
@@ -121,7 +121,7 @@ pub async fn open(args: &OpenArgs, reached: &Connection) -> Result<String, Comma
         return Err(with_nothing_changed(format!("no RotationPolicy governs {meant}, so a window would have no effect")).into());
     };
     let end = later(now, args.span);
-    let until = Calendar::of_pool(&view, &first.metadata.name, now).in_zone(end);
+    let until = Calendar::for_pool(&view, &first.metadata.name, now).date_time_with_zone(end);
     // A window that is already open keeps its start, so it remains one entry in the history.
     let start = |pool| open_now(pool, now).map(|open| open.start).filter(|start| end - *start <= one_off_window::LONGEST).unwrap_or(now);
     let windows = Vec::from_iter(pools.iter().map(|pool| (*pool, Occurrence { start: start(pool), end })));

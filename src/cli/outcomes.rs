@@ -12,7 +12,7 @@ use crate::{
 const NAMED: usize = 5;
 
 /// The outcomes of one NodePool, and the number of its held nodes.
-pub struct OfPool<'a> {
+pub struct PoolOutcomes<'a> {
     pub pool: &'a str,
     pub tally: &'a Tally,
     pub held: u32,
@@ -20,8 +20,8 @@ pub struct OfPool<'a> {
 
 /// Summarizes the outcomes, such as `11 nodes replaced (web), 2 nodes expired (jobs)`. Returns `None` if nothing
 /// happened.
-pub fn words(pools: &[OfPool<'_>]) -> Option<String> {
-    let part = |count: fn(&OfPool<'_>) -> u32, one: &str, more: &str| {
+pub fn summarize(pools: &[PoolOutcomes<'_>]) -> Option<String> {
+    let part = |count: fn(&PoolOutcomes<'_>) -> u32, one: &str, more: &str| {
         let named: Vec<&str> = pools.iter().filter(|pool| count(pool) > 0).map(|pool| pool.pool).collect();
         let sum = pools.iter().map(|pool| count(pool) as usize).sum();
         (sum > 0).then(|| format!("{} ({})", counted(sum, one, more), first_of(named, NAMED, [", "; 2])))
@@ -34,7 +34,7 @@ pub fn words(pools: &[OfPool<'_>]) -> Option<String> {
         part(|pool| pool.tally.expired.count, "node expired", "nodes expired"),
         part(|pool| pool.tally.unseen.count, "node probably expired while no pass ran", "nodes probably expired while no pass ran"),
         part(|pool| pool.held, "node held", "nodes held"),
-        yields(pools),
+        describe_overrides(pools),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     (!parts.is_empty()).then(|| parts.join(", "))
@@ -42,7 +42,7 @@ pub fn words(pools: &[OfPool<'_>]) -> Option<String> {
 
 /// Lists the NodeClaims for which a safeguard was overridden, each NodePool's latest first. Returns `None` if there are
 /// none.
-fn yields(pools: &[OfPool<'_>]) -> Option<String> {
+fn describe_overrides(pools: &[PoolOutcomes<'_>]) -> Option<String> {
     let all = pools.iter().flat_map(|pool| pool.tally.yielded.iter().rev());
     let named = Vec::from_iter(all.map(|Yield { claim, safeguard }| format!("{claim} ({safeguard})")));
     (!named.is_empty()).then(|| format!("a safeguard was overridden for {}", first_of(named, NAMED, [", "; 2])))
@@ -50,6 +50,6 @@ fn yields(pools: &[OfPool<'_>]) -> Option<String> {
 
 /// Returns the tallies of expired nodes: those that a pass saw expire, and those that probably expired during missed
 /// passes.
-pub fn lost(tally: &Tally) -> [&Nodes; 2] {
+pub fn expired_nodes(tally: &Tally) -> [&Nodes; 2] {
     [&tally.expired, &tally.unseen]
 }

@@ -10,8 +10,8 @@ use super::{
     exit::CommandError,
     forecast::{Depth, describe::without_passes, read},
     pool_filter::PoolFilterArgs,
-    relative_time::Reader,
-    screen::{Format, OutputArgs, Screen, structured},
+    relative_time::TimeFormatter,
+    screen::{Format, OutputArgs, Screen, to_json_or_yaml},
 };
 use crate::{
     api::keys::SURGE_PRIORITY_CLASS,
@@ -109,7 +109,7 @@ async fn plan(
     // Users without permission to read Leases still get the plan.
     plan.lease_holder = lease.ok().flatten().and_then(|record| record.held(look.now)).map(|held| held.to_string());
     let screen = Screen::stdout(!output.no_headers);
-    let text = render(&plan, only.pool.is_some(), output.output, screen, Reader::at(plan.now));
+    let text = render(&plan, only.pool.is_some(), output.output, screen, TimeFormatter::at(plan.now));
     let is_judged = plan.errors.is_empty() && plan.pools.iter().all(|pool| pool.step.error.is_none());
     Ok(match super::exit::print(&text) {
         ExitCode::Done if !is_judged => ExitCode::Failed,
@@ -118,11 +118,11 @@ async fn plan(
 }
 
 /// Renders the plan in the requested output format. `deep` selects the detailed view of a single NodePool.
-pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, reader: Reader) -> String {
+pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, reader: TimeFormatter) -> String {
     let headline = if screen.headers { summary::headline(plan, screen) } else { String::new() };
     match format {
-        Format::Json => structured(plan, false),
-        Format::Yaml => structured(plan, true),
+        Format::Json => to_json_or_yaml(plan, false),
+        Format::Yaml => to_json_or_yaml(plan, true),
         Format::Name => plan.pools.iter().map(|pool| format!("nodepool.karpenter.sh/{}\n", pool.name)).collect(),
         Format::Table if deep => headline + &summary::pool(plan, screen),
         Format::Table => headline + &summary::pools(plan, screen),

@@ -6,13 +6,13 @@ use crate::api::{time::Time, zone::Zone};
 
 /// Formats times relative to the current time and the user's time zone.
 #[derive(Clone, Copy)]
-pub struct Reader {
+pub struct TimeFormatter {
     pub now: Time,
     /// The user's time zone. `None` means that of this machine.
     pub zone: Option<Zone>,
 }
 
-impl Reader {
+impl TimeFormatter {
     /// Returns a formatter for this machine's time zone.
     pub fn at(now: Time) -> Self {
         Self { now, zone: None }
@@ -25,47 +25,47 @@ impl Reader {
     }
 
     /// Formats a time as `Sat 02:00`, or with the date instead of the weekday if it is more than six days away.
-    fn clock(self, time: Time, zone: Option<Zone>) -> String {
+    fn day_and_time(self, time: Time, zone: Option<Zone>) -> String {
         let local = zone.map_or_else(|| time.with_timezone(&Local).fixed_offset(), |zone| zone.local(time));
         local.format(if (time - self.now).abs() > TimeDelta::days(6) { "%Y-%m-%d %H:%M" } else { "%a %H:%M" }).to_string()
     }
 
     /// Formats a time in `zone`, in the user's zone and relative to now: `Sat 02:00 Europe/Berlin (Sat 08:00 here), in
     /// 3h`.
-    pub fn moment(self, time: Time, zone: Zone) -> String {
+    pub fn zoned_time(self, time: Time, zone: Zone) -> String {
         self.in_both_zones(time, zone, zone.name(), [" ", ", "])
     }
 
-    /// Formats a time like [`Self::moment`], but on up to three short lines, and with only the city of the zone.
-    pub fn moment_in_lines(self, time: Time, zone: Zone) -> String {
+    /// Formats a time like [`Self::zoned_time`], but on up to three short lines, and with only the city of the zone.
+    pub fn zoned_time_in_lines(self, time: Time, zone: Zone) -> String {
         self.in_both_zones(time, zone, zone.name().rsplit('/').next().unwrap_or_default(), ["\n"; 2])
     }
 
     /// Formats a time in `zone` (labeled `name`), in the user's zone if that differs, and relative to now, joined by
     /// the two separators.
     fn in_both_zones(self, time: Time, zone: Zone, name: &str, [gap, last_gap]: [&str; 2]) -> String {
-        let (own, here) = (self.clock(time, Some(zone)), self.clock(time, self.zone));
+        let (own, here) = (self.day_and_time(time, Some(zone)), self.day_and_time(time, self.zone));
         let here = if own == here { String::new() } else { format!("{gap}({here} here)") };
-        format!("{own} {name}{here}{last_gap}{}", distance(time, self.now))
+        format!("{own} {name}{here}{last_gap}{}", relative_to(time, self.now))
     }
 
     /// Formats a time in the user's zone and relative to now, such as `Sat 08:00 (in 3h)`.
-    pub fn here(self, time: Time) -> String {
-        format!("{} ({})", self.clock(time, self.zone), distance(time, self.now))
+    pub fn local_time(self, time: Time) -> String {
+        format!("{} ({})", self.day_and_time(time, self.zone), relative_to(time, self.now))
     }
 }
 
 /// Formats a time relative to `now`: `in 3h`, `5m ago` or `now`.
-pub fn distance(time: Time, now: Time) -> String {
+pub fn relative_to(time: Time, now: Time) -> String {
     let span = time - now;
     if span.abs() < TimeDelta::seconds(1) {
         return "now".into();
     }
-    if span > TimeDelta::zero() { format!("in {}", short(span)) } else { format!("{} ago", short(-span)) }
+    if span > TimeDelta::zero() { format!("in {}", short_duration(span)) } else { format!("{} ago", short_duration(-span)) }
 }
 
 /// Formats a duration with at most its two largest units, such as `2d4h`, `3h`, `45m` or `30s`.
-pub fn short(span: TimeDelta) -> String {
+pub fn short_duration(span: TimeDelta) -> String {
     let seconds = span.num_seconds();
     let (sign, seconds) = (if seconds < 0 { "-" } else { "" }, seconds.unsigned_abs());
     let (days, hours, minutes) = (seconds / 86400, seconds / 3600 % 24, seconds / 60 % 60);
@@ -89,10 +89,10 @@ mod tests {
     fn a_moment_is_told_in_both_zones_and_from_now() {
         let (now, time) = (at("2026-12-04T22:00:00Z"), at("2026-12-05T01:00:00Z"));
         let berlin = "Europe/Berlin".parse().unwrap();
-        let [in_tokyo, in_berlin] = ["Asia/Tokyo".parse().ok(), Some(berlin)].map(|zone| Reader { now, zone });
-        assert_eq!(in_tokyo.moment(time, berlin), "Sat 02:00 Europe/Berlin (Sat 10:00 here), in 3h");
-        assert_eq!(in_berlin.moment(time, berlin), "Sat 02:00 Europe/Berlin, in 3h");
-        assert_eq!(in_berlin.here(at("2026-12-20T01:00:00Z")), "2026-12-20 02:00 (in 15d3h)");
+        let [in_tokyo, in_berlin] = ["Asia/Tokyo".parse().ok(), Some(berlin)].map(|zone| TimeFormatter { now, zone });
+        assert_eq!(in_tokyo.zoned_time(time, berlin), "Sat 02:00 Europe/Berlin (Sat 10:00 here), in 3h");
+        assert_eq!(in_berlin.zoned_time(time, berlin), "Sat 02:00 Europe/Berlin, in 3h");
+        assert_eq!(in_berlin.local_time(at("2026-12-20T01:00:00Z")), "2026-12-20 02:00 (in 15d3h)");
     }
 
     #[test]
@@ -100,7 +100,7 @@ mod tests {
         for (seconds, text) in
             [(0, "0s"), (59, "59s"), (61, "1m1s"), (659, "10m"), (7200, "2h"), (8100, "2h15m"), (90_000, "1d1h"), (-90, "-1m30s")]
         {
-            assert_eq!(short(TimeDelta::seconds(seconds)), text);
+            assert_eq!(short_duration(TimeDelta::seconds(seconds)), text);
         }
     }
 }

@@ -167,9 +167,9 @@ fn fate(node: &Node, calendar: Calendar) -> String {
     let why = if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", describe::why(node, calendar)) };
     match node.fate {
         Fate::Replaced(at) | Fate::LastChance(at) if at <= calendar.now => "will be replaced now".into(),
-        Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced on {}", calendar.in_zone(at)),
+        Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced on {}", calendar.date_time_with_zone(at)),
         Fate::Leaving | Fate::Drifts => "will be replaced by Karpenter even without this request".into(),
-        Fate::Expires(at) => format!("can't be replaced before it expires on {}{why}", calendar.in_zone(at)),
+        Fate::Expires(at) => format!("can't be replaced before it expires on {}{why}", calendar.date_time_with_zone(at)),
         Fate::Waits | Fate::Stays => format!("can't be replaced for now{why}"),
     }
 }

@@ -55,14 +55,14 @@ pub struct RunArgs {
     scheduled: bool,
 
     /// The time limit of the whole pass, up to 2m. Nothing is written after it
-    #[arg(long, value_name = "DURATION", default_value = "45s", value_parser = value_parsers::timeout, env = "NODEROTATION_DEADLINE")]
+    #[arg(long, value_name = "DURATION", default_value = "45s", value_parser = value_parsers::parse_timeout, env = "NODEROTATION_DEADLINE")]
     deadline: Duration,
 
     /// How long to wait for the Lease if another pass holds it [default: don't wait]
     ///
     /// If the current holder's Lease lasts longer, the wait is extended until it expires, because that pass may have
     /// been killed.
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout, env = "NODEROTATION_WAIT_FOR_LEASE")]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_timeout, env = "NODEROTATION_WAIT_FOR_LEASE")]
     wait_for_lease: Option<Duration>,
 
     /// The number of NodePools to process in parallel

@@ -16,13 +16,13 @@ use crate::api::{safe_text::for_screen, time::Time, zone::Zone};
 const GAP: u16 = 2;
 
 /// The ANSI color codes that [`Screen::paint`] and tables emit for a [`Tone`]. None of them can hide text.
-const COLOURS: [&str; 10] = ["0", "1", "2", "31", "32", "33", "38;5;1", "38;5;2", "38;5;3", "39"];
+const COLORS: [&str; 10] = ["0", "1", "2", "31", "32", "33", "38;5;1", "38;5;2", "38;5;3", "39"];
 
 /// The ANSI sequence that moves the cursor home and clears the screen from there, which avoids flicker.
 pub const CLEAR: &str = "\u{1b}[H\u{1b}[J";
 
 /// The terminal width below which tables use shorter cells.
-const ROOMY: u16 = 130;
+const NARROW_BELOW: u16 = 130;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum Format {
@@ -58,7 +58,7 @@ pub struct Screen {
     pub width: Option<u16>,
     /// The terminal's height in lines.
     pub height: Option<u16>,
-    pub colour: bool,
+    pub color: bool,
     pub headers: bool,
 }
 
@@ -67,34 +67,34 @@ impl Screen {
     pub fn stdout(headers: bool) -> Self {
         let size = std::io::stdout().is_terminal().then(terminal_size::terminal_size).flatten();
         let (width, height) = size.map(|(width, height)| (width.0, height.0)).unzip();
-        Self { width, height, colour: has_colour(&std::io::stdout()), headers }
+        Self { width, height, color: has_color(&std::io::stdout()), headers }
     }
 
     /// Detects the size and color support of standard error.
     pub fn stderr() -> Self {
         let (width, height) = terminal_size::terminal_size_of(std::io::stderr()).map(|(width, height)| (width.0, height.0)).unzip();
-        Self { width, height, colour: has_colour(&std::io::stderr()), headers: true }
+        Self { width, height, color: has_color(&std::io::stderr()), headers: true }
     }
 
     /// Returns whether the terminal is narrow enough that tables should use shorter cells.
     pub fn is_narrow(self) -> bool {
-        self.width.is_some_and(|width| width < ROOMY)
+        self.width.is_some_and(|width| width < NARROW_BELOW)
     }
 
     /// Renders a table that fits the terminal. Returns an empty string if there are no rows.
     pub fn table(self, headers: &[&str], rows: Vec<Vec<Styled>>) -> String {
-        self.table_without(headers, rows, &[])
+        self.table_with_optional_columns(headers, rows, &[])
     }
 
     /// Renders a table, dropping the columns named in `spare`, in that order, until no word has to be broken.
-    pub fn table_without(self, headers: &[&str], mut rows: Vec<Vec<Styled>>, spare: &[&str]) -> String {
+    pub fn table_with_optional_columns(self, headers: &[&str], mut rows: Vec<Vec<Styled>>, spare: &[&str]) -> String {
         if rows.is_empty() {
             return String::new();
         }
         let mut headers = headers.to_vec();
         let fits =
             |widths: &[u16]| self.width.is_none_or(|width| widths.iter().fold(0, |sum: u16, word| sum.saturating_add(*word)) <= width);
-        let mut widths = words(&headers, &rows);
+        let mut widths = min_column_widths(&headers, &rows);
         for name in spare {
             if fits(&widths) {
                 break;
@@ -102,11 +102,11 @@ impl Screen {
             let Some(column) = headers.iter().position(|header| header == name) else { continue };
             headers.remove(column);
             rows.iter_mut().for_each(|row| drop(row.remove(column)));
-            widths = words(&headers, &rows);
+            widths = min_column_widths(&headers, &rows);
         }
         let mut table = Table::new();
         table.load_style(NOTHING).force_no_tty();
-        if self.colour {
+        if self.color {
             table.enforce_styling();
         }
         if self.headers {
@@ -132,13 +132,13 @@ impl Screen {
         format!("{}\n", table.trim_fmt())
     }
 
-    /// Renders a table like [`Self::table_without`]. If it would still have to break a word, such as a long node name,
+    /// Renders a table like [`Self::table_with_optional_columns`]. If it would still have to break a word, such as a long node name,
     /// renders a list instead: each row's first cell, and below it an indented line for each other cell.
     pub fn table_or_list(self, headers: &[&str], rows: Vec<Vec<Styled>>, spare: &[&str]) -> String {
-        let required = headers.iter().zip(words(headers, &rows)).filter(|(header, _)| !spare.contains(header));
+        let required = headers.iter().zip(min_column_widths(headers, &rows)).filter(|(header, _)| !spare.contains(header));
         let needed: usize = required.map(|(_, width)| usize::from(width)).sum();
         if self.width.is_none_or(|width| needed <= usize::from(width)) {
-            return self.table_without(headers, rows, spare);
+            return self.table_with_optional_columns(headers, rows, spare);
         }
         rows.iter().map(|row| self.list_entry(headers, row)).collect()
     }
@@ -156,7 +156,7 @@ impl Screen {
     }
 
     /// Truncates text to the terminal's height, and ends it with the number of omitted lines.
-    pub fn cut(self, text: &str) -> String {
+    pub fn truncate_to_height(self, text: &str) -> String {
         let (lines, room) = (text.lines().count(), self.height.map_or(usize::MAX, usize::from).saturating_sub(1).max(1));
         if lines <= room {
             return text.to_owned();
@@ -171,17 +171,17 @@ impl Screen {
             Tone::Plain => "",
             Tone::Strong => "1",
             Tone::Good => "32",
-            Tone::Doubtful => "33",
+            Tone::Warning => "33",
             Tone::Bad => "31",
             Tone::Faint => "2",
         };
-        if self.colour && !code.is_empty() { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.to_owned() }
+        if self.color && !code.is_empty() { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.to_owned() }
     }
 
     /// Renders each item as its own colored paragraph, wrapped with a hanging indent.
     pub fn lines(self, lines: &[Styled]) -> String {
         let wrapped = |text: &str| match self.width.map(usize::from).filter(|width| *width > 20) {
-            Some(width) => textwrap::fill(text, unbroken(width).subsequent_indent("  ")),
+            Some(width) => textwrap::fill(text, wrap_options(width).subsequent_indent("  ")),
             None => text.to_owned(),
         };
         lines.iter().map(|Styled(text, tone)| self.paint(&wrapped(text), *tone) + "\n").collect()
@@ -192,13 +192,13 @@ impl Screen {
     pub fn wrap(self, text: &str, indent: usize) -> String {
         let Some(width) = self.width.map(usize::from).filter(|width| *width > indent + 20) else { return text.to_owned() };
         let spaces = " ".repeat(indent);
-        let options = unbroken(width).initial_indent(&spaces).subsequent_indent(&spaces);
+        let options = wrap_options(width).initial_indent(&spaces).subsequent_indent(&spaces);
         textwrap::fill(text, options).get(indent..).unwrap_or_default().to_owned()
     }
 }
 
 /// Returns wrapping options that never split a word, so that names can be copied.
-fn unbroken<'a>(width: usize) -> Options<'a> {
+fn wrap_options<'a>(width: usize) -> Options<'a> {
     Options::new(width).break_words(false).word_splitter(WordSplitter::NoHyphenation).word_separator(WordSeparator::Custom(split_words))
 }
 
@@ -213,12 +213,12 @@ fn split_words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
 }
 
 /// Returns whether a stream gets colors: it must be a terminal, and `NO_COLOR` must be unset or empty.
-pub fn has_colour(stream: &impl IsTerminal) -> bool {
+pub fn has_color(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
 /// Returns the minimum width of each column: its longest word, plus the gap to the next column.
-fn words(headers: &[&str], rows: &[Vec<Styled>]) -> Vec<u16> {
+fn min_column_widths(headers: &[&str], rows: &[Vec<Styled>]) -> Vec<u16> {
     let longest = |text: &str| text.split_whitespace().map(display_width).max().unwrap_or_default();
     let in_rows = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| longest(&cell.0)).max().unwrap_or_default();
     let columns = headers.iter().enumerate().map(|(column, header)| in_rows(column).max(longest(header)));
@@ -230,7 +230,7 @@ fn words(headers: &[&str], rows: &[Vec<Styled>]) -> Vec<u16> {
 pub fn printable(text: &str) -> String {
     let (clear, text) = text.split_at(if text.starts_with(CLEAR) { CLEAR.len() } else { 0 });
     let is_colour =
-        |rest: &str| rest.strip_prefix("\u{1b}[").and_then(|rest| rest.split_once('m')).is_some_and(|(codes, _)| COLOURS.contains(&codes));
+        |rest: &str| rest.strip_prefix("\u{1b}[").and_then(|rest| rest.split_once('m')).is_some_and(|(codes, _)| COLORS.contains(&codes));
     clear.to_owned() + &for_screen(text, is_colour)
 }
 
@@ -245,7 +245,7 @@ pub enum Tone {
     Strong,
     Good,
     /// A warning that a user should look at.
-    Doubtful,
+    Warning,
     /// A problem that requires action.
     Bad,
 }
@@ -270,7 +270,7 @@ impl Styled {
             Tone::Plain => cell,
             Tone::Strong => cell.add_attribute(Attribute::Bold),
             Tone::Good => cell.fg(Color::DarkGreen),
-            Tone::Doubtful => cell.fg(Color::DarkYellow),
+            Tone::Warning => cell.fg(Color::DarkYellow),
             Tone::Bad => cell.fg(Color::DarkRed),
             Tone::Faint => cell.add_attribute(Attribute::Dim),
         }
@@ -283,7 +283,7 @@ pub fn or_dash(text: Option<impl ToString>) -> Styled {
 }
 
 /// Formats a time to the minute in the given zone, such as `Sat 2030-01-05 02:00`.
-pub fn minute(zone: Zone, time: Time) -> String {
+pub fn format_minute(zone: Zone, time: Time) -> String {
     zone.local(time).format("%a %Y-%m-%d %H:%M").to_string()
 }
 
@@ -293,7 +293,7 @@ pub fn counted(count: usize, one: &str, more: &str) -> String {
 }
 
 /// Serializes a value as YAML if `yaml` is set, and as indented JSON otherwise.
-pub fn structured(value: &impl Serialize, yaml: bool) -> String {
+pub fn to_json_or_yaml(value: &impl Serialize, yaml: bool) -> String {
     // All maps have string keys, so serialization can't fail.
     if yaml { serde_saphyr::to_string(value).unwrap_or_default() } else { serde_json::to_string_pretty(value).unwrap_or_default() + "\n" }
 }
@@ -302,7 +302,7 @@ pub fn structured(value: &impl Serialize, yaml: bool) -> String {
 mod tests {
     use super::*;
 
-    const SCREEN: Screen = Screen { width: Some(26), height: Some(4), colour: false, headers: true };
+    const SCREEN: Screen = Screen { width: Some(26), height: Some(4), color: false, headers: true };
 
     fn row(cells: [&str; 3]) -> Vec<Styled> {
         cells.map(Styled::plain).into()
@@ -311,10 +311,10 @@ mod tests {
     #[test]
     fn only_colours_command_a_terminal() {
         let told = SCREEN.paint("x", Tone::Bad);
-        let colour = Screen { colour: true, ..SCREEN }.paint("x", Tone::Bad);
+        let colour = Screen { color: true, ..SCREEN }.paint("x", Tone::Bad);
         assert_eq!((printable(&told), printable(&colour)), (told, colour));
-        let cells = [Tone::Strong, Tone::Good, Tone::Doubtful, Tone::Bad, Tone::Faint].map(|tone| vec![Styled("x".into(), tone)]);
-        let table = Screen { colour: true, ..SCREEN }.table(&["A"], cells.into());
+        let cells = [Tone::Strong, Tone::Good, Tone::Warning, Tone::Bad, Tone::Faint].map(|tone| vec![Styled("x".into(), tone)]);
+        let table = Screen { color: true, ..SCREEN }.table(&["A"], cells.into());
         assert_eq!(printable(&table), table);
         assert_eq!(printable(&CLEAR.repeat(2)).matches(CLEAR).count(), 1);
         assert_eq!(printable("\u{1b}[8mhidden"), "\\u001b[8mhidden");
@@ -325,12 +325,16 @@ mod tests {
     fn a_column_is_left_out_before_a_word_is_broken() {
         let rows = || vec![row(["payments", "nights", "in 3h"])];
         let headers = ["POOL", "POLICY", "WINDOW"];
-        let told = SCREEN.table_without(&headers, rows(), &["POLICY"]);
+        let told = SCREEN.table_with_optional_columns(&headers, rows(), &["POLICY"]);
         assert_eq!(told, "POOL      POLICY  WINDOW\npayments  nights  in 3h\n", "it fits");
         let narrow = Screen { width: Some(20), ..SCREEN };
-        assert_eq!(narrow.table_without(&headers, rows(), &["POLICY"]), "POOL      WINDOW\npayments  in 3h\n");
+        assert_eq!(narrow.table_with_optional_columns(&headers, rows(), &["POLICY"]), "POOL      WINDOW\npayments  in 3h\n");
         assert!(narrow.table(&headers, rows()).contains("payments"), "the first column stays whole");
-        assert_eq!(Screen { width: None, ..SCREEN }.table_without(&headers, rows(), &["POLICY"]), told, "a pipe takes everything");
+        assert_eq!(
+            Screen { width: None, ..SCREEN }.table_with_optional_columns(&headers, rows(), &["POLICY"]),
+            told,
+            "a pipe takes everything"
+        );
     }
 
     #[test]
@@ -339,7 +343,7 @@ mod tests {
         let node = "kwok-demo-8tk2v-lynxgrove-2-wx9odptcvi-3272362889";
         let cells = ["demo", "demo-8tk2v", node, "pending", "9s ago", "1", "in 14m", "in 29d23h"];
         let row: Vec<Styled> = cells.map(Styled::plain).into();
-        let screen = |width| Screen { width: Some(width), height: None, colour: false, headers: true };
+        let screen = |width| Screen { width: Some(width), height: None, color: false, headers: true };
         let whole = Screen { width: None, ..screen(0) }.table(&headers, vec![row.clone()]);
         let needed = whole.lines().map(display_width).max().unwrap();
         assert_eq!(screen(u16::try_from(needed).unwrap()).table(&headers, vec![row.clone()]), whole);
@@ -358,9 +362,9 @@ mod tests {
 
     #[test]
     fn what_is_watched_is_cut_to_the_terminal() {
-        assert_eq!(SCREEN.cut("a\nb\nc\n"), "a\nb\nc\n");
-        assert_eq!(SCREEN.cut("a\nb\nc\nd\n"), "a\nb\n... and 2 more lines\n");
-        assert_eq!(Screen { height: Some(1), ..SCREEN }.cut("a\nb\n"), "... and 2 more lines\n");
-        assert_eq!(Screen { height: None, ..SCREEN }.cut("a\nb\nc\nd\ne\n"), "a\nb\nc\nd\ne\n");
+        assert_eq!(SCREEN.truncate_to_height("a\nb\nc\n"), "a\nb\nc\n");
+        assert_eq!(SCREEN.truncate_to_height("a\nb\nc\nd\n"), "a\nb\n... and 2 more lines\n");
+        assert_eq!(Screen { height: Some(1), ..SCREEN }.truncate_to_height("a\nb\n"), "... and 2 more lines\n");
+        assert_eq!(Screen { height: None, ..SCREEN }.truncate_to_height("a\nb\nc\nd\ne\n"), "a\nb\nc\nd\ne\n");
     }
 }

@@ -27,7 +27,7 @@ pub struct SetupArgs {
     ///
     /// Scheduled passes record this flag, --rollouts, --drains and --max-in-flight on the Lease. Read-only commands use
     /// the recorded values unless you set the flag.
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::span, env = "NODEROTATION_CADENCE", help_heading = HEADING)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_span, env = "NODEROTATION_CADENCE", help_heading = HEADING)]
     pub cadence: Option<TimeDelta>,
 
     /// Move opted-in single-replica Deployments by a rollout, without downtime. Requires permissions on Deployments

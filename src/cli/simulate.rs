@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::{
     ExitCode,
     exit::fail,
-    screen::{Screen, structured},
+    screen::{Screen, to_json_or_yaml},
     setup::SetupArgs,
     value_parsers,
 };
@@ -116,11 +116,11 @@ pub(super) struct FleetArgs {
     pools: Option<u32>,
 
     /// Override the expireAfter of all NodePools: a duration or Never [default for the example fleet: 336h]
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::expire_after)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_expire_after)]
     expire_after: Option<String>,
 
     /// Override the terminationGracePeriod of all NodePools [default for the example fleet: 1h]
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::tgp)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_grace_period)]
     tgp: Option<String>,
 
     /// Number of Pods on each example node [default: 8]
@@ -144,7 +144,7 @@ pub(super) struct PolicyArgs {
     pub windows: Vec<Value>,
 
     /// The maximum age of a node (sets maxAge in all policies)
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::span)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_span)]
     pub max_age: Option<TimeDelta>,
 
     /// Replace this number or percentage of nodes at a time (sets surge.maxSurge in all policies)
@@ -161,7 +161,7 @@ pub(super) struct PolicyArgs {
 #[command(next_help_heading = "Time and what-ifs")]
 pub(super) struct TrialArgs {
     /// The date or timestamp at which the forecast starts [default: the next midnight in UTC; with --from-cluster, now]
-    #[arg(long, value_name = "TIME", value_parser = value_parsers::instant)]
+    #[arg(long, value_name = "TIME", value_parser = value_parsers::parse_time)]
     pub from: Option<Time>,
 
     /// The length of the forecast in days
@@ -174,17 +174,17 @@ pub(super) struct TrialArgs {
     pub fail_capacity: Vec<When>,
 
     /// Simulate a new node image (AMI): all nodes drift at this date or timestamp. Compares the settings for drift
-    #[arg(long, value_name = "DAY", value_parser = value_parsers::instant)]
+    #[arg(long, value_name = "DAY", value_parser = value_parsers::parse_time)]
     pub drift_at: Option<Time>,
     /// Simulate a bad node image (AMI): no Pod becomes Ready on nodes launched in the 24 hours from this date or
     /// timestamp
-    #[arg(long, value_name = "DAY", value_parser = value_parsers::instant)]
+    #[arg(long, value_name = "DAY", value_parser = value_parsers::parse_time)]
     pub bad_image_at: Option<Time>,
     /// The approximate time until a new node is Ready
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::span)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_span)]
     pub provisioning: Option<TimeDelta>,
     /// The minimum duration of every drain
-    #[arg(long, value_name = "DURATION", value_parser = value_parsers::span)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_span)]
     pub drain: Option<TimeDelta>,
 
     /// Simulate missed passes: no pass runs for this duration after the first window opens, or during FROM/TO
@@ -254,7 +254,8 @@ Exit codes:
 
 /// Parses the value of `--days`, such as `30` or `30d`.
 fn days(text: &str) -> Result<i64, &'static str> {
-    let of_span = || value_parsers::span(text).ok().filter(|span| *span == TimeDelta::days(span.num_days())).map(|span| span.num_days());
+    let of_span =
+        || value_parsers::parse_span(text).ok().filter(|span| *span == TimeDelta::days(span.num_days())).map(|span| span.num_days());
     let days = text.parse().ok().or_else(of_span);
     days.filter(|days| (1..=366).contains(days)).ok_or("must be a number of days from 1 to 366, such as 30 or 30d")
 }
@@ -315,8 +316,8 @@ fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {
     super::exit::print(&match told.output {
         Format::Text if !told.timeline => text::summary(&report, screen),
         Format::Text | Format::Wide => format!("{}\n{}", text::wide(&report, screen), text::events(forecast, screen)),
-        Format::Json => structured(forecast, false),
-        Format::Yaml => structured(forecast, true),
+        Format::Json => to_json_or_yaml(forecast, false),
+        Format::Yaml => to_json_or_yaml(forecast, true),
     })
 }
 

@@ -10,8 +10,8 @@ use super::{
     exit::{CommandError, fail, print},
     forecast::{self, Depth},
     pool_filter::PoolFilterArgs,
-    relative_time::Reader,
-    screen::{CLEAR, Format, OutputArgs, Screen, structured},
+    relative_time::TimeFormatter,
+    screen::{CLEAR, Format, OutputArgs, Screen, to_json_or_yaml},
     slow_drains,
 };
 use crate::{
@@ -124,7 +124,7 @@ async fn of_many(args: &StatusArgs, stop: &Stop) -> Result<ExitCode, CommandErro
 
 /// Prints one update. With `--watch` on a terminal, it replaces the previous one and is truncated to the screen.
 fn show(args: &StatusArgs, screen: Screen, text: &str) -> ExitCode {
-    print(&if args.watch && screen.width.is_some() { format!("{CLEAR}{}", screen.cut(text)) } else { text.into() })
+    print(&if args.watch && screen.width.is_some() { format!("{CLEAR}{}", screen.truncate_to_height(text)) } else { text.into() })
 }
 
 /// Returns the failure code if `--exit-code` is set and action is needed, and `printed` otherwise.
@@ -149,7 +149,7 @@ async fn of_one(args: &StatusArgs, reached: &Connection) -> Result<ExitCode, Com
         };
         // The terminal may have been resized.
         let screen = Screen::stdout(!args.output.no_headers);
-        let text = render(&status, args.output.output, screen, Reader { now: status.now, zone: Some(status.calendar.zone) });
+        let text = render(&status, args.output.output, screen, TimeFormatter { now: status.now, zone: Some(status.calendar.zone) });
         let printed = show(args, screen, &text);
         shown = true;
         if !args.watch || printed != ExitCode::Done || pause(stop).await {
@@ -164,10 +164,10 @@ async fn pause(stop: &Stop) -> bool {
 }
 
 /// Renders the status in the requested output format.
-pub fn render(status: &Status, format: Format, screen: Screen, reader: Reader) -> String {
+pub fn render(status: &Status, format: Format, screen: Screen, reader: TimeFormatter) -> String {
     match format {
-        Format::Json => structured(status, false),
-        Format::Yaml => structured(status, true),
+        Format::Json => to_json_or_yaml(status, false),
+        Format::Yaml => to_json_or_yaml(status, true),
         Format::Name => status.in_flight.iter().map(|flight| format!("nodeclaim.karpenter.sh/{}\n", flight.claim)).collect(),
         Format::Table => summary::text(status, screen),
         Format::Wide if screen.headers => summary::headline(status, screen) + "\n" + &wide::text(status, screen, reader),

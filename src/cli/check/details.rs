@@ -12,7 +12,7 @@ use crate::{
     },
     cli::{
         objects::diagnostic::Severity,
-        screen::{Screen, Tone, counted, minute},
+        screen::{Screen, Tone, counted, format_minute},
     },
     schedule::window::{Closure, Occurrence},
 };
@@ -30,7 +30,7 @@ pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
         }
         for Closure { start, end, reason, .. } in judged.schedule.blackouts.ahead(terms.now).take(COMING) {
             let zone = judged.policy.settings.zone();
-            let [start, end] = [*start, *end].map(|time| minute(zone, time));
+            let [start, end] = [*start, *end].map(|time| format_minute(zone, time));
             let reason = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
             let _ = writeln!(text, "  closed  {start} to {end} {zone}{reason}");
         }
@@ -46,7 +46,7 @@ pub fn headline(verdict: &Verdict, screen: Screen) -> String {
     let count = |severity| verdict.diagnostics.iter().filter(|diagnostic| diagnostic.severity == severity).count();
     let (answer, tone) = match (count(Severity::Error), count(Severity::Warning)) {
         (0, 0) => ("Ready to apply", Tone::Good),
-        (0, _) => ("Ready to apply, with warnings", Tone::Doubtful),
+        (0, _) => ("Ready to apply, with warnings", Tone::Warning),
         _ => ("Not ready to apply", Tone::Bad),
     };
     let policies = counted(verdict.policies.len(), "policy", "policies");
@@ -65,7 +65,7 @@ pub fn headline(verdict: &Verdict, screen: Screen) -> String {
 fn word(severity: Severity, screen: Screen) -> String {
     match severity {
         Severity::Error => screen.paint("error", Tone::Bad),
-        Severity::Warning => screen.paint("warning", Tone::Doubtful),
+        Severity::Warning => screen.paint("warning", Tone::Warning),
         Severity::Note => screen.paint("note", Tone::Faint),
     }
 }
@@ -102,7 +102,7 @@ fn in_zones(judged: &Judged, occurrence: Occurrence) -> String {
     let zone = judged.policy.settings.zone();
     let (start, end) = (zone.local(occurrence.start), zone.local(occurrence.end));
     let end = if start.date_naive() == end.date_naive() { end.format("%H:%M") } else { end.format("%a %H:%M") };
-    format!("{} to {end} {zone}", minute(zone, occurrence.start))
+    format!("{} to {end} {zone}", format_minute(zone, occurrence.start))
 }
 
 /// Formats the figures that are derived for a NodePool, such as its age threshold, on one line.

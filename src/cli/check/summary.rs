@@ -53,13 +53,13 @@ fn windows(judged: &Judged, terms: &Terms) -> String {
     entries.dedup();
     let mut text = if schedule.always_open { "always open".into() } else { first_of(entries, NAMED, ["; "; 2]) };
     text += &match details::coming(judged, terms.now).next() {
-        Some(next) if next.start <= terms.now => format!(". Open until {}.", calendar.moment(next.end)),
-        Some(next) => format!(". Next window: {}.", calendar.moment(next.start)),
+        Some(next) if next.start <= terms.now => format!(". Open until {}.", calendar.date_time(next.end)),
+        Some(next) => format!(". Next window: {}.", calendar.date_time(next.start)),
         None => ".".into(),
     };
     for closure in schedule.blackouts.ahead(terms.now).take(NAMED) {
         let reason = if closure.reason.is_empty() { String::new() } else { format!(" ({})", closure.reason) };
-        text += &format!(" Blackout from {}{reason}.", calendar.stretch(closure.start, closure.end));
+        text += &format!(" Blackout from {}{reason}.", calendar.time_range(closure.start, closure.end));
     }
     text
 }

@@ -32,12 +32,12 @@ pub fn name(node: &Node) -> &str {
 pub fn goes(node: &Node, calendar: Calendar) -> Styled {
     match node.fate {
         Fate::Leaving => Styled("now".into(), Tone::Good),
-        Fate::Replaced(at) => Styled::plain(format!("{}, about {}", calendar.day(at), calendar.clock(at))),
-        Fate::LastChance(at) if is_forced(node) => Styled(format!("{}, by force", calendar.day(at)), Tone::Doubtful),
-        Fate::LastChance(at) => Styled(format!("{} at the latest", calendar.day(at)), Tone::Doubtful),
-        Fate::Drifts => Styled("at any hour".into(), Tone::Doubtful),
-        Fate::Expires(at) => Styled(format!("expires {}", calendar.moment(at)), Tone::Bad),
-        Fate::Waits => Styled("unknown".into(), Tone::Doubtful),
+        Fate::Replaced(at) => Styled::plain(format!("{}, about {}", calendar.day(at), calendar.time_of_day(at))),
+        Fate::LastChance(at) if is_forced(node) => Styled(format!("{}, by force", calendar.day(at)), Tone::Warning),
+        Fate::LastChance(at) => Styled(format!("{} at the latest", calendar.day(at)), Tone::Warning),
+        Fate::Drifts => Styled("at any hour".into(), Tone::Warning),
+        Fate::Expires(at) => Styled(format!("expires {}", calendar.date_time(at)), Tone::Bad),
+        Fate::Waits => Styled("unknown".into(), Tone::Warning),
         Fate::Stays => Styled::plain("never"),
     }
 }
@@ -66,10 +66,10 @@ fn cause(obstacle: &Obstacle, calendar: Calendar) -> String {
     match obstacle {
         Obstacle::NoPolicy => "no policy selects the NodePool".into(),
         Obstacle::Protected => format!("protected by {} on the Node", keys::DO_NOT_DISRUPT),
-        Obstacle::Held(held) => format!("held: {}", calendar.retell(held.why.trim_end_matches('.'))),
+        Obstacle::Held(held) => format!("held: {}", calendar.localize_timestamps(held.why.trim_end_matches('.'))),
         Obstacle::Gate(Blocker { finding: Some(code), .. }) => format!("the fatal finding {} blocks all rotations", code.name()),
-        Obstacle::Gate(gate) => calendar.retell(gate.detail.trim_end_matches('.')),
-        Obstacle::NeedsRepair(why) => calendar.retell(why.trim_end_matches('.')),
+        Obstacle::Gate(gate) => calendar.localize_timestamps(gate.detail.trim_end_matches('.')),
+        Obstacle::NeedsRepair(why) => calendar.localize_timestamps(why.trim_end_matches('.')),
         Obstacle::NotReady => "not Ready".into(),
         Obstacle::NoWindow => "no window opens in time".into(),
         Obstacle::NoPlace => "the windows are too short to replace all nodes".into(),
@@ -96,20 +96,20 @@ fn trouble(first: &Node, count: usize, calendar: Calendar) -> Option<Styled> {
     Some(match first.fate {
         Fate::Leaving | Fate::Replaced(_) => return None,
         Fate::Stays if first.due.is_none() => return None,
-        Fate::Stays => Styled(format!("{}: {why}", counted(count, "node is not replaced", "nodes are not replaced")), Tone::Doubtful),
-        Fate::Waits => Styled(format!("{}: {why}", counted(count, "node is waiting", "nodes are waiting")), Tone::Doubtful),
+        Fate::Stays => Styled(format!("{}: {why}", counted(count, "node is not replaced", "nodes are not replaced")), Tone::Warning),
+        Fate::Waits => Styled(format!("{}: {why}", counted(count, "node is waiting", "nodes are waiting")), Tone::Warning),
         Fate::Drifts => {
-            Styled(format!("Karpenter replaces {} at any hour", counted(count, "drifted node", "drifted nodes")), Tone::Doubtful)
+            Styled(format!("Karpenter replaces {} at any hour", counted(count, "drifted node", "drifted nodes")), Tone::Warning)
         }
         Fate::LastChance(at) => {
             let how = if is_forced(first) { "by force" } else { "at the latest" };
             Styled(
                 format!("{}{which} on {} {how}: {why}", counted(count, "node is replaced", "nodes are replaced"), calendar.day(at)),
-                Tone::Doubtful,
+                Tone::Warning,
             )
         }
         Fate::Expires(at) => {
-            Styled(format!("{}{which} on {}: {why}", counted(count, "node expires", "nodes expire"), calendar.moment(at)), Tone::Bad)
+            Styled(format!("{}{which} on {}: {why}", counted(count, "node expires", "nodes expire"), calendar.date_time(at)), Tone::Bad)
         }
     })
 }
@@ -124,10 +124,10 @@ pub fn expiries<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> Styled
     let all = counted(governed.len(), "node", "nodes");
     let Styled(mut answer, tone) = match (expiring, waiting) {
         _ if nodes.is_empty() => return Styled::plain("There are no nodes."),
-        _ if governed.is_empty() => return Styled("No node has a policy.".into(), Tone::Doubtful),
+        _ if governed.is_empty() => return Styled("No node has a policy.".into(), Tone::Warning),
         (0, 0) if alone.is_empty() => Styled("No node will expire.".into(), Tone::Good),
         (0, 0) => Styled("No node with a policy will expire.".into(), Tone::Good),
-        (0, _) => Styled(format!("{waiting} of {all} may expire, because rotations are blocked."), Tone::Doubtful),
+        (0, _) => Styled(format!("{waiting} of {all} may expire, because rotations are blocked."), Tone::Warning),
         _ => Styled(format!("Karpenter will expire {expiring} of {all}."), Tone::Bad),
     };
     let forced = governed.iter().filter(|node| matches!(node.fate, Fate::LastChance(_)) && is_forced(node)).count();
@@ -135,7 +135,7 @@ pub fn expiries<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> Styled
     answer.extend((forced > 0).then(|| format!(" {} by force.", counted(forced, "held node is drained", "held nodes are drained"))));
     answer.extend((!alone.is_empty()).then(|| format!(" {} no policy", counted(alone.len(), "other node has", "other nodes have"))));
     answer.extend((!alone.is_empty()).then(|| if lost > 0 { format!(", and Karpenter will expire {lost} of these.") } else { ".".into() }));
-    Styled(answer, if forced + lost > 0 { tone.max(Tone::Doubtful) } else { tone })
+    Styled(answer, if forced + lost > 0 { tone.max(Tone::Warning) } else { tone })
 }
 
 /// Returns the number of nodes that have a replacement time although their Pods weren't read, so that they may be held.
@@ -151,7 +151,7 @@ pub fn without_passes(lease: &Lease, now: Time, cadence: TimeDelta, calendar: Ca
         Some(record) => {
             // A Pod may take minutes to start.
             let is_overdue = |last: &Time| later(*last, (cadence * MISSED).max(TimeDelta::minutes(5))) < now;
-            format!("since {}", calendar.moment(record.since.filter(is_overdue)?))
+            format!("since {}", calendar.date_time(record.since.filter(is_overdue)?))
         }
     };
     Some(format!("No pass has run {since}. Until the CronJob runs, noderotation replaces no nodes."))

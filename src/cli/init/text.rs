@@ -41,7 +41,7 @@ pub fn report<'a>(answer: &'a Answer, command: &CommandLine) -> Report<'a> {
 /// Returns the assumptions that `init` adds: the new node image, the NodePool changes and unread Deployments.
 fn assumptions(Answer { forecast, image_at, rollouts, .. }: &Answer) -> Vec<String> {
     let image = match image_at {
-        Some(at) => format!("a new node image (AMI) makes all nodes drift on {}", calendar(forecast).moment(*at)),
+        Some(at) => format!("a new node image (AMI) makes all nodes drift on {}", calendar(forecast).date_time(*at)),
         None => "no new node image (AMI) arrives".into(),
     };
     let unread = rollouts.iter().map(|rollouts| &rollouts.unread).filter(|unread| !unread.is_empty()).map(|unread| {

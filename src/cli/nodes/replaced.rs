@@ -48,7 +48,7 @@ pub fn not_found(view: &View, name: &str, now: Time) -> String {
     let Some((since, pool)) = histories.iter().filter_map(|(pool, history)| Some((history.nodes_since?, pool))).max() else {
         return format!("{missing}. No NodePool has a history of replaced nodes yet, so it is unknown whether noderotation replaced it");
     };
-    let since = Calendar::of_pool(view, pool, now).in_zone(since);
+    let since = Calendar::for_pool(view, pool, now).date_time_with_zone(since);
     let unnamed = histories.iter().flat_map(|(_, history)| &history.nodes).filter(|entry| entry.node.is_none());
     let caveat = match unnamed.count() {
         0 => String::new(),
@@ -77,7 +77,7 @@ impl ReplacedNode {
             Some(node) => format!("Node {node} (NodeClaim {claim}, NodePool {pool})"),
             None => format!("NodeClaim {claim} (NodePool {pool})"),
         };
-        let when = calendar.in_zone(self.at);
+        let when = calendar.date_time_with_zone(self.at);
         let why = self.reason.map(|reason| format!(", because {}", describe_reason(reason))).unwrap_or_default();
         let when = if self.drain_observed { format!("on {when}") } else { format!("around {when}") };
         match self.outcome {

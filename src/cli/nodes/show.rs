@@ -10,7 +10,7 @@ use crate::{
     api::time::duration_in_words,
     cli::{
         forecast::describe::{goes, name},
-        relative_time::short,
+        relative_time::short_duration,
         screen::{Screen, Styled, Tone, counted, or_dash},
     },
 };
@@ -42,12 +42,12 @@ pub fn table(nodes: &Nodes, wide: bool, screen: Screen) -> String {
         let mut cells = vec![
             Styled(name(&row.forecast).into(), Tone::Strong),
             or_dash(row.pool.as_ref()),
-            Styled(short(nodes.now - row.created_at), if row.too_old { Tone::Bad } else { Tone::Plain }),
+            Styled(short_duration(nodes.now - row.created_at), if row.too_old { Tone::Bad } else { Tone::Plain }),
             or_dash(row.image.as_deref().map(|image| if wide { image.into() } else { end_of(image) })),
             if row.forecast.hangs_on().is_some() { Styled("its drain is stuck".into(), Tone::Bad) } else { goes(&row.forecast, calendar) },
         ];
         if wide {
-            cells.extend([Styled::plain(&row.claim), or_dash(row.deadline.map(|deadline| calendar.moment(deadline)))]);
+            cells.extend([Styled::plain(&row.claim), or_dash(row.deadline.map(|deadline| calendar.date_time(deadline)))]);
         }
         cells.push(Styled::plain(&row.why));
         cells

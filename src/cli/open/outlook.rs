@@ -67,7 +67,9 @@ impl Outlook {
         self.going += going.len();
         let is_usual = |code: BlockerCode| matches!(code.row().ends, Ends::Routinely | Ends::Soon);
         let gates = Vec::from_iter(seen.gates.iter().filter(|gate| !is_usual(gate.code)));
-        self.obstacles.extend(gates.iter().map(|gate| format!("NodePool {pool} is blocked for now: {}.", calendar.retell(&gate.detail))));
+        self.obstacles.extend(
+            gates.iter().map(|gate| format!("NodePool {pool} is blocked for now: {}.", calendar.localize_timestamps(&gate.detail))),
+        );
         match staying.first() {
             _ if going.is_empty() && !gates.is_empty() => {}
             Some(first) => {

@@ -12,7 +12,7 @@ use crate::{
         time::{Time, format_duration},
     },
     cli::{
-        relative_time::{Reader, short},
+        relative_time::{TimeFormatter, short_duration},
         screen::{Screen, Styled, Tone},
     },
     policy::ReplacementMethod,
@@ -26,7 +26,7 @@ const NAMED: usize = 6;
 const LISTED: usize = 20;
 
 /// Renders the details of each NodePool in the plan, followed by errors and the Lease's holder.
-pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
+pub fn text(plan: &Plan, screen: Screen, reader: TimeFormatter) -> String {
     let mut text: String = plan.pools.iter().map(|pool| one(pool, screen, reader)).collect();
     text.push_str(&wide::errors(plan, screen));
     if let Some(lease) = &plan.lease_holder {
@@ -36,7 +36,7 @@ pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
 }
 
 /// Renders one NodePool: its labeled fields, candidates, next step, headroom and next windows.
-fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
+fn one(pool: &Pool, screen: Screen, reader: TimeFormatter) -> String {
     let mut text = String::new();
     let mut field = |name: &str, value: &str| {
         let name = screen.paint(&format!("{name:<10}"), Tone::Strong);
@@ -70,22 +70,22 @@ fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
         field("Gates", &screen.paint("none: nothing blocks this NodePool", Tone::Good));
     }
     for gate in &pool.gates {
-        field("Gate", &format!("{}: {}", screen.paint(&gate.code.to_string(), Tone::Doubtful), gate.detail));
+        field("Gate", &format!("{}: {}", screen.paint(&gate.code.to_string(), Tone::Warning), gate.detail));
     }
     if let Some(result) = &pool.pause_while {
         field("Last pass", &format!("pauseWhile {result}"));
     }
     for blackout in &pool.blackouts {
-        let [from, until] = [blackout.start, blackout.end].map(|time| reader.here(time));
+        let [from, until] = [blackout.start, blackout.end].map(|time| reader.local_time(time));
         let reason = if blackout.reason.is_empty() { String::new() } else { format!(": {}", blackout.reason) };
         field("Blackout", &format!("{from} to {until}{reason}"));
     }
     for finding in &pool.findings {
-        let tone = if finding.code.level() == Level::Fatal { Tone::Bad } else { Tone::Doubtful };
+        let tone = if finding.code.level() == Level::Fatal { Tone::Bad } else { Tone::Warning };
         field("Finding", &format!("{}: {}", screen.paint(finding.code.name(), tone), finding.message));
     }
     for event in &pool.events {
-        field("Event", &format!("{}: {}", screen.paint(event.reason, Tone::Doubtful), event.message));
+        field("Event", &format!("{}: {}", screen.paint(event.reason, Tone::Warning), event.message));
     }
     text + &candidates(pool, screen, reader) + &step(pool, screen) + &headroom(pool, screen) + &forecast(pool, screen, reader)
 }
@@ -114,11 +114,13 @@ fn section(name: &str, headers: &[&str], rows: Vec<Vec<Styled>>, screen: Screen)
 }
 
 /// Renders the table of NodeClaims that could be rotated now, in the order in which they would start.
-fn candidates(pool: &Pool, screen: Screen, reader: Reader) -> String {
-    let at = |time: Option<Time>| time.map_or("never".into(), |time| reader.here(time));
+fn candidates(pool: &Pool, screen: Screen, reader: TimeFormatter) -> String {
+    let at = |time: Option<Time>| time.map_or("never".into(), |time| reader.local_time(time));
     let rows = pool.candidates.iter().take(LISTED).map(|due| {
-        let why = if due.asked_for { "on request".into() } else { reader.here(due.triggered_at) };
-        [due.claim.clone(), due.node.clone(), short(due.age), why, at(due.deadline), due.reason.to_string()].map(Styled::plain).into()
+        let why = if due.asked_for { "on request".into() } else { reader.local_time(due.triggered_at) };
+        [due.claim.clone(), due.node.clone(), short_duration(due.age), why, at(due.deadline), due.reason.to_string()]
+            .map(Styled::plain)
+            .into()
     });
     let headers = ["NODECLAIM", "NODE", "AGE", "DUE SINCE", "DEADLINE", "REASON"];
     let text = section("Candidates, in order", &headers, rows.collect(), screen);
@@ -148,12 +150,12 @@ fn headroom(pool: &Pool, screen: Screen) -> String {
 }
 
 /// Renders the table of the next windows, with the NodeClaims that each replaces, leaves due, or loses to expiration.
-fn forecast(pool: &Pool, screen: Screen, reader: Reader) -> String {
+fn forecast(pool: &Pool, screen: Screen, reader: TimeFormatter) -> String {
     let zone = pool.window.as_ref().and_then(|window| window.zone).unwrap_or_default();
     let rows = pool.forecast.iter().map(|forecast| {
         let (opens, claims) = (forecast.window.start, &forecast.claims);
         vec![
-            Styled::plain(if opens <= reader.now { "open now".into() } else { reader.moment(opens, zone) }),
+            Styled::plain(if opens <= reader.now { "open now".into() } else { reader.zoned_time(opens, zone) }),
             Styled::plain(if claims.is_empty() { "-".into() } else { first_of(claims, NAMED, [", ", " "]) }),
             Styled::plain(forecast.left),
             Styled::count(forecast.lost as u64, Tone::Bad),

@@ -9,10 +9,10 @@ use super::{
 use crate::{
     api::{events::Reason, safe_text::first_of, time::Time},
     cli::{
-        calendar::{Calendar, is_endless},
+        calendar::{Calendar, is_indefinite},
         forecast::describe,
         lifetime,
-        relative_time::short,
+        relative_time::short_duration,
         screen::{Screen, Styled, Tone, counted, or_dash},
     },
     rotation::{
@@ -30,8 +30,8 @@ const NAMED: usize = 5;
 /// Renders the first lines of the plan: freezes, one-off windows, whether nodes will expire, and missing passes.
 pub fn headline(plan: &Plan, screen: Screen) -> String {
     let calendar = plan.calendar;
-    let mut lines = freezes(plan).into_iter().map(|line| Styled(line, Tone::Doubtful)).collect::<Vec<_>>();
-    lines.extend(windows_for_once(plan).into_iter().map(|line| Styled(line, Tone::Doubtful)));
+    let mut lines = freezes(plan).into_iter().map(|line| Styled(line, Tone::Warning)).collect::<Vec<_>>();
+    lines.extend(windows_for_once(plan).into_iter().map(|line| Styled(line, Tone::Warning)));
     let Styled(answer, tone) = match plan.errors.len() {
         0 => describe::expiries(plan.pools.iter().map(|pool| &pool.ends)),
         count => Styled(
@@ -39,7 +39,7 @@ pub fn headline(plan: &Plan, screen: Screen) -> String {
             Tone::Bad,
         ),
     };
-    lines.push(Styled(format!("{}. {answer}", calendar.in_zone(plan.now)), tone));
+    lines.push(Styled(format!("{}. {answer}", calendar.date_time_with_zone(plan.now)), tone));
     lines.extend(plan.without_passes.clone().map(|line| Styled(line, Tone::Bad)));
     screen.lines(&lines) + "\n"
 }
@@ -55,7 +55,7 @@ fn freezes(plan: &Plan) -> Vec<String> {
     let line = |((with_all, until), pools): ((bool, Option<Time>), Vec<&str>)| {
         let place = if with_all { String::new() } else { format!(" in {}", first_of(pools, NAMED, [", "; 2])) };
         let command = if with_all { "you run `noderotation unfreeze --all`" } else { "you run `noderotation unfreeze POOL`" };
-        let end = until.filter(|until| !is_endless(*until)).map_or(command.into(), |until| plan.calendar.moment(until));
+        let end = until.filter(|until| !is_indefinite(*until)).map_or(command.into(), |until| plan.calendar.date_time(until));
         format!("FROZEN: no rotation starts{place} until {end}.")
     };
     frozen.into_iter().rev().map(line).collect()
@@ -68,7 +68,7 @@ fn windows_for_once(plan: &Plan) -> Vec<String> {
         pool.window.iter().filter_map(|window| window.closes_at).for_each(|end| open.entry(end).or_default().push(&pool.name));
     }
     let line = |(end, pools): (Time, Vec<&str>)| {
-        format!("OPEN: one-off window in {} until {}.", first_of(pools, NAMED, [", "; 2]), plan.calendar.moment(end))
+        format!("OPEN: one-off window in {} until {}.", first_of(pools, NAMED, [", "; 2]), plan.calendar.date_time(end))
     };
     open.into_iter().map(line).collect()
 }
@@ -84,12 +84,12 @@ pub fn pools(plan: &Plan, screen: Screen) -> String {
         vec![
             Styled(pool.name.clone(), Tone::Strong),
             Styled::plain(pool.ends.nodes.len()),
-            or_dash(oldest.map(|created| short(plan.now - created))),
+            or_dash(oldest.map(|created| short_duration(plan.now - created))),
             Styled(next.join("; "), tone),
         ]
     };
     let mut rows: Vec<Vec<Styled>> = plan.pools.iter().map(row).collect();
-    rows.sort_by_key(|row| std::cmp::Reverse(row.last().map(|Styled(_, tone)| *tone).filter(|tone| *tone >= Tone::Doubtful)));
+    rows.sort_by_key(|row| std::cmp::Reverse(row.last().map(|Styled(_, tone)| *tone).filter(|tone| *tone >= Tone::Warning)));
     let text = screen.table_or_list(&["NODEPOOL", "NODES", "OLDEST", "NEXT"], rows, &[]) + &wide::errors(plan, screen);
     text + &unchecked(plan, screen)
 }
@@ -123,7 +123,7 @@ fn next(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
         let when = if first <= calendar.now {
             "starting now".into()
         } else {
-            format!("on {} from {}", calendar.day(first), calendar.clock(first))
+            format!("on {} from {}", calendar.day(first), calendar.time_of_day(first))
         };
         next.push(Styled::plain(format!("{} will be replaced {when}", counted(count, "node", "nodes"))));
     }
@@ -141,10 +141,10 @@ fn next(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
 /// full.
 fn findings(pool: &Pool) -> Option<Styled> {
     if let Some(limit) = pool.findings.iter().find(|finding| finding.code == Code::PaceLimited) {
-        return Some(Styled(format!("{} (run `noderotation plan {}` for all findings)", limit.message, pool.name), Tone::Doubtful));
+        return Some(Styled(format!("{} (run `noderotation plan {}` for all findings)", limit.message, pool.name), Tone::Warning));
     }
     let names: Vec<&str> = pool.findings.iter().map(|finding| finding.code.name()).collect();
-    (!names.is_empty()).then(|| Styled(format!("{} (run `noderotation plan {}` for details)", names.join(", "), pool.name), Tone::Doubtful))
+    (!names.is_empty()).then(|| Styled(format!("{} (run `noderotation plan {}` for details)", names.join(", "), pool.name), Tone::Warning))
 }
 
 /// Renders the detailed view of a single NodePool: its policy, blockers and Events, then a table of its nodes.
@@ -156,25 +156,25 @@ pub fn pool(plan: &Plan, screen: Screen) -> String {
 /// Returns the lines that describe a NodePool: its policy, gates, findings, Events and next step.
 fn about(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
     let (Some(policy), Some(derived)) = (&pool.policy, &pool.derivation) else {
-        return vec![Styled(format!("No policy selects NodePool {}, so it is not rotated.", pool.name), Tone::Doubtful)];
+        return vec![Styled(format!("No policy selects NodePool {}, so it is not rotated.", pool.name), Tone::Warning)];
     };
     let life = lifetime::sentences(&derived.derivation, pool.window.as_ref().is_some_and(|window| window.is_always_open));
     let mut lines = vec![Styled::plain(format!("NodePool {} uses RotationPolicy {policy}. {life}", pool.name))];
-    let message = |tone, lead: &str, text: &str| Styled(format!("{lead}: {}", calendar.retell(text)), tone);
+    let message = |tone, lead: &str, text: &str| Styled(format!("{lead}: {}", calendar.localize_timestamps(text)), tone);
     for gate in pool.gates.iter().filter(|gate| gate.code != BlockerCode::Finding) {
         lines.push(message(if gate.is_lasting() { Tone::Bad } else { Tone::Plain }, &format!("Blocked ({})", gate.code), &gate.detail));
     }
     for finding in &pool.findings {
         let is_fatal = finding.code.level() == Level::Fatal;
         let lead = format!("{} ({})", if is_fatal { "Blocked" } else { "Warning" }, finding.code.name());
-        lines.push(message(if is_fatal { Tone::Bad } else { Tone::Doubtful }, &lead, &finding.message));
+        lines.push(message(if is_fatal { Tone::Bad } else { Tone::Warning }, &lead, &finding.message));
     }
     lines.extend(pool.pause_while.iter().map(|result| Styled::plain(format!("Last pass: pauseWhile {result}"))));
     let mut events: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     pool.events.iter().for_each(|event| events.entry(event.reason).or_default().push(&event.message));
     for (reason, messages) in events {
         let lead = if messages.len() > 1 { format!("{reason} (first of {})", messages.len()) } else { reason.into() };
-        lines.push(message(Tone::Doubtful, &lead, messages[0]));
+        lines.push(message(Tone::Warning, &lead, messages[0]));
     }
     lines.extend(pool.step.error.iter().map(|error| message(Tone::Bad, "Passes are failing", error)));
     if pool.gates.is_empty() || pool.in_flight.is_some() {
@@ -187,7 +187,7 @@ fn about(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
 fn nodes(pool: &Pool, calendar: Calendar, screen: Screen) -> String {
     let row = |node: &Node| {
         let [name, age, why] =
-            [describe::name(node).into(), short(calendar.now - node.created), describe::why(node, calendar)].map(Styled::plain);
+            [describe::name(node).into(), short_duration(calendar.now - node.created), describe::why(node, calendar)].map(Styled::plain);
         vec![name, age, describe::goes(node, calendar), why]
     };
     let rows = pool.ends.nodes.iter().take(LISTED).map(row).collect();

@@ -4,13 +4,13 @@ use crate::{
         karpenter::{Condition, NodePool},
         keys,
     },
-    cli::{forecast::known, relative_time::Reader},
+    cli::{forecast::known, relative_time::TimeFormatter},
     fixture,
     pass::Look,
     rotation::decide::{decide, schedules},
 };
 
-const SCREEN: Screen = Screen { width: Some(120), height: None, colour: false, headers: true };
+const SCREEN: Screen = Screen { width: Some(120), height: None, color: false, headers: true };
 
 fn plan(pool: Option<&str>) -> Plan {
     let only = PoolFilterArgs { pool: pool.map(str::to_owned), policy: None };
@@ -19,7 +19,13 @@ fn plan(pool: Option<&str>) -> Plan {
 }
 
 fn told(pool: Option<&str>, format: Format, screen: Screen) -> String {
-    render(&plan(pool), pool.is_some(), format, screen, Reader { now: fixture::at(fixture::NOW), zone: "America/New_York".parse().ok() })
+    render(
+        &plan(pool),
+        pool.is_some(),
+        format,
+        screen,
+        TimeFormatter { now: fixture::at(fixture::NOW), zone: "America/New_York".parse().ok() },
+    )
 }
 
 #[test]
@@ -53,7 +59,7 @@ fn json_has_the_documented_shape() {
 #[test]
 fn colour_only_where_it_is_asked_for() {
     assert!(!told(None, Format::Table, SCREEN).contains('\u{1b}'));
-    assert!(told(None, Format::Table, Screen { colour: true, ..SCREEN }).contains("\u{1b}["));
+    assert!(told(None, Format::Table, Screen { color: true, ..SCREEN }).contains("\u{1b}["));
 }
 
 #[test]
@@ -89,7 +95,7 @@ fn ec2_node_names_stay_whole_at_80_columns() {
         plan.errors.insert(format!("Node {NODE}"), "a field has an unexpected type".into());
         for (is_detailed, format) in [(false, Format::Table), (false, Format::Wide), (true, Format::Table), (true, Format::Wide)] {
             let [text, unwrapped] =
-                [Some(80), None].map(|width| render(&plan, is_detailed, format, Screen { width, ..SCREEN }, Reader::at(plan.now)));
+                [Some(80), None].map(|width| render(&plan, is_detailed, format, Screen { width, ..SCREEN }, TimeFormatter::at(plan.now)));
             assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
             assert_eq!(text.matches(NODE).count(), unwrapped.matches(NODE).count(), "{text}");
         }

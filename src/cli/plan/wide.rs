@@ -6,7 +6,7 @@ use super::model::{Plan, Pool};
 use crate::{
     api::time::format_duration,
     cli::{
-        relative_time::{Reader, distance, short},
+        relative_time::{TimeFormatter, relative_to, short_duration},
         screen::{Screen, Styled, Tone, or_dash},
     },
     schedule::findings::Level,
@@ -34,7 +34,7 @@ const HEADERS: [&str; 16] = [
 const SPARE: [&str; 9] = ["MAX ROTATION", "LEAD TIME", "PERIOD", "NODES", "MIN CHANCES", "PER WINDOW", "GATES", "AGE THRESHOLD", "POLICY"];
 
 /// Renders the table of all NodePools, followed by the objects that can't be evaluated and the pending cleanup writes.
-pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
+pub fn text(plan: &Plan, screen: Screen, reader: TimeFormatter) -> String {
     let rows = plan.pools.iter().map(|pool| row(pool, screen.is_narrow(), reader)).collect();
     let mut text = screen.table_or_list(&HEADERS, rows, &SPARE);
     if plan.pools.is_empty() && plan.errors.is_empty() {
@@ -57,7 +57,7 @@ pub fn errors(plan: &Plan, screen: Screen) -> String {
 }
 
 /// Returns a NodePool's table row. `narrow` selects shorter cells.
-fn row(pool: &Pool, narrow: bool, reader: Reader) -> Vec<Styled> {
+fn row(pool: &Pool, narrow: bool, reader: TimeFormatter) -> Vec<Styled> {
     let derived = pool.derivation.as_ref().map(|derived| derived.derivation);
     vec![
         Styled(pool.name.clone(), Tone::Strong),
@@ -78,8 +78,8 @@ fn row(pool: &Pool, narrow: bool, reader: Reader) -> Vec<Styled> {
                 format!("{} {state}", flight.claim)
             }
         })),
-        if pool.policy.is_some() { Styled::count(pool.due as u64, Tone::Doubtful) } else { Styled::plain("-") },
-        or_dash(pool.next_deadline.map(|deadline| if narrow { distance(deadline, reader.now) } else { reader.here(deadline) })),
+        if pool.policy.is_some() { Styled::count(pool.due as u64, Tone::Warning) } else { Styled::plain("-") },
+        or_dash(pool.next_deadline.map(|deadline| if narrow { relative_to(deadline, reader.now) } else { reader.local_time(deadline) })),
         findings(pool, narrow),
         or_dash(pool.derivation.as_ref().map(|derived| derived.nodes)),
         or_dash(derived.and_then(|derived| derived.period).map(format_duration)),
@@ -100,14 +100,14 @@ pub fn policy(pool: &Pool) -> Styled {
 }
 
 /// Returns the table cell that says when the open window closes, or when the next one opens.
-pub fn window(pool: &Pool, narrow: bool, reader: Reader) -> Styled {
+pub fn window(pool: &Pool, narrow: bool, reader: TimeFormatter) -> Styled {
     let Some((window, zone)) = pool.window.as_ref().and_then(|window| Some((window, window.zone?))) else { return Styled::plain("-") };
     match (window.closes_at, window.next_opens_at) {
         (Some(closes), _) if reader.is_always_open(closes) => Styled("always open".into(), Tone::Good),
-        (Some(closes), _) if narrow => Styled(format!("open for {}", short(closes - reader.now)), Tone::Good),
-        (Some(closes), _) => Styled(format!("open until {}", reader.moment(closes, zone)), Tone::Good),
-        (None, Some(opens)) if narrow => Styled::plain(reader.moment_in_lines(opens, zone)),
-        (None, Some(opens)) => Styled::plain(reader.moment(opens, zone)),
+        (Some(closes), _) if narrow => Styled(format!("open for {}", short_duration(closes - reader.now)), Tone::Good),
+        (Some(closes), _) => Styled(format!("open until {}", reader.zoned_time(closes, zone)), Tone::Good),
+        (None, Some(opens)) if narrow => Styled::plain(reader.zoned_time_in_lines(opens, zone)),
+        (None, Some(opens)) => Styled::plain(reader.zoned_time(opens, zone)),
         (None, None) => Styled("never opens".into(), Tone::Bad),
     }
 }
@@ -122,5 +122,5 @@ fn findings(pool: &Pool, narrow: bool) -> Styled {
         (0, fatal) => format!("{fatal} fatal"),
         (warnings, fatal) => format!("{fatal} fatal, {warnings} warn"),
     };
-    Styled(text, if fatal > 0 { Tone::Bad } else { Tone::Doubtful })
+    Styled(text, if fatal > 0 { Tone::Bad } else { Tone::Warning })
 }

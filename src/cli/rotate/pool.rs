@@ -34,10 +34,10 @@ pub async fn restart(args: &RotateArgs, reached: &Connection, name: &str) -> Res
     let config = &reached.config(&session).await;
     let mut view = session.load().await?;
     ensure_exists(&view, "NodePool", name, &view.pools).map_err(with_nothing_changed)?;
-    let calendar = Calendar::of_pool(&view, name, session.now());
+    let calendar = Calendar::for_pool(&view, name, session.now());
     let pool = view.pools.get_mut(name).ok_or_else(|| with_nothing_changed(format!("NodePool {name} can't be read")))?;
     let (shown, now) = (pool.metadata.clone(), session.now().trunc_subsecs(0));
-    let earlier = shown.annotation(keys::RESTART_REQUESTED).map(|earlier| calendar.retell(earlier));
+    let earlier = shown.annotation(keys::RESTART_REQUESTED).map(|earlier| calendar.localize_timestamps(earlier));
     if args.cancel {
         let Some(earlier) = earlier else { return Ok(format!("NodePool {name} is not being restarted.")) };
         let change = format!(
@@ -76,7 +76,9 @@ fn told(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String
     let mut lines =
         vec![format!("{} of {} can be replaced in the next windows{last}.", starts.len(), counted(nodes.len(), "node", "nodes"))];
     let days: Vec<_> = starts.chunk_by(|one, other| calendar.day(*one) == calendar.day(*other)).collect();
-    lines.extend(days.iter().take(LISTED).map(|day| format!("  {}: {}", calendar.in_zone(day[0]), counted(day.len(), "node", "nodes"))));
+    lines.extend(
+        days.iter().take(LISTED).map(|day| format!("  {}: {}", calendar.date_time_with_zone(day[0]), counted(day.len(), "node", "nodes"))),
+    );
     lines.extend((days.len() > LISTED).then(|| format!("  and {} more days", days.len() - LISTED)));
     lines.extend(describe::troubles(nodes.iter().copied(), calendar).into_iter().map(|Styled(sentence, _)| sentence + "."));
     if nodes.iter().any(|node| matches!(node.obstacle, Some(Obstacle::Held(_)))) {
@@ -101,6 +103,6 @@ pub fn closed_gates(seen: &Assessment, calendar: Calendar) -> impl Iterator<Item
         BlockerCode::WindowClosed => {
             format!("No maintenance window is open. To open one now, run `noderotation open {} --for 2h`.", seen.pool)
         }
-        _ => format!("The NodePool is blocked for now: {}.", calendar.retell(&gate.detail)),
+        _ => format!("The NodePool is blocked for now: {}.", calendar.localize_timestamps(&gate.detail)),
     })
 }

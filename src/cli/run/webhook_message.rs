@@ -7,7 +7,7 @@ use crate::{
     api::safe_text::{first_of, for_chat},
     cli::{
         calendar::Calendar,
-        outcomes::{self, OfPool},
+        outcomes::{self, PoolOutcomes},
     },
     report::{grouping, webhook::Webhook},
     rotation::report::history::digest::Digest,
@@ -45,18 +45,19 @@ pub async fn send(address: &str, args: &ReportingArgs, digests: &[Digest]) {
 fn message(digest: &Digest, cluster: Option<&str>) -> Value {
     let Digest { policy, zone, window, next, pools, gaps, not_back } = digest;
     let calendar = Calendar { now: window.end, zone: *zone };
-    let of_pools: Vec<OfPool<'_>> = pools.iter().map(|(pool, entry)| OfPool { pool, tally: &entry.tally, held: entry.held }).collect();
+    let of_pools: Vec<PoolOutcomes<'_>> =
+        pools.iter().map(|(pool, entry)| PoolOutcomes { pool, tally: &entry.tally, held: entry.held }).collect();
     let mut text = format!(
         "{}{policy}, {} {zone}: {}.",
         cluster.map(|cluster| format!("{cluster}, ")).unwrap_or_default(),
-        calendar.stretch(window.start, window.end),
-        outcomes::words(&of_pools).unwrap_or("no node was replaced".into()),
+        calendar.time_range(window.start, window.end),
+        outcomes::summarize(&of_pools).unwrap_or("no node was replaced".into()),
     );
     if !not_back.is_empty() {
         text += &format!(" Not recovered after a drain: {}.", first_of(not_back, NAMED, [", "; 2]));
     }
-    text.extend(gaps.iter().map(|gap| format!(" No pass ran from {}.", calendar.stretch(gap.from, gap.to))));
-    text.extend(next.map(|next| format!(" Next window: {}.", calendar.moment(next))));
+    text.extend(gaps.iter().map(|gap| format!(" No pass ran from {}.", calendar.time_range(gap.from, gap.to))));
+    text.extend(next.map(|next| format!(" Next window: {}.", calendar.date_time(next))));
     json!({
         "text": for_chat(&text),
         "mrkdwn": false,

@@ -81,7 +81,7 @@ fn oldest_node(forecast: &Forecast) -> Option<String> {
 
 /// Returns a note that says how many drifted nodes are replaced inside and outside windows under one drift setting.
 fn drift_setting(drifted: &Drifted, calendar: Calendar) -> String {
-    let last = drifted.last.map(|last| format!(", the last on {}", calendar.moment(last))).unwrap_or_default();
+    let last = drifted.last.map(|last| format!(", the last on {}", calendar.date_time(last))).unwrap_or_default();
     let nodes = counted(drifted.in_window, "drifted node", "drifted nodes");
     let setting = if drifted.replace_drifted {
         "replaceDrifted: true, noderotation replaces".into()

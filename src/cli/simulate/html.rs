@@ -77,7 +77,7 @@ impl<'a> Pool<'a> {
         let headroom = headroom(forecast, pool, &events);
         let unlisted = events.split_off(events.len().min(LISTED)).len();
         let blackout = |Closure { start, end, reason, .. }: &Closure| {
-            format!("{}, {}", if reason.is_empty() { "blackout" } else { reason }, report::calendar(forecast).stretch(*start, *end))
+            format!("{}, {}", if reason.is_empty() { "blackout" } else { reason }, report::calendar(forecast).time_range(*start, *end))
         };
         let limit = pool.node_limit.map(|limit| format!("; spec.limits allow {limit}")).unwrap_or_default();
         Self {

@@ -221,7 +221,7 @@ impl<'a> Plot<'a> {
     fn marker(&self, x: f64, y: f64, drains: &[&Drain<'_>]) -> Marker {
         let line = |drain: &&Drain<'_>| {
             let workloads = counted(drain.outages, "workload", "workloads");
-            format!("{}, {}: {workloads} down", drain.claim, calendar(self.forecast).moment(drain.at))
+            format!("{}, {}: {workloads} down", drain.claim, calendar(self.forecast).date_time(drain.at))
         };
         Marker {
             x: round(x),

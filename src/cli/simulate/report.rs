@@ -83,7 +83,7 @@ impl<'a> Report<'a> {
             counted(forecast.sum(|pool| pool.nodes), "node", "nodes"),
             counted(forecast.pools.len(), "NodePool", "NodePools"),
             counted(usize::try_from((forecast.to - forecast.from).num_days()).unwrap_or_default(), "day", "days"),
-            calendar(forecast).in_zone(forecast.from),
+            calendar(forecast).date_time_with_zone(forecast.from),
         )
     }
 

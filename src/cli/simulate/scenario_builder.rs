@@ -209,7 +209,7 @@ fn first_opening(scenario: &Scenario) -> Option<Time> {
 /// Returns one line for each simulated what-if, such as insufficient capacity or missed passes.
 fn what_ifs(args: &ScenarioArgs<'_>, scenario: &Scenario) -> Vec<String> {
     let calendar = Calendar { now: scenario.from, zone: scenario.zone() };
-    let show = |&(from, to): &(Time, Time)| calendar.stretch(from, to);
+    let show = |&(from, to): &(Time, Time)| calendar.time_range(from, to);
     let mut told = Vec::new();
     match scenario.model.no_capacity.as_slice() {
         [] => {}
@@ -219,8 +219,8 @@ fn what_ifs(args: &ScenarioArgs<'_>, scenario: &Scenario) -> Vec<String> {
             told.push(format!("what if no instances are available {count} times, first {}, last {}", show(first), show(last)));
         }
     }
-    told.extend(args.trial.drift_at.map(|at| format!("what if the templates of all NodePools change on {}", calendar.moment(at))));
-    let bad_image = |at| format!("what if no Pod becomes Ready on nodes that are launched in the 24 hours from {}", calendar.moment(at));
+    told.extend(args.trial.drift_at.map(|at| format!("what if the templates of all NodePools change on {}", calendar.date_time(at))));
+    let bad_image = |at| format!("what if no Pod becomes Ready on nodes that are launched in the 24 hours from {}", calendar.date_time(at));
     told.extend(args.trial.bad_image_at.map(bad_image));
     if let Some(drain) = args.trial.drain {
         told.push(format!("what if every drain takes {} or longer", crate::api::time::format_duration(drain)));

@@ -33,7 +33,7 @@ fn small(flags: &str) -> Forecast {
     told(&format!("--nodes 6 --pools 2 {flags}")).unwrap()
 }
 
-pub const SCREEN: Screen = Screen { width: Some(80), height: None, colour: false, headers: true };
+pub const SCREEN: Screen = Screen { width: Some(80), height: None, color: false, headers: true };
 pub const PIPE: Screen = Screen { width: None, ..SCREEN };
 
 fn report(forecast: &Forecast) -> Report<'_> {
@@ -70,7 +70,7 @@ fn the_wide_output_lists_the_nodepools_the_days_and_every_event() {
 
 #[test]
 fn json_has_the_documented_shape() {
-    insta::assert_snapshot!(structured(&small("--nodes 2 --days 5"), false));
+    insta::assert_snapshot!(to_json_or_yaml(&small("--nodes 2 --days 5"), false));
 }
 
 #[test]
@@ -119,9 +119,9 @@ fn windows_and_times_are_read_as_people_write_them() {
         assert_eq!(days(text).unwrap_err(), why);
     }
     assert!(days("Wedn 02:00-06:00").unwrap_err().starts_with("days[0]: \"Wedn\""));
-    assert_eq!(super::value_parsers::instant("2026-12-01").map(to_annotation), Ok("2026-12-01T00:00:00Z".into()));
-    assert_eq!(super::value_parsers::instant("2026-12-01T01:00:00.5+01:00").map(to_annotation), Ok("2026-12-01T00:00:00Z".into()));
-    assert!(super::value_parsers::instant("tomorrow").is_err());
+    assert_eq!(super::value_parsers::parse_time("2026-12-01").map(to_annotation), Ok("2026-12-01T00:00:00Z".into()));
+    assert_eq!(super::value_parsers::parse_time("2026-12-01T01:00:00.5+01:00").map(to_annotation), Ok("2026-12-01T00:00:00Z".into()));
+    assert!(super::value_parsers::parse_time("tomorrow").is_err());
     assert!(whatif::outage("2026-12-02/2026-12-01").is_err());
     assert!(whatif::hours("02:00").is_err());
 }

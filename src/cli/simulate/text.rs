@@ -36,7 +36,7 @@ pub fn wide(report: &Report<'_>, screen: Screen) -> String {
 
 /// Renders each section of the default report, with `further_rows` appended to the comparison table.
 fn summary_sections(report: &Report<'_>, further_rows: &[Row], screen: Screen) -> [String; 5] {
-    let example = report.forecast.is_example.then(|| Styled(EXAMPLE.into(), Tone::Doubtful));
+    let example = report.forecast.is_example.then(|| Styled(EXAMPLE.into(), Tone::Warning));
     let Styled(verdict, tone) = &report.verdict;
     let head = example.into_iter().chain([Styled(format!("{QUESTION} {verdict}"), *tone), Styled::plain(report.scope())]);
     [
@@ -90,7 +90,7 @@ fn list(heading: &str, items: &[String], screen: Screen) -> String {
 /// Renders the table of what happens each day or week: inside windows, outside them, and without noderotation.
 fn days(forecast: &Forecast, screen: Screen) -> String {
     let row = |stretch: &Stretch| {
-        let bad = if stretch.outside.is_empty() { Tone::Plain } else { Tone::Doubtful };
+        let bad = if stretch.outside.is_empty() { Tone::Plain } else { Tone::Warning };
         vec![
             Styled(day(forecast, stretch.day), Tone::Strong),
             Styled(stretch.inside.to_text(), Tone::Good),
@@ -130,13 +130,13 @@ fn pools(forecast: &Forecast, screen: Screen) -> String {
             governed(pool),
             Styled::plain(pool.outcomes.success),
             Styled::plain(pool.outcomes.fallback),
-            Styled::count(pool.outcomes.failure, Tone::Doubtful),
+            Styled::count(pool.outcomes.failure, Tone::Warning),
             Styled::count(pool.with.expired as u64, Tone::Bad),
             Styled::count(pool.window_missed, Tone::Bad),
             Styled::count(pool.forced_without as u64, Tone::Bad),
         ]
     };
-    screen.table_without(&headers, forecast.pools.iter().map(row).collect(), &["FALLBACK", "POLICY"])
+    screen.table_with_optional_columns(&headers, forecast.pools.iter().map(row).collect(), &["FALLBACK", "POLICY"])
 }
 
 /// Returns the table cell with the NodePool's policy name, `none` or `conflict`.

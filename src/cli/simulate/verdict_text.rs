@@ -25,7 +25,7 @@ pub fn verdict(forecast: &Forecast) -> Styled {
         let left_out = if left_out.is_some() { ", and some objects were left out" } else { "" };
         Styled(format!("No: {} in {pools}{left_out}.", cause(trouble)), Tone::Bad)
     } else if !exceptions.is_empty() {
-        Styled(format!("Yes, except for {}.", exceptions.join(", and for ")), Tone::Doubtful)
+        Styled(format!("Yes, except for {}.", exceptions.join(", and for ")), Tone::Warning)
     } else if forecast.needs_no_passes() {
         Styled("Yes, also without noderotation: no node expires, and your NodePools restrict drift to the windows.".into(), Tone::Good)
     } else {

@@ -96,7 +96,7 @@ fn events(pool: &PoolForecast) -> impl Iterator<Item = &Condition> {
 }
 
 fn event_text(event: &Condition, calendar: Calendar) -> String {
-    format!("{}, first at {}: {}", event.reason, calendar.moment(event.first), event.message)
+    format!("{}, first at {}: {}", event.reason, calendar.date_time(event.first), event.message)
 }
 
 /// Joins the warnings with the same text or reason into one line. If their texts differ, the first one is the example.
@@ -113,7 +113,7 @@ fn grouped<'a>(warnings: impl Iterator<Item = Warning<'a>>, calendar: Calendar) 
         let (same, similar): (Vec<_>, Vec<_>) = group.iter().partition(|warning| warning.text == group[0].text);
         let [same, similar] = [same, similar].map(|warnings| list(&Vec::from_iter(warnings.iter().map(|warning| warning.pool))));
         let similar = if similar.is_empty() { similar } else { format!(" (similar in {similar})") };
-        format!("{same}{similar}: {}", calendar.retell(&group[0].text))
+        format!("{same}{similar}: {}", calendar.localize_timestamps(&group[0].text))
     };
     groups.into_iter().map(line).collect()
 }

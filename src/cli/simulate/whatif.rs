@@ -34,7 +34,7 @@ pub enum When {
 /// Parses a period written as `FROM/TO`. Returns `None` if the text has no slash.
 fn between(text: &str) -> Option<Result<When, String>> {
     let (from, to) = text.split_once('/')?;
-    Some(match (value_parsers::instant(from), value_parsers::instant(to)) {
+    Some(match (value_parsers::parse_time(from), value_parsers::parse_time(to)) {
         (Ok(from), Ok(to)) if from < to => Ok(When::Between(from, to)),
         (Ok(_), Ok(_)) => Err("TO must be later than FROM".into()),
         (Err(why), _) | (_, Err(why)) => Err(why.into()),
@@ -49,7 +49,7 @@ pub fn at_once(text: &str) -> Result<Nodes, &'static str> {
 /// Parses the value of `--outage`: a duration such as `6h`, or `FROM/TO`.
 pub fn outage(text: &str) -> Result<When, String> {
     let advice = "must be a duration such as 6h, or FROM/TO with two dates or timestamps";
-    between(text).unwrap_or_else(|| value_parsers::span(text).map(When::For).map_err(|_| advice.into()))
+    between(text).unwrap_or_else(|| value_parsers::parse_span(text).map(When::For).map_err(|_| advice.into()))
 }
 
 /// Parses the value of `--fail-capacity`: daily hours such as `02:00-03:00` with an optional time zone, or `FROM/TO`.
@@ -58,7 +58,7 @@ pub fn hours(text: &str) -> Result<When, String> {
         return when;
     }
     let advice = || "must be hours such as 02:00-03:00 or \"02:00-03:00 Europe/Berlin\", or FROM/TO with two timestamps".to_owned();
-    let entry = value_parsers::window::entry(&format!("daily {text}")).map_err(|_| advice())?;
+    let entry = value_parsers::window::parse_window(&format!("daily {text}")).map_err(|_| advice())?;
     let has_zone = text.split_whitespace().last().is_some_and(|word| word.starts_with(char::is_alphabetic));
     let policy = under(vec![entry])?;
     let window = policy.settings.windows.into_iter().next().ok_or_else(advice)?;
@@ -68,7 +68,7 @@ pub fn hours(text: &str) -> Result<When, String> {
 /// Parses and validates a `--window` such as `Wed,Sat 02:00-06:00 Europe/Berlin`, and returns it as an entry of
 /// `maintenanceWindows`.
 pub fn window(text: &str) -> Result<Value, String> {
-    let entry = value_parsers::window::entry(text)?;
+    let entry = value_parsers::window::parse_window(text)?;
     under(vec![entry.clone()]).map(|_| entry)
 }
 

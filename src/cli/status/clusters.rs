@@ -11,7 +11,7 @@ use crate::{
         ExitCode,
         connection::{ClusterAccessArgs, Connection},
         exit::{CommandError, fail},
-        screen::{Format, Screen, Styled, Tone, counted, or_dash, structured},
+        screen::{Format, Screen, Styled, Tone, counted, or_dash, to_json_or_yaml},
     },
     kube::{call::chain, connect::contexts, stop::Stop},
 };
@@ -60,7 +60,7 @@ impl State {
     fn cell(self) -> Styled {
         let (words, tone) = match self {
             Self::Fine => ("OK", Tone::Good),
-            Self::Frozen => ("frozen", Tone::Doubtful),
+            Self::Frozen => ("frozen", Tone::Warning),
             Self::NeedsYou => ("action needed", Tone::Bad),
             Self::NotInstalled => ("not installed", Tone::Bad),
             Self::NoAnswer => ("no response", Tone::Bad),
@@ -138,7 +138,7 @@ impl Cluster {
         };
         let needs = summary::needs(status, screen);
         let more = if needs.len() > 1 { format!(" (and {} more)", needs.len() - 1) } else { String::new() };
-        let frozen = || Some(format!("until {}", status.calendar.in_zone(status.freeze_of_all()?)));
+        let frozen = || Some(format!("until {}", status.calendar.date_time_with_zone(status.freeze_of_all()?)));
         let why = needs.first().map(|first| format!("{first}{more}")).or_else(frozen);
         vec![name, self.state.cell(), Styled::plain(status.in_flight.len()), or_dash(why)]
     }
@@ -147,7 +147,7 @@ impl Cluster {
 /// Renders the clusters as JSON, as YAML, or as a table below a one-line summary.
 pub fn render(all: &Clusters, format: Format, screen: Screen) -> String {
     if let Format::Json | Format::Yaml = format {
-        return structured(all, format == Format::Yaml);
+        return to_json_or_yaml(all, format == Format::Yaml);
     }
     let rows = all.clusters.iter().map(|cluster| cluster.row(screen)).collect();
     let table = screen.table_or_list(&["CONTEXT", "STATE", "IN FLIGHT", "DETAILS"], rows, &[]);

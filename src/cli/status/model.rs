@@ -260,7 +260,7 @@ impl Status {
 
     /// Adapts a pass's message for the screen: formats its timestamps, and replaces NodeClaim names with Node names.
     pub fn retell(&self, message: &str) -> String {
-        let message = self.calendar.retell(message).replace(NODE_OF_CLAIM, "NodeClaim");
+        let message = self.calendar.localize_timestamps(message).replace(NODE_OF_CLAIM, "NodeClaim");
         let mut parts = message.split("NodeClaim ");
         let mut told = parts.next().unwrap_or_default().to_owned();
         for part in parts {

@@ -13,7 +13,7 @@ use crate::{
         time::{Time, later, to_annotation},
     },
     cli::{
-        calendar::is_endless,
+        calendar::is_indefinite,
         forecast::{self, Forecasts, describe},
         screen::Styled,
     },
@@ -142,7 +142,7 @@ fn frozen_for_good(Look { view, decision, now }: &Look) -> Vec<Note> {
     let is_by_lease = |pool: &str| view.pools.get(pool).is_some_and(|pool| pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some());
     let (by_lease, single): (Vec<_>, Vec<_>) = frozen.partition(|(pool, _)| is_by_lease(pool));
     let note = |pool: &str, subject: &str, argument: &str, until: Time| {
-        let length = if is_endless(until) { "indefinitely" } else { "for more than a year" };
+        let length = if is_indefinite(until) { "indefinitely" } else { "for more than a year" };
         let message = format!("{subject} frozen {length}. To resume rotations, run `noderotation unfreeze {argument}`.");
         Note { pool: pool.into(), reason: FROZEN, message }
     };

@@ -21,7 +21,7 @@ use crate::{
     },
     cli::{
         calendar::Calendar,
-        outcomes::{self, OfPool},
+        outcomes::{self, PoolOutcomes},
         screen::{Screen, Styled, Tone, counted},
     },
 };
@@ -52,7 +52,7 @@ pub fn needs(status: &Status, screen: Screen) -> Vec<String> {
         "" => status.retell(&note.message),
         pool => format!("{pool}: {}", status.retell(&note.message)),
     };
-    let of_passes = status.passes.need_somebody().then(|| wide::passes(status, Screen { colour: false, ..screen }));
+    let of_passes = status.passes.need_somebody().then(|| wide::passes(status, Screen { color: false, ..screen }));
     status.needs_you.iter().map(sentence).chain(of_passes).collect()
 }
 
@@ -70,7 +70,7 @@ pub fn headline(status: &Status, screen: Screen) -> String {
     };
     let calm = if lines.is_empty() { "No action needed. " } else { "" };
     let place = status.context.as_ref().map(|context| format!(" in {context}")).unwrap_or_default();
-    lines.push(Styled::plain(format!("{calm}{flights} in flight{place} as of {}.", calendar.in_zone(status.now))));
+    lines.push(Styled::plain(format!("{calm}{flights} in flight{place} as of {}.", calendar.date_time_with_zone(status.now))));
     screen.lines(&lines)
 }
 
@@ -87,11 +87,12 @@ fn in_pools(status: &Status) -> Vec<(&str, Styled)> {
         rows.extend(of_pool.get(NAMED).map(|one| (one.pool.as_str(), Styled::plain(format!("and {} more", of_pool.len() - NAMED)))));
     }
     for failed in status.failed.iter().filter(|failed| failed.state == State::Failed).take(NAMED) {
-        let again = failed.backoff_until.map(|until| format!(", and is not retried before {}", calendar.moment(until))).unwrap_or_default();
+        let again =
+            failed.backoff_until.map(|until| format!(", and is not retried before {}", calendar.date_time(until))).unwrap_or_default();
         let attempts = counted(failed.attempts as usize, "failed attempt", "failed attempts");
         rows.push((
             &failed.pool,
-            Styled(format!("{} has {attempts}{again}", status.nodes.get(&failed.claim).unwrap_or(&failed.claim)), Tone::Doubtful),
+            Styled(format!("{} has {attempts}{again}", status.nodes.get(&failed.claim).unwrap_or(&failed.claim)), Tone::Warning),
         ));
     }
     rows.extend(status.outcomes.iter().filter_map(|of| Some((of.pool.as_str(), cause(status, &of.pool, of.last_failure.as_ref()?)?))));
@@ -112,14 +113,14 @@ fn cause(status: &Status, pool: &str, failure: &LastFailure) -> Option<Styled> {
     let is_counted = tallies.flat_map(|tally| &tally.failed.claims).any(|claim| *claim == failure.claim);
     let is_waiting = status.failed.iter().any(|failed| failed.claim == failure.claim);
     let node = status.nodes.get(&failure.claim).unwrap_or(&failure.claim);
-    let sentence = format!("The attempt on {node} failed on {}: {}", status.calendar.moment(failure.at), status.retell(&failure.why));
-    (is_counted || is_waiting).then_some(Styled(sentence, Tone::Doubtful))
+    let sentence = format!("The attempt on {node} failed on {}: {}", status.calendar.date_time(failure.at), status.retell(&failure.why));
+    (is_counted || is_waiting).then_some(Styled(sentence, Tone::Warning))
 }
 
 /// Describes the progress or the end of a NodePool restart or drift replacement.
 fn rollout(rollout: &Progress, calendar: Calendar) -> Styled {
     let Progress { nodes, done, under_way, without_day, .. } = *rollout;
-    let since = calendar.moment(rollout.since);
+    let since = calendar.date_time(rollout.since);
     let kind = match rollout.kind {
         RolloutKind::Restart => "Restart",
         RolloutKind::Drift => "Drift",
@@ -127,10 +128,10 @@ fn rollout(rollout: &Progress, calendar: Calendar) -> Styled {
     let done_of = format!("{done} of {}", counted(nodes, "node", "nodes"));
     if let Some(ended) = rollout.ended_at {
         let end = if done < nodes { "canceled" } else { "done" };
-        return Styled::plain(format!("{kind} from {since}: {end} on {}, {done_of}", calendar.moment(ended)));
+        return Styled::plain(format!("{kind} from {since}: {end} on {}, {done_of}", calendar.date_time(ended)));
     }
     let end = match rollout.expected_end {
-        Some(end) => format!(", expected to finish around {}", calendar.moment(end)),
+        Some(end) => format!(", expected to finish around {}", calendar.date_time(end)),
         None if without_day > 0 => format!(", {without_day} not scheduled (run `noderotation nodes {}` to see why)", rollout.pool),
         None => String::new(),
     };
@@ -143,7 +144,7 @@ fn flight(flight: &Flight, calendar: Calendar) -> Styled {
     if flight.replaced {
         return Styled(format!("{name} was replaced"), Tone::Good);
     }
-    let since = flight.since.map(|since| format!(" since {}", calendar.moment(since))).unwrap_or_default();
+    let since = flight.since.map(|since| format!(" since {}", calendar.date_time(since))).unwrap_or_default();
     let state = match flight.state {
         State::None | State::Pending => "has been waiting for its replacement",
         State::Draining => "has been draining",
@@ -151,17 +152,17 @@ fn flight(flight: &Flight, calendar: Calendar) -> Styled {
         State::Expired => "has been terminating (deleted outside noderotation)",
     };
     let is_ordinary_drain = flight.state == State::Draining && flight.is_deleting && !flight.blocked;
-    let why = if is_ordinary_drain { String::new() } else { format!(": {}", calendar.retell(&flight.waiting_for)) };
+    let why = if is_ordinary_drain { String::new() } else { format!(": {}", calendar.localize_timestamps(&flight.waiting_for)) };
     Styled::plain(format!("{name} {state}{since}{why}"))
 }
 
 /// Describes the outcomes of each NodePool's last window, the outcomes since then, and recent missed passes.
 fn past(status: &Status) -> Vec<Styled> {
     let calendar = status.calendar;
-    let mut last: BTreeMap<(Time, Time), Vec<OfPool<'_>>> = BTreeMap::new();
+    let mut last: BTreeMap<(Time, Time), Vec<PoolOutcomes<'_>>> = BTreeMap::new();
     for Past { pool, windows, .. } in &status.history {
         let Some(window) = windows.last() else { continue };
-        last.entry((window.opens_at, window.closes_at)).or_default().push(OfPool { pool, tally: &window.tally, held: window.held });
+        last.entry((window.opens_at, window.closes_at)).or_default().push(PoolOutcomes { pool, tally: &window.tally, held: window.held });
     }
     let mut lines = Vec::new();
     for ((opens, closes), pools) in &last {
@@ -169,26 +170,27 @@ fn past(status: &Status) -> Vec<Styled> {
             if last.len() > 1 { format!(" of {}", first_of(pools.iter().map(|of| of.pool), NAMED, [", "; 2])) } else { String::new() };
         let mut windows = status.history.iter().filter_map(|past| past.windows.last());
         let once = if windows.any(|window| window.once && window.closes_at == *closes) { " (one-off)" } else { "" };
-        let lead = format!("Last window{names}{once}, {}", calendar.stretch(*opens, *closes));
+        let lead = format!("Last window{names}{once}, {}", calendar.time_range(*opens, *closes));
         lines.push(outcomes_of(&lead, pools, calendar).unwrap_or(Styled::plain(format!("{lead}: no node was replaced."))));
     }
-    let since: Vec<OfPool<'_>> = status.history.iter().map(|past| OfPool { pool: &past.pool, tally: &past.current, held: 0 }).collect();
+    let since: Vec<PoolOutcomes<'_>> =
+        status.history.iter().map(|past| PoolOutcomes { pool: &past.pool, tally: &past.current, held: 0 }).collect();
     lines.extend(outcomes_of(if last.is_empty() { "So far" } else { "Since then" }, &since, calendar));
     let gaps = status.history.iter().flat_map(|past| &past.gaps).filter(|gap| status.now - gap.to < RECENT);
     let gaps: Vec<&Gap> = BTreeSet::from_iter(gaps).into_iter().rev().collect();
     if !gaps.is_empty() {
-        let gaps = first_of(gaps.iter().map(|gap| calendar.stretch(gap.from, gap.to)), 3, ["; "; 2]);
-        lines.push(Styled(format!("Missed passes: {gaps}."), Tone::Doubtful));
+        let gaps = first_of(gaps.iter().map(|gap| calendar.time_range(gap.from, gap.to)), 3, ["; "; 2]);
+        lines.push(Styled(format!("Missed passes: {gaps}."), Tone::Warning));
     }
     lines
 }
 
 /// Returns a line with `lead` and the NodePools' outcomes, highlighted if a node expired. Returns `None` if nothing
 /// happened.
-fn outcomes_of(lead: &str, pools: &[OfPool<'_>], calendar: Calendar) -> Option<Styled> {
-    let words = outcomes::words(pools)?;
-    Some(match pools.iter().flat_map(|of| outcomes::lost(of.tally)).filter_map(|nodes| nodes.last).max() {
-        Some(at) => Styled(format!("{lead}: {words}. The last expiration was on {}.", calendar.moment(at)), Tone::Bad),
+fn outcomes_of(lead: &str, pools: &[PoolOutcomes<'_>], calendar: Calendar) -> Option<Styled> {
+    let words = outcomes::summarize(pools)?;
+    Some(match pools.iter().flat_map(|of| outcomes::expired_nodes(of.tally)).filter_map(|nodes| nodes.last).max() {
+        Some(at) => Styled(format!("{lead}: {words}. The last expiration was on {}.", calendar.date_time(at)), Tone::Bad),
         None => Styled::plain(format!("{lead}: {words}.")),
     })
 }

@@ -9,7 +9,7 @@ use crate::{
     rotation::decide::{decide, schedules},
 };
 
-const SCREEN: Screen = Screen { width: Some(120), height: None, colour: false, headers: true };
+const SCREEN: Screen = Screen { width: Some(120), height: None, color: false, headers: true };
 
 fn status(lease: Result<Option<Record>, String>) -> Status {
     let look = fixture::look();
@@ -23,7 +23,7 @@ fn lease(holder: &str, clock: &str, last: Option<LastPass>) -> Result<Option<Rec
 }
 
 fn told(status: &Status, format: Format, screen: Screen) -> String {
-    render(status, format, screen, Reader { now: fixture::at(fixture::NOW), zone: "America/New_York".parse().ok() })
+    render(status, format, screen, TimeFormatter { now: fixture::at(fixture::NOW), zone: "America/New_York".parse().ok() })
 }
 
 #[test]

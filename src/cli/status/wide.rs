@@ -10,7 +10,7 @@ use crate::{
         time::{Time, parse_annotation, to_annotation},
     },
     cli::{
-        relative_time::{Reader, distance, short},
+        relative_time::{TimeFormatter, relative_to, short_duration},
         screen::{Screen, Styled, Tone, or_dash},
     },
     kube::lease::{LastPass, freezes::Freeze},
@@ -18,7 +18,7 @@ use crate::{
 
 /// Renders the wide output below the headline: rotations in flight, failed NodeClaims, notes, freezes, totals and
 /// passes.
-pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
+pub fn text(status: &Status, screen: Screen, reader: TimeFormatter) -> String {
     let now = status.now;
     // A narrow terminal only gets relative times.
     let reader = Some(reader).filter(|_| !screen.is_narrow());
@@ -30,7 +30,7 @@ pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
         let line = format!(
             "{} is waiting: {}",
             screen.paint(&flight.pool, Tone::Strong),
-            screen.paint(&status.calendar.retell(&flight.waiting_for), drain(flight).1)
+            screen.paint(&status.calendar.localize_timestamps(&flight.waiting_for), drain(flight).1)
         );
         let _ = writeln!(text, "{}", screen.wrap(&line, 2));
     }
@@ -44,7 +44,7 @@ pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
         due.map(|of| (&of.pool, of.due.iter().map(|(reason, count)| format!("{count} due by {reason}")).collect::<Vec<_>>().join(", ")));
     let held = status.held.iter().map(|held| (&held.pool, held.why.clone()));
     for (index, (pool, words)) in due.chain(held).chain(status.notes.iter().map(|note| (&note.pool, note.message.clone()))).enumerate() {
-        let line = format!("{}: {}", screen.paint(pool, Tone::Strong), status.calendar.retell(&words));
+        let line = format!("{}: {}", screen.paint(pool, Tone::Strong), status.calendar.localize_timestamps(&words));
         let _ = writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, screen.wrap(&line, 2));
     }
     text.push_str(&freezes(status, screen));
@@ -63,9 +63,11 @@ pub fn freezes(status: &Status, screen: Screen) -> String {
     let mut pools: BTreeMap<Freeze, Vec<&str>> = BTreeMap::new();
     status.freezes.iter().for_each(|frozen| pools.entry(frozen.freeze).or_default().push(&frozen.pool));
     let paragraph = |(freeze, pools): (Freeze, Vec<&str>)| {
-        let (pools, until) =
-            (if freeze.all { "All NodePools".into() } else { pools.join(", ") }, status.calendar.retell(&to_annotation(freeze.until)));
-        let words = match freeze.removed_at.map(|removed| distance(removed, status.now)) {
+        let (pools, until) = (
+            if freeze.all { "All NodePools".into() } else { pools.join(", ") },
+            status.calendar.localize_timestamps(&to_annotation(freeze.until)),
+        );
+        let words = match freeze.removed_at.map(|removed| relative_to(removed, status.now)) {
             Some(ago) => screen.paint(&format!("the freeze until {until} was removed early, {ago}."), Tone::Bad),
             None => format!("frozen until {until}."),
         };
@@ -78,13 +80,13 @@ pub fn freezes(status: &Status, screen: Screen) -> String {
 fn drain(flight: &Flight) -> (&'static str, Tone) {
     match (flight.stuck, flight.blocked) {
         (true, _) => (", stuck", Tone::Bad),
-        (false, true) => (", blocked", Tone::Doubtful),
+        (false, true) => (", blocked", Tone::Warning),
         (false, false) => ("", Tone::Plain),
     }
 }
 
 /// Returns the table row for a rotation in flight.
-fn flight(flight: &Flight, now: Time, reader: Option<Reader>) -> Vec<Styled> {
+fn flight(flight: &Flight, now: Time, reader: Option<TimeFormatter>) -> Vec<Styled> {
     let (trouble, tone) = drain(flight);
     let state = if flight.replaced { "replaced" } else { flight.state.name() };
     vec![
@@ -102,7 +104,7 @@ fn flight(flight: &Flight, now: Time, reader: Option<Reader>) -> Vec<Styled> {
 }
 
 /// Returns the table row for a failed NodeClaim, including when it is retried.
-fn failed(failed: &Failed, now: Time, reader: Option<Reader>) -> Vec<Styled> {
+fn failed(failed: &Failed, now: Time, reader: Option<TimeFormatter>) -> Vec<Styled> {
     let again = match (failed.backoff_until, failed.state) {
         (None, State::Failed) => Styled::plain("at the next opportunity"),
         (None, _) => Styled::plain("never"),
@@ -111,7 +113,7 @@ fn failed(failed: &Failed, now: Time, reader: Option<Reader>) -> Vec<Styled> {
     vec![
         Styled(failed.pool.clone(), Tone::Strong),
         Styled::plain(&failed.claim),
-        Styled(failed.state.name().into(), Tone::Doubtful),
+        Styled(failed.state.name().into(), Tone::Warning),
         Styled::plain(failed.attempts),
         moment(failed.failed_at, now, None),
         again,
@@ -121,7 +123,7 @@ fn failed(failed: &Failed, now: Time, reader: Option<Reader>) -> Vec<Styled> {
 
 /// Returns the table row with a NodePool's totals.
 fn outcomes(of: &OfPool, now: Time) -> Vec<Styled> {
-    let bad = |count| Styled::count(count, Tone::Doubtful);
+    let bad = |count| Styled::count(count, Tone::Warning);
     vec![
         Styled(of.pool.clone(), Tone::Strong),
         Styled::plain(of.outcomes.success),
@@ -136,13 +138,13 @@ fn outcomes(of: &OfPool, now: Time) -> Vec<Styled> {
 }
 
 /// Returns a table cell with a time in the user's zone, or only relative to now if `reader` is `None`.
-fn moment(time: Option<Time>, now: Time, reader: Option<Reader>) -> Styled {
-    or_dash(time.map(|time| reader.map_or_else(|| distance(time, now), |reader| reader.here(time))))
+fn moment(time: Option<Time>, now: Time, reader: Option<TimeFormatter>) -> Styled {
+    or_dash(time.map(|time| reader.map_or_else(|| relative_to(time, now), |reader| reader.local_time(time))))
 }
 
 /// Describes whether a pass is running, how the last one ended, and whether the next one is overdue.
 pub fn passes(status: &Status, screen: Screen) -> String {
-    let (passes, ago) = (&status.passes, |time| distance(time, status.now));
+    let (passes, ago) = (&status.passes, |time| relative_to(time, status.now));
     let mut sentences = Vec::new();
     let ended = passes.last.as_ref().and_then(|last| parse_annotation(&last.ended_at)).or(passes.released_at).map(ago);
     match &passes.holder {
@@ -166,16 +168,16 @@ pub fn passes(status: &Status, screen: Screen) -> String {
             sentences.push("Its pauseWhile queries returned no series.".into());
         }
         sentences.extend(events_refused.iter().map(|why| screen.paint(&format!("Passes can't write Events: {why}."), Tone::Bad)));
-        sentences.extend(late.iter().map(|late| screen.paint(&format!("{late}."), Tone::Doubtful)));
+        sentences.extend(late.iter().map(|late| screen.paint(&format!("{late}."), Tone::Warning)));
     }
     if let Some(trouble) = &passes.trouble {
         let renewed = passes.renewed.map(|renewed| format!(" (started {})", ago(renewed))).unwrap_or_default();
         let mut rest = trouble.chars();
         let first: String = rest.next().into_iter().flat_map(char::to_uppercase).collect();
-        sentences.push(screen.paint(&format!("{first}{}{renewed}.", rest.as_str()), Tone::Doubtful));
+        sentences.push(screen.paint(&format!("{first}{}{renewed}.", rest.as_str()), Tone::Warning));
     }
     if passes.overdue_since.is_some() {
-        let question = format!("A pass should start every {}: check the CronJob and the logs of its Pods.", short(status.cadence));
+        let question = format!("A pass should start every {}: check the CronJob and the logs of its Pods.", short_duration(status.cadence));
         sentences.push(screen.paint(&question, Tone::Bad));
     }
     sentences.join(" ")

@@ -9,7 +9,7 @@ const FORM: &str = "specify days, hours and a time zone, such as \"Wed,Sat 02:00
 
 /// Parses text such as `Wed,Sat 02:00-06:00 Europe/Berlin` or `every night 1:00 to 5:00 utc` into a JSON entry of
 /// `maintenanceWindows`.
-pub fn entry(text: &str) -> Result<Value, String> {
+pub fn parse_window(text: &str) -> Result<Value, String> {
     let text = text.replace(" to ", "-").replace('–', "-");
     let text = text.split('-').map(str::trim).collect::<Vec<_>>().join("-");
     let (days, rest) = text.split_at(text.find(|letter: char| letter.is_ascii_digit()).ok_or(FORM)?);
@@ -18,13 +18,13 @@ pub fn entry(text: &str) -> Result<Value, String> {
         [hours, zone] => (hours, zone),
         _ => return Err(FORM.into()),
     };
-    let (start, end) = two_digits(hours)?;
+    let (start, end) = parse_hours(hours)?;
     let zone = Zone::in_any_case(zone).map_or(zone, |zone| zone.name());
     let words = days.split([' ', ',']).filter(|word| !["", "every", "and"].contains(&word.to_lowercase().as_str()));
-    let mut days: Vec<String> = words.flat_map(days_of).collect();
+    let mut days: Vec<String> = words.flat_map(parse_days).collect();
     // In "every Saturday night", the last word may mean Saturday or Sunday.
     if days.len() == 1 && ["day", "night"].contains(&days[0].to_lowercase().as_str()) && text.to_lowercase().starts_with("every") {
-        days = days_of("daily");
+        days = parse_days("daily");
     }
     if days.is_empty() {
         return Err(FORM.into());
@@ -34,7 +34,7 @@ pub fn entry(text: &str) -> Result<Value, String> {
 
 /// Splits a range such as `1:00-5:00` into its start and end as `HH:MM`. Fails if a one-digit end could mean the
 /// afternoon.
-fn two_digits(hours: &str) -> Result<(String, String), String> {
+fn parse_hours(hours: &str) -> Result<(String, String), String> {
     let typed = hours.split_once('-').ok_or(FORM)?;
     let [start, end] = [typed.0, typed.1].map(|time| if time.find(':') == Some(1) { format!("0{time}") } else { time.to_owned() });
     let may_be_afternoon = end != typed.1 && end < start && start.as_str() < "13:00";
@@ -45,7 +45,7 @@ fn two_digits(hours: &str) -> Result<(String, String), String> {
 }
 
 /// Converts a word such as `weekdays` or `Saturday` into items of `days`. An unknown word is returned unchanged.
-fn days_of(word: &str) -> Vec<String> {
+fn parse_days(word: &str) -> Vec<String> {
     let day = |name: &str| name.parse::<Weekday>().or_else(|_| name.trim_end_matches('s').parse()).ok();
     let range = || word.split_once('-').and_then(|(first, last)| Some(format!("{}-{}", day(first)?, day(last)?)));
     match word.to_lowercase().as_str() {
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> String {
-        let entry = entry(text).unwrap();
+        let entry = parse_window(text).unwrap();
         let [start, end, zone] = ["start", "end", "timezone"].map(|field| entry[field].as_str().unwrap().to_owned());
         let days = entry["days"].as_array().unwrap().iter().map(|day| day.as_str().unwrap());
         format!("{} {start}-{end} {zone}", Vec::from_iter(days).join(","))
@@ -90,9 +90,9 @@ mod tests {
     #[test]
     fn a_window_with_two_meanings_or_none_is_not_guessed() {
         for text in ["", "daily", "01:00-05:00", "every 01:00-05:00", "daily 01:00", "daily 01:00-05:00 UTC always"] {
-            assert_eq!(entry(text), Err(FORM.into()), "{text}");
+            assert_eq!(parse_window(text), Err(FORM.into()), "{text}");
         }
-        assert!(entry("weekdays 9:00-5:00").unwrap_err().starts_with("9:00-5:00 could end in the afternoon"));
+        assert!(parse_window("weekdays 9:00-5:00").unwrap_err().starts_with("9:00-5:00 could end in the afternoon"));
         // The reader of policies refuses these words by name.
         assert_eq!(read("every Saturday night 1-5 PST"), "Sat,night 1-5 PST");
     }

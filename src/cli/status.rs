@@ -31,7 +31,7 @@ mod wide;
 use model::Status;
 
 /// The refresh interval of `--watch`.
-const PAUSE: Duration = Duration::from_secs(2);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 /// How many nodes have their Pods checked in a NodePool that is restarting or drifted. Held nodes are the oldest that
 /// remain.
 const CHECKED: usize = 20;
@@ -82,13 +82,13 @@ pub struct StatusArgs {
 pub fn run(args: StatusArgs) -> ExitCode {
     let contexts = &args.reach.connection.context;
     if contexts.len() > 1 || contexts.iter().any(|name| name.contains('*')) {
-        return connection::run_interactive(async |stop| of_many(&args, stop).await);
+        return connection::run_interactive(async |stop| show_clusters(&args, stop).await);
     }
-    args.reach.run(async |reached| of_one(&args, reached).await)
+    args.reach.run(async |reached| show_cluster(&args, reached).await)
 }
 
 /// Reads one cluster, and builds the status of the selected NodePools.
-async fn read(only: &PoolFilterArgs, reached: &Connection) -> Result<Status, CommandError> {
+async fn read_status(only: &PoolFilterArgs, reached: &Connection) -> Result<Status, CommandError> {
     let (mut look, lease, config) = reached.look(only, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
     let rolling: Vec<String> = look.view.pools.keys().filter(|pool| history::has_rollout(&look.view, pool)).cloned().collect();
     let depth = |pool: &str| if rolling.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
@@ -98,51 +98,51 @@ async fn read(only: &PoolFilterArgs, reached: &Connection) -> Result<Status, Com
         // No decision needs the Namespaces here, but `status` reports a label that has no effect.
         reached.unchecked_session().read(&mut look.view, &[Need::RolloutNamespaces].into()).await;
     }
-    Ok(Status::of(&look, &forecasts, lease.map_err(|failure| failure.to_string()), &config))
+    Ok(Status::new(&look, &forecasts, lease.map_err(|failure| failure.to_string()), &config))
 }
 
 /// Prints one row for each selected cluster, repeatedly with `--watch`, and returns the exit code.
-async fn of_many(args: &StatusArgs, stop: &Stop) -> Result<ExitCode, CommandError> {
+async fn show_clusters(args: &StatusArgs, stop: &Stop) -> Result<ExitCode, CommandError> {
     if args.output.output == Format::Name {
         return Err(fail(ExitCode::Usage, "-o name requires a single context, because NodeClaim names don't identify the cluster"));
     }
     loop {
-        let all = clusters::ask(&args.reach, stop, async |reached| read(&args.only, reached).await).await?;
+        let all = clusters::query_all(&args.reach, stop, async |reached| read_status(&args.only, reached).await).await?;
         let screen = Screen::stdout(!args.output.no_headers);
-        let printed = show(args, screen, &clusters::render(&all, args.output.output, screen));
-        if !args.watch || printed != ExitCode::Done || pause(stop).await {
+        let printed = print_update(args, screen, &clusters::render(&all, args.output.output, screen));
+        if !args.watch || printed != ExitCode::Done || wait_for_refresh(stop).await {
             let answers = || all.clusters.iter().map(|cluster| cluster.status.as_ref());
             let is_silent = answers().any(|status| status.is_none());
             return Ok(if is_silent {
                 ExitCode::NotConnected
             } else {
-                ended(args, printed, answers().flatten().any(Status::needs_somebody))
+                exit_code(args, printed, answers().flatten().any(Status::needs_action))
             });
         }
     }
 }
 
 /// Prints one update. With `--watch` on a terminal, it replaces the previous one and is truncated to the screen.
-fn show(args: &StatusArgs, screen: Screen, text: &str) -> ExitCode {
+fn print_update(args: &StatusArgs, screen: Screen, text: &str) -> ExitCode {
     print(&if args.watch && screen.width.is_some() { format!("{CLEAR}{}", screen.truncate_to_height(text)) } else { text.into() })
 }
 
 /// Returns the failure code if `--exit-code` is set and action is needed, and `printed` otherwise.
-fn ended(args: &StatusArgs, printed: ExitCode, needs_somebody: bool) -> ExitCode {
+fn exit_code(args: &StatusArgs, printed: ExitCode, needs_somebody: bool) -> ExitCode {
     if args.exit_code && needs_somebody { ExitCode::Failed } else { printed }
 }
 
 /// Prints the status of a single cluster, repeatedly with `--watch`, and returns the exit code.
-async fn of_one(args: &StatusArgs, reached: &Connection) -> Result<ExitCode, CommandError> {
+async fn show_cluster(args: &StatusArgs, reached: &Connection) -> Result<ExitCode, CommandError> {
     let stop = &reached.terms.stop;
     let mut shown = false;
     loop {
-        let status = match read(&args.only, reached).await {
+        let status = match read_status(&args.only, reached).await {
             Ok(status) => Status { context: args.reach.connection.context.first().cloned(), ..status },
             // After the first success, `--watch` prints a failure and continues.
             Err(ended) if shown && stop.requested().is_none() => {
                 ended.report();
-                pause(stop).await;
+                wait_for_refresh(stop).await;
                 continue;
             }
             Err(ended) => return Err(ended),
@@ -150,17 +150,17 @@ async fn of_one(args: &StatusArgs, reached: &Connection) -> Result<ExitCode, Com
         // The terminal may have been resized.
         let screen = Screen::stdout(!args.output.no_headers);
         let text = render(&status, args.output.output, screen, TimeFormatter { now: status.now, zone: Some(status.calendar.zone) });
-        let printed = show(args, screen, &text);
+        let printed = print_update(args, screen, &text);
         shown = true;
-        if !args.watch || printed != ExitCode::Done || pause(stop).await {
-            return Ok(ended(args, printed, status.needs_somebody()));
+        if !args.watch || printed != ExitCode::Done || wait_for_refresh(stop).await {
+            return Ok(exit_code(args, printed, status.needs_action()));
         }
     }
 }
 
 /// Waits for the next refresh of `--watch`. Returns `true` if a signal arrived first.
-async fn pause(stop: &Stop) -> bool {
-    tokio::time::timeout(PAUSE, stop.wait()).await.is_ok()
+async fn wait_for_refresh(stop: &Stop) -> bool {
+    tokio::time::timeout(REFRESH_INTERVAL, stop.wait()).await.is_ok()
 }
 
 /// Renders the status in the requested output format.
@@ -169,9 +169,9 @@ pub fn render(status: &Status, format: Format, screen: Screen, reader: TimeForma
         Format::Json => to_json_or_yaml(status, false),
         Format::Yaml => to_json_or_yaml(status, true),
         Format::Name => status.in_flight.iter().map(|flight| format!("nodeclaim.karpenter.sh/{}\n", flight.claim)).collect(),
-        Format::Table => summary::text(status, screen),
-        Format::Wide if screen.headers => summary::headline(status, screen) + "\n" + &wide::text(status, screen, reader),
-        Format::Wide => wide::text(status, screen, reader),
+        Format::Table => summary::render(status, screen),
+        Format::Wide if screen.headers => summary::headline(status, screen) + "\n" + &wide::render(status, screen, reader),
+        Format::Wide => wide::render(status, screen, reader),
     }
 }
 

@@ -17,18 +17,18 @@ use crate::{
 };
 
 /// The time limit for one cluster, unless `--request-timeout` is set. Its exec plugin has a separate limit.
-const PATIENCE: Duration = Duration::from_secs(15);
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Serialize)]
 pub struct Clusters {
     /// The clusters, the most serious first.
-    pub clusters: Vec<Cluster>,
+    pub clusters: Vec<ClusterStatus>,
 }
 
 #[derive(Serialize)]
-pub struct Cluster {
+pub struct ClusterStatus {
     pub context: String,
-    pub state: State,
+    pub state: ClusterState,
     /// The reason why the status couldn't be read.
     pub error: Option<String>,
     pub status: Option<Status>,
@@ -36,7 +36,7 @@ pub struct Cluster {
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum State {
+pub enum ClusterState {
     Fine,
     /// `freeze --all` is in effect, and nothing else is wrong.
     Frozen,
@@ -45,13 +45,13 @@ pub enum State {
     NoAnswer,
 }
 
-impl State {
+impl ClusterState {
     /// Classifies a cluster that responded as fine, frozen, or in need of action.
-    fn of(status: &Status) -> Self {
-        let has_other_trouble = status.passes.need_somebody() || status.needs_you.iter().any(|need| need.reason != FROZEN);
-        match status.freeze_of_all() {
+    fn from_status(status: &Status) -> Self {
+        let has_other_trouble = status.passes.need_action() || status.needs_you.iter().any(|need| need.reason != FROZEN);
+        match status.cluster_freeze_end() {
             Some(_) if !has_other_trouble => Self::Frozen,
-            _ if status.needs_somebody() => Self::NeedsYou,
+            _ if status.needs_action() => Self::NeedsYou,
             _ => Self::Fine,
         }
     }
@@ -71,7 +71,7 @@ impl State {
 
 /// Calls `read` for all selected contexts in parallel, and returns the results, the most serious first. A cluster that
 /// fails or times out gets an entry with its error.
-pub async fn ask(
+pub async fn query_all(
     reach: &ClusterAccessArgs,
     stop: &Stop,
     read: impl AsyncFn(&Connection) -> Result<Status, CommandError>,
@@ -79,7 +79,7 @@ pub async fn ask(
     let connection = &reach.connection;
     let names =
         contexts(connection.kubeconfig.as_deref(), &connection.context).map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
-    let patience = connection.request_timeout.map_or(PATIENCE, |timeout| timeout * 2);
+    let patience = connection.request_timeout.map_or(CLUSTER_TIMEOUT, |timeout| timeout * 2);
     let status_of = async |context: &String| {
         let mut reach = reach.clone();
         reach.connection.context = vec![context.clone()];
@@ -96,20 +96,20 @@ pub async fn ask(
     };
     let answers = join_all(names.iter().map(status_of)).await;
     let cluster = |(context, answer): (String, Result<Status, CommandError>)| match answer {
-        Ok(status) => Cluster { context, state: State::of(&status), error: None, status: Some(status) },
+        Ok(status) => ClusterStatus { context, state: ClusterState::from_status(&status), error: None, status: Some(status) },
         Err(ended) => {
-            let state = if ended.is_not_installed { State::NotInstalled } else { State::NoAnswer };
-            Cluster { context, state, error: Some(ended.why), status: None }
+            let state = if ended.is_not_installed { ClusterState::NotInstalled } else { ClusterState::NoAnswer };
+            ClusterStatus { context, state, error: Some(ended.why), status: None }
         }
     };
     let mut clusters = Vec::from_iter(names.into_iter().zip(answers).map(cluster));
-    clusters.sort_by_key(|cluster| Reverse(cluster.gravity()));
+    clusters.sort_by_key(|cluster| Reverse(cluster.severity()));
     Ok(Clusters { clusters })
 }
 
 /// The sort key of clusters, from the least to the most serious.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Gravity {
+enum Severity {
     Fine,
     Frozen,
     NeedsYou(usize),
@@ -117,15 +117,15 @@ enum Gravity {
     PodsAreDown,
 }
 
-impl Cluster {
+impl ClusterStatus {
     /// Returns how serious the cluster's state is, for sorting.
-    fn gravity(&self) -> Gravity {
+    fn severity(&self) -> Severity {
         match &self.status {
-            None => Gravity::Unknown,
-            Some(status) if !status.not_back.is_empty() => Gravity::PodsAreDown,
-            Some(status) if status.needs_somebody() => Gravity::NeedsYou(status.needs_you.len()),
-            Some(_) if self.state == State::Frozen => Gravity::Frozen,
-            Some(_) => Gravity::Fine,
+            None => Severity::Unknown,
+            Some(status) if !status.not_back.is_empty() => Severity::PodsAreDown,
+            Some(status) if status.needs_action() => Severity::NeedsYou(status.needs_you.len()),
+            Some(_) if self.state == ClusterState::Frozen => Severity::Frozen,
+            Some(_) => Severity::Fine,
         }
     }
 
@@ -136,9 +136,9 @@ impl Cluster {
         let Some(status) = &self.status else {
             return vec![name, self.state.cell(), or_dash(None::<usize>), or_dash(self.error.as_ref())];
         };
-        let needs = summary::needs(status, screen);
+        let needs = summary::describe_problems(status, screen);
         let more = if needs.len() > 1 { format!(" (and {} more)", needs.len() - 1) } else { String::new() };
-        let frozen = || Some(format!("until {}", status.calendar.date_time_with_zone(status.freeze_of_all()?)));
+        let frozen = || Some(format!("until {}", status.calendar.date_time_with_zone(status.cluster_freeze_end()?)));
         let why = needs.first().map(|first| format!("{first}{more}")).or_else(frozen);
         vec![name, self.state.cell(), Styled::plain(status.in_flight.len()), or_dash(why)]
     }
@@ -151,8 +151,9 @@ pub fn render(all: &Clusters, format: Format, screen: Screen) -> String {
     }
     let rows = all.clusters.iter().map(|cluster| cluster.row(screen)).collect();
     let table = screen.table_or_list(&["CONTEXT", "STATE", "IN FLIGHT", "DETAILS"], rows, &[]);
-    let [silent, absent] = [State::NoAnswer, State::NotInstalled].map(|state| all.clusters.iter().filter(|one| one.state == state).count());
-    let needy = all.clusters.iter().filter_map(|cluster| cluster.status.as_ref()).filter(|status| status.needs_somebody()).count();
+    let [silent, absent] =
+        [ClusterState::NoAnswer, ClusterState::NotInstalled].map(|state| all.clusters.iter().filter(|one| one.state == state).count());
+    let needy = all.clusters.iter().filter_map(|cluster| cluster.status.as_ref()).filter(|status| status.needs_action()).count();
     let total = counted(all.clusters.len(), "cluster", "clusters");
     let lacking = if absent > 0 { format!(" noderotation is not installed in {absent}.") } else { String::new() };
     let headline = match (needy, silent, absent) {

@@ -18,7 +18,7 @@ use crate::{
 
 /// The recorded windows and missed passes of one NodePool.
 #[derive(Serialize)]
-pub struct Past {
+pub struct PoolHistory {
     pub pool: String,
     /// The recorded windows, the oldest first.
     pub windows: Vec<Window>,
@@ -52,14 +52,14 @@ pub fn has_rollout(view: &View, pool: &str) -> bool {
 }
 
 /// Returns the history of each governed NodePool, and the progress of its restarts and drift replacements.
-pub fn of(Look { view, decision, now }: &Look, forecasts: &Forecasts) -> (Vec<Past>, Vec<Progress>) {
+pub fn collect(Look { view, decision, now }: &Look, forecasts: &Forecasts) -> (Vec<PoolHistory>, Vec<Progress>) {
     let mut pasts = Vec::new();
     let mut progress = Vec::new();
     for (pool, _) in decision.steps.iter().filter(|(_, step)| step.assessment.governed) {
         let history = view.pools.get(pool).and_then(|pool| History::of(&pool.metadata));
         let Some((History { windows, current, gaps, rollouts, .. }, forecast)) = history.zip(forecasts.get(pool)) else { continue };
-        progress.extend(rollouts.iter().map(|rollout| Progress::of(pool, rollout, view, forecast, *now)));
-        pasts.push(Past { pool: pool.clone(), windows, current, gaps });
+        progress.extend(rollouts.iter().map(|rollout| Progress::new(pool, rollout, view, forecast, *now)));
+        pasts.push(PoolHistory { pool: pool.clone(), windows, current, gaps });
     }
     (pasts, progress)
 }
@@ -67,7 +67,7 @@ pub fn of(Look { view, decision, now }: &Look, forecasts: &Forecasts) -> (Vec<Pa
 impl Progress {
     /// Counts the finished and remaining nodes of a restart or drift replacement, and estimates its end from the
     /// forecast.
-    fn of(pool: &str, rollout: &Rollout, view: &View, forecast: &Forecast, now: Time) -> Self {
+    fn new(pool: &str, rollout: &Rollout, view: &View, forecast: &Forecast, now: Time) -> Self {
         let goes_on = rollout.ended_at.is_none();
         let belongs = |node: &&Node| goes_on && view.claims.get(&node.claim).is_some_and(|claim| is_left(rollout, claim));
         let left: Vec<&Node> = forecast.nodes.iter().filter(belongs).collect();

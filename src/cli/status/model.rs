@@ -6,7 +6,7 @@ use chrono::{SubsecRound, TimeDelta};
 use serde::Serialize;
 
 use super::{
-    history::{self, Past, Progress},
+    history::{self, PoolHistory, Progress},
     problems::{self, Note},
 };
 use crate::{
@@ -62,22 +62,22 @@ pub struct Status {
     pub passes: Passes,
     /// Workloads that have not recovered after a drain, and NodePools whose new nodes are bad.
     pub not_back: Vec<Note>,
-    pub in_flight: Vec<Flight>,
+    pub in_flight: Vec<RotationStatus>,
     /// NodeClaims whose last attempt failed, or that were deleted outside noderotation during it.
-    pub failed: Vec<Failed>,
+    pub failed: Vec<FailedClaim>,
     /// NodeClaims that are due, and whose nodes can't be drained now.
-    pub held: Vec<Held>,
+    pub held: Vec<HeldClaim>,
     /// Notes on restarts, pauses, problems with marks or drift, and a Namespace label that has no effect.
     pub notes: Vec<Note>,
     /// Active freezes, and those that were removed early.
-    pub freezes: Vec<Frozen>,
+    pub freezes: Vec<FrozenPool>,
     /// The totals of each governed NodePool.
-    pub outcomes: Vec<OfPool>,
+    pub outcomes: Vec<PoolTotals>,
     /// NodePool problems that persist until a user acts, the most serious first.
     pub needs_you: Vec<Note>,
     /// The progress of NodePool restarts and drift replacements.
     pub rollouts: Vec<Progress>,
-    pub history: Vec<Past>,
+    pub history: Vec<PoolHistory>,
     #[serde(skip)]
     pub calendar: Calendar,
     #[serde(skip)]
@@ -114,7 +114,7 @@ pub struct Passes {
 /// A rotation in flight.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Flight {
+pub struct RotationStatus {
     pub pool: String,
     pub claim: String,
     pub node: Option<String>,
@@ -146,7 +146,7 @@ pub struct Flight {
 /// A NodeClaim whose last attempt failed, or that was deleted outside noderotation during it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Failed {
+pub struct FailedClaim {
     pub pool: String,
     pub claim: String,
     pub state: State,
@@ -160,7 +160,7 @@ pub struct Failed {
 
 /// A due NodeClaim whose node can't be drained now.
 #[derive(Serialize)]
-pub struct Held {
+pub struct HeldClaim {
     pub pool: String,
     pub claim: String,
     /// The Pods that hold it, and the remedy.
@@ -170,7 +170,7 @@ pub struct Held {
 /// The totals and latest outcomes of one NodePool.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct OfPool {
+pub struct PoolTotals {
     pub pool: String,
     #[serde(flatten)]
     pub outcomes: Outcomes,
@@ -186,7 +186,7 @@ pub struct OfPool {
 
 /// The freeze that applies to one NodePool.
 #[derive(Serialize)]
-pub struct Frozen {
+pub struct FrozenPool {
     pub pool: String,
     #[serde(flatten)]
     pub freeze: Freeze,
@@ -194,7 +194,7 @@ pub struct Frozen {
 
 impl Status {
     /// Builds the status from a pass's view and decision, the forecasts, and the result of reading the Lease.
-    pub fn of(
+    pub fn new(
         look @ Look { view, decision, now }: &Look,
         forecasts: &Forecasts,
         lease: Result<Option<Record>, String>,
@@ -202,35 +202,38 @@ impl Status {
     ) -> Self {
         let now = now.trunc_subsecs(0);
         let steps = &decision.steps;
-        let in_flight: Vec<_> =
-            steps.values().flat_map(|step| step.assessment.flights().map(|flight| Flight::of(view, step, flight.clone(), now))).collect();
+        let in_flight: Vec<_> = steps
+            .values()
+            .flat_map(|step| step.assessment.flights().map(|flight| RotationStatus::new(view, step, flight.clone(), now)))
+            .collect();
         let notes = steps.values().flat_map(Step::events).filter(|notice| {
             let is_noted = NOTED.iter().any(|reason| notice.is(*reason)) || notice.reason == Code::PaceLimited.name();
             is_noted && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
         });
         // Without the Lease, the flags of the passes are unknown.
-        let notes = notes.map(Note::of).chain(label_without_effect(view, config).filter(|_| lease.is_ok())).collect();
+        let notes = notes.map(Note::from_notice).chain(label_without_effect(view, config).filter(|_| lease.is_ok())).collect();
         let outages = [Reason::NewNodesBad, Reason::WorkloadNotBack].into_iter();
         let outages = outages.flat_map(|reason| steps.values().flat_map(Step::events).filter(move |notice| notice.is(reason)));
-        let not_back = outages.map(Note::of).chain(problems::down_by_force(look)).collect();
+        let not_back = outages.map(Note::from_notice).chain(problems::outages_after_forced_drains(look)).collect();
         let mut failed = Vec::new();
         for (name, step) in steps {
             let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));
             let claims =
                 view.claims_of(name).filter(|claim| step.assessment.in_flight.iter().all(|flight| flight.claim != claim.metadata.name));
-            failed.extend(claims.filter_map(|claim| Failed::of(view.pools.get(name)?, claim, policy, now, config)));
+            failed.extend(claims.filter_map(|claim| FailedClaim::from_claim(view.pools.get(name)?, claim, policy, now, config)));
         }
         let held = steps.values().flat_map(Step::events).filter(|notice| notice.is(Reason::NodeHeld));
-        let held =
-            held.map(|notice| Held { pool: notice.pool.clone(), claim: notice.subject.clone(), why: notice.message.clone() }).collect();
+        let held = held
+            .map(|notice| HeldClaim { pool: notice.pool.clone(), claim: notice.subject.clone(), why: notice.message.clone() })
+            .collect();
         let governed = steps.iter().filter(|(_, step)| step.assessment.governed);
-        let outcomes = governed.map(|(name, step)| OfPool::of(view, name, &step.assessment)).collect();
+        let outcomes = governed.map(|(name, step)| PoolTotals::new(view, name, &step.assessment)).collect();
         let freezes = lease.clone().ok().flatten().unwrap_or_default().freezes_seen.updated(view, now).0.into_iter();
-        let freezes = freezes.filter(|(pool, _)| steps.contains_key(pool)).map(|(pool, freeze)| Frozen { pool, freeze }).collect();
-        let (history, rollouts) = history::of(look, forecasts);
+        let freezes = freezes.filter(|(pool, _)| steps.contains_key(pool)).map(|(pool, freeze)| FrozenPool { pool, freeze }).collect();
+        let (history, rollouts) = history::collect(look, forecasts);
         Self {
             now,
-            passes: Passes::of(lease, now, config.cadence),
+            passes: Passes::from_lease(lease, now, config.cadence),
             not_back,
             in_flight,
             failed,
@@ -238,7 +241,7 @@ impl Status {
             notes,
             freezes,
             outcomes,
-            needs_you: problems::of(look, forecasts),
+            needs_you: problems::find_all(look, forecasts),
             rollouts,
             history,
             calendar: calendar(look),
@@ -249,17 +252,17 @@ impl Status {
     }
 
     /// Returns whether a user has to act on a problem with a NodePool or with the passes.
-    pub fn needs_somebody(&self) -> bool {
-        !self.needs_you.is_empty() || self.passes.need_somebody()
+    pub fn needs_action(&self) -> bool {
+        !self.needs_you.is_empty() || self.passes.need_action()
     }
 
     /// Returns when the freeze set by `freeze --all` ends, or `None` if there is no such freeze.
-    pub fn freeze_of_all(&self) -> Option<Time> {
+    pub fn cluster_freeze_end(&self) -> Option<Time> {
         self.freezes.iter().map(|frozen| frozen.freeze).find(|freeze| freeze.all && freeze.removed_at.is_none()).map(|freeze| freeze.until)
     }
 
     /// Adapts a pass's message for the screen: formats its timestamps, and replaces NodeClaim names with Node names.
-    pub fn retell(&self, message: &str) -> String {
+    pub fn localize_message(&self, message: &str) -> String {
         let message = self.calendar.localize_timestamps(message).replace(NODE_OF_CLAIM, "NodeClaim");
         let mut parts = message.split("NodeClaim ");
         let mut told = parts.next().unwrap_or_default().to_owned();
@@ -281,13 +284,13 @@ fn label_without_effect(view: &View, config: &Config) -> Option<Note> {
 impl Passes {
     /// Returns whether a user has to act: the last pass failed or couldn't write Events, passes are overdue, or the
     /// Lease is missing or unreadable.
-    pub fn need_somebody(&self) -> bool {
+    pub fn need_action(&self) -> bool {
         let has_failed = self.last.as_ref().is_some_and(|last| last.exit_code != 0 || last.events_refused.is_some());
         has_failed || self.overdue_since.is_some() || (self.trouble.is_some() && self.renewed.is_none())
     }
 
     /// Derives the state of passes from the result of reading the Lease.
-    fn of(lease: Result<Option<Record>, String>, now: Time, cadence: TimeDelta) -> Self {
+    fn from_lease(lease: Result<Option<Record>, String>, now: Time, cadence: TimeDelta) -> Self {
         let whole = |time: Time| time.trunc_subsecs(0);
         let trouble = |trouble| Self { trouble: Some(trouble), ..Self::default() };
         let record = match lease {
@@ -312,9 +315,9 @@ impl Passes {
     }
 }
 
-impl Flight {
+impl RotationStatus {
     /// Builds the entry for a rotation in flight, adding its attempt number, timeout and next action.
-    fn of(view: &View, step: &Step, flight: InFlight, now: Time) -> Self {
+    fn new(view: &View, step: &Step, flight: InFlight, now: Time) -> Self {
         let seen = &step.assessment;
         let claim = view.claims.get(&flight.claim);
         let settings = seen.policy.as_ref().and_then(|policy| view.policies.get(policy)).map(|policy| &policy.settings);
@@ -353,9 +356,9 @@ impl Flight {
     }
 }
 
-impl Failed {
+impl FailedClaim {
     /// Builds the entry for a NodeClaim in the state `failed` or `expired`. Returns `None` for any other state.
-    fn of(pool: &NodePool, claim: &NodeClaim, policy: Option<&Policy>, now: Time, config: &Config) -> Option<Self> {
+    fn from_claim(pool: &NodePool, claim: &NodeClaim, policy: Option<&Policy>, now: Time, config: &Config) -> Option<Self> {
         let state = State::of(&claim.metadata);
         if !matches!(state, State::Failed | State::Expired) {
             return None;
@@ -376,9 +379,9 @@ impl Failed {
     }
 }
 
-impl OfPool {
+impl PoolTotals {
     /// Collects a NodePool's totals, due nodes, and latest success and failure.
-    fn of(view: &View, pool: &str, Assessment { totals, due, .. }: &Assessment) -> Self {
+    fn new(view: &View, pool: &str, Assessment { totals, due, .. }: &Assessment) -> Self {
         let metadata = view.pools.get(pool).map(|pool| &pool.metadata);
         Self {
             pool: pool.into(),

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// The Event reasons that need action, the most serious first.
-const TROUBLE: [Reason; 16] = [
+const PROBLEM_REASONS: [Reason; 16] = [
     Reason::NewNodesBad,
     Reason::WorkloadNotBack,
     Reason::DrainStuck,
@@ -52,7 +52,7 @@ const NAMED: usize = 5;
 /// An expiration within this time needs action. `plan` shows later ones.
 const SOON: TimeDelta = TimeDelta::days(1);
 /// A freeze that ends further in the future than this needs action, because no user will wait for its end.
-const FOR_GOOD: TimeDelta = TimeDelta::days(365);
+const LONG_FREEZE: TimeDelta = TimeDelta::days(365);
 /// The reason of the note about such a freeze.
 pub const FROZEN: &str = "Frozen";
 
@@ -66,22 +66,23 @@ pub struct Note {
 
 impl Note {
     /// Copies the NodePool, reason and message of an Event.
-    pub fn of(notice: &Notice) -> Self {
+    pub fn from_notice(notice: &Notice) -> Self {
         Self { pool: notice.pool.clone(), reason: notice.reason, message: notice.message.clone() }
     }
 }
 
 /// Returns all NodePool problems that need action, the most serious first.
-pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+pub fn find_all(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     let steps = &look.decision.steps;
-    let events =
-        |reason: &Reason| steps.values().flat_map(Step::events).filter(|notice| notice.is(*reason)).map(Note::of).collect::<Vec<_>>();
-    let (root_causes, rest) = TROUBLE.split_at(1);
+    let events = |reason: &Reason| {
+        steps.values().flat_map(Step::events).filter(|notice| notice.is(*reason)).map(Note::from_notice).collect::<Vec<_>>()
+    };
+    let (root_causes, rest) = PROBLEM_REASONS.split_at(1);
     let (outages, others) = rest.split_at(3);
-    let mut needs: Vec<Note> = root_causes.iter().flat_map(events).chain(down_by_force(look)).collect();
+    let mut needs: Vec<Note> = root_causes.iter().flat_map(events).chain(outages_after_forced_drains(look)).collect();
     needs.extend(outages.iter().flat_map(events));
-    needs.extend(steps.values().flat_map(|step| drains_of_others(look, &step.assessment, forecasts)));
-    needs.extend(frozen_for_good(look));
+    needs.extend(steps.values().flat_map(|step| stuck_external_drains(look, &step.assessment, forecasts)));
+    needs.extend(long_freezes(look));
     let mut add = |pool: &String, reason, message| needs.push(Note { pool: pool.clone(), reason, message });
     for (pool, error) in &look.decision.errors {
         add(pool, "Unjudged", format!("the NodePool can't be evaluated: {error}"));
@@ -102,13 +103,13 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
         describe::troubles(expiring, forecast::calendar(look)).into_iter().for_each(|Styled(sentence, _)| add(pool, "Expiring", sentence));
     }
     needs.extend(others.iter().flat_map(events));
-    needs.extend(without_policy(look).map(|message| Note { pool: String::new(), reason: "Ungoverned", message }));
+    needs.extend(missing_policy_message(look).map(|message| Note { pool: String::new(), reason: "Ungoverned", message }));
     needs
 }
 
 /// Returns a note for each workload that is down after a forced drain. No Event reports these before `settleTimeout`,
 /// but their PodDisruptionBudget says that they must not be down at all.
-pub fn down_by_force(look: &Look) -> impl Iterator<Item = Note> {
+pub fn outages_after_forced_drains(look: &Look) -> impl Iterator<Item = Note> {
     look.decision.steps.iter().flat_map(|(pool, step)| {
         step.assessment.down_by_force.iter().map(|message| Note {
             pool: pool.clone(),
@@ -119,7 +120,7 @@ pub fn down_by_force(look: &Look) -> impl Iterator<Item = Note> {
 }
 
 /// Returns a note for each stuck drain that noderotation didn't start. Passes only report their own drains.
-fn drains_of_others(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
+fn stuck_external_drains(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
     let note = |node: &Node| {
         let why = node.hangs_on().filter(|_| seen.flights().all(|flight| flight.claim != node.claim))?;
         let claim = look.view.claims.get(&node.claim)?;
@@ -136,9 +137,9 @@ fn drains_of_others(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Ve
 }
 
 /// Returns notes for governed NodePools that are frozen for more than a year. `freeze --all` gets a single note.
-fn frozen_for_good(Look { view, decision, now }: &Look) -> Vec<Note> {
+fn long_freezes(Look { view, decision, now }: &Look) -> Vec<Note> {
     let governed = decision.steps.values().map(|step| &step.assessment).filter(|seen| seen.governed);
-    let frozen = governed.filter_map(|seen| Some((&seen.pool, seen.freeze_until.filter(|until| *until > later(*now, FOR_GOOD))?)));
+    let frozen = governed.filter_map(|seen| Some((&seen.pool, seen.freeze_until.filter(|until| *until > later(*now, LONG_FREEZE))?)));
     let is_by_lease = |pool: &str| view.pools.get(pool).is_some_and(|pool| pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some());
     let (by_lease, single): (Vec<_>, Vec<_>) = frozen.partition(|(pool, _)| is_by_lease(pool));
     let note = |pool: &str, subject: &str, argument: &str, until: Time| {
@@ -152,7 +153,7 @@ fn frozen_for_good(Look { view, decision, now }: &Look) -> Vec<Note> {
 
 /// Returns a message if NodePools seem to lack a policy by mistake: there is no policy at all, or one governs no
 /// NodePool. Otherwise, a NodePool without a policy is assumed to be intentional.
-fn without_policy(Look { view, decision, .. }: &Look) -> Option<String> {
+fn missing_policy_message(Look { view, decision, .. }: &Look) -> Option<String> {
     let alone = Vec::from_iter(decision.steps.iter().filter(|(_, step)| !step.assessment.governed).map(|(pool, _)| pool));
     let used: BTreeSet<&String> =
         view.pools.values().flat_map(|pool| governing(&view.policies, &pool.metadata.labels)).map(|policy| &policy.name).collect();

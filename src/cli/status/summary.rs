@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 
 use super::{
-    history::{Past, Progress},
-    model::{Flight, Status},
+    history::{PoolHistory, Progress},
+    model::{RotationStatus, Status},
     problems::Note,
     wide,
 };
@@ -32,13 +32,13 @@ const RECENT: TimeDelta = TimeDelta::days(7);
 const NAMED: usize = 10;
 
 /// Renders the whole default screen of `status`.
-pub fn text(status: &Status, screen: Screen) -> String {
+pub fn render(status: &Status, screen: Screen) -> String {
     let mut text = headline(status, screen);
-    let rows = in_pools(status).into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), sentence]).collect();
+    let rows = activity_rows(status).into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), sentence]).collect();
     let work = Screen { headers: false, ..screen }.table_or_list(&["", ""], rows, &[]);
-    let passes = Some(wide::passes(status, screen)).filter(|_| !status.passes.need_somebody());
+    let passes = Some(wide::describe_passes(status, screen)).filter(|_| !status.passes.need_action());
     let passes = passes.map(|passes| screen.wrap(&passes, 0) + "\n").unwrap_or_default();
-    for part in [work, screen.lines(&past(status)), wide::freezes(status, screen).trim_start().into(), passes] {
+    for part in [work, screen.lines(&describe_history(status)), wide::render_freezes(status, screen).trim_start().into(), passes] {
         if !part.is_empty() {
             text += &format!("\n{part}");
         }
@@ -47,19 +47,19 @@ pub fn text(status: &Status, screen: Screen) -> String {
 }
 
 /// Returns a sentence for each problem that needs action, the most serious first.
-pub fn needs(status: &Status, screen: Screen) -> Vec<String> {
+pub fn describe_problems(status: &Status, screen: Screen) -> Vec<String> {
     let sentence = |note: &Note| match note.pool.as_str() {
-        "" => status.retell(&note.message),
-        pool => format!("{pool}: {}", status.retell(&note.message)),
+        "" => status.localize_message(&note.message),
+        pool => format!("{pool}: {}", status.localize_message(&note.message)),
     };
-    let of_passes = status.passes.need_somebody().then(|| wide::passes(status, Screen { color: false, ..screen }));
+    let of_passes = status.passes.need_action().then(|| wide::describe_passes(status, Screen { color: false, ..screen }));
     status.needs_you.iter().map(sentence).chain(of_passes).collect()
 }
 
 /// Renders the first lines of the screen: the problems that need action, and the number of rotations in flight.
 pub fn headline(status: &Status, screen: Screen) -> String {
     let calendar = status.calendar;
-    let mut needs = needs(status, screen);
+    let mut needs = describe_problems(status, screen);
     if let more @ 1.. = status.needs_you.len().saturating_sub(NAMED) {
         needs.splice(NAMED..NAMED + more, [format!("{more} more problems. Use -o json to list all.")]);
     }
@@ -76,14 +76,14 @@ pub fn headline(status: &Status, screen: Screen) -> String {
 
 /// Returns (NodePool, sentence) rows for restarts, drift, rotations in flight, failed attempts and notes, sorted by
 /// NodePool.
-fn in_pools(status: &Status) -> Vec<(&str, Styled)> {
+fn activity_rows(status: &Status) -> Vec<(&str, Styled)> {
     let calendar = status.calendar;
     let is_recent = |rollout: &&Progress| rollout.ended_at.is_none_or(|at| status.now - at < RECENT);
     let last_of_kind: BTreeMap<(&str, bool), &Progress> =
         status.rollouts.iter().filter(is_recent).map(|one| ((one.pool.as_str(), one.kind == RolloutKind::Drift), one)).collect();
-    let mut rows: Vec<(&str, Styled)> = last_of_kind.iter().map(|((pool, _), one)| (*pool, rollout(one, calendar))).collect();
+    let mut rows: Vec<(&str, Styled)> = last_of_kind.iter().map(|((pool, _), one)| (*pool, describe_progress(one, calendar))).collect();
     for of_pool in status.in_flight.chunk_by(|one, other| one.pool == other.pool) {
-        rows.extend(of_pool.iter().take(NAMED).map(|one| (one.pool.as_str(), flight(one, calendar))));
+        rows.extend(of_pool.iter().take(NAMED).map(|one| (one.pool.as_str(), describe_rotation(one, calendar))));
         rows.extend(of_pool.get(NAMED).map(|one| (one.pool.as_str(), Styled::plain(format!("and {} more", of_pool.len() - NAMED)))));
     }
     for failed in status.failed.iter().filter(|failed| failed.state == State::Failed).take(NAMED) {
@@ -95,11 +95,16 @@ fn in_pools(status: &Status) -> Vec<(&str, Styled)> {
             Styled(format!("{} has {attempts}{again}", status.nodes.get(&failed.claim).unwrap_or(&failed.claim)), Tone::Warning),
         ));
     }
-    rows.extend(status.outcomes.iter().filter_map(|of| Some((of.pool.as_str(), cause(status, &of.pool, of.last_failure.as_ref()?)?))));
+    rows.extend(
+        status
+            .outcomes
+            .iter()
+            .filter_map(|of| Some((of.pool.as_str(), describe_last_failure(status, &of.pool, of.last_failure.as_ref()?)?))),
+    );
     let has_progress = |pool: &str| last_of_kind.get(&(pool, false)).is_some_and(|restart| restart.ended_at.is_none());
     for note in status.notes.iter().filter(|note| status.needs_you.iter().all(|need| need.message != note.message)) {
         if note.reason != Reason::RestartPending.about().name || !has_progress(&note.pool) {
-            rows.push((&note.pool, Styled::plain(status.retell(&note.message))));
+            rows.push((&note.pool, Styled::plain(status.localize_message(&note.message))));
         }
     }
     rows.sort_by_key(|(pool, _)| *pool);
@@ -107,18 +112,19 @@ fn in_pools(status: &Status) -> Vec<(&str, Styled)> {
 }
 
 /// Describes why the NodePool's last attempt failed. Returns `None` once that failure no longer appears on the screen.
-fn cause(status: &Status, pool: &str, failure: &LastFailure) -> Option<Styled> {
+fn describe_last_failure(status: &Status, pool: &str, failure: &LastFailure) -> Option<Styled> {
     let past = status.history.iter().find(|past| past.pool == pool);
     let tallies = past.into_iter().flat_map(|past| past.windows.last().map(|window| &window.tally).into_iter().chain([&past.current]));
     let is_counted = tallies.flat_map(|tally| &tally.failed.claims).any(|claim| *claim == failure.claim);
     let is_waiting = status.failed.iter().any(|failed| failed.claim == failure.claim);
     let node = status.nodes.get(&failure.claim).unwrap_or(&failure.claim);
-    let sentence = format!("The attempt on {node} failed on {}: {}", status.calendar.date_time(failure.at), status.retell(&failure.why));
+    let sentence =
+        format!("The attempt on {node} failed on {}: {}", status.calendar.date_time(failure.at), status.localize_message(&failure.why));
     (is_counted || is_waiting).then_some(Styled(sentence, Tone::Warning))
 }
 
 /// Describes the progress or the end of a NodePool restart or drift replacement.
-fn rollout(rollout: &Progress, calendar: Calendar) -> Styled {
+fn describe_progress(rollout: &Progress, calendar: Calendar) -> Styled {
     let Progress { nodes, done, under_way, without_day, .. } = *rollout;
     let since = calendar.date_time(rollout.since);
     let kind = match rollout.kind {
@@ -139,7 +145,7 @@ fn rollout(rollout: &Progress, calendar: Calendar) -> Styled {
 }
 
 /// Describes a rotation in flight: its node, its state, and what it is waiting for.
-fn flight(flight: &Flight, calendar: Calendar) -> Styled {
+fn describe_rotation(flight: &RotationStatus, calendar: Calendar) -> Styled {
     let name = flight.node.as_ref().unwrap_or(&flight.claim);
     if flight.replaced {
         return Styled(format!("{name} was replaced"), Tone::Good);
@@ -157,10 +163,10 @@ fn flight(flight: &Flight, calendar: Calendar) -> Styled {
 }
 
 /// Describes the outcomes of each NodePool's last window, the outcomes since then, and recent missed passes.
-fn past(status: &Status) -> Vec<Styled> {
+fn describe_history(status: &Status) -> Vec<Styled> {
     let calendar = status.calendar;
     let mut last: BTreeMap<(Time, Time), Vec<PoolOutcomes<'_>>> = BTreeMap::new();
-    for Past { pool, windows, .. } in &status.history {
+    for PoolHistory { pool, windows, .. } in &status.history {
         let Some(window) = windows.last() else { continue };
         last.entry((window.opens_at, window.closes_at)).or_default().push(PoolOutcomes { pool, tally: &window.tally, held: window.held });
     }
@@ -171,11 +177,11 @@ fn past(status: &Status) -> Vec<Styled> {
         let mut windows = status.history.iter().filter_map(|past| past.windows.last());
         let once = if windows.any(|window| window.once && window.closes_at == *closes) { " (one-off)" } else { "" };
         let lead = format!("Last window{names}{once}, {}", calendar.time_range(*opens, *closes));
-        lines.push(outcomes_of(&lead, pools, calendar).unwrap_or(Styled::plain(format!("{lead}: no node was replaced."))));
+        lines.push(describe_outcomes(&lead, pools, calendar).unwrap_or(Styled::plain(format!("{lead}: no node was replaced."))));
     }
     let since: Vec<PoolOutcomes<'_>> =
         status.history.iter().map(|past| PoolOutcomes { pool: &past.pool, tally: &past.current, held: 0 }).collect();
-    lines.extend(outcomes_of(if last.is_empty() { "So far" } else { "Since then" }, &since, calendar));
+    lines.extend(describe_outcomes(if last.is_empty() { "So far" } else { "Since then" }, &since, calendar));
     let gaps = status.history.iter().flat_map(|past| &past.gaps).filter(|gap| status.now - gap.to < RECENT);
     let gaps: Vec<&Gap> = BTreeSet::from_iter(gaps).into_iter().rev().collect();
     if !gaps.is_empty() {
@@ -187,7 +193,7 @@ fn past(status: &Status) -> Vec<Styled> {
 
 /// Returns a line with `lead` and the NodePools' outcomes, highlighted if a node expired. Returns `None` if nothing
 /// happened.
-fn outcomes_of(lead: &str, pools: &[PoolOutcomes<'_>], calendar: Calendar) -> Option<Styled> {
+fn describe_outcomes(lead: &str, pools: &[PoolOutcomes<'_>], calendar: Calendar) -> Option<Styled> {
     let words = outcomes::summarize(pools)?;
     Some(match pools.iter().flat_map(|of| outcomes::expired_nodes(of.tally)).filter_map(|nodes| nodes.last).max() {
         Some(at) => Styled(format!("{lead}: {words}. The last expiration was on {}.", calendar.date_time(at)), Tone::Bad),

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt::Write};
 
-use super::model::{Failed, Flight, OfPool, Status};
+use super::model::{FailedClaim, PoolTotals, RotationStatus, Status};
 use crate::{
     api::query::QueryResult,
     api::{
@@ -18,24 +18,24 @@ use crate::{
 
 /// Renders the wide output below the headline: rotations in flight, failed NodeClaims, notes, freezes, totals and
 /// passes.
-pub fn text(status: &Status, screen: Screen, reader: TimeFormatter) -> String {
+pub fn render(status: &Status, screen: Screen, reader: TimeFormatter) -> String {
     let now = status.now;
     // A narrow terminal only gets relative times.
     let reader = Some(reader).filter(|_| !screen.is_narrow());
     let mut text = String::new();
     let headers = ["NODEPOOL", "NODECLAIM", "NODE", "STATE", "SINCE", "ATTEMPT", "TIMEOUT", "DEADLINE", "NEXT", "REASON"];
-    let rows = status.in_flight.iter().map(|one| flight(one, now, reader)).collect();
+    let rows = status.in_flight.iter().map(|one| rotation_row(one, now, reader)).collect();
     text.push_str(&screen.table_or_list(&headers, rows, &["ATTEMPT", "NEXT", "REASON"]));
     for flight in &status.in_flight {
         let line = format!(
             "{} is waiting: {}",
             screen.paint(&flight.pool, Tone::Strong),
-            screen.paint(&status.calendar.localize_timestamps(&flight.waiting_for), drain(flight).1)
+            screen.paint(&status.calendar.localize_timestamps(&flight.waiting_for), drain_warning(flight).1)
         );
         let _ = writeln!(text, "{}", screen.wrap(&line, 2));
     }
     if !status.failed.is_empty() {
-        let rows = status.failed.iter().map(|one| failed(one, now, reader)).collect();
+        let rows = status.failed.iter().map(|one| failed_row(one, now, reader)).collect();
         let headers = ["NODEPOOL", "FAILED NODECLAIM", "STATE", "ATTEMPTS", "LAST FAILED", "RETRY", "DEADLINE"];
         let _ = write!(text, "\n{}", screen.table_or_list(&headers, rows, &[]));
     }
@@ -47,19 +47,19 @@ pub fn text(status: &Status, screen: Screen, reader: TimeFormatter) -> String {
         let line = format!("{}: {}", screen.paint(pool, Tone::Strong), status.calendar.localize_timestamps(&words));
         let _ = writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, screen.wrap(&line, 2));
     }
-    text.push_str(&freezes(status, screen));
+    text.push_str(&render_freezes(status, screen));
     if !status.outcomes.is_empty() {
-        let rows = status.outcomes.iter().map(|one| outcomes(one, now)).collect();
+        let rows = status.outcomes.iter().map(|one| totals_row(one, now)).collect();
         let headers =
             ["NODEPOOL", "ROTATED", "FAILED", "EXPIRED", "DELETED BY OTHERS", "FALLBACK", "MISSED WINDOWS", "LAST ROTATED", "LAST FAILED"];
         let _ = write!(text, "\n{}", screen.table_or_list(&headers, rows, &["LAST FAILED", "LAST ROTATED"]));
     }
-    let _ = writeln!(text, "\n{}", screen.wrap(&passes(status, screen), 0));
+    let _ = writeln!(text, "\n{}", screen.wrap(&describe_passes(status, screen), 0));
     text
 }
 
 /// Renders one paragraph for each distinct freeze, with the NodePools that it applies to.
-pub fn freezes(status: &Status, screen: Screen) -> String {
+pub fn render_freezes(status: &Status, screen: Screen) -> String {
     let mut pools: BTreeMap<Freeze, Vec<&str>> = BTreeMap::new();
     status.freezes.iter().for_each(|frozen| pools.entry(frozen.freeze).or_default().push(&frozen.pool));
     let paragraph = |(freeze, pools): (Freeze, Vec<&str>)| {
@@ -77,7 +77,7 @@ pub fn freezes(status: &Status, screen: Screen) -> String {
 }
 
 /// Returns the suffix and tone that flag a rotation's drain as stuck or blocked. The suffix is empty otherwise.
-fn drain(flight: &Flight) -> (&'static str, Tone) {
+fn drain_warning(flight: &RotationStatus) -> (&'static str, Tone) {
     match (flight.stuck, flight.blocked) {
         (true, _) => (", stuck", Tone::Bad),
         (false, true) => (", blocked", Tone::Warning),
@@ -86,43 +86,43 @@ fn drain(flight: &Flight) -> (&'static str, Tone) {
 }
 
 /// Returns the table row for a rotation in flight.
-fn flight(flight: &Flight, now: Time, reader: Option<TimeFormatter>) -> Vec<Styled> {
-    let (trouble, tone) = drain(flight);
+fn rotation_row(flight: &RotationStatus, now: Time, reader: Option<TimeFormatter>) -> Vec<Styled> {
+    let (trouble, tone) = drain_warning(flight);
     let state = if flight.replaced { "replaced" } else { flight.state.name() };
     vec![
         Styled(flight.pool.clone(), Tone::Strong),
         Styled::plain(&flight.claim),
         or_dash(flight.node.as_ref()),
         Styled(format!("{state}{trouble}"), if tone == Tone::Plain { Tone::Good } else { tone }),
-        moment(flight.since, now, None),
+        time_cell(flight.since, now, None),
         Styled::plain(flight.attempt),
-        moment(flight.until, now, reader),
-        moment(flight.deadline, now, reader),
+        time_cell(flight.until, now, reader),
+        time_cell(flight.deadline, now, reader),
         Styled::plain(flight.next),
         or_dash(flight.reason),
     ]
 }
 
 /// Returns the table row for a failed NodeClaim, including when it is retried.
-fn failed(failed: &Failed, now: Time, reader: Option<TimeFormatter>) -> Vec<Styled> {
+fn failed_row(failed: &FailedClaim, now: Time, reader: Option<TimeFormatter>) -> Vec<Styled> {
     let again = match (failed.backoff_until, failed.state) {
         (None, State::Failed) => Styled::plain("at the next opportunity"),
         (None, _) => Styled::plain("never"),
-        (until, _) => moment(until, now, reader),
+        (until, _) => time_cell(until, now, reader),
     };
     vec![
         Styled(failed.pool.clone(), Tone::Strong),
         Styled::plain(&failed.claim),
         Styled(failed.state.name().into(), Tone::Warning),
         Styled::plain(failed.attempts),
-        moment(failed.failed_at, now, None),
+        time_cell(failed.failed_at, now, None),
         again,
-        moment(failed.deadline, now, reader),
+        time_cell(failed.deadline, now, reader),
     ]
 }
 
 /// Returns the table row with a NodePool's totals.
-fn outcomes(of: &OfPool, now: Time) -> Vec<Styled> {
+fn totals_row(of: &PoolTotals, now: Time) -> Vec<Styled> {
     let bad = |count| Styled::count(count, Tone::Warning);
     vec![
         Styled(of.pool.clone(), Tone::Strong),
@@ -132,18 +132,18 @@ fn outcomes(of: &OfPool, now: Time) -> Vec<Styled> {
         bad(of.outcomes.expired),
         bad(of.outcomes.fallback),
         bad(of.window_missed),
-        moment(of.last_rotation_at, now, None),
-        moment(of.last_failure_at, now, None),
+        time_cell(of.last_rotation_at, now, None),
+        time_cell(of.last_failure_at, now, None),
     ]
 }
 
 /// Returns a table cell with a time in the user's zone, or only relative to now if `reader` is `None`.
-fn moment(time: Option<Time>, now: Time, reader: Option<TimeFormatter>) -> Styled {
+fn time_cell(time: Option<Time>, now: Time, reader: Option<TimeFormatter>) -> Styled {
     or_dash(time.map(|time| reader.map_or_else(|| relative_to(time, now), |reader| reader.local_time(time))))
 }
 
 /// Describes whether a pass is running, how the last one ended, and whether the next one is overdue.
-pub fn passes(status: &Status, screen: Screen) -> String {
+pub fn describe_passes(status: &Status, screen: Screen) -> String {
     let (passes, ago) = (&status.passes, |time| relative_to(time, status.now));
     let mut sentences = Vec::new();
     let ended = passes.last.as_ref().and_then(|last| parse_annotation(&last.ended_at)).or(passes.released_at).map(ago);
@@ -157,7 +157,7 @@ pub fn passes(status: &Status, screen: Screen) -> String {
     }
     match (&passes.last, ended) {
         (Some(last), ended) if last.exit_code != 0 => {
-            sentences.push(screen.paint(&failure(last, &ended.unwrap_or_default()), Tone::Bad));
+            sentences.push(screen.paint(&describe_failed_pass(last, &ended.unwrap_or_default()), Tone::Bad));
         }
         (_, Some(ended)) if passes.holder.is_none() => sentences.push(format!("The last one ended {ended}.")),
         _ => {}
@@ -184,7 +184,7 @@ pub fn passes(status: &Status, screen: Screen) -> String {
 }
 
 /// Describes a failed pass: its NodePools, exit code and cause. `ended` is its formatted end time.
-fn failure(last: &LastPass, ended: &str) -> String {
+fn describe_failed_pass(last: &LastPass, ended: &str) -> String {
     let on = if last.failed.is_empty() { String::new() } else { format!(" on {}", last.failed.join(", ")) };
     let why = if last.why.is_empty() { String::new() } else { format!(": {}", last.why) };
     format!("The last one failed{on} {ended} (exit code {}){why}. See the logs of its Pod.", last.exit_code)

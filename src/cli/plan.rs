@@ -85,17 +85,17 @@ pub fn run(args: PlanArgs) -> ExitCode {
         config.placeholder.priority_class.clone_from(&args.priority_class);
         config
     };
-    args.reach.run(async |reached| plan(reached, adjust, &args.only, args.output).await)
+    args.reach.run(async |reached| print_plan(reached, adjust, &args.only, args.output).await)
 }
 
 /// Prints the plan of a pass with these settings.
 pub fn dry_run(reach: &ClusterAccessArgs, config: &Config) -> ExitCode {
-    reach.run(async |reached| plan(reached, |_| config.clone(), &PoolFilterArgs::default(), OutputArgs::default()).await)
+    reach.run(async |reached| print_plan(reached, |_| config.clone(), &PoolFilterArgs::default(), OutputArgs::default()).await)
 }
 
 /// Reads the cluster and prints the plan. Returns the failure code if an object can't be evaluated or a NodePool's step
 /// has an error.
-async fn plan(
+async fn print_plan(
     reached: &Connection,
     adjust: impl FnOnce(Config) -> Config,
     only: &PoolFilterArgs,
@@ -103,7 +103,7 @@ async fn plan(
 ) -> Result<ExitCode, CommandError> {
     let (mut look, lease, config) = reached.look(only, adjust).await?;
     let forecasts = read(reached, &mut look, &config, |_| if only.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
-    let mut plan = Plan::of(&look, forecasts);
+    let mut plan = Plan::new(&look, forecasts);
     let is_governed = plan.pools.iter().any(|pool| pool.policy.is_some());
     plan.without_passes = without_passes(&lease, look.now, config.cadence, plan.calendar).filter(|_| is_governed);
     // Users without permission to read Leases still get the plan.
@@ -124,10 +124,10 @@ pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, reader: T
         Format::Json => to_json_or_yaml(plan, false),
         Format::Yaml => to_json_or_yaml(plan, true),
         Format::Name => plan.pools.iter().map(|pool| format!("nodepool.karpenter.sh/{}\n", pool.name)).collect(),
-        Format::Table if deep => headline + &summary::pool(plan, screen),
-        Format::Table => headline + &summary::pools(plan, screen),
-        Format::Wide if deep => headline + &pool_detail::text(plan, screen, reader),
-        Format::Wide => headline + &wide::text(plan, screen, reader),
+        Format::Table if deep => headline + &summary::render_pool(plan, screen),
+        Format::Table => headline + &summary::render_pools(plan, screen),
+        Format::Wide if deep => headline + &pool_detail::render(plan, screen, reader),
+        Format::Wide => headline + &wide::render(plan, screen, reader),
     }
 }
 

@@ -13,7 +13,7 @@ const WINDOWS: usize = 3;
 
 /// The forecast for one maintenance window.
 #[derive(Serialize)]
-pub struct InWindow {
+pub struct WindowForecast {
     #[serde(flatten)]
     pub window: Occurrence,
     /// The NodeClaims that are expected to be rotated in this window, in order.
@@ -25,7 +25,7 @@ pub struct InWindow {
 }
 
 /// Returns the forecast for each of the next three windows, including one that is open now.
-pub fn by_window(forecast: &Forecast, schedule: &Schedule, now: Time) -> Vec<InWindow> {
+pub fn by_window(forecast: &Forecast, schedule: &Schedule, now: Time) -> Vec<WindowForecast> {
     let coming: Vec<Occurrence> = schedule.occurrences.iter().filter(|window| window.end > now).take(WINDOWS + 1).copied().collect();
     let in_window = |(index, window): (usize, &Occurrence)| {
         let starts_in_it = |node: &&Node| node.fate.start().is_some_and(|at| window.start <= at && at < window.end);
@@ -39,7 +39,7 @@ pub fn by_window(forecast: &Forecast, schedule: &Schedule, now: Time) -> Vec<InW
             stays && node.due.is_some_and(|(_, since)| since < window.end)
         };
         let is_lost = |node: &&Node| matches!(node.fate, Fate::Expires(at) if coming.get(index + 1).is_some_and(|next| at <= next.start));
-        InWindow {
+        WindowForecast {
             window: *window,
             claims: forecast.nodes.iter().filter(starts_in_it).map(|node| node.claim.clone()).collect(),
             left: forecast.nodes.iter().filter(is_left).count(),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{SubsecRound, TimeDelta};
 use serde::Serialize;
 
-use super::forecast::{InWindow, by_window};
+use super::forecast::{WindowForecast, by_window};
 use crate::{
     api::{
         keys,
@@ -43,8 +43,8 @@ pub struct Plan {
     pub now: Time,
     pub lease_holder: Option<String>,
     /// The cleanup writes that run before any NodePool's step.
-    pub sweep: Vec<Write>,
-    pub pools: Vec<Pool>,
+    pub sweep: Vec<PlannedWrite>,
+    pub pools: Vec<PoolPlan>,
     /// The reason why a NodePool or another object can't be evaluated, by its name.
     pub errors: BTreeMap<String, String>,
     #[serde(skip)]
@@ -56,13 +56,13 @@ pub struct Plan {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Pool {
+pub struct PoolPlan {
     pub name: String,
     /// The policy that governs the NodePool. In a conflict, this is the one that a rotation in flight follows.
     pub policy: Option<String>,
     /// Policies that match equally well.
     pub conflict: Vec<String>,
-    pub window: Option<Window>,
+    pub window: Option<WindowState>,
     pub derivation: Option<Derived>,
     /// The current and future blackouts.
     pub blackouts: Vec<Closure>,
@@ -75,7 +75,7 @@ pub struct Pool {
     /// The number of due NodeClaims, including those that are blocked.
     pub due: usize,
     /// The NodeClaims that could be rotated now, in order.
-    pub candidates: Vec<Due>,
+    pub candidates: Vec<DueClaim>,
     /// The first rotation in flight.
     pub in_flight: Option<InFlight>,
     /// The other rotations by placeholder.
@@ -90,9 +90,9 @@ pub struct Pool {
     /// The conditions that the next pass reports as Events, other than findings and gates.
     pub events: Vec<Event>,
     /// Room under `spec.limits`, by resource.
-    pub headroom: BTreeMap<String, Room>,
+    pub headroom: BTreeMap<String, ResourceHeadroom>,
     pub step: NextStep,
-    pub forecast: Vec<InWindow>,
+    pub forecast: Vec<WindowForecast>,
     /// NodeClaims that no window will replace before their deadlines.
     pub expiring: Vec<Expiring>,
     /// The forecast for each node.
@@ -111,7 +111,7 @@ pub struct Expiring {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Window {
+pub struct WindowState {
     pub open: bool,
     pub closes_at: Option<Time>,
     pub next_opens_at: Option<Time>,
@@ -134,7 +134,7 @@ pub struct Derived {
 /// A due NodeClaim that could be rotated now.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Due {
+pub struct DueClaim {
     pub claim: String,
     pub node: String,
     #[serde(serialize_with = "duration")]
@@ -153,7 +153,7 @@ pub struct Event {
 
 /// The limit, usage and remainder of one resource under `spec.limits`.
 #[derive(Serialize)]
-pub struct Room {
+pub struct ResourceHeadroom {
     pub limit: String,
     pub used: String,
     pub remaining: String,
@@ -164,7 +164,7 @@ pub struct Room {
 pub struct NextStep {
     pub action: Action,
     pub detail: String,
-    pub effects: Vec<Write>,
+    pub effects: Vec<PlannedWrite>,
     /// The earliest time at which the step can change, unless the cluster changes first.
     pub wake_at: Option<Time>,
     /// The reason why the pass would fail for this NodePool.
@@ -174,7 +174,7 @@ pub struct NextStep {
 /// A write that a pass would make, and its precondition, both as text.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Write {
+pub struct PlannedWrite {
     pub what: String,
     pub only_if: String,
 }
@@ -182,18 +182,18 @@ pub struct Write {
 impl Plan {
     /// Builds the plan from a pass's view and decision, and the forecasts. The caller fills in what comes from the
     /// Lease.
-    pub fn of(look @ Look { view, decision, now }: &Look, mut forecasts: Forecasts) -> Self {
+    pub fn new(look @ Look { view, decision, now }: &Look, mut forecasts: Forecasts) -> Self {
         let now = now.trunc_subsecs(0);
         let unreadable = view.unreadable.iter().filter(|broken| broken.kind != "NodePool");
         let unreadable = unreadable.map(|broken| (format!("{} {}", broken.kind, broken.name), broken.why.clone()));
         Self {
             now,
             lease_holder: None,
-            sweep: decision.sweep.iter().map(Write::of).collect(),
+            sweep: decision.sweep.iter().map(PlannedWrite::from_planned).collect(),
             pools: decision
                 .steps
                 .iter()
-                .map(|(name, step)| Pool::of(view, step, now, forecasts.remove(name).unwrap_or_default()))
+                .map(|(name, step)| PoolPlan::new(view, step, now, forecasts.remove(name).unwrap_or_default()))
                 .collect(),
             errors: decision.errors.clone().into_iter().chain(unreadable).collect(),
             calendar: calendar(look),
@@ -202,9 +202,9 @@ impl Plan {
     }
 }
 
-impl Pool {
+impl PoolPlan {
     /// Builds the plan of one NodePool from its step and its forecast (`ends`).
-    fn of(view: &View, step: &Step, now: Time, ends: Forecast) -> Self {
+    fn new(view: &View, step: &Step, now: Time, ends: Forecast) -> Self {
         let seen = &*step.assessment;
         let policy = seen.policy.as_ref().and_then(|policy| view.policies.get(policy));
         let query = policy.and_then(|policy| policy.settings.pause_while.as_ref());
@@ -218,14 +218,14 @@ impl Pool {
             name: seen.pool.clone(),
             policy: seen.policy.clone(),
             conflict: seen.conflict.clone(),
-            window: policy.map(|policy| Window::of(seen, policy, &schedule)),
+            window: policy.map(|policy| WindowState::new(seen, policy, &schedule)),
             derivation: seen.derivation.map(|derivation| Derived { derivation, nodes: seen.census.values().sum() }),
             blackouts: schedule.blackouts.ahead(now).cloned().collect(),
             gates: seen.gates.clone(),
             pause_while: query.map(|query| view.query(query).cloned().unwrap_or(QueryResult::NotAsked)),
             census: seen.census.iter().map(|(bucket, count)| (bucket.to_string(), *count)).collect(),
             due: [Bucket::Eligible, Bucket::InBackoff, Bucket::Held, Bucket::Unwritable].map(bucket).iter().sum(),
-            candidates: seen.candidates.iter().map(|candidate| Due::of(candidate, now)).collect(),
+            candidates: seen.candidates.iter().map(|candidate| DueClaim::from_candidate(candidate, now)).collect(),
             in_flight: seen.flights().next().cloned(),
             further_in_flight: seen.in_flight.iter().skip(1).cloned().collect(),
             marked: seen.marked.clone(),
@@ -233,12 +233,12 @@ impl Pool {
             drift: seen.drift,
             next_deadline: seen.next_deadline,
             findings: seen.findings.clone(),
-            events: events(step),
+            events: other_events(step),
             headroom: headroom(view, &seen.pool).unwrap_or_default(),
             step: NextStep {
                 action: step.action,
                 detail: step.detail.clone(),
-                effects: step.writes().map(Write::of).collect(),
+                effects: step.writes().map(PlannedWrite::from_planned).collect(),
                 wake_at: step.wait.until,
                 error: step.error.clone(),
             },
@@ -250,9 +250,9 @@ impl Pool {
     }
 }
 
-impl Window {
+impl WindowState {
     /// Collects whether the NodePool's window is open, when it closes or next opens, and its time zones.
-    fn of(seen: &Assessment, policy: &Policy, schedule: &Schedule) -> Self {
+    fn new(seen: &Assessment, policy: &Policy, schedule: &Schedule) -> Self {
         let windows = &policy.settings.windows;
         Self {
             open: seen.window.is_some(),
@@ -265,21 +265,21 @@ impl Window {
     }
 }
 
-impl Due {
-    fn of(candidate: &Candidate, now: Time) -> Self {
+impl DueClaim {
+    fn from_candidate(candidate: &Candidate, now: Time) -> Self {
         let Candidate { claim, node, created, deadline, triggered_at, due } = candidate.clone();
         Self { claim, node, age: now - created, triggered_at, deadline, asked_for: due == state::Due::Asked, reason: due }
     }
 }
 
-impl Write {
-    fn of(planned: &Planned) -> Self {
+impl PlannedWrite {
+    fn from_planned(planned: &Planned) -> Self {
         Self { what: planned.effect.to_string(), only_if: planned.effect.condition() }
     }
 }
 
 /// Returns the step's Events, without those that repeat a finding, a gate or a rotation in flight.
-fn events(step: &Step) -> Vec<Event> {
+fn other_events(step: &Step) -> Vec<Event> {
     let seen = &step.assessment;
     let is_told = |notice: &Notice| {
         seen.findings.iter().any(|finding| finding.code.name() == notice.reason)
@@ -292,13 +292,13 @@ fn events(step: &Step) -> Vec<Event> {
 
 /// Returns the limit, usage and remainder of each resource in the NodePool's `spec.limits`. Returns `None` if there are
 /// no limits or they are unreadable; in that case the step reports the error.
-fn headroom(view: &View, name: &str) -> Option<BTreeMap<String, Room>> {
+fn headroom(view: &View, name: &str) -> Option<BTreeMap<String, ResourceHeadroom>> {
     let pool = view.pools.get(name)?;
     let limits = Resources::from_raw(pool.spec.limits.as_ref()?).ok()?;
     let used = Resources::from_raw(&pool.status.resources).ok()?;
     let room = |(resource, limit): (String, Quantity)| {
         let (used, text) = (used.get(&resource), |quantity: Quantity| quantity.canonical(&resource));
-        let room = Room { limit: text(limit), used: text(used), remaining: text(limit.saturating_sub(used)) };
+        let room = ResourceHeadroom { limit: text(limit), used: text(used), remaining: text(limit.saturating_sub(used)) };
         (resource, room)
     };
     Some(limits.0.into_iter().map(room).collect())

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::{
-    model::{Derived, Plan, Pool},
+    model::{Derived, Plan, PoolPlan},
     wide,
 };
 use crate::{
@@ -26,9 +26,9 @@ const NAMED: usize = 6;
 const LISTED: usize = 20;
 
 /// Renders the details of each NodePool in the plan, followed by errors and the Lease's holder.
-pub fn text(plan: &Plan, screen: Screen, reader: TimeFormatter) -> String {
-    let mut text: String = plan.pools.iter().map(|pool| one(pool, screen, reader)).collect();
-    text.push_str(&wide::errors(plan, screen));
+pub fn render(plan: &Plan, screen: Screen, reader: TimeFormatter) -> String {
+    let mut text: String = plan.pools.iter().map(|pool| render_pool(pool, screen, reader)).collect();
+    text.push_str(&wide::render_errors(plan, screen));
     if let Some(lease) = &plan.lease_holder {
         let _ = writeln!(text, "\n{}", screen.paint(&screen.wrap(lease, 0), Tone::Faint));
     }
@@ -36,19 +36,19 @@ pub fn text(plan: &Plan, screen: Screen, reader: TimeFormatter) -> String {
 }
 
 /// Renders one NodePool: its labeled fields, candidates, next step, headroom and next windows.
-fn one(pool: &Pool, screen: Screen, reader: TimeFormatter) -> String {
+fn render_pool(pool: &PoolPlan, screen: Screen, reader: TimeFormatter) -> String {
     let mut text = String::new();
     let mut field = |name: &str, value: &str| {
         let name = screen.paint(&format!("{name:<10}"), Tone::Strong);
         let _ = writeln!(text, "{name} {}", screen.wrap(value, 11));
     };
-    let Styled(policy, _) = wide::policy(pool);
+    let Styled(policy, _) = wide::policy_cell(pool);
     field("NodePool", &pool.name);
     field("Policy", if pool.policy.is_some() { &policy } else { "none: this NodePool is not rotated" });
-    let Styled(open, tone) = wide::window(pool, false, reader);
+    let Styled(open, tone) = wide::window_cell(pool, false, reader);
     field("Window", &screen.paint(&open, tone));
     if let Some(derived) = &pool.derivation {
-        field("Threshold", &derivation(derived));
+        field("Threshold", &describe_derivation(derived));
     }
     let census = pool.census.iter().map(|(bucket, count)| format!("{count} {bucket}")).collect::<Vec<_>>().join(", ");
     field("NodeClaims", if census.is_empty() { "none" } else { &census });
@@ -87,11 +87,14 @@ fn one(pool: &Pool, screen: Screen, reader: TimeFormatter) -> String {
     for event in &pool.events {
         field("Event", &format!("{}: {}", screen.paint(event.reason, Tone::Warning), event.message));
     }
-    text + &candidates(pool, screen, reader) + &step(pool, screen) + &headroom(pool, screen) + &forecast(pool, screen, reader)
+    text + &render_candidates(pool, screen, reader)
+        + &render_step(pool, screen)
+        + &render_headroom(pool, screen)
+        + &render_next_windows(pool, screen, reader)
 }
 
 /// Formats the age threshold and the values from which it is derived.
-fn derivation(Derived { derivation, nodes }: &Derived) -> String {
+fn describe_derivation(Derived { derivation, nodes }: &Derived) -> String {
     let or = |span: Option<_>, none: &str| span.map_or(none.into(), format_duration);
     let (age, lifetime) = (or(derivation.age_threshold, "never"), or(derivation.expire_after, "Never"));
     let (lead, period) = (or(derivation.lead_time, "-"), or(derivation.period, "-"));
@@ -105,7 +108,7 @@ fn derivation(Derived { derivation, nodes }: &Derived) -> String {
 }
 
 /// Renders a table under a heading. Returns an empty string if there are no rows.
-fn section(name: &str, headers: &[&str], rows: Vec<Vec<Styled>>, screen: Screen) -> String {
+fn render_section(name: &str, headers: &[&str], rows: Vec<Vec<Styled>>, screen: Screen) -> String {
     if rows.is_empty() {
         String::new()
     } else {
@@ -114,7 +117,7 @@ fn section(name: &str, headers: &[&str], rows: Vec<Vec<Styled>>, screen: Screen)
 }
 
 /// Renders the table of NodeClaims that could be rotated now, in the order in which they would start.
-fn candidates(pool: &Pool, screen: Screen, reader: TimeFormatter) -> String {
+fn render_candidates(pool: &PoolPlan, screen: Screen, reader: TimeFormatter) -> String {
     let at = |time: Option<Time>| time.map_or("never".into(), |time| reader.local_time(time));
     let rows = pool.candidates.iter().take(LISTED).map(|due| {
         let why = if due.asked_for { "on request".into() } else { reader.local_time(due.triggered_at) };
@@ -123,7 +126,7 @@ fn candidates(pool: &Pool, screen: Screen, reader: TimeFormatter) -> String {
             .into()
     });
     let headers = ["NODECLAIM", "NODE", "AGE", "DUE SINCE", "DEADLINE", "REASON"];
-    let text = section("Candidates, in order", &headers, rows.collect(), screen);
+    let text = render_section("Candidates, in order", &headers, rows.collect(), screen);
     match pool.candidates.len().saturating_sub(LISTED) {
         0 => text,
         more => format!("{text}and {more} more: use -o json to list all\n"),
@@ -131,7 +134,7 @@ fn candidates(pool: &Pool, screen: Screen, reader: TimeFormatter) -> String {
 }
 
 /// Renders the next pass's action, its numbered writes with their preconditions, and its error if it has one.
-fn step(pool: &Pool, screen: Screen) -> String {
+fn render_step(pool: &PoolPlan, screen: Screen) -> String {
     let (heading, step) = (screen.paint("Next step", Tone::Strong), &pool.step);
     let mut text = format!("\n{heading}\n{}\n", screen.wrap(&format!("{}: {}", step.action, step.detail), 2));
     for (number, write) in step.effects.iter().enumerate() {
@@ -144,13 +147,13 @@ fn step(pool: &Pool, screen: Screen) -> String {
 }
 
 /// Renders the table of each resource's limit, usage and remainder under `spec.limits`.
-fn headroom(pool: &Pool, screen: Screen) -> String {
+fn render_headroom(pool: &PoolPlan, screen: Screen) -> String {
     let rows = pool.headroom.iter().map(|(resource, room)| [resource, &room.limit, &room.used, &room.remaining].map(Styled::plain).into());
-    section("Headroom under spec.limits", &["RESOURCE", "LIMIT", "USED", "REMAINING"], rows.collect(), screen)
+    render_section("Headroom under spec.limits", &["RESOURCE", "LIMIT", "USED", "REMAINING"], rows.collect(), screen)
 }
 
 /// Renders the table of the next windows, with the NodeClaims that each replaces, leaves due, or loses to expiration.
-fn forecast(pool: &Pool, screen: Screen, reader: TimeFormatter) -> String {
+fn render_next_windows(pool: &PoolPlan, screen: Screen, reader: TimeFormatter) -> String {
     let zone = pool.window.as_ref().and_then(|window| window.zone).unwrap_or_default();
     let rows = pool.forecast.iter().map(|forecast| {
         let (opens, claims) = (forecast.window.start, &forecast.claims);
@@ -165,5 +168,5 @@ fn forecast(pool: &Pool, screen: Screen, reader: TimeFormatter) -> String {
     let early = pool.expiring.iter().filter(|expiring| expiring.at <= first).count();
     let before = ["before these", "-", "-"].map(Styled::plain).into_iter().chain([Styled::count(early as u64, Tone::Bad)]);
     let rows = (early > 0).then(|| before.collect()).into_iter().chain(rows);
-    section("Next windows", &["OPENS", "EXPECTED TO ROTATE", "STILL DUE", "WILL EXPIRE"], rows.collect(), screen)
+    render_section("Next windows", &["OPENS", "EXPECTED TO ROTATE", "STILL DUE", "WILL EXPIRE"], rows.collect(), screen)
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write};
 
 use super::{
-    model::{Plan, Pool},
+    model::{Plan, PoolPlan},
     wide,
 };
 use crate::{
@@ -30,8 +30,8 @@ const NAMED: usize = 5;
 /// Renders the first lines of the plan: freezes, one-off windows, whether nodes will expire, and missing passes.
 pub fn headline(plan: &Plan, screen: Screen) -> String {
     let calendar = plan.calendar;
-    let mut lines = freezes(plan).into_iter().map(|line| Styled(line, Tone::Warning)).collect::<Vec<_>>();
-    lines.extend(windows_for_once(plan).into_iter().map(|line| Styled(line, Tone::Warning)));
+    let mut lines = freeze_lines(plan).into_iter().map(|line| Styled(line, Tone::Warning)).collect::<Vec<_>>();
+    lines.extend(one_off_window_lines(plan).into_iter().map(|line| Styled(line, Tone::Warning)));
     let Styled(answer, tone) = match plan.errors.len() {
         0 => describe::expiries(plan.pools.iter().map(|pool| &pool.ends)),
         count => Styled(
@@ -45,7 +45,7 @@ pub fn headline(plan: &Plan, screen: Screen) -> String {
 }
 
 /// Returns one line for each distinct freeze, the cluster-wide one first.
-fn freezes(plan: &Plan) -> Vec<String> {
+fn freeze_lines(plan: &Plan) -> Vec<String> {
     let mut frozen: BTreeMap<(bool, Option<Time>), Vec<&str>> = BTreeMap::new();
     for pool in &plan.pools {
         if let Some(gate) = pool.gates.iter().find(|gate| gate.code == BlockerCode::Frozen) {
@@ -62,7 +62,7 @@ fn freezes(plan: &Plan) -> Vec<String> {
 }
 
 /// Returns one line for each closing time of the open one-off windows, with their NodePools.
-fn windows_for_once(plan: &Plan) -> Vec<String> {
+fn one_off_window_lines(plan: &Plan) -> Vec<String> {
     let mut open: BTreeMap<Time, Vec<&str>> = BTreeMap::new();
     for pool in plan.pools.iter().filter(|pool| pool.events.iter().any(|event| event.reason == Reason::WindowOpened.about().name)) {
         pool.window.iter().filter_map(|window| window.closes_at).for_each(|end| open.entry(end).or_default().push(&pool.name));
@@ -74,11 +74,11 @@ fn windows_for_once(plan: &Plan) -> Vec<String> {
 }
 
 /// Renders the table with one row per NodePool, those with problems first.
-pub fn pools(plan: &Plan, screen: Screen) -> String {
-    let row = |pool: &Pool| {
+pub fn render_pools(plan: &Plan, screen: Screen) -> String {
+    let row = |pool: &PoolPlan| {
         let oldest = pool.ends.nodes.iter().map(|node| node.created).min();
-        let mut next = next(pool, plan.calendar);
-        next.extend(findings(pool));
+        let mut next = describe_next(pool, plan.calendar);
+        next.extend(describe_findings(pool));
         let tone = next.iter().map(|Styled(_, tone)| *tone).max().unwrap_or(Tone::Plain);
         let next: Vec<String> = next.into_iter().map(|Styled(sentence, _)| sentence).collect();
         vec![
@@ -90,12 +90,12 @@ pub fn pools(plan: &Plan, screen: Screen) -> String {
     };
     let mut rows: Vec<Vec<Styled>> = plan.pools.iter().map(row).collect();
     rows.sort_by_key(|row| std::cmp::Reverse(row.last().map(|Styled(_, tone)| *tone).filter(|tone| *tone >= Tone::Warning)));
-    let text = screen.table_or_list(&["NODEPOOL", "NODES", "OLDEST", "NEXT"], rows, &[]) + &wide::errors(plan, screen);
-    text + &unchecked(plan, screen)
+    let text = screen.table_or_list(&["NODEPOOL", "NODES", "OLDEST", "NEXT"], rows, &[]) + &wide::render_errors(plan, screen);
+    text + &render_unchecked_note(plan, screen)
 }
 
 /// Renders a footnote with the number of nodes whose Pods were not checked, or an empty string if there are none.
-fn unchecked(plan: &Plan, screen: Screen) -> String {
+fn render_unchecked_note(plan: &Plan, screen: Screen) -> String {
     let count = describe::unchecked(plan.pools.iter().map(|pool| &pool.ends));
     if count == 0 || !screen.headers {
         return String::new();
@@ -109,7 +109,7 @@ fn unchecked(plan: &Plan, screen: Screen) -> String {
 
 /// Returns phrases on what happens next in a NodePool: nodes being replaced, the next day with replacements, and
 /// problems.
-fn next(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
+fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
     let nodes = &pool.ends.nodes;
     let mut next = Vec::from_iter(pool.step.error.as_ref().map(|error| Styled(format!("passes are failing: {error}"), Tone::Bad)));
     let leaving = nodes.iter().filter(|node| node.fate == Fate::Leaving).count();
@@ -139,7 +139,7 @@ fn next(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
 
 /// Returns a phrase that points to the NodePool's findings, or `None` if it has none. A limit on the pace is quoted in
 /// full.
-fn findings(pool: &Pool) -> Option<Styled> {
+fn describe_findings(pool: &PoolPlan) -> Option<Styled> {
     if let Some(limit) = pool.findings.iter().find(|finding| finding.code == Code::PaceLimited) {
         return Some(Styled(format!("{} (run `noderotation plan {}` for all findings)", limit.message, pool.name), Tone::Warning));
     }
@@ -148,13 +148,14 @@ fn findings(pool: &Pool) -> Option<Styled> {
 }
 
 /// Renders the detailed view of a single NodePool: its policy, blockers and Events, then a table of its nodes.
-pub fn pool(plan: &Plan, screen: Screen) -> String {
-    let one = |pool: &Pool| format!("{}\n{}", screen.lines(&about(pool, plan.calendar)), nodes(pool, plan.calendar, screen));
-    plan.pools.iter().map(one).collect::<String>() + &wide::errors(plan, screen) + &unchecked(plan, screen)
+pub fn render_pool(plan: &Plan, screen: Screen) -> String {
+    let one =
+        |pool: &PoolPlan| format!("{}\n{}", screen.lines(&describe_pool(pool, plan.calendar)), render_nodes(pool, plan.calendar, screen));
+    plan.pools.iter().map(one).collect::<String>() + &wide::render_errors(plan, screen) + &render_unchecked_note(plan, screen)
 }
 
 /// Returns the lines that describe a NodePool: its policy, gates, findings, Events and next step.
-fn about(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
+fn describe_pool(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
     let (Some(policy), Some(derived)) = (&pool.policy, &pool.derivation) else {
         return vec![Styled(format!("No policy selects NodePool {}, so it is not rotated.", pool.name), Tone::Warning)];
     };
@@ -184,7 +185,7 @@ fn about(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
 }
 
 /// Renders the table of a NodePool's first nodes, with when and why each is replaced.
-fn nodes(pool: &Pool, calendar: Calendar, screen: Screen) -> String {
+fn render_nodes(pool: &PoolPlan, calendar: Calendar, screen: Screen) -> String {
     let row = |node: &Node| {
         let [name, age, why] =
             [describe::name(node).into(), short_duration(calendar.now - node.created), describe::why(node, calendar)].map(Styled::plain);

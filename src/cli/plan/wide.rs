@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::model::{Plan, Pool};
+use super::model::{Plan, PoolPlan};
 use crate::{
     api::time::format_duration,
     cli::{
@@ -31,16 +31,17 @@ const HEADERS: [&str; 16] = [
     "NEXT STEP",
 ];
 /// The columns that a narrow terminal drops, in this order. `plan POOL -o wide` still shows their values.
-const SPARE: [&str; 9] = ["MAX ROTATION", "LEAD TIME", "PERIOD", "NODES", "MIN CHANCES", "PER WINDOW", "GATES", "AGE THRESHOLD", "POLICY"];
+const OPTIONAL_COLUMNS: [&str; 9] =
+    ["MAX ROTATION", "LEAD TIME", "PERIOD", "NODES", "MIN CHANCES", "PER WINDOW", "GATES", "AGE THRESHOLD", "POLICY"];
 
 /// Renders the table of all NodePools, followed by the objects that can't be evaluated and the pending cleanup writes.
-pub fn text(plan: &Plan, screen: Screen, reader: TimeFormatter) -> String {
+pub fn render(plan: &Plan, screen: Screen, reader: TimeFormatter) -> String {
     let rows = plan.pools.iter().map(|pool| row(pool, screen.is_narrow(), reader)).collect();
-    let mut text = screen.table_or_list(&HEADERS, rows, &SPARE);
+    let mut text = screen.table_or_list(&HEADERS, rows, &OPTIONAL_COLUMNS);
     if plan.pools.is_empty() && plan.errors.is_empty() {
         text.push_str("The cluster has no NodePools.\n");
     }
-    text.push_str(&errors(plan, screen));
+    text.push_str(&render_errors(plan, screen));
     if !plan.sweep.is_empty() {
         text.push_str("\nThe next pass first cleans up:\n");
     }
@@ -51,18 +52,18 @@ pub fn text(plan: &Plan, screen: Screen, reader: TimeFormatter) -> String {
 }
 
 /// Renders one line for each object that can't be evaluated.
-pub fn errors(plan: &Plan, screen: Screen) -> String {
+pub fn render_errors(plan: &Plan, screen: Screen) -> String {
     let line = |(name, why)| screen.lines(&[Styled(format!("{name} can't be evaluated: {why}"), Tone::Bad)]);
     plan.errors.iter().map(line).collect()
 }
 
 /// Returns a NodePool's table row. `narrow` selects shorter cells.
-fn row(pool: &Pool, narrow: bool, reader: TimeFormatter) -> Vec<Styled> {
+fn row(pool: &PoolPlan, narrow: bool, reader: TimeFormatter) -> Vec<Styled> {
     let derived = pool.derivation.as_ref().map(|derived| derived.derivation);
     vec![
         Styled(pool.name.clone(), Tone::Strong),
-        policy(pool),
-        window(pool, narrow, reader),
+        policy_cell(pool),
+        window_cell(pool, narrow, reader),
         or_dash(derived.map(|derived| derived.age_threshold.map_or("never".into(), format_duration))),
         or_dash(derived.map(|derived| derived.min_rotation_chances)),
         or_dash(derived.map(|derived| derived.capacity)),
@@ -80,7 +81,7 @@ fn row(pool: &Pool, narrow: bool, reader: TimeFormatter) -> Vec<Styled> {
         })),
         if pool.policy.is_some() { Styled::count(pool.due as u64, Tone::Warning) } else { Styled::plain("-") },
         or_dash(pool.next_deadline.map(|deadline| if narrow { relative_to(deadline, reader.now) } else { reader.local_time(deadline) })),
-        findings(pool, narrow),
+        findings_cell(pool, narrow),
         or_dash(pool.derivation.as_ref().map(|derived| derived.nodes)),
         or_dash(derived.and_then(|derived| derived.period).map(format_duration)),
         or_dash(derived.and_then(|derived| derived.lead_time).map(format_duration)),
@@ -91,7 +92,7 @@ fn row(pool: &Pool, narrow: bool, reader: TimeFormatter) -> Vec<Styled> {
 }
 
 /// Returns the table cell with the governing policy, the conflicting policies, or `none`.
-pub fn policy(pool: &Pool) -> Styled {
+pub fn policy_cell(pool: &PoolPlan) -> Styled {
     match &pool.policy {
         _ if !pool.conflict.is_empty() => Styled(format!("conflict: {}", pool.conflict.join(", ")), Tone::Bad),
         Some(policy) => Styled::plain(policy),
@@ -100,7 +101,7 @@ pub fn policy(pool: &Pool) -> Styled {
 }
 
 /// Returns the table cell that says when the open window closes, or when the next one opens.
-pub fn window(pool: &Pool, narrow: bool, reader: TimeFormatter) -> Styled {
+pub fn window_cell(pool: &PoolPlan, narrow: bool, reader: TimeFormatter) -> Styled {
     let Some((window, zone)) = pool.window.as_ref().and_then(|window| Some((window, window.zone?))) else { return Styled::plain("-") };
     match (window.closes_at, window.next_opens_at) {
         (Some(closes), _) if reader.is_always_open(closes) => Styled("always open".into(), Tone::Good),
@@ -113,7 +114,7 @@ pub fn window(pool: &Pool, narrow: bool, reader: TimeFormatter) -> Styled {
 }
 
 /// Returns the table cell with the codes of the NodePool's findings, or only their counts if `narrow` is set.
-fn findings(pool: &Pool, narrow: bool) -> Styled {
+fn findings_cell(pool: &PoolPlan, narrow: bool) -> Styled {
     let fatal = pool.findings.iter().filter(|finding| finding.code.level() == Level::Fatal).count();
     let text = match (pool.findings.len() - fatal, fatal) {
         (0, 0) => return Styled::plain("-"),

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// How long to wait for a running pass to release the Lease.
-const PATIENCE: Duration = Duration::from_secs(60);
+const LEASE_WAIT: Duration = Duration::from_secs(60);
 
 const EXAMPLES: &str = "\
 Examples:
@@ -57,32 +57,33 @@ pub struct AbortArgs {
 pub async fn abort(args: &AbortArgs, reached: &Connection) -> Result<String, CommandError> {
     let first = reached.session().await?;
     let config = Config { rollouts: reached.config(&first).await.rollouts, rehearse: true, ..reached.setup.config() };
-    let shown = decide(&first, first.load().await?, &config, &args.pool).await?;
+    let shown = plan_rollback(&first, first.load().await?, &config, &args.pool).await?;
     let claims = shown.claims.join(",");
     let request = (keys::ABORT, Some(claims.as_str()));
-    let mut session = args.consent.confirm_and_annotate(reached, &told(&args.pool, &shown), (Kind::NodePool, &shown.pool), request).await?;
-    if let Some(held) = session.take_lease(PATIENCE).await? {
+    let mut session =
+        args.consent.confirm_and_annotate(reached, &describe_rollback(&args.pool, &shown), (Kind::NodePool, &shown.pool), request).await?;
+    if let Some(held) = session.take_lease(LEASE_WAIT).await? {
         return Ok(format!("The abort is requested, and the next pass rolls back the rotation in NodePool {}: {held}", args.pool));
     }
-    let ended = undo(&session, &config, &args.pool, &shown).await;
+    let ended = roll_back(&session, &config, &args.pool, &shown).await;
     session.close(None).await;
     ended
 }
 
 /// Performs the confirmed rollback while holding the Lease, and returns the message to print. Fails if a different
 /// rotation is now in flight, or if the rollback is incomplete.
-async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) -> Result<String, CommandError> {
+async fn roll_back(session: &Session, config: &Config, pool: &str, shown: &Rollback) -> Result<String, CommandError> {
     let view = session.load().await?;
     // A pass may have acquired the Lease first, and already carried out the request.
-    if shown.claims.iter().all(|claim| is_undone(&view, pool, claim)) {
-        return Ok(success(shown, &shown.step));
+    if shown.claims.iter().all(|claim| is_rolled_back(&view, pool, claim)) {
+        return Ok(success_message(shown, &shown.step));
     }
-    let now = decide(session, view, config, pool).await?;
+    let now = plan_rollback(session, view, config, pool).await?;
     if now.claims.iter().any(|claim| !shown.claims.contains(claim)) {
-        return Err(unchanged(&format!("a different rotation is now in flight in NodePool {pool}. Run the command again")));
+        return Err(nothing_changed_error(&format!("a different rotation is now in flight in NodePool {pool}. Run the command again")));
     }
-    if told(pool, &now) != told(pool, shown) {
-        super::exit::print_to_stderr(&format!("The rotation has progressed in the meantime:\n{}", told(pool, &now)));
+    if describe_rollback(pool, &now) != describe_rollback(pool, shown) {
+        super::exit::print_to_stderr(&format!("The rotation has progressed in the meantime:\n{}", describe_rollback(pool, &now)));
     }
     // Suppress the log, which would only repeat the Events.
     let performed = take_step(session, &now.step).with_subscriber(NoSubscriber::default()).await;
@@ -94,19 +95,19 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
         let why = if performed.errors.is_empty() { "another client modified an object".into() } else { performed.errors.join("; ") };
         return Err(format!("the rollback is incomplete, and the next pass will continue it: {why}").into());
     }
-    Ok(success(&now, &now.step))
+    Ok(success_message(&now, &now.step))
 }
 
 /// Returns whether the rollback is complete: the NodeClaim is not being deleted, has no anchor, and its NodePool has no
 /// marks left.
-fn is_undone(view: &View, pool: &str, claim: &str) -> bool {
+fn is_rolled_back(view: &View, pool: &str, claim: &str) -> bool {
     let staying = || view.claims_of(pool).filter(|claim| !claim.metadata.is_deleting());
     let has_anchor = view.pools.get(pool).is_some_and(|pool| Anchor::of(&pool.metadata, claim).is_some());
     staying().any(|staying| staying.metadata.name == claim) && !has_anchor && !staying().any(NodeClaim::is_marked)
 }
 
 /// Returns the message for a completed rollback, including what continues in spite of it.
-fn success(shown: &InFlight, step: &Step) -> String {
+fn success_message(shown: &Rollback, step: &Step) -> String {
     let pool = &shown.pool.name;
     if shown.is_anchored() {
         return match shown.claims.len() {
@@ -120,13 +121,13 @@ fn success(shown: &InFlight, step: &Step) -> String {
 }
 
 /// The rotations that can still be aborted, and the step that rolls them back.
-struct InFlight {
+struct Rollback {
     pool: Meta,
     claims: Vec<String>,
     step: Step,
 }
 
-impl InFlight {
+impl Rollback {
     /// Returns whether these are rotations by placeholder, which have an anchor on the NodePool, rather than marks.
     fn is_anchored(&self) -> bool {
         self.claims.iter().any(|claim| Anchor::of(&self.pool, claim).is_some())
@@ -150,8 +151,8 @@ impl InFlight {
 }
 
 /// Computes the step that rolls back the abortable rotations of NodePool `name`, without performing it.
-async fn decide(session: &Session, mut view: View, config: &Config, name: &str) -> Result<InFlight, CommandError> {
-    let claims = abortable(&view, name).map_err(|why| unchanged(&why))?;
+async fn plan_rollback(session: &Session, mut view: View, config: &Config, name: &str) -> Result<Rollback, CommandError> {
+    let claims = abortable_claims(&view, name).map_err(|why| nothing_changed_error(&why))?;
     view.pools.retain(|pool, _| pool == name);
     let pool = view.pools[name].metadata.clone();
     // Apply the request to the local copy, so that the rules plan the rollback.
@@ -159,20 +160,20 @@ async fn decide(session: &Session, mut view: View, config: &Config, name: &str) 
     let schedules = schedules(&view, session.now());
     let mut decision = decide_with_facts(session, view, config, &schedules).await.decision;
     match decision.steps.remove(name) {
-        Some(step) => Ok(InFlight { pool, claims, step }),
-        None => Err(unchanged(&decision.errors.into_values().collect::<Vec<_>>().join("; "))),
+        Some(step) => Ok(Rollback { pool, claims, step }),
+        None => Err(nothing_changed_error(&decision.errors.into_values().collect::<Vec<_>>().join("; "))),
     }
 }
 
 /// Builds an error that says that nothing was changed, and why.
-fn unchanged(why: &str) -> CommandError {
+fn nothing_changed_error(why: &str) -> CommandError {
     format!("nothing was changed: {why}").into()
 }
 
 /// Returns the NodeClaims whose rotations can still be aborted. The error says why there are none.
 ///
 /// If the NodePool has marks, one marked NodeClaim stands for all of them.
-fn abortable(view: &View, pool: &str) -> Result<Vec<String>, String> {
+fn abortable_claims(view: &View, pool: &str) -> Result<Vec<String>, String> {
     let meta = &view.pools.get(pool).ok_or_else(|| format!("there is no NodePool {pool}"))?.metadata;
     let marks = Marks::of(meta).unwrap_or_default();
     let marked =
@@ -183,7 +184,7 @@ fn abortable(view: &View, pool: &str) -> Result<Vec<String>, String> {
         return Ok(vec![name.clone()]);
     }
     let mut anchors = Anchor::all(meta);
-    let undoable = Vec::from_iter(anchors.iter().filter_map(|anchor| undoable_claim(view, anchor).ok()));
+    let undoable = Vec::from_iter(anchors.iter().filter_map(|anchor| abortable_claim(view, anchor).ok()));
     if !undoable.is_empty() {
         return Ok(undoable);
     }
@@ -193,11 +194,11 @@ fn abortable(view: &View, pool: &str) -> Result<Vec<String>, String> {
         0 => format!("no rotation is in flight in NodePool {pool}"),
         count => format!("Karpenter is already replacing {count} NodeClaims, which can't be aborted. To prevent further replacements, run `noderotation freeze {pool}`"),
     })?;
-    undoable_claim(view, oldest).map(|claim| vec![claim])
+    abortable_claim(view, oldest).map(|claim| vec![claim])
 }
 
 /// Returns the name of the anchor's NodeClaim if its rotation can still be aborted. The error says why it can't.
-fn undoable_claim(view: &View, anchor: &Anchor) -> Result<String, String> {
+fn abortable_claim(view: &View, anchor: &Anchor) -> Result<String, String> {
     let name = &anchor.claim;
     if anchor.mode.is_some() {
         return Err(format!("NodeClaim {name} is being deleted without a replacement node (forceful fallback), which can't be aborted"));
@@ -215,7 +216,7 @@ fn undoable_claim(view: &View, anchor: &Anchor) -> Result<String, String> {
 }
 
 /// Describes the rollback and its consequences for the confirmation prompt.
-fn told(pool: &str, shown: &InFlight) -> String {
+fn describe_rollback(pool: &str, shown: &Rollback) -> String {
     if !shown.is_anchored() {
         return format!(
             "NodePool {pool}: all marks will be removed, and no rotation starts during failurePause. Karpenter finishes the replacements that it has already started."
@@ -245,13 +246,13 @@ mod tests {
 
     #[test]
     fn a_rotation_can_be_undone_until_its_node_drains() {
-        assert_eq!(abortable(&view(), "batch"), Ok(vec!["batch-1".into()]));
-        assert_eq!(abortable(&view(), "web").unwrap_err(), "no rotation is in flight in NodePool web");
-        assert_eq!(abortable(&view(), "nowhere").unwrap_err(), "there is no NodePool nowhere");
+        assert_eq!(abortable_claims(&view(), "batch"), Ok(vec!["batch-1".into()]));
+        assert_eq!(abortable_claims(&view(), "web").unwrap_err(), "no rotation is in flight in NodePool web");
+        assert_eq!(abortable_claims(&view(), "nowhere").unwrap_err(), "there is no NodePool nowhere");
         let refusal = |change: &dyn Fn(&mut View)| {
             let mut view = view();
             change(&mut view);
-            abortable(&view, "batch").unwrap_err()
+            abortable_claims(&view, "batch").unwrap_err()
         };
         let state = |view: &mut View, state: &str| {
             view.claims.get_mut("batch-1").unwrap().metadata.annotations.insert(keys::STATE.into(), state.into());
@@ -275,19 +276,19 @@ mod tests {
         }
         let further = r#"[{"claim": "batch-8", "state": "draining"}, {"claim": "batch-9"}]"#;
         view.pools.get_mut("batch").unwrap().metadata.annotations.insert(keys::FURTHER_ROTATIONS.into(), further.into());
-        assert_eq!(abortable(&view, "batch").unwrap(), ["batch-1", "batch-9"]);
-        assert!(!is_undone(&view, "batch", "batch-9"));
+        assert_eq!(abortable_claims(&view, "batch").unwrap(), ["batch-1", "batch-9"]);
+        assert!(!is_rolled_back(&view, "batch", "batch-9"));
     }
 
     #[test]
     fn a_rotation_is_undone_only_if_it_has_ended_and_its_node_stays() {
         let mut view = view();
-        assert!(!is_undone(&view, "batch", "batch-1"));
+        assert!(!is_rolled_back(&view, "batch", "batch-1"));
         view.pools.get_mut("batch").unwrap().metadata.annotations.remove(keys::ACTIVE_ROTATION);
-        assert!(is_undone(&view, "batch", "batch-1"));
+        assert!(is_rolled_back(&view, "batch", "batch-1"));
         view.claims.get_mut("batch-1").unwrap().metadata.deletion_timestamp = Some(at(NOW));
-        assert!(!is_undone(&view, "batch", "batch-1"));
+        assert!(!is_rolled_back(&view, "batch", "batch-1"));
         view.claims.remove("batch-1");
-        assert!(!is_undone(&view, "batch", "batch-1"));
+        assert!(!is_rolled_back(&view, "batch", "batch-1"));
     }
 }

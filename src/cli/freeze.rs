@@ -92,7 +92,7 @@ pub struct UnfreezeArgs {
 }
 
 /// Returns the end time that is stored for an indefinite freeze: the last second of the year 9999.
-fn without_end() -> Time {
+fn indefinite_end() -> Time {
     DateTime::from_timestamp(253_402_300_799, 0).unwrap_or(Time::MAX_UTC)
 }
 
@@ -100,34 +100,36 @@ fn without_end() -> Time {
 pub async fn freeze(args: &FreezeArgs, reached: &Connection) -> Result<String, CommandError> {
     let session = reached.session().await?;
     let now = session.now();
-    let until = args.until.or_else(|| args.span.map(|span| later(now, span))).unwrap_or_else(without_end);
+    let until = args.until.or_else(|| args.span.map(|span| later(now, span))).unwrap_or_else(indefinite_end);
     let stamp = to_annotation(until);
     if until <= now {
         return Err(fail(ExitCode::Usage, &format!("{stamp} is in the past: choose a later end for the freeze")));
     }
     let Some(name) = &args.pool else { return freeze_all(args, reached, &session, until).await };
-    let (view, pool) = find(&session, name).await?;
+    let (view, pool) = load_pool(&session, name).await?;
     let calendar = Calendar::for_pool(&view, name, now);
-    let change = told(&pool, until, calendar) + &expiries(view.claims_of(name), until, calendar) + &drift_goes_on([&*pool]);
+    let change =
+        describe_freeze(&pool, until, calendar) + &expiration_warning(view.claims_of(name), until, calendar) + &drift_warning([&*pool]);
     args.consent.confirm_and_annotate(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
-    Ok(format!("NodePool {name} is frozen until {}.", end(until, name, calendar)))
+    Ok(format!("NodePool {name} is frozen until {}.", describe_end(until, name, calendar)))
 }
 
 /// Freezes all NodePools by annotating the Lease, after confirmation. Returns the message to print.
 async fn freeze_all(args: &FreezeArgs, reached: &Connection, session: &Session, until: Time) -> Result<String, CommandError> {
-    let before = lease(session, reached).await?.freeze;
+    let before = existing_lease(session, reached).await?.freeze;
     // An emergency stop must work even if these lists fail.
     let view = session.load_as_stored().await;
     let zone = view.iter().flat_map(|view| view.policies.values()).map(|policy| policy.settings.zone()).next();
     let calendar = Calendar { now: session.now(), zone: zone.unwrap_or_default() };
     let rest = match &view {
         Ok(view) => {
-            expiries(view.claims.values().map(|claim| &**claim), until, calendar) + &drift_goes_on(view.pools.values().map(|pool| &**pool))
+            expiration_warning(view.claims.values().map(|claim| &**claim), until, calendar)
+                + &drift_warning(view.pools.values().map(|pool| &**pool))
         }
         Err(failure) => format!("\nKarpenter may continue to replace drifted nodes. The NodePools can't be read: {failure}"),
     };
-    let end = end(until, "--all", calendar);
-    let earlier = earlier(before.as_deref(), calendar);
+    let end = describe_end(until, "--all", calendar);
+    let earlier = describe_previous_end(before.as_deref(), calendar);
     args.consent.confirm(
         reached,
         &format!("All NodePools: no rotation starts until {end}{earlier}. Drains that have already started continue.{rest}"),
@@ -142,7 +144,7 @@ async fn freeze_all(args: &FreezeArgs, reached: &Connection, session: &Session, 
 pub async fn unfreeze(args: &UnfreezeArgs, reached: &Connection) -> Result<String, CommandError> {
     let Some(name) = &args.pool else { return Ok(unfreeze_all(args, reached).await?.into()) };
     let session = reached.session().await?;
-    let (view, pool) = find(&session, name).await?;
+    let (view, pool) = load_pool(&session, name).await?;
     let calendar = Calendar::for_pool(&view, name, session.now());
     let of_all = session.lease().await.ok().flatten().and_then(|lease| lease.freeze);
     let of_all = of_all.filter(|until| parse_annotation(until).is_none_or(|until| session.now() < until));
@@ -155,24 +157,24 @@ pub async fn unfreeze(args: &UnfreezeArgs, reached: &Connection) -> Result<Strin
         calendar.localize_timestamps(frozen)
     );
     let session = args.consent.confirm_and_annotate(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, None)).await?;
-    forget(&session, |pool, _| pool == name).await;
+    forget_freezes(&session, |pool, _| pool == name).await;
     Ok(format!("NodePool {name} is no longer frozen.{but}"))
 }
 
 /// Removes the cluster-wide freeze from the Lease, after confirmation. Returns the message to print.
 async fn unfreeze_all(args: &UnfreezeArgs, reached: &Connection) -> Result<&'static str, CommandError> {
-    if lease(&reached.session().await?, reached).await?.freeze.is_none() {
+    if existing_lease(&reached.session().await?, reached).await?.freeze.is_none() {
         return Ok("There is no freeze of all NodePools; nothing was changed.");
     }
     args.consent.confirm(reached, "All NodePools: the freeze will be removed, and rotations can start again.")?;
     let session = reached.session().await?;
     session.annotate_lease(keys::FREEZE, None).await?;
-    forget(&session, |_, freeze| freeze.all).await;
+    forget_freezes(&session, |_, freeze| freeze.all).await;
     Ok("The freeze of all NodePools was removed. Freezes of individual NodePools remain.")
 }
 
 /// Removes the matching freezes from the Lease's record, so that the next pass doesn't warn that they ended early.
-async fn forget(session: &Session, is_ended: impl Fn(&str, &Freeze) -> bool) {
+async fn forget_freezes(session: &Session, is_ended: impl Fn(&str, &Freeze) -> bool) {
     let Ok(Some(Record { freezes_seen: mut seen, .. })) = session.lease().await else { return };
     if seen.0.extract_if(.., |pool, freeze| is_ended(pool, freeze)).count() > 0 {
         session.remember(&seen).await;
@@ -181,7 +183,7 @@ async fn forget(session: &Session, is_ended: impl Fn(&str, &Freeze) -> bool) {
 
 /// Reads the Lease, and fails if it doesn't exist. Creating it in a wrong namespace would appear to pause passes that
 /// never read it.
-async fn lease(session: &Session, reached: &Connection) -> Result<Record, CommandError> {
+async fn existing_lease(session: &Session, reached: &Connection) -> Result<Record, CommandError> {
     let missing = format!(
         "there is no Lease in namespace {}: either no pass has run yet, or noderotation is installed in another namespace (use -n)",
         reached.terms.namespace
@@ -191,17 +193,17 @@ async fn lease(session: &Session, reached: &Connection) -> Result<Record, Comman
 
 /// Describes when a freeze ends: its date, or for an indefinite freeze the command `unfreeze` with the argument
 /// `target`.
-fn end(until: Time, target: &str, calendar: Calendar) -> String {
+fn describe_end(until: Time, target: &str, calendar: Calendar) -> String {
     if is_indefinite(until) { format!("you run `noderotation unfreeze {target}`") } else { calendar.date_time_with_zone(until) }
 }
 
 /// Describes the end of the freeze that is being replaced, in parentheses. Returns an empty string if there is none.
-fn earlier(before: Option<&str>, calendar: Calendar) -> String {
+fn describe_previous_end(before: Option<&str>, calendar: Calendar) -> String {
     before.map(|before| format!(" (previously until {})", calendar.localize_timestamps(before))).unwrap_or_default()
 }
 
 /// Returns a line that warns about nodes that expire during the freeze, or an empty string if none do.
-fn expiries<'a>(claims: impl Iterator<Item = &'a NodeClaim>, until: Time, calendar: Calendar) -> String {
+fn expiration_warning<'a>(claims: impl Iterator<Item = &'a NodeClaim>, until: Time, calendar: Calendar) -> String {
     let deadlines = claims.filter(|claim| !claim.is_leaving()).filter_map(NodeClaim::deadline);
     let deadlines: Vec<Time> = deadlines.filter(|deadline| *deadline < until).collect();
     let Some(first) = deadlines.iter().min() else { return String::new() };
@@ -210,9 +212,9 @@ fn expiries<'a>(claims: impl Iterator<Item = &'a NodeClaim>, until: Time, calend
 }
 
 /// Describes a freeze for the confirmation prompt: when it ends, and what happens to each rotation in flight.
-fn told(pool: &NodePool, until: Time, calendar: Calendar) -> String {
+fn describe_freeze(pool: &NodePool, until: Time, calendar: Calendar) -> String {
     let name = &pool.metadata.name;
-    let span = end(until, name, calendar) + &earlier(pool.metadata.annotation(keys::FREEZE), calendar);
+    let span = describe_end(until, name, calendar) + &describe_previous_end(pool.metadata.annotation(keys::FREEZE), calendar);
     let flight = |anchor: Anchor| {
         let fate =
             if anchor.is_draining() { "is already draining, and continues" } else { "is paused, and will be rolled back at readyTimeout" };
@@ -224,7 +226,7 @@ fn told(pool: &NodePool, until: Time, calendar: Calendar) -> String {
 
 /// Returns a line that lists the NodePools in which Karpenter still replaces drifted nodes during a freeze, or an empty
 /// string.
-fn drift_goes_on<'a>(pools: impl IntoIterator<Item = &'a NodePool>) -> String {
+fn drift_warning<'a>(pools: impl IntoIterator<Item = &'a NodePool>) -> String {
     let is_closed_by_passes = |pool| budget::has_ours(pool) && !matches!(budget::obstacle(pool), Some(Obstacle::PutBack(_)));
     let free = pools.into_iter().filter(|pool| !is_closed_by_passes(pool) && !is_forbidden(pool));
     let names: Vec<&str> = free.map(|pool| pool.metadata.name.as_str()).collect();
@@ -238,7 +240,7 @@ fn drift_goes_on<'a>(pools: impl IntoIterator<Item = &'a NodePool>) -> String {
 }
 
 /// Reads the cluster, and returns it with the named NodePool. Fails if that NodePool is missing or unreadable.
-async fn find(session: &Session, name: &str) -> Result<(View, Shared<NodePool>), CommandError> {
+async fn load_pool(session: &Session, name: &str) -> Result<(View, Shared<NodePool>), CommandError> {
     let view = session.load_as_stored().await?;
     ensure_exists(&view, "NodePool", name, &view.pools)?;
     let unreadable = || format!("NodePool {name} can't be read: run `noderotation plan` to see why");
@@ -255,13 +257,13 @@ mod tests {
     fn what_a_freeze_means_is_told_for_the_pool_as_it_is() {
         let view = view();
         let calendar = Calendar::for_pool(&view, "web", at(NOW));
-        let told = |pool: &str, until: Time| told(&view.pools[pool], until, calendar);
-        assert_eq!(told("web", without_end()), "NodePool web: no rotation starts until you run `noderotation unfreeze web`.");
+        let told = |pool: &str, until: Time| describe_freeze(&view.pools[pool], until, calendar);
+        assert_eq!(told("web", indefinite_end()), "NodePool web: no rotation starts until you run `noderotation unfreeze web`.");
         assert_eq!(
             told("batch", at("2026-12-05T04:00:00Z")),
             "NodePool batch: no rotation starts until Sat 5 Dec 05:00 Europe/Berlin.\nThe rotation of NodeClaim batch-1 is paused, and will be rolled back at readyTimeout."
         );
-        let expiries = |until| expiries(view.claims_of("web"), at(until), calendar);
+        let expiries = |until| expiration_warning(view.claims_of("web"), at(until), calendar);
         assert_eq!(expiries("2026-12-06T08:00:00Z"), "");
         assert_eq!(
             expiries("2026-12-07T00:00:00Z"),

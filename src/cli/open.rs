@@ -53,10 +53,10 @@ Examples:
 #[command(after_help = OPEN_EXAMPLES)]
 pub struct OpenArgs {
     #[command(flatten)]
-    pools: Pools,
+    pools: PoolSelection,
 
     /// How long the window stays open, up to 24h
-    #[arg(long = "for", value_name = "DURATION", value_parser = span)]
+    #[arg(long = "for", value_name = "DURATION", value_parser = parse_window_length)]
     span: TimeDelta,
 
     #[command(flatten)]
@@ -71,14 +71,14 @@ pub struct OpenArgs {
 #[command(after_help = "Examples:\n  noderotation close web\n  noderotation close --all")]
 pub struct CloseArgs {
     #[command(flatten)]
-    pools: Pools,
+    pools: PoolSelection,
 
     #[command(flatten)]
     pub consent: ConfirmArgs,
 }
 
 #[derive(Debug, Args)]
-struct Pools {
+struct PoolSelection {
     /// The NodePool
     #[arg(value_name = "POOL", required_unless_present = "all")]
     pool: Option<String>,
@@ -89,22 +89,22 @@ struct Pools {
 }
 
 /// Parses the duration of a one-off window, and rejects one that is longer than 24 hours.
-fn span(text: &str) -> Result<TimeDelta, &'static str> {
+fn parse_window_length(text: &str) -> Result<TimeDelta, &'static str> {
     Some(value_parsers::parse_span(text)?)
         .filter(|span| *span <= one_off_window::LONGEST)
         .ok_or("use 24h at most, or add a longer window to the RotationPolicy")
 }
 
-impl Pools {
+impl PoolSelection {
     /// Returns the NodePools that the arguments select. Fails if the named one doesn't exist.
-    fn among<'a>(&self, view: &'a View) -> Result<Vec<&'a NodePool>, String> {
+    fn select<'a>(&self, view: &'a View) -> Result<Vec<&'a NodePool>, String> {
         self.pool.iter().try_for_each(|name| ensure_exists(view, "NodePool", name, &view.pools))?;
         let is_meant = |pool: &&NodePool| self.pool.as_ref().is_none_or(|name| *name == pool.metadata.name);
         Ok(view.all_pools().into_iter().filter(is_meant).collect())
     }
 
     /// Returns the selection as a command-line argument: the NodePool's name, or `--all`.
-    fn typed(&self) -> &str {
+    fn as_argument(&self) -> &str {
         self.pool.as_deref().unwrap_or("--all")
     }
 }
@@ -114,7 +114,7 @@ impl Pools {
 pub async fn open(args: &OpenArgs, reached: &Connection) -> Result<String, CommandError> {
     let session = reached.session().await?;
     let (view, now) = (session.load().await?, session.now().trunc_subsecs(0));
-    let mut pools = args.pools.among(&view)?;
+    let mut pools = args.pools.select(&view)?;
     pools.retain(|pool| !governing(&view.policies, &pool.metadata.labels).is_empty());
     let Some(first) = pools.first() else {
         let meant = args.pools.pool.as_ref().map_or("any NodePool".into(), |name| format!("NodePool {name}"));
@@ -123,16 +123,16 @@ pub async fn open(args: &OpenArgs, reached: &Connection) -> Result<String, Comma
     let end = later(now, args.span);
     let until = Calendar::for_pool(&view, &first.metadata.name, now).date_time_with_zone(end);
     // A window that is already open keeps its start, so it remains one entry in the history.
-    let start = |pool| open_now(pool, now).map(|open| open.start).filter(|start| end - *start <= one_off_window::LONGEST).unwrap_or(now);
+    let start = |pool| open_window(pool, now).map(|open| open.start).filter(|start| end - *start <= one_off_window::LONGEST).unwrap_or(now);
     let windows = Vec::from_iter(pools.iter().map(|pool| (*pool, Occurrence { start: start(pool), end })));
-    let Outlook { going, obstacles } = outlook::of(reached, &session, view.clone(), &windows).await;
+    let Outlook { replaced: going, obstacles } = outlook::predict(reached, &session, view.clone(), &windows).await;
     let going = if going == 0 { "No node".into() } else { counted(going, "node", "nodes") };
-    let change = format!("{}: a one-off window will be open from now until {until}. {going} will be replaced in it.", names(&pools));
+    let change = format!("{}: a one-off window will be open from now until {until}. {going} will be replaced in it.", list_pools(&pools));
     args.consent.confirm(reached, &[vec![change], obstacles].concat().join("\n"))?;
     for (pool, window) in windows {
-        write(reached, pool, window).await?;
+        write_window(reached, pool, window).await?;
     }
-    let (names, typed) = (names(&pools), args.pools.typed());
+    let (names, typed) = (list_pools(&pools), args.pools.as_argument());
     Ok(format!(
         "{names}: a one-off window is open until {until}. {going} will be replaced in it. `noderotation close {typed}` ends it early."
     ))
@@ -142,34 +142,34 @@ pub async fn open(args: &OpenArgs, reached: &Connection) -> Result<String, Comma
 pub async fn close(args: &CloseArgs, reached: &Connection) -> Result<String, CommandError> {
     let session = reached.session().await?;
     let (view, now) = (session.load().await?, session.now().trunc_subsecs(0));
-    let mut pools = args.pools.among(&view)?;
-    pools.retain(|pool| open_now(pool, now).is_some());
+    let mut pools = args.pools.select(&view)?;
+    pools.retain(|pool| open_window(pool, now).is_some());
     if pools.is_empty() {
         return Ok("No one-off window is open; nothing was changed.".into());
     }
     args.consent.confirm(
         reached,
-        &format!("{}: the one-off window will close now. Rotations that have already started continue.", names(&pools)),
+        &format!("{}: the one-off window will close now. Rotations that have already started continue.", list_pools(&pools)),
     )?;
     for pool in &pools {
-        let start = open_now(pool, now).map_or(now, |open| open.start);
-        write(reached, pool, Occurrence { start, end: now }).await?;
+        let start = open_window(pool, now).map_or(now, |open| open.start);
+        write_window(reached, pool, Occurrence { start, end: now }).await?;
     }
-    Ok(format!("{}: the one-off window is closed.", names(&pools)))
+    Ok(format!("{}: the one-off window is closed.", list_pools(&pools)))
 }
 
 /// Returns the NodePool's one-off window if it is open at `now`.
-fn open_now(pool: &NodePool, now: Time) -> Option<Occurrence> {
+fn open_window(pool: &NodePool, now: Time) -> Option<Occurrence> {
     one_off_window::read(&pool.metadata).filter(|window| (window.start..window.end).contains(&now))
 }
 
 /// Stores a one-off window in the NodePool's annotation.
-async fn write(reached: &Connection, pool: &NodePool, window: Occurrence) -> Result<(), CommandError> {
+async fn write_window(reached: &Connection, pool: &NodePool, window: Occurrence) -> Result<(), CommandError> {
     annotate(reached, (Kind::NodePool, &pool.metadata), (keys::OPEN, Some(&one_off_window::annotation(window)))).await.map(drop)
 }
 
 /// Lists the NodePools for a message, such as `NodePool web` or `NodePools api, web`.
-fn names(pools: &[&NodePool]) -> String {
+fn list_pools(pools: &[&NodePool]) -> String {
     let kind = if pools.len() == 1 { "NodePool" } else { "NodePools" };
     format!("{kind} {}", first_of(pools.iter().map(|pool| &pool.metadata.name), NAMED, [", "; 2]))
 }

@@ -75,7 +75,7 @@ pub async fn rotate(args: &RotateArgs, reached: &Connection) -> Result<String, C
     let name = args.name.as_deref().unwrap_or_default();
     let session = reached.session().await?;
     let mut view = session.load().await?;
-    let shown = find(&view, name).ok_or_else(|| format!("there is no NodeClaim or Karpenter-managed Node named {name}"))?.clone();
+    let shown = find_claim(&view, name).ok_or_else(|| format!("there is no NodeClaim or Karpenter-managed Node named {name}"))?.clone();
     if args.cancel {
         return cancel(args, reached, &view, &shown).await;
     }
@@ -90,7 +90,7 @@ pub async fn rotate(args: &RotateArgs, reached: &Connection) -> Result<String, C
     let mut look = decide_with_facts(&session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| shown.pool() == Some(pool));
     let forecasts = forecast::read(reached, &mut look, &config, |_| Depth::Only(name)).await;
-    let change = told(&look, &forecasts, &shown).map_err(with_nothing_changed)?;
+    let change = describe_request(&look, &forecasts, &shown).map_err(with_nothing_changed)?;
     args.consent
         .confirm_and_annotate(reached, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now))))
         .await?;
@@ -118,12 +118,12 @@ async fn cancel(args: &RotateArgs, reached: &Connection, view: &View, claim: &No
 }
 
 /// Finds a NodeClaim by its own name, or by the name of its Node.
-fn find<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
+fn find_claim<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
     view.claims.get(name).or_else(|| view.claims.values().find(|claim| claim.node() == Some(name))).map(Deref::deref)
 }
 
 /// Describes the effect of requesting this NodeClaim's rotation. The error says why the request would have no effect.
-fn told(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String, String> {
+fn describe_request(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String, String> {
     let name = &claim.metadata.name;
     if claim.metadata.is_deleting() {
         return Err(format!("NodeClaim {name} is already being deleted"));
@@ -145,25 +145,25 @@ fn told(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String,
     let calendar = forecast::calendar(look);
     let mut nodes = forecasts.values().flat_map(|forecast| &forecast.nodes);
     let node = nodes.find(|node| node.claim == *name).ok_or_else(|| format!("NodeClaim {name} no longer exists"))?;
-    let mut lines = vec![format!("{} {}.", describe::name(node), fate(node, calendar))];
+    let mut lines = vec![format!("{} {}.", describe::name(node), describe_fate(node, calendar))];
     if let Some(Obstacle::Held(held)) = &node.obstacle {
         lines.push(format!("It is {}.", describe::why(node, calendar)));
-        lines.push(last_resort(held.last_resort));
+        lines.push(describe_override(held.last_resort));
     }
     lines.extend((!node.is_checked).then(|| "Its Pods can't be read. If they hold the node, this request overrides the hold.".into()));
     let mut request = format!("This requests the rotation of NodeClaim {name} (NodePool {pool}, policy {policy})");
     if node.fate.start().is_some() {
-        lines.extend(pool::closed_gates(seen, calendar));
+        lines.extend(pool::describe_gates(seen, calendar));
         request += ", ahead of the nodes that are due by age";
     } else if node.obstacle == Some(Obstacle::NoWindow) {
-        lines.extend(pool::closed_gates(seen, calendar));
+        lines.extend(pool::describe_gates(seen, calendar));
     }
     lines.push(request + ".");
     Ok(lines.join("\n"))
 }
 
 /// Describes when the node will be replaced or why it can't be, as the rest of a sentence that starts with its name.
-fn fate(node: &Node, calendar: Calendar) -> String {
+fn describe_fate(node: &Node, calendar: Calendar) -> String {
     let why = if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", describe::why(node, calendar)) };
     match node.fate {
         Fate::Replaced(at) | Fate::LastChance(at) if at <= calendar.now => "will be replaced now".into(),
@@ -175,7 +175,7 @@ fn fate(node: &Node, calendar: Calendar) -> String {
 }
 
 /// Returns a sentence that says whether a request overrides the node's hold, and what then happens to its Pods.
-fn last_resort(last_resort: LastResort) -> String {
+fn describe_override(last_resort: LastResort) -> String {
     match last_resort {
         LastResort::Forced(grace) => format!(
             "This request overrides the hold: Karpenter deletes any remaining Pods within {}, regardless of PodDisruptionBudgets and do-not-disrupt.",
@@ -194,9 +194,9 @@ mod tests {
     #[test]
     fn a_request_that_comes_to_nothing_says_why() {
         let look = look();
-        let told = |name: &str| told(&look, &forecast::known(&look, &config()), find(&look.view, name).unwrap());
+        let told = |name: &str| describe_request(&look, &forecast::known(&look, &config()), find_claim(&look.view, name).unwrap());
         assert_eq!(told("node-batch-1").unwrap_err(), "NodeClaim batch-1 is already being rotated");
         assert!(told("alone-1").unwrap_err().starts_with("no RotationPolicy governs NodePool alone"));
-        assert!(find(&look.view, "nobody").is_none());
+        assert!(find_claim(&look.view, "nobody").is_none());
     }
 }

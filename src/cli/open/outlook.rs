@@ -27,13 +27,13 @@ const CHECKED: usize = 20;
 #[derive(Default)]
 pub struct Outlook {
     /// The number of nodes whose rotation starts in the windows.
-    pub going: usize,
+    pub replaced: usize,
     /// Sentences that explain why a NodePool is blocked, why due nodes are not replaced, or that no node is due.
     pub obstacles: Vec<String>,
 }
 
 /// Forecasts the NodePools as if their one-off `windows` were already open. Nothing is written.
-pub async fn of(reached: &Connection, session: &Session, mut view: View, windows: &[(&NodePool, Occurrence)]) -> Outlook {
+pub async fn predict(reached: &Connection, session: &Session, mut view: View, windows: &[(&NodePool, Occurrence)]) -> Outlook {
     let window_of = |name: &str| windows.iter().find(|(pool, _)| pool.metadata.name == name).map(|(_, window)| *window);
     // Apply the annotations to the local copy only.
     for (name, pool) in &mut view.pools {
@@ -48,7 +48,7 @@ pub async fn of(reached: &Connection, session: &Session, mut view: View, windows
     for (pool, window) in windows {
         let name = &pool.metadata.name;
         match look.decision.steps.get(name).zip(forecasts.get(name)) {
-            Some((step, of_pool)) => outlook.add(&step.assessment, &of_pool.nodes, window.end, forecast::calendar(&look)),
+            Some((step, of_pool)) => outlook.add_pool(&step.assessment, &of_pool.nodes, window.end, forecast::calendar(&look)),
             None => outlook
                 .obstacles
                 .push(format!("NodePool {name} can't be evaluated, so no rotation starts. Run `noderotation plan` to see why.")),
@@ -59,12 +59,12 @@ pub async fn of(reached: &Connection, session: &Session, mut view: View, windows
 
 impl Outlook {
     /// Adds one NodePool: counts the nodes whose rotation starts before `end`, and explains what blocks the others.
-    fn add(&mut self, seen: &Assessment, nodes: &[Node], end: Time, calendar: Calendar) {
+    fn add_pool(&mut self, seen: &Assessment, nodes: &[Node], end: Time, calendar: Calendar) {
         let pool = &seen.pool;
         let is_due = |node: &&Node| node.fate != Fate::Leaving && node.due.is_some_and(|(_, since)| since < end);
         let goes = |node: &&Node| node.fate.start().is_some_and(|start| start < end);
         let (going, staying): (Vec<&Node>, Vec<&Node>) = nodes.iter().filter(is_due).partition(goes);
-        self.going += going.len();
+        self.replaced += going.len();
         let is_usual = |code: BlockerCode| matches!(code.row().ends, Ends::Routinely | Ends::Soon);
         let gates = Vec::from_iter(seen.gates.iter().filter(|gate| !is_usual(gate.code)));
         self.obstacles.extend(

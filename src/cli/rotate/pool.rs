@@ -52,7 +52,7 @@ pub async fn restart(args: &RotateArgs, reached: &Connection, name: &str) -> Res
     let schedules = schedules(&view, now);
     let mut look = decide_with_facts(&session, view, config, &schedules).await;
     let forecasts = forecast::read(reached, &mut look, config, |_| Depth::All).await;
-    let mut change = told(&look, &forecasts, name).map_err(with_nothing_changed)?;
+    let mut change = describe_restart(&look, &forecasts, name).map_err(with_nothing_changed)?;
     change.extend(earlier.map(|earlier| {
         format!("\nThe restart requested on {earlier} has not finished. The nodes that it launched will be replaced again.")
     }));
@@ -64,7 +64,7 @@ pub async fn restart(args: &RotateArgs, reached: &Connection, name: &str) -> Res
 
 /// Describes a restart for the confirmation prompt: how many nodes are replaced on each day, and what blocks the
 /// others. The error says why the request would have no effect.
-fn told(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String> {
+fn describe_restart(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String> {
     let decision = &look.decision;
     let seen = &decision.steps.get(name).ok_or_else(|| decision.errors.get(name).cloned().unwrap_or_default())?.assessment;
     let (policy, derivation) =
@@ -88,7 +88,7 @@ fn told(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String
         lines.push(format!("The Pods of {} can't be read, and may block the drain.", counted(unchecked, "node", "nodes")));
     }
     if !starts.is_empty() {
-        lines.extend(closed_gates(seen, calendar));
+        lines.extend(describe_gates(seen, calendar));
     }
     lines.push(format!(
         "This requests the replacement of all nodes in NodePool {name} (policy {policy}), up to {} at a time.",
@@ -98,7 +98,7 @@ fn told(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String
 }
 
 /// Returns a sentence for each gate that currently blocks the NodePool.
-pub fn closed_gates(seen: &Assessment, calendar: Calendar) -> impl Iterator<Item = String> {
+pub fn describe_gates(seen: &Assessment, calendar: Calendar) -> impl Iterator<Item = String> {
     seen.gates.iter().map(move |gate| match gate.code {
         BlockerCode::WindowClosed => {
             format!("No maintenance window is open. To open one now, run `noderotation open {} --for 2h`.", seen.pool)

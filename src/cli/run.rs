@@ -172,8 +172,8 @@ pub fn run(args: RunArgs) -> ExitCode {
         return plan::dry_run(&args.reach, &args.config());
     }
     let ReportingArgs { pushgateway, grouping, .. } = &args.reporting;
-    let gateway = pushgateway.as_ref().map(|address| Gateway::new(&with_variables(address), grouping)).transpose();
-    let address = args.prometheus.as_deref().map(with_variables);
+    let gateway = pushgateway.as_ref().map(|address| Gateway::new(&expand_variables(address), grouping)).transpose();
+    let address = args.prometheus.as_deref().map(expand_variables);
     let credentials = Credentials {
         token_file: args.prometheus_token_file.clone(),
         password: args.prometheus_password.clone(),
@@ -187,7 +187,7 @@ pub fn run(args: RunArgs) -> ExitCode {
 
 /// Expands `$(NAME)` references from the environment. Kubernetes only expands variables that are defined earlier in the
 /// container's list, and any kustomize patch can change that order.
-fn with_variables(text: &str) -> String {
+fn expand_variables(text: &str) -> String {
     let fill =
         |text: String, (name, value): (OsString, OsString)| text.replace(&format!("$({})", name.display()), &value.to_string_lossy());
     std::env::vars_os().fold(text.to_owned(), fill)
@@ -195,7 +195,7 @@ fn with_variables(text: &str) -> String {
 
 impl RunArgs {
     /// Returns the settings to record on the Lease: this pass's own if it is a scheduled pass, and `before` otherwise.
-    fn noted(&self, before: Option<Setup>) -> Option<Setup> {
+    fn setup_to_record(&self, before: Option<Setup>) -> Option<Setup> {
         let is_scheduled = self.scheduled || of_own_pod(&self.reach.target()).is_some();
         if is_scheduled { Setup::of(&self.config()) } else { before }
     }

@@ -43,8 +43,10 @@ use crate::{
 pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus) -> ExitCode {
     start(args.reporting.log_format, log::DEFAULT_FILTER, async |stop, clock| {
         let began = Instant::now();
-        let Some(ended) = work(args, prometheus, stop, clock).await else { return stop.requested().map_or(ExitCode::Done, ExitCode::from) };
-        let ended = ended.after(stop);
+        let Some(ended) = connect_and_run(args, prometheus, stop, clock).await else {
+            return stop.requested().map_or(ExitCode::Done, ExitCode::from);
+        };
+        let ended = ended.with_signal(stop);
         let finished = clock.get().map_or_else(|| Clock::local().now(), |clock| clock.now());
         report(args, gateway, &ended, finished, began.elapsed()).await;
         // Webhooks come last, after the Lease is released.
@@ -56,39 +58,39 @@ pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus
 }
 
 /// The result of a pass: its exit code, how much of the cluster its metrics cover, and its report.
-struct Ended {
+struct PassResult {
     code: ExitCode,
     extent: Extent,
     report: PassReport,
 }
 
-impl Ended {
+impl PassResult {
     /// Returns the result of a pass that failed in `stage`, before it read the cluster.
-    fn early(code: ExitCode, stage: Stage) -> Self {
+    fn failed_early(code: ExitCode, stage: Stage) -> Self {
         let errors = BTreeMap::from([(stage, 1)]);
         Self { code, extent: Extent::NoView, report: PassReport { errors, ..PassReport::default() } }
     }
 
     /// Logs why the pass couldn't start, and returns the corresponding result.
-    fn unready(failure: &Failure, server: &Uri) -> Self {
+    fn from_startup_failure(failure: &Failure, server: &Uri) -> Self {
         match failure {
             Failure::Preflight(words) | Failure::NotInstalled(words) => {
                 tracing::error!(%server, "preflight failed: {words}");
-                Self::early(ExitCode::NotConnected, Stage::Preflight)
+                Self::failed_early(ExitCode::NotConnected, Stage::Preflight)
             }
             Failure::ClocksApart(_) => {
                 tracing::error!("no rotation starts: {failure}");
-                Self::early(ExitCode::Failed, Stage::Preflight)
+                Self::failed_early(ExitCode::Failed, Stage::Preflight)
             }
             failure => {
                 tracing::error!(%server, error = %failure, "can't acquire the Lease");
-                Self::early(ExitCode::NotConnected, Stage::Lease)
+                Self::failed_early(ExitCode::NotConnected, Stage::Lease)
             }
         }
     }
 
     /// Derives the exit code and the extent of the metrics from a pass's report.
-    fn of(report: PassReport) -> Self {
+    fn from_report(report: PassReport) -> Self {
         let (code, extent) = match &report.aborted {
             Some(Failure::LeaseLost(_)) => (ExitCode::LeaseLost, Extent::NoView),
             _ if !report.had_view => (ExitCode::Failed, Extent::NoView),
@@ -99,12 +101,12 @@ impl Ended {
     }
 
     /// Replaces the exit code with that of the signal, if one was received.
-    fn after(self, stop: &Stop) -> Self {
+    fn with_signal(self, stop: &Stop) -> Self {
         Self { code: stop.requested().map_or(self.code, ExitCode::from), ..self }
     }
 
     /// Returns the summary of this pass that is stored on the Lease for `status`.
-    fn last(&self, now: Time) -> LastPass {
+    fn to_last_pass(&self, now: Time) -> LastPass {
         let PassReport { pools, errors, aborted, .. } = &self.report;
         let failed = pools.iter().filter(|(_, outcome)| outcome.failed).map(|(pool, _)| pool.clone());
         let counts = errors.iter().map(|(stage, count)| format!("{count} in {}", stage.name())).collect::<Vec<_>>().join(", ");
@@ -119,7 +121,7 @@ impl Ended {
 
 /// Connects, acquires the Lease, and runs the pass. Returns `None` if there is nothing to report: another pass holds
 /// the Lease, or a signal arrived while connecting.
-async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogClock) -> Option<Ended> {
+async fn connect_and_run(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogClock) -> Option<PassResult> {
     let connected = tokio::select! {
         connected = args.reach.connect() => connected,
         () = stop.wait() => return None,
@@ -128,7 +130,7 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
         Ok(reached) => reached,
         Err(error) => {
             tracing::error!("can't connect to the cluster: {}", chain(&error));
-            return Some(Ended::early(ExitCode::NotConnected, Stage::Connect));
+            return Some(PassResult::failed_early(ExitCode::NotConnected, Stage::Connect));
         }
     };
     let terms = args.reach.terms(args.deadline, stop);
@@ -136,7 +138,7 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
     // This is the only place that sets it, so it can't fail.
     let _ = clock.set(session.clock());
     let failure = match session.take_lease(args.wait_for_lease.unwrap_or_default()).await {
-        Ok(None) => return Some(with_lease(args, session, stop, &server).await),
+        Ok(None) => return Some(run_with_lease(args, session, stop, &server).await),
         Ok(Some(held)) => {
             tracing::info!("skipping this pass: {held}");
             return None;
@@ -146,7 +148,7 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
         Err(failure @ Failure::Call { .. }) if session.clock().is_of_server() => session.preflight().await.err().unwrap_or(failure),
         Err(failure @ Failure::ClocksApart(_)) => {
             if let Err(failure) =
-                go_on_in_flight(args, Session::begin(client, SessionSettings { apart: TimeDelta::MAX, ..terms }), &failure).await
+                continue_without_clock(args, Session::begin(client, SessionSettings { apart: TimeDelta::MAX, ..terms }), &failure).await
             {
                 tracing::error!(error = %failure, "rotations in flight can't continue");
             }
@@ -154,30 +156,31 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
         }
         Err(failure) => failure,
     };
-    Some(Ended::unready(&failure, &server))
+    Some(PassResult::from_startup_failure(&failure, &server))
 }
 
 /// Runs the pass while holding the Lease, then releases the Lease with a summary of the result.
-async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri) -> Ended {
+async fn run_with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri) -> PassResult {
     session.clock().warn_if_local();
     let Record { since, last: before, freezes_seen, .. } = session.lease().await.ok().flatten().unwrap_or_default();
-    let late = since.and_then(|since| lateness(session.now() - since, args.config().cadence)).inspect(|late| tracing::warn!("{late}"));
+    let late =
+        since.and_then(|since| late_pass_warning(session.now() - since, args.config().cadence)).inspect(|late| tracing::warn!("{late}"));
     let last_look = before.as_ref().and_then(|before| before.looked_at);
-    let setup = args.noted(before.as_ref().and_then(|before| before.setup));
+    let setup = args.setup_to_record(before.as_ref().and_then(|before| before.setup));
     let look = pass::look(&session, &Config { history: Some(Recording { last_look }), ..args.config() }).await;
     let this_look = look.as_ref().ok().map(|look| look.now.trunc_subsecs(0));
     if let Ok(look) = &look {
-        watch_freezes(&session, &freezes_seen, look).await;
+        record_freezes(&session, &freezes_seen, look).await;
     }
     let queries = look.as_ref().map(|look| look.view.facts.queries.clone()).unwrap_or_default();
     let ended = match look {
-        Err(failure @ (Failure::Preflight(_) | Failure::NotInstalled(_))) => Ended::unready(&failure, server),
-        look => Ended::of(pass::pass_over(&session, args.concurrency.get(), look).await),
+        Err(failure @ (Failure::Preflight(_) | Failure::NotInstalled(_))) => PassResult::from_startup_failure(&failure, server),
+        look => PassResult::from_report(pass::pass_over(&session, args.concurrency.get(), look).await),
     };
-    let mut ended = ended.after(stop);
+    let mut ended = ended.with_signal(stop);
     let events_refused = session.events_refused(before.is_some_and(|before| before.events_refused.is_some())).await;
     let looked_at = this_look.filter(|_| !ended.report.is_history_behind).or(last_look);
-    let last = LastPass { events_refused, late, looked_at, setup, ..ended.last(session.now()).with_queries(queries) };
+    let last = LastPass { events_refused, late, looked_at, setup, ..ended.to_last_pass(session.now()).with_queries(queries) };
     if last.events_refused.is_some() {
         ended.report.errors.insert(Stage::Events, 1);
     }
@@ -187,7 +190,7 @@ async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri)
 
 /// Returns a warning if the time since the previous pass is more than twice the cadence. Up to 2 minutes are always
 /// accepted, because a Pod can take that long to start.
-fn lateness(gap: TimeDelta, cadence: TimeDelta) -> Option<String> {
+fn late_pass_warning(gap: TimeDelta, cadence: TimeDelta) -> Option<String> {
     (gap / 2 > cadence.max(TimeDelta::minutes(1))).then(|| {
         let (gap, cadence) = (format_duration(TimeDelta::seconds(gap.num_seconds())), format_duration(cadence));
         format!("{gap} elapsed between two passes, but --cadence is {cadence}: check the CronJob's schedule, and that no sidecar keeps Jobs running")
@@ -196,7 +199,7 @@ fn lateness(gap: TimeDelta, cadence: TimeDelta) -> Option<String> {
 
 /// Records the current freezes on the Lease if they have changed, and emits an Event for each one that was removed
 /// early.
-async fn watch_freezes(session: &Session, before: &Seen, Look { view, now, .. }: &Look) {
+async fn record_freezes(session: &Session, before: &Seen, Look { view, now, .. }: &Look) {
     let seen = before.updated(view, *now);
     if seen != *before {
         session.tell(&seen.removals(before, view)).await;
@@ -206,7 +209,7 @@ async fn watch_freezes(session: &Session, before: &Seen, Look { view, now, .. }:
 
 /// Continues the rotations in flight with only the steps that don't depend on the time. This runs when the local and
 /// server clocks disagree, so that no node stays cordoned.
-async fn go_on_in_flight(args: &RunArgs, mut session: Session, why: &Failure) -> Result<(), Failure> {
+async fn continue_without_clock(args: &RunArgs, mut session: Session, why: &Failure) -> Result<(), Failure> {
     let is_in_flight = session.load().await?.pools.values().any(|pool| anchor(&pool.metadata).is_some());
     if !is_in_flight || session.take_lease(Duration::ZERO).await?.is_some() {
         return Ok(());
@@ -218,14 +221,14 @@ async fn go_on_in_flight(args: &RunArgs, mut session: Session, why: &Failure) ->
         tracing::info!(nodepool = step.assessment.pool, action = step.action.to_string(), errors, "{}", step.detail);
     }
     let last = LastPass::new(session.now(), ExitCode::Failed as u8, std::iter::empty(), &why.to_string());
-    let setup = args.noted(session.lease().await.ok().flatten().and_then(|record| record.setup()));
+    let setup = args.setup_to_record(session.lease().await.ok().flatten().and_then(|record| record.setup()));
     session.close(Some(LastPass { setup, ..last })).await;
     look.map(drop)
 }
 
 /// Logs the result, and delivers the metrics to the file and the Pushgateway. A failure here doesn't change the exit
 /// code: totals are stored in the cluster, so the next pass delivers them again.
-async fn report(args: &RunArgs, gateway: Option<&Gateway>, ended: &Ended, finished: Time, took: Duration) {
+async fn report(args: &RunArgs, gateway: Option<&Gateway>, ended: &PassResult, finished: Time, took: Duration) {
     let facts = PassFacts {
         finished,
         duration: TimeDelta::from_std(took).unwrap_or(TimeDelta::MAX),

@@ -19,7 +19,7 @@ const NAMED: usize = 3;
 /// Posts one message per digest to the webhook. A failure is only logged, because the history keeps the same facts.
 pub async fn send(address: &str, args: &ReportingArgs, digests: &[Digest]) {
     let cluster = args.cluster_name.as_deref().map(str::trim).or_else(|| grouping::cluster(&args.grouping));
-    let messages = digests.iter().map(|digest| message(digest, cluster));
+    let messages = digests.iter().map(|digest| build_message(digest, cluster));
     // The format comes from a Secret. It is validated here, so that an invalid value doesn't stop the pass.
     let messages: Vec<Value> = match args.webhook_format.as_deref().map_or("slack", str::trim) {
         "slack" => messages.collect(),
@@ -42,7 +42,7 @@ pub async fn send(address: &str, args: &ReportingArgs, digests: &[Digest]) {
 }
 
 /// Builds the JSON message for one window: a Slack-compatible text, and the same facts as structured fields.
-fn message(digest: &Digest, cluster: Option<&str>) -> Value {
+fn build_message(digest: &Digest, cluster: Option<&str>) -> Value {
     let Digest { policy, zone, window, next, pools, gaps, not_back } = digest;
     let calendar = Calendar { now: window.end, zone: *zone };
     let of_pools: Vec<PoolOutcomes<'_>> =

@@ -11,7 +11,7 @@ use super::{
     exit::{CommandError, fail, print, print_to_stderr},
     screen::{Screen, to_json_or_yaml},
     simulate::{
-        ClusterArgs, PolicyArgs, TrialArgs,
+        ClusterArgs, PolicyArgs, WhatIfArgs,
         command_line::CommandLine,
         files::{self, Found},
         html, progress,
@@ -29,6 +29,7 @@ use crate::{
 };
 
 mod answer;
+mod candidate;
 mod changes;
 mod choice;
 mod policies;
@@ -38,7 +39,6 @@ mod search;
 mod steps;
 mod text;
 mod tradeoffs;
-mod trial;
 mod windows;
 
 use answer::{Answer, Json};
@@ -132,7 +132,7 @@ fn in_cluster(_: &InitArgs) -> Result<Found, ExitCode> {
 
 /// Searches for the least disruptive safe policies, and forecasts them. If none is safe, it also searches for better
 /// windows. The error describes invalid input.
-fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Result<Answer, String> {
+fn answer(args: &InitArgs, found: Found, progress: candidate::Progress<'_>) -> Result<Answer, String> {
     progress("Reading the objects");
     let found = files::or_else(&args.cluster.fleet.files, found)?;
     if found.objects.is_empty() {
@@ -144,8 +144,8 @@ fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Resul
     let (existing, unknown_owners) = (found.policies.clone(), found.has_no_managers.clone());
     let source = found.source.clone();
     let policy = PolicyArgs { windows: args.windows.clone(), max_age: args.max_age, ..PolicyArgs::default() };
-    let trial = TrialArgs { from: args.from, seed: args.seed, ..TrialArgs::default() };
-    let mut fleet = scenario_builder::build(&ScenarioArgs { cluster: &args.cluster, policy: &policy, trial: &trial }, found)?;
+    let trial = WhatIfArgs { from: args.from, seed: args.seed, ..WhatIfArgs::default() };
+    let mut fleet = scenario_builder::build(&ScenarioArgs { cluster: &args.cluster, policy: &policy, what_if: &trial }, found)?;
     for spec in fleet.pools.iter_mut().filter(|spec| unknown_owners.contains(&spec.pool.metadata.name)) {
         changes::assume_owner(&mut spec.pool);
     }
@@ -155,9 +155,9 @@ fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Resul
     let of_copies = changes::unlabel_copies(&mut fleet.pools);
     let wish = Wish { windows: args.windows.clone(), max_age: args.max_age, existing };
     let progress = &|forecast: &str| progress(&format!("Forecast {forecast}"));
-    let mut best = search::best(&fleet, &wish, progress)?;
+    let mut best = search::find_best(&fleet, &wish, progress)?;
     best.changes.splice(..0, of_copies);
-    let better = if best.is_safe() { None } else { windows::better(&fleet, &wish, progress) };
+    let better = if best.is_safe() { None } else { windows::find_safe_windows(&fleet, &wish, progress) };
     progress("without noderotation");
     let (rollouts, forecast) = side_by_side(|| rollouts::offer(&best, progress), || best.complete_forecast());
     Ok(Answer::of(best, Forecast { source, ..forecast }, better, rollouts, &wish.existing))

@@ -68,10 +68,10 @@ pub struct SimulateArgs {
     policy: PolicyArgs,
 
     #[command(flatten)]
-    trial: TrialArgs,
+    what_if: WhatIfArgs,
 
     #[command(flatten)]
-    told: ToldArgs,
+    output_args: OutputArgs,
 }
 
 /// The fleet, and the setup of its passes.
@@ -159,7 +159,7 @@ pub(super) struct PolicyArgs {
 
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Time and what-ifs")]
-pub(super) struct TrialArgs {
+pub(super) struct WhatIfArgs {
     /// The date or timestamp at which the forecast starts [default: the next midnight in UTC; with --from-cluster, now]
     #[arg(long, value_name = "TIME", value_parser = value_parsers::parse_time)]
     pub from: Option<Time>,
@@ -203,7 +203,7 @@ pub(super) struct TrialArgs {
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Output")]
-struct ToldArgs {
+struct OutputArgs {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: Format,
@@ -272,7 +272,7 @@ pub fn run(args: SimulateArgs) -> ExitCode {
     let forecast = forecast(&args, found, &progress::show);
     progress::clear();
     match forecast {
-        Ok(forecast) => print(&args.told, &forecast),
+        Ok(forecast) => print(&args.output_args, &forecast),
         Err(why) => fail(ExitCode::Usage, &why).report(),
     }
 }
@@ -283,8 +283,8 @@ fn forecast(args: &SimulateArgs, found: Found, progress: &(dyn Fn(&str) + Sync))
     progress("Reading the objects");
     let found = files::or_else(&args.cluster.fleet.files, found)?;
     let (is_example, source) = (found.objects.is_empty(), found.source.clone());
-    let scenario = scenario_builder::build(&ScenarioArgs { cluster: &args.cluster, policy: &args.policy, trial: &args.trial }, found)?;
-    let show = |variant: &str, day: usize| progress(&format!("Forecast {variant}: day {day} of {}", args.trial.days));
+    let scenario = scenario_builder::build(&ScenarioArgs { cluster: &args.cluster, policy: &args.policy, what_if: &args.what_if }, found)?;
+    let show = |variant: &str, day: usize| progress(&format!("Forecast {variant}: day {day} of {}", args.what_if.days));
     // Two forecasts run concurrently and share the progress line: the second gets it when the first has finished.
     let is_played = AtomicBool::new(false);
     let show_daily = |day| {
@@ -304,7 +304,7 @@ fn forecast(args: &SimulateArgs, found: Found, progress: &(dyn Fn(&str) + Sync))
 }
 
 /// Writes the requested HTML and SVG files, and prints the forecast in the requested format.
-fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {
+fn print(told: &OutputArgs, forecast: &Forecast) -> ExitCode {
     let report = Report::for_simulate(forecast, &CommandLine::of_this_process());
     let page = told.html.iter().map(|path| (path, html::page(&report, None)));
     for (path, text) in page.chain(told.picture.iter().map(|path| (path, picture::file(forecast)))) {

@@ -6,10 +6,10 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
+    candidate::{self, EvaluatedCandidate},
     changes::{self, Change},
     rollouts::Rollouts,
     tradeoffs,
-    trial::{self, Tried},
 };
 use crate::{
     api::time::Time,
@@ -104,7 +104,7 @@ impl Answer {
 
     /// Assembles the result from the best candidate and its forecast. `existing` are the policies that were read.
     pub fn of(
-        tried: Tried,
+        tried: EvaluatedCandidate,
         forecast: Forecast,
         better_windows: Option<Vec<Value>>,
         rollouts: Option<Rollouts>,
@@ -119,7 +119,7 @@ impl Answer {
             .collect();
         Self {
             is_safe: forecast.is_safe(),
-            policies: tried.policies.iter().filter_map(|policy| trial::object(policy).ok()).collect(),
+            policies: tried.policies.iter().filter_map(|policy| candidate::parse_yaml(policy).ok()).collect(),
             offers: offers(&tried.scenario, &forecast),
             rollouts,
             rivals: rivals(&tried, existing),
@@ -150,7 +150,7 @@ fn offers(scenario: &Scenario, forecast: &Forecast) -> Vec<Change> {
 }
 
 /// Returns the existing policies that would override, conflict with, or be overwritten by the generated ones.
-fn rivals(Tried { scenario, policies, .. }: &Tried, existing: &BTreeMap<String, Policy>) -> Vec<Rival> {
+fn rivals(EvaluatedCandidate { scenario, policies, .. }: &EvaluatedCandidate, existing: &BTreeMap<String, Policy>) -> Vec<Rival> {
     let new = &scenario.policies;
     let mut all = existing.clone();
     all.extend(new.clone());
@@ -163,7 +163,7 @@ fn rivals(Tried { scenario, policies, .. }: &Tried, existing: &BTreeMap<String, 
     }
     for written in policies {
         let differs = |(old, (_, new)): (&Policy, (String, Policy))| old.settings != new.settings || old.selector != new.selector;
-        if existing.get(&written.name).zip(trial::as_read(written).ok()).is_some_and(differs) {
+        if existing.get(&written.name).zip(candidate::parse_policy(written).ok()).is_some_and(differs) {
             found.insert((&written.name, Outcome::Replaced), written.pools.clone());
         }
     }

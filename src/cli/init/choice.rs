@@ -20,18 +20,18 @@ use crate::{
 };
 
 /// The values of `atOnce` to try, in percent. With few values, more NodePools share a policy.
-const SHARES: [u8; 3] = [10, 25, 50];
+const AT_ONCE_PERCENTAGES: [u8; 3] = [10, 25, 50];
 
 /// The settings that distinguish the generated policies. NodePools with equal settings share a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Choice {
     pub drift: Setting,
-    pub pace: Pace,
+    pub concurrency: Concurrency,
 }
 
 /// The replacement method, with the number of nodes that it replaces at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Pace {
+pub enum Concurrency {
     /// The number of nodes that placeholders replace at a time.
     MaxSurge(u32),
     /// The percentage of nodes that Karpenter replaces at a time.
@@ -40,51 +40,52 @@ pub enum Pace {
 
 /// The reason why a NodePool can't be rotated with placeholders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Why {
+pub enum NoPlaceholderReason {
     /// `spec.limits` leaves no room for a replacement node.
     Full,
     /// A NodePool with a higher weight has room for cheaper nodes.
-    Dear,
+    CheaperPoolHasRoom,
 }
 
 /// A choice for one NodePool, with the facts that its policy is written from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Chosen {
     pub choice: Choice,
-    pub why: Option<Why>,
+    pub why: Option<NoPlaceholderReason>,
     /// The needed and the highest acceptable `minRotationChances`. Only set for placeholders.
     pub chances: Option<Chances>,
 }
 
 /// Returns the settings to try for a NodePool, least disruptive first. `rule` is the NodePool under a default policy
 /// with the requested windows.
-pub fn tries(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
+pub fn settings_to_try(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
     let Rule { pool: spec, policy, schedule, derivation, .. } = rule;
     let (pool, nodes) = (&*spec.pool, spec.size());
     let drift = drift::recommended_setting(pool, ReplacementMethod::Placeholder);
     let Some(policy) = policy.filter(|_| pool.spec.replicas.is_none()) else {
-        return vec![Chosen { choice: Choice { drift, pace: Pace::MaxSurge(1) }, why: None, chances: None }];
+        return vec![Chosen { choice: Choice { drift, concurrency: Concurrency::MaxSurge(1) }, why: None, chances: None }];
     };
     let settings = Settings { replace_drifted: drift == Setting::ReplaceDrifted, ..policy.settings.clone() };
     let on = PoolCheck::of(&settings, schedule, pool, nodes, derivation);
     let is_too_slow_for_karpenter = spec.start.is_some_and(|start| start > REPLACEMENT_TIMEOUT);
     if let Some(why) = why_no_placeholder(pool, nodes, &policy.settings, pools).filter(|_| !is_too_slow_for_karpenter) {
-        return by_karpenter(pool, nodes, on.needed_at_once().unwrap_or(0), why);
+        return at_once_settings(pool, nodes, on.needed_at_once().unwrap_or(0), why);
     }
     let useful = || MAX_SURGES.into_iter().filter(|slots| *slots as usize <= nodes.max(1));
     let within_budget = useful().rfind(|slots| *slots as usize <= general_budget(pool, nodes)).unwrap_or(1);
     let first = on.needed_surge().unwrap_or(within_budget).min(within_budget);
-    let chosen = |slots| Chosen { choice: Choice { drift, pace: Pace::MaxSurge(slots) }, why: None, chances: Some(on.chances(slots)) };
+    let chosen =
+        |slots| Chosen { choice: Choice { drift, concurrency: Concurrency::MaxSurge(slots) }, why: None, chances: Some(on.chances(slots)) };
     useful().filter(|slots| *slots >= first).map(chosen).collect()
 }
 
 /// Formats the distinct concurrency settings as policy fields, such as `maxSurge 1/3, atOnce 10%`.
-pub fn describe_paces(chosen: &[Chosen]) -> String {
+pub fn describe_concurrency(chosen: &[Chosen]) -> String {
     let (mut surges, mut shares) = (Vec::new(), Vec::new());
-    for pace in BTreeSet::from_iter(chosen.iter().map(|chosen| chosen.choice.pace)) {
+    for pace in BTreeSet::from_iter(chosen.iter().map(|chosen| chosen.choice.concurrency)) {
         match pace {
-            Pace::MaxSurge(slots) => surges.push(slots.to_string()),
-            Pace::AtOnce(percent) => shares.push(format!("{percent}%")),
+            Concurrency::MaxSurge(slots) => surges.push(slots.to_string()),
+            Concurrency::AtOnce(percent) => shares.push(format!("{percent}%")),
         }
     }
     let fields = [("maxSurge", surges), ("atOnce", shares)].into_iter().filter(|(_, values)| !values.is_empty());
@@ -99,40 +100,43 @@ pub fn general_budget(pool: &NodePool, nodes: usize) -> usize {
 }
 
 /// Returns why Karpenter should replace the NodePool's nodes, or `None` if placeholders can.
-fn why_no_placeholder(pool: &NodePool, nodes: usize, settings: &Settings, pools: &[&NodePool]) -> Option<Why> {
+fn why_no_placeholder(pool: &NodePool, nodes: usize, settings: &Settings, pools: &[&NodePool]) -> Option<NoPlaceholderReason> {
     if headroom::full(pool, nodes).is_some() || headroom::overflow(pool, pools).is_some() {
-        return Some(Why::Full);
+        return Some(NoPlaceholderReason::Full);
     }
-    (!findings::of_weights(pool, settings, pools, nodes, &[]).is_empty()).then_some(Why::Dear)
+    (!findings::of_weights(pool, settings, pools, nodes, &[]).is_empty()).then_some(NoPlaceholderReason::CheaperPoolHasRoom)
 }
 
 /// Returns the `atOnce` settings to try, starting with the lowest that replaces `needed` nodes at a time.
-fn by_karpenter(pool: &NodePool, nodes: usize, needed: usize, why: Why) -> Vec<Chosen> {
+fn at_once_settings(pool: &NodePool, nodes: usize, needed: usize, why: NoPlaceholderReason) -> Vec<Chosen> {
     // Users can't raise the budgets of a built-in NodePool.
-    let shares = if drift::is_built_in(pool) { &SHARES[..1] } else { &SHARES };
+    let shares = if drift::is_built_in(pool) { &AT_ONCE_PERCENTAGES[..1] } else { &AT_ONCE_PERCENTAGES };
     let first = shares.iter().position(|share| Nodes::Percent(*share).count_in(nodes) >= needed).unwrap_or(shares.len() - 1);
-    let choice = |share: &u8| Choice { drift: drift::recommended_setting(pool, ReplacementMethod::Karpenter), pace: Pace::AtOnce(*share) };
+    let choice = |share: &u8| Choice {
+        drift: drift::recommended_setting(pool, ReplacementMethod::Karpenter),
+        concurrency: Concurrency::AtOnce(*share),
+    };
     shares[first..].iter().map(|share| Chosen { choice: choice(share), why: Some(why), chances: None }).collect()
 }
 
 impl Choice {
     /// Returns whether placeholders or Karpenter replace the nodes.
-    pub fn way(self) -> ReplacementMethod {
-        match self.pace {
-            Pace::MaxSurge(_) => ReplacementMethod::Placeholder,
-            Pace::AtOnce(_) => ReplacementMethod::Karpenter,
+    pub fn method(self) -> ReplacementMethod {
+        match self.concurrency {
+            Concurrency::MaxSurge(_) => ReplacementMethod::Placeholder,
+            Concurrency::AtOnce(_) => ReplacementMethod::Karpenter,
         }
     }
 
     /// Returns the name of the policy with these settings. The name of the policy that selects all NodePools omits
     /// `maxSurge`, so it stays the same when they grow.
-    pub fn name(self, selects_all: bool) -> String {
-        match (self.drift, self.pace) {
+    pub fn policy_name(self, selects_all: bool) -> String {
+        match (self.drift, self.concurrency) {
             (Setting::None, _) => "built-in-pools".into(),
-            (Setting::ReplaceDrifted, Pace::MaxSurge(slots)) if !selects_all => format!("by-placeholder-{slots}"),
+            (Setting::ReplaceDrifted, Concurrency::MaxSurge(slots)) if !selects_all => format!("by-placeholder-{slots}"),
             (Setting::ReplaceDrifted, _) => "by-placeholder".into(),
-            (Setting::DriftInWindows, Pace::MaxSurge(_)) => "static-pools".into(),
-            (Setting::DriftInWindows, Pace::AtOnce(share)) => format!("by-karpenter-{share}"),
+            (Setting::DriftInWindows, Concurrency::MaxSurge(_)) => "static-pools".into(),
+            (Setting::DriftInWindows, Concurrency::AtOnce(share)) => format!("by-karpenter-{share}"),
         }
     }
 }

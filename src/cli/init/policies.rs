@@ -8,7 +8,7 @@ use chrono::TimeDelta;
 use serde_json::{Value, json};
 
 use super::{
-    choice::{Choice, Chosen, Pace, Why},
+    choice::{Choice, Chosen, Concurrency, NoPlaceholderReason},
     preserved_fields::{self, PreservedFields, format_days},
 };
 use crate::{
@@ -57,7 +57,7 @@ pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written
     let of_most_pools = own.max_by_key(|(_, group)| group.len()).map(|(choice, _)| choice);
     let widest = groups.keys().find(|choice| choice.drift == Setting::ReplaceDrifted).or(of_most_pools).copied();
     let written = |(choice, group): (&Choice, &Vec<(&NodePool, &Chosen)>)| {
-        let (name, members) = (choice.name(widest == Some(*choice)), Vec::from_iter(group.iter().map(|(pool, _)| *pool)));
+        let (name, members) = (choice.policy_name(widest == Some(*choice)), Vec::from_iter(group.iter().map(|(pool, _)| *pool)));
         let names = Vec::from_iter(members.iter().map(|pool| pool.metadata.name.clone()));
         let selector = if widest == Some(*choice) {
             format!("{{}}  # every NodePool{}", if groups.len() > 1 { " that no other policy selects" } else { "" })
@@ -67,10 +67,10 @@ pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written
         let reasons = group.iter().filter_map(|(_, chosen)| chosen.why).collect();
         let chances = shared_chances(&Vec::from_iter(group.iter().filter_map(|(_, chosen)| chosen.chances)));
         let earlier = preserved_fields::replaced_policy(&wish.existing, &name, &members);
-        let kept = earlier.map(|policy| PreservedFields::of(&policy.settings, choice.way())).unwrap_or_default();
+        let kept = earlier.map(|policy| PreservedFields::of(&policy.settings, choice.method())).unwrap_or_default();
         let yaml = [
             head(&name, &names, &selector, wish, &kept),
-            more_chances(chances.filter(|_| choice.way() == ReplacementMethod::Placeholder), &kept),
+            more_chances(chances.filter(|_| choice.method() == ReplacementMethod::Placeholder), &kept),
             drift(choice.drift).into(),
             surge(*choice, &reasons, &kept),
         ]
@@ -156,16 +156,16 @@ fn drift(setting: Setting) -> &'static str {
 }
 
 /// Renders the `surge` section of a policy.
-fn surge(Choice { drift, pace }: Choice, reasons: &BTreeSet<Why>, kept: &PreservedFields) -> String {
+fn surge(Choice { drift, concurrency: pace }: Choice, reasons: &BTreeSet<NoPlaceholderReason>, kept: &PreservedFields) -> String {
     let others = kept_lines(&kept.surge, "    ");
     // A static NodePool is never rotated, so it needs no `surge` section.
-    if (drift, pace) == (Setting::DriftInWindows, Pace::MaxSurge(1)) && others.is_empty() {
+    if (drift, pace) == (Setting::DriftInWindows, Concurrency::MaxSurge(1)) && others.is_empty() {
         return String::new();
     }
     let timeout = format_days(kept.ready_timeout.unwrap_or(READY_TIMEOUT));
     let way = match pace {
-        Pace::MaxSurge(slots) => max_surge(slots, kept) + &by_placeholder(kept),
-        Pace::AtOnce(share) => by_karpenter(share, reasons),
+        Concurrency::MaxSurge(slots) => max_surge(slots, kept) + &by_placeholder(kept),
+        Concurrency::AtOnce(share) => by_karpenter(share, reasons),
     };
     format!("  surge:\n    # Karpenter gives an instance 15 minutes to register.\n    readyTimeout: {timeout}\n{way}{others}")
 }
@@ -192,10 +192,10 @@ fn by_placeholder(kept: &PreservedFields) -> String {
 }
 
 /// Renders the `by: Karpenter` and `atOnce` fields, with comments that give the reasons.
-fn by_karpenter(share: u8, reasons: &BTreeSet<Why>) -> String {
-    let comment = |why: &Why| match why {
-        Why::Full => "    # spec.limits leaves no room for a placeholder Pod to launch a replacement node.\n",
-        Why::Dear => {
+fn by_karpenter(share: u8, reasons: &BTreeSet<NoPlaceholderReason>) -> String {
+    let comment = |why: &NoPlaceholderReason| match why {
+        NoPlaceholderReason::Full => "    # spec.limits leaves no room for a placeholder Pod to launch a replacement node.\n",
+        NoPlaceholderReason::CheaperPoolHasRoom => {
             "    # Karpenter tries a cheaper NodePool with a higher weight first.\n    \
              # A placeholder Pod would keep each node on-demand.\n"
         }

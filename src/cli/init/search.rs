@@ -1,11 +1,11 @@
-//! Searches for the least disruptive settings that keep every node safe. [`super::trial`] forecasts each candidate.
+//! Searches for the least disruptive settings that keep every node safe. [`super::candidate`] forecasts each candidate.
 
 use std::collections::VecDeque;
 
 use super::{
-    choice::{self, Chosen, Pace},
+    candidate::{EvaluatedCandidate, Progress, Score, evaluate},
+    choice::{self, Chosen, Concurrency},
     policies::Wish,
-    trial::{Progress, Score, Tried, try_out},
 };
 use crate::{
     cli::simulate::whatif,
@@ -21,9 +21,9 @@ enum Grade {
 }
 
 /// The state of the search for one NodePool.
-struct Search {
+struct PoolSearch {
     /// The setting that is being evaluated.
-    now: Chosen,
+    current: Chosen,
     /// The remaining settings, fastest last.
     faster: VecDeque<Chosen>,
     /// The nodes that the NodePool's disruption budget allows at a time. Only an unsafe NodePool may exceed it.
@@ -31,31 +31,31 @@ struct Search {
     /// The least disruptive setting with the best grade so far. A faster one with the same grade gains nothing.
     best: (Grade, Chosen),
     /// The number of unsafe nodes under the fastest setting. It is only measured for an unsafe NodePool.
-    lost_at_fastest: Option<usize>,
+    unsafe_at_fastest: Option<usize>,
 }
 
 /// Runs forecasts and caches them, so that no combination of settings is simulated twice.
-struct Tries<'a> {
+struct CandidateCache<'a> {
     fleet: &'a Scenario,
     wish: &'a Wish,
     progress: Progress<'a>,
-    played: Vec<(Vec<Chosen>, Tried)>,
+    evaluated: Vec<(Vec<Chosen>, EvaluatedCandidate)>,
 }
 
 /// Raises each NodePool's concurrency until that no longer helps, and returns the best policies with their forecast.
-pub fn best(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<Tried, String> {
-    let mut tries = Tries { fleet, wish, progress, played: Vec::new() };
-    let mut searches = begin(fleet, wish)?;
+pub fn find_best(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<EvaluatedCandidate, String> {
+    let mut tries = CandidateCache { fleet, wish, progress, evaluated: Vec::new() };
+    let mut searches = initial_searches(fleet, wish)?;
     loop {
-        let scores = tries.scores(searches.iter().map(|search| search.now).collect())?;
+        let scores = tries.scores(searches.iter().map(|search| search.current).collect())?;
         try_fastest(&mut searches, &scores, &mut tries)?;
         let mut is_faster = false;
         for (search, score) in searches.iter_mut().zip(&scores) {
-            is_faster |= search.go_on(score);
+            is_faster |= search.advance(score);
         }
         if !is_faster {
-            let best = tries.play(searches.iter().map(|search| search.best.1).collect())?;
-            return Ok(tries.played.swap_remove(best).1);
+            let best = tries.evaluate(searches.iter().map(|search| search.best.1).collect())?;
+            return Ok(tries.evaluated.swap_remove(best).1);
         }
     }
 }
@@ -63,82 +63,82 @@ pub fn best(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<Tri
 /// Returns whether the fleet is safe under the initial settings or the fastest ones. It evaluates at most two
 /// candidates.
 pub fn is_any_safe(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<bool, String> {
-    let mut tries = Tries { fleet, wish, progress, played: Vec::new() };
-    let mut searches = begin(fleet, wish)?;
-    let scores = tries.scores(searches.iter().map(|search| search.now).collect())?;
-    if searches.iter().zip(&scores).any(|(search, score)| score.lost_nodes > 0 && search.untried_fastest(score).is_none()) {
+    let mut tries = CandidateCache { fleet, wish, progress, evaluated: Vec::new() };
+    let mut searches = initial_searches(fleet, wish)?;
+    let scores = tries.scores(searches.iter().map(|search| search.current).collect())?;
+    if searches.iter().zip(&scores).any(|(search, score)| score.unsafe_nodes > 0 && search.untried_fastest(score).is_none()) {
         return Ok(false);
     }
     try_fastest(&mut searches, &scores, &mut tries)?;
-    Ok(tries.played.iter().any(|(_, tried)| tried.is_safe()))
+    Ok(tries.evaluated.iter().any(|(_, tried)| tried.is_safe()))
 }
 
 /// Returns the initial search state of each NodePool, starting at the setting that the findings recommend.
-fn begin(fleet: &Scenario, wish: &Wish) -> Result<Vec<Search>, String> {
+fn initial_searches(fleet: &Scenario, wish: &Wish) -> Result<Vec<PoolSearch>, String> {
     let mut plain = whatif::under(wish.windows.clone())?;
     plain.settings.max_age = wish.max_age;
     let fleet = Scenario { policies: [(plain.name.clone(), plain)].into(), ..fleet.clone() };
     let pools = Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool));
     let search = |rule: &Rule<'_>| {
-        let mut faster = VecDeque::from(choice::tries(rule, &pools));
+        let mut faster = VecDeque::from(choice::settings_to_try(rule, &pools));
         let now = faster.pop_front()?;
         let budget = choice::general_budget(&rule.pool.pool, rule.pool.size());
-        Some(Search { now, faster, budget, best: (Grade::Unsafe, now), lost_at_fastest: None })
+        Some(PoolSearch { current: now, faster, budget, best: (Grade::Unsafe, now), unsafe_at_fastest: None })
     };
     Ok(fleet.rules().iter().filter_map(search).collect())
 }
 
 /// Evaluates the fastest setting of each unsafe NodePool once, to learn whether more concurrency can help.
-fn try_fastest(searches: &mut [Search], scores: &[Score], tries: &mut Tries<'_>) -> Result<(), String> {
+fn try_fastest(searches: &mut [PoolSearch], scores: &[Score], tries: &mut CandidateCache<'_>) -> Result<(), String> {
     let fastest = Vec::from_iter(searches.iter().zip(scores).map(|(search, score)| search.untried_fastest(score)));
     // If no NodePool has one, these are the current settings, whose result is cached.
-    let scores = tries.scores(searches.iter().zip(&fastest).map(|(search, fastest)| fastest.unwrap_or(search.now)).collect())?;
+    let scores = tries.scores(searches.iter().zip(&fastest).map(|(search, fastest)| fastest.unwrap_or(search.current)).collect())?;
     for ((search, score), _) in searches.iter_mut().zip(scores).zip(fastest).filter(|(_, fastest)| fastest.is_some()) {
-        search.lost_at_fastest = Some(score.lost_nodes);
+        search.unsafe_at_fastest = Some(score.unsafe_nodes);
     }
     Ok(())
 }
 
-impl Search {
+impl PoolSearch {
     /// Returns the fastest setting if the NodePool is unsafe, and that setting is untested and might help.
     fn untried_fastest(&self, score: &Score) -> Option<Chosen> {
-        let may_help = score.lost_nodes > 0 && !score.has_fatal_finding && self.lost_at_fastest.is_none();
+        let may_help = score.unsafe_nodes > 0 && !score.has_fatal_finding && self.unsafe_at_fastest.is_none();
         self.faster.back().copied().filter(|_| may_help)
     }
 
     /// Grades the current setting, and moves on to the next faster one if that can help. Returns whether it did.
-    fn go_on(&mut self, score: &Score) -> bool {
+    fn advance(&mut self, score: &Score) -> bool {
         let grade = match score.verdict.trouble {
             Some(_) => Grade::Unsafe,
             None if score.is_slow => Grade::Slow,
             None => Grade::Good,
         };
         if grade > self.best.0 {
-            self.best = (grade, self.now);
+            self.best = (grade, self.current);
         }
         let is_wanted = |faster: &mut Chosen| match grade {
-            Grade::Unsafe => self.lost_at_fastest.is_some_and(|lost| lost < score.lost_nodes),
-            Grade::Slow => matches!(faster.choice.pace, Pace::MaxSurge(slots) if slots as usize <= self.budget),
+            Grade::Unsafe => self.unsafe_at_fastest.is_some_and(|lost| lost < score.unsafe_nodes),
+            Grade::Slow => matches!(faster.choice.concurrency, Concurrency::MaxSurge(slots) if slots as usize <= self.budget),
             Grade::Good => false,
         };
-        self.faster.pop_front_if(is_wanted).inspect(|faster| self.now = *faster).is_some()
+        self.faster.pop_front_if(is_wanted).inspect(|faster| self.current = *faster).is_some()
     }
 }
 
-impl Tries<'_> {
+impl CandidateCache<'_> {
     /// Returns each NodePool's score under these settings, running the forecast if it isn't cached.
     fn scores(&mut self, chosen: Vec<Chosen>) -> Result<Vec<Score>, String> {
-        self.play(chosen).map(|index| self.played[index].1.scores.clone())
+        self.evaluate(chosen).map(|index| self.evaluated[index].1.scores.clone())
     }
 
     /// Runs the forecast for these settings unless it is cached, and returns its index in the cache.
-    fn play(&mut self, chosen: Vec<Chosen>) -> Result<usize, String> {
-        if let Some(index) = self.played.iter().position(|(known, _)| *known == chosen) {
+    fn evaluate(&mut self, chosen: Vec<Chosen>) -> Result<usize, String> {
+        if let Some(index) = self.evaluated.iter().position(|(known, _)| *known == chosen) {
             return Ok(index);
         }
-        let (number, paces) = (self.played.len() + 1, choice::describe_paces(&chosen));
-        let tried = try_out(self.fleet, &chosen, self.wish, &|day| (self.progress)(&format!("#{number} ({paces}): {day}")))?;
-        self.played.push((chosen, tried));
-        Ok(self.played.len() - 1)
+        let (number, paces) = (self.evaluated.len() + 1, choice::describe_concurrency(&chosen));
+        let tried = evaluate(self.fleet, &chosen, self.wish, &|day| (self.progress)(&format!("#{number} ({paces}): {day}")))?;
+        self.evaluated.push((chosen, tried));
+        Ok(self.evaluated.len() - 1)
     }
 }

@@ -42,7 +42,7 @@ pub fn all(answer: &Answer, command: &CommandLine) -> Vec<Step> {
 
 /// Returns the step that runs `init` again with these windows.
 fn use_other_windows(windows: &[Value], command: &CommandLine) -> Step {
-    let typed = Vec::from_iter(windows.iter().map(windows::as_typed));
+    let typed = Vec::from_iter(windows.iter().map(windows::format_as_flag));
     Step::required(format!("Run init again with windows that are long and frequent enough ({}).", typed.join(" and ")))
         .with([Detail::Command(command.with("--window", &typed))])
 }

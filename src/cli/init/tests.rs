@@ -34,7 +34,7 @@ fn try_init(objects: &[Value], flags: &[&str]) -> Result<Answer, String> {
     init_with_progress(objects, flags, &|_| ())
 }
 
-fn init_with_progress(objects: &[Value], flags: &[&str], progress: trial::Progress<'_>) -> Result<Answer, String> {
+fn init_with_progress(objects: &[Value], flags: &[&str], progress: candidate::Progress<'_>) -> Result<Answer, String> {
     let file = file(objects);
     let words = ["init", "--pods-per-node", "2", "-f", file.path().to_str().unwrap()];
     let mut answer = answer(&Typed::parse_from([&words, flags].concat()).args, Found::default(), progress)?;

@@ -3,7 +3,7 @@
 use chrono::{Weekday, WeekdaySet};
 use serde_json::{Value, json};
 
-use super::{policies::Wish, search::is_any_safe, trial::Progress};
+use super::{candidate::Progress, policies::Wish, search::is_any_safe};
 use crate::{
     cli::simulate::whatif,
     policy::{Window, farthest_day, open_days},
@@ -14,18 +14,18 @@ use crate::{
 const HOURS: [i64; 3] = [6, 8, 12];
 
 /// Returns the longer or more frequent windows with the least open time under which the fleet is safe, if any.
-pub fn better(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Option<Vec<Value>> {
+pub fn find_safe_windows(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Option<Vec<Value>> {
     let given = whatif::under(wish.windows.clone()).ok()?.settings.windows;
-    let mut tries = tries(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(entry)));
+    let mut tries = alternatives(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(to_json)));
     tries.find(|windows| {
-        let typed = Vec::from_iter(windows.iter().map(as_typed)).join(" and ");
+        let typed = Vec::from_iter(windows.iter().map(format_as_flag)).join(" and ");
         let progress = |line: &str| progress(&format!("for {typed} {line}"));
         is_any_safe(fleet, &Wish { windows: windows.clone(), ..wish.clone() }, &progress).unwrap_or(false)
     })
 }
 
 /// Formats an entry of `maintenanceWindows` as a value of `--window`.
-pub fn as_typed(window: &Value) -> String {
+pub fn format_as_flag(window: &Value) -> String {
     let [start, end, zone] = ["start", "end", "timezone"].map(|field| window[field].as_str().unwrap_or_default());
     let days = Vec::from_iter(window["days"].as_array().into_iter().flatten().filter_map(Value::as_str)).join(",");
     format!("{} {start}-{end} {zone}", days.replace(whatif::DAILY, "daily"))
@@ -33,13 +33,13 @@ pub fn as_typed(window: &Value) -> String {
 
 /// Returns the alternative windows to try, least open time first: one more day, longer windows, daily ones, and longer
 /// daily ones.
-fn tries(given: &[Window]) -> Vec<Vec<Window>> {
+fn alternatives(given: &[Window]) -> Vec<Vec<Window>> {
     let daily = Vec::from_iter(given.iter().map(|window| Window { days: WeekdaySet::ALL, ..window.clone() }));
-    let longer = |windows: &[Window], hours: i64| Vec::from_iter(windows.iter().map(|window| at_least(window, hours)));
+    let longer = |windows: &[Window], hours: i64| Vec::from_iter(windows.iter().map(|window| extended_to(window, hours)));
     let mut tries = vec![with_one_more_day(given), longer(given, HOURS[0]), longer(given, HOURS[1]), daily.clone()];
     tries.extend(HOURS.map(|hours| longer(&daily, hours)));
     tries.iter_mut().for_each(Vec::dedup);
-    tries.sort_by_key(|windows| windows.iter().map(|window| i64::from(window.days.len()) * minutes(window)).sum::<i64>());
+    tries.sort_by_key(|windows| windows.iter().map(|window| i64::from(window.days.len()) * length_in_minutes(window)).sum::<i64>());
     let mut distinct: Vec<Vec<Window>> = Vec::new();
     for windows in tries {
         if windows != given && !distinct.contains(&windows) {
@@ -58,18 +58,18 @@ fn with_one_more_day(given: &[Window]) -> Vec<Window> {
     windows
 }
 
-fn minutes(window: &Window) -> i64 {
+fn length_in_minutes(window: &Window) -> i64 {
     window.end_minutes() - i64::from(window.start)
 }
 
 /// Returns the window extended to `hours`, or unchanged if it is already that long.
-fn at_least(window: &Window, hours: i64) -> Window {
-    let end = u16::try_from((i64::from(window.start) + hours * 60) % (24 * 60)).ok().filter(|_| minutes(window) < hours * 60);
+fn extended_to(window: &Window, hours: i64) -> Window {
+    let end = u16::try_from((i64::from(window.start) + hours * 60) % (24 * 60)).ok().filter(|_| length_in_minutes(window) < hours * 60);
     Window { end: end.unwrap_or(window.end), ..window.clone() }
 }
 
 /// Converts a window to an entry of `maintenanceWindows`.
-fn entry(window: &Window) -> Value {
+fn to_json(window: &Window) -> Value {
     let [start, end] = [window.start, window.end].map(|minutes| format!("{:02}:{:02}", minutes / 60, minutes % 60));
     let days = match window.days {
         WeekdaySet::ALL => vec![whatif::DAILY.to_owned()],

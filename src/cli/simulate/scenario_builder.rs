@@ -8,7 +8,7 @@ use std::{
 use chrono::{DurationRound, SubsecRound, TimeDelta};
 
 use super::{
-    ClusterArgs, PolicyArgs, TrialArgs,
+    ClusterArgs, PolicyArgs, WhatIfArgs,
     files::{self, Found},
     whatif,
 };
@@ -35,14 +35,14 @@ use crate::{
 pub struct ScenarioArgs<'a> {
     pub cluster: &'a ClusterArgs,
     pub policy: &'a PolicyArgs,
-    pub trial: &'a TrialArgs,
+    pub what_if: &'a WhatIfArgs,
 }
 
 /// Builds the scenario to simulate from the arguments and the objects that were read. The error says which argument or
 /// file is invalid.
 pub fn build(args: &ScenarioArgs<'_>, found: Found) -> Result<Scenario, String> {
-    let from = args.trial.from.or(found.now.map(|now| now.trunc_subsecs(0))).unwrap_or_else(next_midnight);
-    let until = later(from, TimeDelta::days(args.trial.days));
+    let from = args.what_if.from.or(found.now.map(|now| now.trunc_subsecs(0))).unwrap_or_else(next_midnight);
+    let until = later(from, TimeDelta::days(args.what_if.days));
     let is_read = found.now.is_some() || !args.cluster.fleet.files.is_empty();
     let mut assumed = found.notes;
     let policies = policies(args, found.policies, is_read, &mut assumed)?;
@@ -67,8 +67,8 @@ pub fn build(args: &ScenarioArgs<'_>, found: Found) -> Result<Scenario, String> 
         )
     }));
     let Fleet { mut pools, given, assumed } = fleet(args, found.objects, &policies, from, assumed)?;
-    pools.iter_mut().for_each(|pool| pool.start = pool.start.filter(|_| args.trial.provisioning.is_none()));
-    for (flag, at) in [("--drift-at", args.trial.drift_at), ("--bad-image-at", args.trial.bad_image_at)] {
+    pools.iter_mut().for_each(|pool| pool.start = pool.start.filter(|_| args.what_if.provisioning.is_none()));
+    for (flag, at) in [("--drift-at", args.what_if.drift_at), ("--bad-image-at", args.what_if.bad_image_at)] {
         if let Some(at) = at.filter(|at| !(from..until).contains(at)) {
             let [at, from, until] = [at, from, until].map(to_annotation);
             return Err(format!("{flag} {at} must be within the forecast, from {from} to {until} (--from, --days)"));
@@ -80,22 +80,22 @@ pub fn build(args: &ScenarioArgs<'_>, found: Found) -> Result<Scenario, String> 
         given,
         policies,
         model: Model {
-            drain: args.trial.drain.map_or(0, |drain| drain.num_seconds()),
-            drift_at: args.trial.drift_at,
-            bad_image: args.trial.bad_image_at.map(|at| at..at + TimeDelta::days(1)),
+            drain: args.what_if.drain.map_or(0, |drain| drain.num_seconds()),
+            drift_at: args.what_if.drift_at,
+            bad_image: args.what_if.bad_image_at.map(|at| at..at + TimeDelta::days(1)),
             ..Model::default()
         },
-        config: Config { max_in_flight: args.trial.max_in_flight.map(NonZeroUsize::get).or(config.max_in_flight), ..config },
+        config: Config { max_in_flight: args.what_if.max_in_flight.map(NonZeroUsize::get).or(config.max_in_flight), ..config },
         from,
         until,
-        seed: args.trial.seed,
+        seed: args.what_if.seed,
         outages: Vec::new(),
         assumed,
     };
     let first = first_opening(&scenario);
     let zone = scenario.zone();
-    scenario.model.no_capacity = args.trial.fail_capacity.iter().flat_map(|when| when.stretches(from, until, zone, first)).collect();
-    scenario.outages = args.trial.outage.iter().flat_map(|when| when.stretches(from, until, zone, first)).collect();
+    scenario.model.no_capacity = args.what_if.fail_capacity.iter().flat_map(|when| when.stretches(from, until, zone, first)).collect();
+    scenario.outages = args.what_if.outage.iter().flat_map(|when| when.stretches(from, until, zone, first)).collect();
     scenario.outages.sort_unstable();
     scenario.assumed.extend(scenario.expected_times());
     scenario.assumed.push(pod_start_times());
@@ -128,12 +128,12 @@ fn policies(
         assumed.push(format!("{lead}: every night 01:00-05:00 Europe/Berlin on every NodePool (--policy, --window)"));
         of_windows(vec![whatif::window("daily 01:00-05:00 Europe/Berlin")?])?
     };
-    let has_new_image = args.trial.drift_at.or(args.trial.bad_image_at).is_some();
+    let has_new_image = args.what_if.drift_at.or(args.what_if.bad_image_at).is_some();
     if has_new_image && policies.contains_key(whatif::POLICY) && args.policy.policies.is_empty() {
         assumed.push("this policy has no setting for drift: `init` writes the recommended one, and --policy simulates it".into());
     }
     for (name, policy) in &mut policies {
-        policy.settings.provisioning_estimate = args.trial.provisioning.or(policy.settings.provisioning_estimate);
+        policy.settings.provisioning_estimate = args.what_if.provisioning.or(policy.settings.provisioning_estimate);
         policy.settings.max_age = args.policy.max_age.or(policy.settings.max_age);
         policy.settings.max_surge = args.policy.max_surge.unwrap_or(policy.settings.max_surge);
         if let Some(at_once) = args.policy.at_once {
@@ -219,10 +219,10 @@ fn what_ifs(args: &ScenarioArgs<'_>, scenario: &Scenario) -> Vec<String> {
             told.push(format!("what if no instances are available {count} times, first {}, last {}", show(first), show(last)));
         }
     }
-    told.extend(args.trial.drift_at.map(|at| format!("what if the templates of all NodePools change on {}", calendar.date_time(at))));
+    told.extend(args.what_if.drift_at.map(|at| format!("what if the templates of all NodePools change on {}", calendar.date_time(at))));
     let bad_image = |at| format!("what if no Pod becomes Ready on nodes that are launched in the 24 hours from {}", calendar.date_time(at));
-    told.extend(args.trial.bad_image_at.map(bad_image));
-    if let Some(drain) = args.trial.drain {
+    told.extend(args.what_if.bad_image_at.map(bad_image));
+    if let Some(drain) = args.what_if.drain {
         told.push(format!("what if every drain takes {} or longer", crate::api::time::format_duration(drain)));
     }
     if let Some(max) = scenario.limit() {

@@ -33,7 +33,7 @@ const IMAGE_DAYS: (i64, i64) = (3, 30);
 pub type Progress<'a> = &'a (dyn Fn(&str) + Sync);
 
 /// A candidate's policies, the NodePool changes that they need, and their forecast results.
-pub struct Tried {
+pub struct EvaluatedCandidate {
     pub policies: Vec<Written>,
     pub changes: Vec<Change>,
     /// The changed fleet under these policies. It has a new node image, unless it is only unsafe without one.
@@ -49,14 +49,14 @@ pub struct Tried {
 pub struct Score {
     pub verdict: Verdict,
     /// The number of nodes that make the NodePool unsafe.
-    pub lost_nodes: usize,
+    pub unsafe_nodes: usize,
     /// Whether a finding stops all rotations, as when the windows are too rare for the lifetime.
     pub has_fatal_finding: bool,
     /// Whether rolling out the new node image takes more than a week and more than two windows.
     pub is_slow: bool,
 }
 
-impl Tried {
+impl EvaluatedCandidate {
     pub fn is_safe(&self) -> bool {
         self.scores.iter().all(|score| score.verdict.trouble.is_none())
     }
@@ -73,13 +73,13 @@ impl Tried {
 }
 
 /// A simulated scenario with its forecast.
-struct Run {
+struct SimulatedScenario {
     scenario: Scenario,
     played: Vec<Played>,
     forecast: Forecast,
 }
 
-impl Run {
+impl SimulatedScenario {
     /// Simulates the scenario with noderotation, and summarizes it as a forecast.
     fn play(scenario: Scenario, progress: Progress<'_>) -> Self {
         let played = play_with_progress(&scenario, progress);
@@ -96,34 +96,36 @@ pub fn play_with_progress(scenario: &Scenario, progress: Progress<'_>) -> Vec<Pl
 }
 
 /// Generates the policies for `chosen`, forecasts them with and without a new node image, and scores each NodePool.
-pub fn try_out(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progress<'_>) -> Result<Tried, String> {
+pub fn evaluate(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progress<'_>) -> Result<EvaluatedCandidate, String> {
     let policies = policies::write(&Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool)), chosen, wish);
-    let mut scenario = Scenario { policies: policies.iter().map(as_read).collect::<Result<_, _>>()?, ..fleet.clone() };
+    let mut scenario = Scenario { policies: policies.iter().map(parse_policy).collect::<Result<_, _>>()?, ..fleet.clone() };
     let resume = |policy: &mut Policy| std::mem::take(&mut policy.settings.suspend).then(|| policy.name.clone());
     let suspended = Vec::from_iter(scenario.policies.values_mut().filter_map(resume));
-    let changes = change_pools(&mut scenario, &policies);
+    let changes = apply_pool_changes(&mut scenario, &policies);
     let image_day = image_day(&scenario);
-    scenario.until = later(scenario.from, TimeDelta::days(days(&scenario, image_day)));
+    scenario.until = later(scenario.from, TimeDelta::days(forecast_days(&scenario, image_day)));
     // A new image replaces all nodes, which hides whether they would otherwise expire.
     let calm = Scenario { seed: scenario.seed.wrapping_add(1), ..scenario.clone() };
-    let image_at = by_day(&scenario, image_day);
+    let image_at = time_outside_windows(&scenario, image_day);
     scenario.model.drift_at = Some(image_at);
-    let (with_image, without_image) = side_by_side(|| Run::play(scenario, progress), || Run::play(calm, &|_| ()));
+    let (with_image, without_image) =
+        side_by_side(|| SimulatedScenario::play(scenario, progress), || SimulatedScenario::play(calm, &|_| ()));
 
     let replaces_drifted =
         |pool: &PoolForecast| pool.policy.as_ref().is_some_and(|policy| with_image.scenario.policies[policy].settings.replace_drifted);
-    let slow = with_image.forecast.pools.iter().map(|pool| replaces_drifted(pool) && is_slow(&with_image.forecast, pool, image_at));
+    let slow =
+        with_image.forecast.pools.iter().map(|pool| replaces_drifted(pool) && is_image_rollout_slow(&with_image.forecast, pool, image_at));
     let slow = Vec::from_iter(slow);
     let is_unsafe_only_without = with_image.forecast.is_safe() && !without_image.forecast.is_safe();
     let (shown, other) = if is_unsafe_only_without { (without_image, with_image) } else { (with_image, without_image) };
     let pools = shown.forecast.pools.iter().zip(&other.forecast.pools).zip(slow);
     let scores = pools.map(|((pool, other), is_slow)| Score {
         verdict: joint_verdict(pool, other, &suspended),
-        lost_nodes: lost_nodes(pool) + lost_nodes(other),
+        unsafe_nodes: unsafe_node_count(pool) + unsafe_node_count(other),
         has_fatal_finding: pool.findings.iter().any(|finding| finding.code.level() == Level::Fatal),
         is_slow,
     });
-    Ok(Tried { policies, changes, scores: scores.collect(), scenario: shown.scenario, played: shown.played })
+    Ok(EvaluatedCandidate { policies, changes, scores: scores.collect(), scenario: shown.scenario, played: shown.played })
 }
 
 /// Merges a NodePool's verdicts from two forecasts, and adds an exception if its policy is suspended.
@@ -137,7 +139,7 @@ fn joint_verdict(pool: &PoolForecast, other: &PoolForecast, suspended_policies: 
 }
 
 /// Returns the number of nodes that make the NodePool unsafe: they expire, exceed `maxAge` or drift outside windows.
-fn lost_nodes(pool: &PoolForecast) -> usize {
+fn unsafe_node_count(pool: &PoolForecast) -> usize {
     match pool.verdict.trouble {
         None => 0,
         Some(Trouble::DriftOutside(nodes) | Trouble::Expired(nodes) | Trouble::TooOld(nodes)) => nodes,
@@ -148,7 +150,7 @@ fn lost_nodes(pool: &PoolForecast) -> usize {
 
 /// Returns whether a node with the old image is still drained over a week and two windows after `image_at`. Held nodes
 /// don't count, because more concurrency doesn't help them.
-fn is_slow(forecast: &Forecast, pool: &PoolForecast, image_at: Time) -> bool {
+fn is_image_rollout_slow(forecast: &Forecast, pool: &PoolForecast, image_at: Time) -> bool {
     let second_window = pool.windows.iter().filter(|window| window.start > image_at).nth(1);
     let in_time = later(image_at, TimeDelta::weeks(1)).max(second_window.map_or(image_at, |window| later(window.end, AFTER_WINDOW)));
     let entries = |event| forecast.timeline.iter().filter(move |entry| entry.pool == pool.name && entry.event == event);
@@ -157,18 +159,18 @@ fn is_slow(forecast: &Forecast, pool: &PoolForecast, image_at: Time) -> bool {
 }
 
 /// Parses a generated policy's YAML into a JSON object.
-pub fn object(policy: &Written) -> Result<Value, String> {
+pub fn parse_yaml(policy: &Written) -> Result<Value, String> {
     serde_saphyr::from_str(&policy.yaml).map_err(|error| format!("the generated policy {} is not valid YAML: {error}", policy.name))
 }
 
 /// Parses a generated policy as a pass would read it, and returns it with its name.
-pub fn as_read(written: &Written) -> Result<(String, Policy), String> {
-    Ok((written.name.clone(), Policy { uid: written.name.clone(), generation: 1, ..read::policy(&object(written)?) }))
+pub fn parse_policy(written: &Written) -> Result<(String, Policy), String> {
+    Ok((written.name.clone(), Policy { uid: written.name.clone(), generation: 1, ..read::policy(&parse_yaml(written)?) }))
 }
 
 /// Applies the labels and disruption budgets that the policies need to the scenario's NodePools, and returns these
 /// changes.
-fn change_pools(scenario: &mut Scenario, policies: &[Written]) -> Vec<Change> {
+fn apply_pool_changes(scenario: &mut Scenario, policies: &[Written]) -> Vec<Change> {
     let mut all = Vec::new();
     for written in policies {
         let policy = &scenario.policies[&written.name];
@@ -202,7 +204,7 @@ fn image_day(scenario: &Scenario) -> i64 {
 }
 
 /// Returns noon on this day of the forecast, or the next hour at which no window is open.
-fn by_day(scenario: &Scenario, day: i64) -> Time {
+fn time_outside_windows(scenario: &Scenario, day: i64) -> Time {
     let (zone, rules) = (scenario.zone(), scenario.rules());
     let about = later(scenario.from, TimeDelta::days(day - 1));
     let noon = zone.local(about).date_naive().and_time(NaiveTime::MIN) + TimeDelta::hours(12);
@@ -212,7 +214,7 @@ fn by_day(scenario: &Scenario, day: i64) -> Time {
 }
 
 /// Returns the length of the forecast in days: the longest node lifetime plus a week after `image_day`, within `DAYS`.
-fn days(scenario: &Scenario, image_day: i64) -> i64 {
+fn forecast_days(scenario: &Scenario, image_day: i64) -> i64 {
     let life = |rule: &Rule<'_>| rule.derivation.expire_after.into_iter().chain(rule.derivation.max_age).min();
     let longest = scenario.rules().iter().filter_map(life).max().unwrap_or_default();
     (image_day + longest.num_days() + 7).clamp(DAYS.0, DAYS.1)

@@ -41,8 +41,8 @@ mod text;
 mod tradeoffs;
 mod windows;
 
-use answer::{Answer, Json};
-use policies::Wish;
+use answer::{InitJson, InitResult};
+use policies::PolicyInput;
 
 /// Generate RotationPolicies for a cluster
 ///
@@ -107,18 +107,18 @@ Exit codes:
 
 /// Reads the fleet, chooses its policies, prints them with the report, and returns the exit code.
 pub fn run(args: &InitArgs) -> ExitCode {
-    let found = match in_cluster(args) {
+    let found = match read_cluster(args) {
         Ok(found) => found,
         Err(code) => return code,
     };
-    let answer = answer(args, found, &progress::show);
+    let answer = generate(args, found, &progress::show);
     progress::clear();
-    answer.map_or_else(|why| CommandError::report(fail(ExitCode::Usage, &why)), |answer| tell(args, &answer))
+    answer.map_or_else(|why| CommandError::report(fail(ExitCode::Usage, &why)), |answer| print_result(args, &answer))
 }
 
 /// Reads the fleet from the cluster, unless `-f` is given.
 #[cfg(feature = "cluster")]
-fn in_cluster(args: &InitArgs) -> Result<Found, ExitCode> {
+fn read_cluster(args: &InitArgs) -> Result<Found, ExitCode> {
     let mut cluster = args.cluster.clone();
     cluster.fleet.from_cluster = cluster.fleet.files.is_empty();
     super::simulate::cluster::found(&cluster)
@@ -126,13 +126,13 @@ fn in_cluster(args: &InitArgs) -> Result<Found, ExitCode> {
 
 /// Returns an empty fleet, because this build has no cluster client.
 #[cfg(not(feature = "cluster"))]
-fn in_cluster(_: &InitArgs) -> Result<Found, ExitCode> {
+fn read_cluster(_: &InitArgs) -> Result<Found, ExitCode> {
     Ok(Found::default())
 }
 
 /// Searches for the least disruptive safe policies, and forecasts them. If none is safe, it also searches for better
 /// windows. The error describes invalid input.
-fn answer(args: &InitArgs, found: Found, progress: candidate::Progress<'_>) -> Result<Answer, String> {
+fn generate(args: &InitArgs, found: Found, progress: candidate::Progress<'_>) -> Result<InitResult, String> {
     progress("Reading the objects");
     let found = files::or_else(&args.cluster.fleet.files, found)?;
     if found.objects.is_empty() {
@@ -149,29 +149,29 @@ fn answer(args: &InitArgs, found: Found, progress: candidate::Progress<'_>) -> R
     for spec in fleet.pools.iter_mut().filter(|spec| unknown_owners.contains(&spec.pool.metadata.name)) {
         changes::assume_owner(&mut spec.pool);
     }
-    if let Some(mistake) = fleet.rules().iter().filter(|_| !args.cluster.fleet.files.is_empty()).find_map(refused_by_eks) {
+    if let Some(mistake) = fleet.rules().iter().filter(|_| !args.cluster.fleet.files.is_empty()).find_map(eks_lifetime_error) {
         return Err(mistake);
     }
     let of_copies = changes::unlabel_copies(&mut fleet.pools);
-    let wish = Wish { windows: args.windows.clone(), max_age: args.max_age, existing };
+    let wish = PolicyInput { windows: args.windows.clone(), max_age: args.max_age, existing };
     let progress = &|forecast: &str| progress(&format!("Forecast {forecast}"));
     let mut best = search::find_best(&fleet, &wish, progress)?;
     best.changes.splice(..0, of_copies);
     let better = if best.is_safe() { None } else { windows::find_safe_windows(&fleet, &wish, progress) };
     progress("without noderotation");
-    let (rollouts, forecast) = side_by_side(|| rollouts::offer(&best, progress), || best.complete_forecast());
-    Ok(Answer::of(best, Forecast { source, ..forecast }, better, rollouts, &wish.existing))
+    let (rollouts, forecast) = side_by_side(|| rollouts::compare(&best, progress), || best.complete_forecast());
+    Ok(InitResult::new(best, Forecast { source, ..forecast }, better, rollouts, &wish.existing))
 }
 
 /// Returns an error message if the NodePool exceeds the maximum node lifetime of EKS Auto Mode.
-fn refused_by_eks(Rule { pool: spec, policy, schedule, derivation, .. }: &Rule<'_>) -> Option<String> {
+fn eks_lifetime_error(Rule { pool: spec, policy, schedule, derivation, .. }: &Rule<'_>) -> Option<String> {
     let over =
         findings((*policy)?, schedule, &spec.pool, 0, derivation).into_iter().find(|finding| finding.code == Code::HardCapExceeded)?;
     Some(format!("NodePool {}: {}", spec.pool.metadata.name, over.message))
 }
 
 /// Prints the policies and the report in the requested format, writes the HTML file, and returns the exit code.
-fn tell(args: &InitArgs, answer: &Answer) -> ExitCode {
+fn print_result(args: &InitArgs, answer: &InitResult) -> ExitCode {
     let command = CommandLine { redirect: Some(steps::POLICY_FILE), ..CommandLine::of_this_process() };
     let (manifest, report) = (text::manifest(answer), text::report(answer, &command));
     if let Some(path) = &args.html
@@ -180,7 +180,7 @@ fn tell(args: &InitArgs, answer: &Answer) -> ExitCode {
         return fail(ExitCode::Usage, &format!("writing {}: {why}", path.display())).report();
     }
     let printed = match args.output {
-        Format::Json => print(&to_json_or_yaml(&Json { answer, answers: report.three_answers() }, false)),
+        Format::Json => print(&to_json_or_yaml(&InitJson { answer, answers: report.three_answers() }, false)),
         Format::Yaml | Format::Wide => print(&manifest),
     };
     match args.output {

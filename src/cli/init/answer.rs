@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::{
     candidate::{self, EvaluatedCandidate},
-    changes::{self, Change},
-    rollouts::Rollouts,
+    changes::{self, PoolChange},
+    rollouts::RolloutComparison,
     tradeoffs,
 };
 use crate::{
@@ -28,18 +28,18 @@ use crate::{
 /// The generated policies, the NodePool changes that they need, and their forecast.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Answer {
+pub struct InitResult {
     /// Whether every node is safe, apart from `exceptions`.
     #[serde(rename = "safe")]
     pub is_safe: bool,
     pub policies: Vec<Value>,
     /// The NodePool changes that the forecast assumes.
-    pub changes: Vec<Change>,
+    pub changes: Vec<PoolChange>,
     /// Optional changes that restrict consolidation to the windows.
-    pub offers: Vec<Change>,
-    pub rollouts: Option<Rollouts>,
-    pub rivals: Vec<Rival>,
-    pub exceptions: Vec<Exception>,
+    pub offers: Vec<PoolChange>,
+    pub rollouts: Option<RolloutComparison>,
+    pub rivals: Vec<InterferingPolicy>,
+    pub exceptions: Vec<PoolException>,
     /// The reason why each unsafe NodePool is unsafe, by name.
     pub troubles: BTreeMap<String, String>,
     /// The safeguards that each NodePool gives up under its policy, by name.
@@ -59,16 +59,16 @@ pub struct Answer {
 
 /// The output of `-o json`.
 #[derive(Serialize)]
-pub struct Json<'a> {
+pub struct InitJson<'a> {
     #[serde(flatten)]
-    pub answer: &'a Answer,
+    pub answer: &'a InitResult,
     /// The verdict, the cost and the next steps of the report.
     pub answers: [String; 3],
 }
 
 /// A problem in a NodePool that no policy can solve.
 #[derive(Serialize)]
-pub struct Exception {
+pub struct PoolException {
     pub pool: String,
     pub kind: verdict::Exception,
     pub message: String,
@@ -76,9 +76,9 @@ pub struct Exception {
 
 /// An existing policy that interferes with the generated ones.
 #[derive(Serialize)]
-pub struct Rival {
+pub struct InterferingPolicy {
     pub policy: String,
-    pub outcome: Outcome,
+    pub outcome: Interference,
     pub pools: Vec<String>,
     /// Whether the generated policies keep those of its fields that `init` doesn't choose.
     #[serde(rename = "kept")]
@@ -88,7 +88,7 @@ pub struct Rival {
 /// What happens to an existing policy when the generated ones are applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Outcome {
+pub enum Interference {
     /// It is more specific, so it still applies.
     Wins,
     /// It is equally specific, so the two conflict.
@@ -97,17 +97,17 @@ pub enum Outcome {
     Replaced,
 }
 
-impl Answer {
+impl InitResult {
     pub fn exit_code(&self) -> ExitCode {
         if self.is_safe { ExitCode::Done } else { ExitCode::Failed }
     }
 
     /// Assembles the result from the best candidate and its forecast. `existing` are the policies that were read.
-    pub fn of(
+    pub fn new(
         tried: EvaluatedCandidate,
         forecast: Forecast,
         better_windows: Option<Vec<Value>>,
-        rollouts: Option<Rollouts>,
+        rollouts: Option<RolloutComparison>,
         existing: &BTreeMap<String, Policy>,
     ) -> Self {
         let pools = forecast.pools.iter();
@@ -120,9 +120,9 @@ impl Answer {
         Self {
             is_safe: forecast.is_safe(),
             policies: tried.policies.iter().filter_map(|policy| candidate::parse_yaml(policy).ok()).collect(),
-            offers: offers(&tried.scenario, &forecast),
+            offers: optional_changes(&tried.scenario, &forecast),
             rollouts,
-            rivals: rivals(&tried, existing),
+            rivals: interfering_policies(&tried, existing),
             exceptions: pools.clone().flat_map(exceptions).collect(),
             troubles: pools.filter_map(|pool| Some((pool.name.clone(), pool.verdict.trouble?.to_string()))).collect(),
             prices,
@@ -136,40 +136,48 @@ impl Answer {
     }
 }
 
-fn exceptions(pool: &PoolForecast) -> impl Iterator<Item = Exception> {
-    pool.verdict.exceptions.iter().map(|(kind, message)| Exception { pool: pool.name.clone(), kind: *kind, message: message.clone() })
+fn exceptions(pool: &PoolForecast) -> impl Iterator<Item = PoolException> {
+    pool.verdict.exceptions.iter().map(|(kind, message)| PoolException { pool: pool.name.clone(), kind: *kind, message: message.clone() })
 }
 
 /// Returns the optional budget changes for the NodePools that consolidate outside the windows.
-fn offers(scenario: &Scenario, forecast: &Forecast) -> Vec<Change> {
+fn optional_changes(scenario: &Scenario, forecast: &Forecast) -> Vec<PoolChange> {
     let rules = scenario.rules();
     let consolidating = rules.iter().zip(&forecast.pools).filter(|(_, pool)| pool.consolidates);
     consolidating
-        .filter_map(|(rule, _)| changes::consolidation(&rule.pool.pool, &rule.policy?.settings, &rule.schedule, scenario.from))
+        .filter_map(|(rule, _)| changes::restrict_consolidation(&rule.pool.pool, &rule.policy?.settings, &rule.schedule, scenario.from))
         .collect()
 }
 
 /// Returns the existing policies that would override, conflict with, or be overwritten by the generated ones.
-fn rivals(EvaluatedCandidate { scenario, policies, .. }: &EvaluatedCandidate, existing: &BTreeMap<String, Policy>) -> Vec<Rival> {
+fn interfering_policies(
+    EvaluatedCandidate { scenario, policies, .. }: &EvaluatedCandidate,
+    existing: &BTreeMap<String, Policy>,
+) -> Vec<InterferingPolicy> {
     let new = &scenario.policies;
     let mut all = existing.clone();
     all.extend(new.clone());
-    let mut found: BTreeMap<(&str, Outcome), Vec<String>> = BTreeMap::new();
+    let mut found: BTreeMap<(&str, Interference), Vec<String>> = BTreeMap::new();
     for pool in scenario.pools.iter().map(|spec| &spec.pool.metadata) {
         let (ours, theirs): (Vec<&Policy>, Vec<&Policy>) =
             governing(&all, &pool.labels).into_iter().partition(|policy| new.contains_key(&policy.name));
-        let outcome = if ours.is_empty() { Outcome::Wins } else { Outcome::Ties };
+        let outcome = if ours.is_empty() { Interference::Wins } else { Interference::Ties };
         theirs.into_iter().for_each(|policy| found.entry((&policy.name, outcome)).or_default().push(pool.name.clone()));
     }
     for written in policies {
         let differs = |(old, (_, new)): (&Policy, (String, Policy))| old.settings != new.settings || old.selector != new.selector;
         if existing.get(&written.name).zip(candidate::parse_policy(written).ok()).is_some_and(differs) {
-            found.insert((&written.name, Outcome::Replaced), written.pools.clone());
+            found.insert((&written.name, Interference::Replaced), written.pools.clone());
         }
     }
-    let rival = |((policy, outcome), pools): ((&str, Outcome), Vec<String>)| {
+    let rival = |((policy, outcome), pools): ((&str, Interference), Vec<String>)| {
         let mut heirs = policies.iter().filter(|written| written.pools.iter().any(|pool| pools.contains(pool)));
-        Rival { is_kept: heirs.all(|written| written.follows.as_deref() == Some(policy)), policy: policy.into(), outcome, pools }
+        InterferingPolicy {
+            is_kept: heirs.all(|written| written.replaces.as_deref() == Some(policy)),
+            policy: policy.into(),
+            outcome,
+            pools,
+        }
     };
     found.into_iter().map(rival).collect()
 }

@@ -5,9 +5,9 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 use super::{
-    changes::{self, Change},
+    changes::{self, PoolChange},
     choice::Chosen,
-    policies::{self, Wish, Written},
+    policies::{self, GeneratedPolicy, PolicyInput},
 };
 use crate::{
     api::time::{Time, later},
@@ -34,8 +34,8 @@ pub type Progress<'a> = &'a (dyn Fn(&str) + Sync);
 
 /// A candidate's policies, the NodePool changes that they need, and their forecast results.
 pub struct EvaluatedCandidate {
-    pub policies: Vec<Written>,
-    pub changes: Vec<Change>,
+    pub policies: Vec<GeneratedPolicy>,
+    pub changes: Vec<PoolChange>,
     /// The changed fleet under these policies. It has a new node image, unless it is only unsafe without one.
     pub scenario: Scenario,
     /// The simulation of `scenario` with noderotation. The search doesn't need the baseline.
@@ -96,8 +96,8 @@ pub fn play_with_progress(scenario: &Scenario, progress: Progress<'_>) -> Vec<Pl
 }
 
 /// Generates the policies for `chosen`, forecasts them with and without a new node image, and scores each NodePool.
-pub fn evaluate(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progress<'_>) -> Result<EvaluatedCandidate, String> {
-    let policies = policies::write(&Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool)), chosen, wish);
+pub fn evaluate(fleet: &Scenario, chosen: &[Chosen], wish: &PolicyInput, progress: Progress<'_>) -> Result<EvaluatedCandidate, String> {
+    let policies = policies::generate(&Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool)), chosen, wish);
     let mut scenario = Scenario { policies: policies.iter().map(parse_policy).collect::<Result<_, _>>()?, ..fleet.clone() };
     let resume = |policy: &mut Policy| std::mem::take(&mut policy.settings.suspend).then(|| policy.name.clone());
     let suspended = Vec::from_iter(scenario.policies.values_mut().filter_map(resume));
@@ -159,18 +159,18 @@ fn is_image_rollout_slow(forecast: &Forecast, pool: &PoolForecast, image_at: Tim
 }
 
 /// Parses a generated policy's YAML into a JSON object.
-pub fn parse_yaml(policy: &Written) -> Result<Value, String> {
+pub fn parse_yaml(policy: &GeneratedPolicy) -> Result<Value, String> {
     serde_saphyr::from_str(&policy.yaml).map_err(|error| format!("the generated policy {} is not valid YAML: {error}", policy.name))
 }
 
 /// Parses a generated policy as a pass would read it, and returns it with its name.
-pub fn parse_policy(written: &Written) -> Result<(String, Policy), String> {
+pub fn parse_policy(written: &GeneratedPolicy) -> Result<(String, Policy), String> {
     Ok((written.name.clone(), Policy { uid: written.name.clone(), generation: 1, ..read::policy(&parse_yaml(written)?) }))
 }
 
 /// Applies the labels and disruption budgets that the policies need to the scenario's NodePools, and returns these
 /// changes.
-fn apply_pool_changes(scenario: &mut Scenario, policies: &[Written]) -> Vec<Change> {
+fn apply_pool_changes(scenario: &mut Scenario, policies: &[GeneratedPolicy]) -> Vec<PoolChange> {
     let mut all = Vec::new();
     for written in policies {
         let policy = &scenario.policies[&written.name];
@@ -178,10 +178,10 @@ fn apply_pool_changes(scenario: &mut Scenario, policies: &[Written]) -> Vec<Chan
         for spec in scenario.pools.iter_mut().filter(|spec| written.pools.contains(&spec.pool.metadata.name)) {
             spec.unchanged = Some(spec.pool.clone());
             if governing(&scenario.policies, &spec.pool.metadata.labels) != [policy] {
-                all.push(changes::label(&mut spec.pool, &written.name));
+                all.push(changes::add_policy_label(&mut spec.pool, &written.name));
             }
             let nodes = spec.size();
-            all.extend(changes::budgets(&mut spec.pool, nodes, &policy.settings, &schedule));
+            all.extend(changes::adjust_budgets(&mut spec.pool, nodes, &policy.settings, &schedule));
         }
     }
     all

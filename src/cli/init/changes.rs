@@ -30,7 +30,7 @@ const NO_BUDGETS: &str = "spec:\n  disruption:\n    # no budgets";
 /// A change to one NodePool, as manifest lines and as patches.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Change {
+pub struct PoolChange {
     pub pool: String,
     /// The YAML lines for the NodePool's manifest.
     pub manifest: String,
@@ -58,14 +58,14 @@ pub enum Purpose {
     ScheduleConsolidation,
 }
 
-impl Change {
+impl PoolChange {
     fn new(pool: &NodePool, purpose: Purpose, manifest: String, patch: Value, cost: String) -> Self {
         Self { pool: pool.metadata.name.clone(), manifest, patch, patch_afterwards: None, cost, loosens: false, addition: None, purpose }
     }
 
     /// Returns a change that moves the budgets out of the manifest and appends noderotation's own drift budget. Passes
     /// manage a list that has such an entry, whoever wrote it.
-    fn for_passes(pool: &NodePool, purpose: Purpose, others: Vec<Value>, cost: String) -> Self {
+    fn with_managed_budgets(pool: &NodePool, purpose: Purpose, others: Vec<Value>, cost: String) -> Self {
         let budgets = Value::from_iter(others.into_iter().chain([budget::for_drift(Nodes::Count(0))]));
         let afterwards = json!([{"op": "replace", "path": "/spec/disruption/budgets", "value": budgets}]);
         Self { patch_afterwards: Some(afterwards), ..Self::new(pool, purpose, NO_BUDGETS.into(), merge_patch(&budgets), cost) }
@@ -79,16 +79,16 @@ pub fn assume_owner(pool: &mut NodePool) {
 }
 
 /// Adds the label by which `policy` selects the NodePool, and returns that change.
-pub fn label(pool: &mut NodePool, policy: &str) -> Change {
+pub fn add_policy_label(pool: &mut NodePool, policy: &str) -> PoolChange {
     pool.metadata.labels.insert(LABEL.into(), policy.into());
     let (manifest, patch) = (format!("metadata:\n  labels:\n    {LABEL}: {policy}"), json!({"metadata": {"labels": {LABEL: policy}}}));
-    Change::new(pool, Purpose::Labels, manifest, patch, "Its policy selects it by this label. The change causes no drift.".into())
+    PoolChange::new(pool, Purpose::Labels, manifest, patch, "Its policy selects it by this label. The change causes no drift.".into())
 }
 
 /// Removes the label of the built-in EKS NodePools from user-made copies of them, and returns those changes.
 ///
 /// Built-in NodePools can't be labeled, so their policy selects them by this label and would select the copies too.
-pub fn unlabel_copies(pools: &mut [PoolSpec]) -> Vec<Change> {
+pub fn unlabel_copies(pools: &mut [PoolSpec]) -> Vec<PoolChange> {
     let (key, value) = BUILT_IN_LABEL;
     let has_built_in = pools.iter().any(|spec| is_built_in(&spec.pool));
     let copies = pools.iter_mut().filter(|spec| has_built_in && spec.pool.metadata.label(key) == Some(value) && !is_built_in(&spec.pool));
@@ -96,14 +96,14 @@ pub fn unlabel_copies(pools: &mut [PoolSpec]) -> Vec<Change> {
         spec.pool.metadata.labels.remove(key);
         let cost = "It has the label of the built-in NodePools, so their policy would select it. The change causes no drift.";
         let manifest = format!("metadata:\n  labels:\n    # no {key}");
-        Change::new(&spec.pool, Purpose::Labels, manifest, json!({"metadata": {"labels": {key: null}}}), cost.into())
+        PoolChange::new(&spec.pool, Purpose::Labels, manifest, json!({"metadata": {"labels": {key: null}}}), cost.into())
     };
     copies.map(unlabel).collect()
 }
 
 /// Sets the disruption budgets that `settings` need on the NodePool, and returns that change. Returns `None` if none is
 /// needed, or if the list has no room for more entries.
-pub fn budgets(pool: &mut NodePool, nodes: usize, settings: &Settings, schedule: &Schedule) -> Option<Change> {
+pub fn adjust_budgets(pool: &mut NodePool, nodes: usize, settings: &Settings, schedule: &Schedule) -> Option<PoolChange> {
     if settings.replace_drifted {
         return (!is_forbidden(pool)).then(|| forbid_drift(pool));
     }
@@ -117,24 +117,24 @@ pub fn budgets(pool: &mut NodePool, nodes: usize, settings: &Settings, schedule:
     let has_owner = matches!(budget::obstacle(pool), Some(Obstacle::Owned(_) | Obstacle::PutBack(_)));
     let has_room = budget::of_others(pool).len() + 3 <= budget::ENTRIES;
     (settings.drift_in_windows && has_room && (has_owner || !too_strict.is_empty()))
-        .then(|| leave_to_passes(pool, &too_strict, settings.at_once))
+        .then(|| hand_over_budgets(pool, &too_strict, settings.at_once))
 }
 
 /// Adds a budget that blocks drift at all times, as `replaceDrifted` requires, and returns that change.
-fn forbid_drift(pool: &mut NodePool) -> Change {
+fn forbid_drift(pool: &mut NodePool) -> PoolChange {
     let budgets = without_drift(pool);
     let cost = "Adding this disruption budget causes no drift. If you ever remove the policy, remove the budget too, or drifted nodes \
                 are never replaced.";
-    let change = Change::new(pool, Purpose::BlockDrift, manifest(&budgets), merge_patch(&json!(budgets)), cost.into());
+    let change = PoolChange::new(pool, Purpose::BlockDrift, budgets_yaml(&budgets), merge_patch(&json!(budgets)), cost.into());
     let addition = json!([{"op": "add", "path": "/spec/disruption/budgets/0", "value": budgets[0]}]);
     pool.spec.disruption["budgets"] = budgets.into();
-    Change { addition: Some(addition), ..change }
+    PoolChange { addition: Some(addition), ..change }
 }
 
 /// Hands the NodePool's budgets over to noderotation for `driftInWindows`, and returns that change. The `too_strict`
 /// entries stop applying to drift, but still limit other disruptions.
-fn leave_to_passes(pool: &mut NodePool, too_strict: &[Value], at_once: Nodes) -> Change {
-    let kept = |entry: Value| if too_strict.contains(&entry) { but_for_drift(entry) } else { Some(entry) };
+fn hand_over_budgets(pool: &mut NodePool, too_strict: &[Value], at_once: Nodes) -> PoolChange {
+    let kept = |entry: Value| if too_strict.contains(&entry) { without_drift_reason(entry) } else { Some(entry) };
     let mut others = Vec::from_iter(budget::of_others(pool).into_iter().filter_map(kept));
     // Keep a limit on drift, in case the policy is removed later.
     if !too_strict.is_empty() && !others.iter().any(|entry| is_about(entry, DRIFTED) && entry["schedule"].is_null()) {
@@ -144,20 +144,21 @@ fn leave_to_passes(pool: &mut NodePool, too_strict: &[Value], at_once: Nodes) ->
                     the cluster. The last entry is the one that noderotation opens and closes. The change causes no drift."
         .to_owned();
     if !too_strict.is_empty() {
-        let entries = Vec::from_iter(too_strict.iter().map(flow)).join(", ");
+        let entries = Vec::from_iter(too_strict.iter().map(flow_yaml)).join(", ");
         cost += &format!(
             " During the windows, Karpenter then replaces up to {at_once} of the NodePool at once, and {entries} no longer limits drift. \
              If you keep that limit, each window replaces fewer nodes than the forecast requires."
         );
     }
-    let change = Change { loosens: !too_strict.is_empty(), ..Change::for_passes(pool, Purpose::HandOverBudgets, others, cost) };
+    let change =
+        PoolChange { loosens: !too_strict.is_empty(), ..PoolChange::with_managed_budgets(pool, Purpose::HandOverBudgets, others, cost) };
     pool.spec.disruption["budgets"] = change.patch["spec"]["disruption"]["budgets"].clone();
     pool.budget_managers = vec![(keys::PROGRAM.into(), false)];
     change
 }
 
 /// Removes `Drifted` from the reasons of a budget entry. Returns `None` if no reason remains.
-fn but_for_drift(mut entry: Value) -> Option<Value> {
+fn without_drift_reason(mut entry: Value) -> Option<Value> {
     let mut reasons = entry["reasons"].as_array().cloned().unwrap_or_else(|| vec!["Empty".into(), UNDERUTILIZED.into()]);
     reasons.retain(|reason| reason != DRIFTED);
     entry.as_object_mut()?.insert("reasons".into(), json!(reasons));
@@ -168,7 +169,7 @@ fn but_for_drift(mut entry: Value) -> Option<Value> {
 ///
 /// Returns `None` for a built-in NodePool, a full list, or a NodePool that already schedules its consolidation: two
 /// schedules together might leave no time for it.
-pub fn consolidation(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time) -> Option<Change> {
+pub fn restrict_consolidation(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time) -> Option<PoolChange> {
     let new = weekly(schedule, now, UNDERUTILIZED);
     let all = [budget::of_others(pool), new.clone()].concat();
     let has_own_schedule = budget::of_others(pool).iter().any(|entry| is_about(entry, UNDERUTILIZED) && !entry["schedule"].is_null());
@@ -178,18 +179,18 @@ pub fn consolidation(pool: &NodePool, settings: &Settings, schedule: &Schedule, 
     let cost = "You then pay for underutilized nodes until the next window; empty nodes are still removed. The schedule is in UTC, so \
                 daylight saving time shifts it by an hour.";
     if settings.drift_in_windows {
-        return Some(Change::for_passes(pool, Purpose::ScheduleConsolidation, all, cost.into()));
+        return Some(PoolChange::with_managed_budgets(pool, Purpose::ScheduleConsolidation, all, cost.into()));
     }
     let addition = new.iter().map(|entry| json!({"op": "add", "path": "/spec/disruption/budgets/-", "value": entry})).collect();
-    Some(Change {
+    Some(PoolChange {
         addition: Some(addition),
-        ..Change::new(pool, Purpose::ScheduleConsolidation, manifest(&all), merge_patch(&json!(all)), cost.into())
+        ..PoolChange::new(pool, Purpose::ScheduleConsolidation, budgets_yaml(&all), merge_patch(&json!(all)), cost.into())
     })
 }
 
 /// Renders budget entries as the `spec.disruption.budgets` section of a manifest.
-fn manifest(budgets: &[Value]) -> String {
-    let lines: String = budgets.iter().map(|entry| format!("\n      - {}", flow(entry))).collect();
+fn budgets_yaml(budgets: &[Value]) -> String {
+    let lines: String = budgets.iter().map(|entry| format!("\n      - {}", flow_yaml(entry))).collect();
     format!("spec:\n  disruption:\n    budgets:{lines}")
 }
 
@@ -198,7 +199,7 @@ fn merge_patch(budgets: &Value) -> Value {
 }
 
 /// Renders a budget entry as a YAML flow mapping, such as `{nodes: "0"}`.
-fn flow(entry: &Value) -> String {
+fn flow_yaml(entry: &Value) -> String {
     let fields = entry.as_object().into_iter().flatten().map(|(field, value)| format!("{field}: {value}"));
     format!("{{{}}}", one_line(&Vec::from_iter(fields).join(", ")))
 }

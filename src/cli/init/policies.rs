@@ -26,7 +26,7 @@ const NAMED: usize = 10;
 
 /// The user's input to every generated policy.
 #[derive(Clone)]
-pub struct Wish {
+pub struct PolicyInput {
     pub windows: Vec<Value>,
     pub max_age: Option<TimeDelta>,
     /// The existing policies, by name.
@@ -34,19 +34,19 @@ pub struct Wish {
 }
 
 /// A generated policy, with the NodePools that it is for.
-pub struct Written {
+pub struct GeneratedPolicy {
     pub name: String,
     pub pools: Vec<String>,
     pub yaml: String,
     /// The name of the existing policy whose other fields it keeps.
-    pub follows: Option<String>,
+    pub replaces: Option<String>,
 }
 
 /// Returns one policy for each distinct setting in `chosen`, which is in the order of `pools`.
 ///
 /// The least disruptive placeholder policy selects all NodePools, so it also covers future ones. If there is no such
 /// policy, the one with the most NodePools does.
-pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written> {
+pub fn generate(pools: &[&NodePool], chosen: &[Chosen], wish: &PolicyInput) -> Vec<GeneratedPolicy> {
     // No selector can tell the built-in NodePools apart, so they share the fastest setting among them.
     let built_in = chosen.iter().map(|chosen| chosen.choice).filter(|choice| choice.drift == Setting::None).max();
     let mut groups: BTreeMap<Choice, Vec<(&NodePool, &Chosen)>> = BTreeMap::new();
@@ -62,27 +62,27 @@ pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written
         let selector = if widest == Some(*choice) {
             format!("{{}}  # every NodePool{}", if groups.len() > 1 { " that no other policy selects" } else { "" })
         } else {
-            selector(&members, pools).unwrap_or_else(|| format!("{{matchLabels: {{{LABEL}: {name}}}}}"))
+            selector_yaml(&members, pools).unwrap_or_else(|| format!("{{matchLabels: {{{LABEL}: {name}}}}}"))
         };
         let reasons = group.iter().filter_map(|(_, chosen)| chosen.why).collect();
         let chances = shared_chances(&Vec::from_iter(group.iter().filter_map(|(_, chosen)| chosen.chances)));
         let earlier = preserved_fields::replaced_policy(&wish.existing, &name, &members);
-        let kept = earlier.map(|policy| PreservedFields::of(&policy.settings, choice.method())).unwrap_or_default();
+        let kept = earlier.map(|policy| PreservedFields::from_settings(&policy.settings, choice.method())).unwrap_or_default();
         let yaml = [
-            head(&name, &names, &selector, wish, &kept),
-            more_chances(chances.filter(|_| choice.method() == ReplacementMethod::Placeholder), &kept),
-            drift(choice.drift).into(),
-            surge(*choice, &reasons, &kept),
+            head_yaml(&name, &names, &selector, wish, &kept),
+            chances_yaml(chances.filter(|_| choice.method() == ReplacementMethod::Placeholder), &kept),
+            drift_yaml(choice.drift).into(),
+            surge_yaml(*choice, &reasons, &kept),
         ]
         .concat();
-        Written { name, pools: names, yaml, follows: earlier.map(|policy| policy.name.clone()) }
+        GeneratedPolicy { name, pools: names, yaml, replaces: earlier.map(|policy| policy.name.clone()) }
     };
     groups.iter().map(written).collect()
 }
 
 /// Returns a YAML selector on one existing label that matches exactly `members`, or `None` if there is no such label.
 /// Labels that change with each release, such as versions, are ignored.
-fn selector(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
+fn selector_yaml(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
     let is_lasting = |key: &&str| !["version", "chart", "revision", "hash", LABEL].iter().any(|word| key.contains(word));
     let keys = members.first()?.metadata.labels.keys().map(AsRef::as_ref).filter(is_lasting);
     let fitting = keys.filter_map(|key| {
@@ -99,7 +99,7 @@ fn selector(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
 }
 
 /// Renders the start of a policy: its metadata, selector, windows, `maxAge` and the preserved `spec` fields.
-fn head(name: &str, pools: &[String], selector: &str, wish: &Wish, kept: &PreservedFields) -> String {
+fn head_yaml(name: &str, pools: &[String], selector: &str, wish: &PolicyInput, kept: &PreservedFields) -> String {
     let pools = pools.iter().map(|pool| if is_subdomain(pool) { pool } else { "a NodePool without a valid name" });
     let pools = first_of(pools, NAMED, [", "; 2]);
     let mut text = format!(
@@ -124,7 +124,7 @@ fn shared_chances(pools: &[Chances]) -> Option<i64> {
 }
 
 /// Renders the `minRotationChances` field, or nothing for the default. An existing policy's value takes precedence.
-fn more_chances(chosen: Option<i64>, kept: &PreservedFields) -> String {
+fn chances_yaml(chosen: Option<i64>, kept: &PreservedFields) -> String {
     match (kept.chances, chosen) {
         (Some(chances), _) => format!("  # Kept from your existing policy.\n  minRotationChances: {chances}\n"),
         (None, Some(chances)) => {
@@ -141,7 +141,7 @@ fn kept_lines(lines: &[String], indent: &str) -> String {
 }
 
 /// Returns the commented YAML lines for a drift setting.
-fn drift(setting: Setting) -> &'static str {
+fn drift_yaml(setting: Setting) -> &'static str {
     match setting {
         Setting::ReplaceDrifted => {
             "  # Roll out a new node image (AMI) only during the windows.\n  \
@@ -156,7 +156,7 @@ fn drift(setting: Setting) -> &'static str {
 }
 
 /// Renders the `surge` section of a policy.
-fn surge(Choice { drift, concurrency: pace }: Choice, reasons: &BTreeSet<NoPlaceholderReason>, kept: &PreservedFields) -> String {
+fn surge_yaml(Choice { drift, concurrency: pace }: Choice, reasons: &BTreeSet<NoPlaceholderReason>, kept: &PreservedFields) -> String {
     let others = kept_lines(&kept.surge, "    ");
     // A static NodePool is never rotated, so it needs no `surge` section.
     if (drift, pace) == (Setting::DriftInWindows, Concurrency::MaxSurge(1)) && others.is_empty() {
@@ -164,14 +164,14 @@ fn surge(Choice { drift, concurrency: pace }: Choice, reasons: &BTreeSet<NoPlace
     }
     let timeout = format_days(kept.ready_timeout.unwrap_or(READY_TIMEOUT));
     let way = match pace {
-        Concurrency::MaxSurge(slots) => max_surge(slots, kept) + &by_placeholder(kept),
-        Concurrency::AtOnce(share) => by_karpenter(share, reasons),
+        Concurrency::MaxSurge(slots) => max_surge_yaml(slots, kept) + &node_requirements_yaml(kept),
+        Concurrency::AtOnce(share) => by_karpenter_yaml(share, reasons),
     };
     format!("  surge:\n    # Karpenter gives an instance 15 minutes to register.\n    readyTimeout: {timeout}\n{way}{others}")
 }
 
 /// Renders the `maxSurge` field. An existing policy's value is kept if one node at a time is enough.
-fn max_surge(slots: u32, kept: &PreservedFields) -> String {
+fn max_surge_yaml(slots: u32, kept: &PreservedFields) -> String {
     match (slots, kept.max_surge) {
         (1, None) => "    # One node is replaced at a time. A placeholder Pod launches its replacement first.\n".into(),
         (1, Some(slots)) => format!("    # Kept from your existing policy.\n    maxSurge: {slots}\n"),
@@ -180,7 +180,7 @@ fn max_surge(slots: u32, kept: &PreservedFields) -> String {
 }
 
 /// Renders `matchNodeRequirements`, with the existing policy's labels or the recommended ones.
-fn by_placeholder(kept: &PreservedFields) -> String {
+fn node_requirements_yaml(kept: &PreservedFields) -> String {
     let ours = (Some(vec!["kubernetes.io/arch".to_owned()]), vec![keys::ZONE_LABEL.to_owned()]);
     let labels = kept.labels.as_ref().unwrap_or(&ours);
     let comment = if *labels == ours { "Karpenter chooses between spot and on-demand." } else { "Kept from your existing policy." };
@@ -192,7 +192,7 @@ fn by_placeholder(kept: &PreservedFields) -> String {
 }
 
 /// Renders the `by: Karpenter` and `atOnce` fields, with comments that give the reasons.
-fn by_karpenter(share: u8, reasons: &BTreeSet<NoPlaceholderReason>) -> String {
+fn by_karpenter_yaml(share: u8, reasons: &BTreeSet<NoPlaceholderReason>) -> String {
     let comment = |why: &NoPlaceholderReason| match why {
         NoPlaceholderReason::Full => "    # spec.limits leaves no room for a placeholder Pod to launch a replacement node.\n",
         NoPlaceholderReason::CheaperPoolHasRoom => {

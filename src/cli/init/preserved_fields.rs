@@ -36,7 +36,7 @@ pub fn replaced_policy<'a>(existing: &'a BTreeMap<String, Policy>, name: &str, p
 
 impl PreservedFields {
     /// Collects the non-default fields of `settings` that are valid for `way`, the new policy's replacement method.
-    pub fn of(settings: &Settings, way: ReplacementMethod) -> Self {
+    pub fn from_settings(settings: &Settings, way: ReplacementMethod) -> Self {
         // All fields are listed, so that a new one doesn't compile until it is handled here.
         #[rustfmt::skip]
         let Settings {

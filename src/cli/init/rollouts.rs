@@ -10,7 +10,7 @@ use crate::world::{history::Remedy, scenario::forecast::Forecast};
 /// The optional step of enabling rollouts, with the number of outages before and after.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Rollouts {
+pub struct RolloutComparison {
     /// The namespaces that still need the opt-in label.
     pub namespaces: BTreeSet<String>,
     pub gaps_before: usize,
@@ -24,7 +24,7 @@ pub struct Rollouts {
 
 /// Runs another forecast with rollouts enabled, and returns the comparison. Returns `None` if rollouts would prevent no
 /// outage, or are already enabled.
-pub fn offer(EvaluatedCandidate { scenario, played, .. }: &EvaluatedCandidate, progress: Progress<'_>) -> Option<Rollouts> {
+pub fn compare(EvaluatedCandidate { scenario, played, .. }: &EvaluatedCandidate, progress: Progress<'_>) -> Option<RolloutComparison> {
     let before = scenario.one_sided_forecast(played.clone());
     let served = before.gaps.iter().filter(|gaps| gaps.kind == "Deployment" && gaps.remedy != Remedy::Replica);
     let wanted = BTreeSet::from_iter(served.clone().map(|gaps| gaps.namespace.clone()));
@@ -39,5 +39,5 @@ pub fn offer(EvaluatedCandidate { scenario, played, .. }: &EvaluatedCandidate, p
     labelled.given.rollout_namespaces.extend(wanted);
     let forecast = labelled.one_sided_forecast(play_with_progress(&labelled, &|day| progress(&format!("with rollouts: {day}"))));
     let [gaps_before, gaps_after] = [&before, &forecast].map(|forecast| forecast.sum(|pool| pool.with.gaps.all()));
-    (gaps_after < gaps_before).then_some(Rollouts { namespaces, gaps_before, gaps_after, unread, forecast })
+    (gaps_after < gaps_before).then_some(RolloutComparison { namespaces, gaps_before, gaps_after, unread, forecast })
 }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::{
     candidate::{EvaluatedCandidate, Progress, Score, evaluate},
     choice::{self, Chosen, Concurrency},
-    policies::Wish,
+    policies::PolicyInput,
 };
 use crate::{
     cli::simulate::whatif,
@@ -37,13 +37,13 @@ struct PoolSearch {
 /// Runs forecasts and caches them, so that no combination of settings is simulated twice.
 struct CandidateCache<'a> {
     fleet: &'a Scenario,
-    wish: &'a Wish,
+    wish: &'a PolicyInput,
     progress: Progress<'a>,
     evaluated: Vec<(Vec<Chosen>, EvaluatedCandidate)>,
 }
 
 /// Raises each NodePool's concurrency until that no longer helps, and returns the best policies with their forecast.
-pub fn find_best(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<EvaluatedCandidate, String> {
+pub fn find_best(fleet: &Scenario, wish: &PolicyInput, progress: Progress<'_>) -> Result<EvaluatedCandidate, String> {
     let mut tries = CandidateCache { fleet, wish, progress, evaluated: Vec::new() };
     let mut searches = initial_searches(fleet, wish)?;
     loop {
@@ -62,7 +62,7 @@ pub fn find_best(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Resul
 
 /// Returns whether the fleet is safe under the initial settings or the fastest ones. It evaluates at most two
 /// candidates.
-pub fn is_any_safe(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<bool, String> {
+pub fn is_any_safe(fleet: &Scenario, wish: &PolicyInput, progress: Progress<'_>) -> Result<bool, String> {
     let mut tries = CandidateCache { fleet, wish, progress, evaluated: Vec::new() };
     let mut searches = initial_searches(fleet, wish)?;
     let scores = tries.scores(searches.iter().map(|search| search.current).collect())?;
@@ -74,7 +74,7 @@ pub fn is_any_safe(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Res
 }
 
 /// Returns the initial search state of each NodePool, starting at the setting that the findings recommend.
-fn initial_searches(fleet: &Scenario, wish: &Wish) -> Result<Vec<PoolSearch>, String> {
+fn initial_searches(fleet: &Scenario, wish: &PolicyInput) -> Result<Vec<PoolSearch>, String> {
     let mut plain = whatif::under(wish.windows.clone())?;
     plain.settings.max_age = wish.max_age;
     let fleet = Scenario { policies: [(plain.name.clone(), plain)].into(), ..fleet.clone() };

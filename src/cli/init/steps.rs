@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{
-    answer::{Answer, Outcome, Rival},
-    changes::{Change, Purpose},
+    answer::{InitResult, Interference, InterferingPolicy},
+    changes::{PoolChange, Purpose},
     windows,
 };
 use crate::cli::simulate::{
@@ -19,7 +19,7 @@ use crate::cli::simulate::{
 pub const POLICY_FILE: &str = "policies.yaml";
 
 /// Returns all next steps. If better windows were found, the only step is to run `init` again with them.
-pub fn all(answer: &Answer, command: &CommandLine) -> Vec<Step> {
+pub fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<Step> {
     let forecast = &answer.forecast;
     if forecast.has_left_out_all_nodes() {
         return advice::steps(forecast, command);
@@ -35,7 +35,7 @@ pub fn all(answer: &Answer, command: &CommandLine) -> Vec<Step> {
     }));
     steps.extend(installation(answer));
     steps.extend(answer.rollouts.iter().map(|rollouts| advice::enable_rollouts(forecast, &rollouts.namespaces)));
-    steps.extend(change_pools(&answer.offers));
+    steps.extend(pool_change_steps(&answer.offers));
     steps.extend(advice::steps(forecast, command));
     steps
 }
@@ -48,7 +48,7 @@ fn use_other_windows(windows: &[Value], command: &CommandLine) -> Step {
 }
 
 /// Returns the steps that set up what the forecast assumes: installing, applying the policies and changing NodePools.
-fn installation(answer: &Answer) -> Vec<Step> {
+fn installation(answer: &InitResult) -> Vec<Step> {
     let is_needed = !(answer.is_safe && answer.forecast.needs_no_passes());
     let install = if is_needed {
         "Install noderotation (README.md), and apply the policies that init has printed."
@@ -57,18 +57,18 @@ fn installation(answer: &Answer) -> Vec<Step> {
          and maxAge. If you install it anyway, apply the policies that init has printed."
     };
     let apply = Step::required(install).with([Detail::Command(format!("kubectl apply -f {POLICY_FILE}"))]);
-    let steps = [apply].into_iter().chain(answer.rivals.iter().map(resolve_rival)).chain(change_pools(&answer.changes));
+    let steps = [apply].into_iter().chain(answer.rivals.iter().map(resolve_interference)).chain(pool_change_steps(&answer.changes));
     let priority = if is_needed { Priority::Required } else { Priority::Optional };
     steps.map(|step| Step { priority, ..step }).collect()
 }
 
 /// Returns the step to delete or review an existing policy that interferes with the generated ones.
-fn resolve_rival(Rival { policy, outcome, pools, is_kept }: &Rival) -> Step {
+fn resolve_interference(InterferingPolicy { policy, outcome, pools, is_kept }: &InterferingPolicy) -> Step {
     let pools = list(&Vec::from_iter(pools.iter().map(String::as_str)));
     let effect = match outcome {
-        Outcome::Wins => format!("It would take precedence on {pools}, so the forecast doesn't apply there while it exists."),
-        Outcome::Ties => format!("It would conflict with a new policy on {pools}, and no rotation would start there."),
-        Outcome::Replaced => {
+        Interference::Wins => format!("It would take precedence on {pools}, so the forecast doesn't apply there while it exists."),
+        Interference::Ties => format!("It would conflict with a new policy on {pools}, and no rotation would start there."),
+        Interference::Replaced => {
             return Step::required(format!(
                 "Review the existing policy {policy}. The new one changes its windows, selector, maxAge, maxSurge or surge.by, and keeps \
                  its other fields."
@@ -82,14 +82,14 @@ fn resolve_rival(Rival { policy, outcome, pools, is_kept }: &Rival) -> Step {
 }
 
 /// Returns the steps for these NodePool changes. NodePools that need the same command share a step.
-fn change_pools(changes: &[Change]) -> Vec<Step> {
-    let mut alike: BTreeMap<(Purpose, &str, String), Vec<&Change>> = BTreeMap::new();
+fn pool_change_steps(changes: &[PoolChange]) -> Vec<Step> {
+    let mut alike: BTreeMap<(Purpose, &str, String), Vec<&PoolChange>> = BTreeMap::new();
     changes.iter().for_each(|change| alike.entry((change.purpose, &change.cost, patch_flags(change))).or_default().push(change));
     alike.values().map(|changes| change_step(changes)).collect()
 }
 
 /// Returns one step for equivalent changes, with their manifest lines and a `kubectl patch` command.
-fn change_step(changes: &[&Change]) -> Step {
+fn change_step(changes: &[&PoolChange]) -> Step {
     let (change, names) = (changes[0], Vec::from_iter(changes.iter().map(|change| change.pool.as_str())));
     let pools = list(&names);
     let step = match change.purpose {
@@ -117,7 +117,7 @@ fn change_step(changes: &[&Change]) -> Step {
 }
 
 /// Returns the `--type` and `-p` flags of `kubectl patch` for a change, preferring a patch that only adds.
-fn patch_flags(change: &Change) -> String {
+fn patch_flags(change: &PoolChange) -> String {
     let (kind, patch) = change.addition.as_ref().map_or(("merge", &change.patch), |addition| ("json", addition));
     format!("--type={kind} -p {}", shell_words([patch.to_string().as_str()]))
 }

@@ -26,24 +26,24 @@ fn file(objects: &[Value]) -> tempfile::NamedTempFile {
     file
 }
 
-fn init(objects: &[Value], window: &str) -> Answer {
+fn init(objects: &[Value], window: &str) -> InitResult {
     try_init(objects, &["--from", "2026-12-01", "--window", window]).unwrap()
 }
 
-fn try_init(objects: &[Value], flags: &[&str]) -> Result<Answer, String> {
+fn try_init(objects: &[Value], flags: &[&str]) -> Result<InitResult, String> {
     init_with_progress(objects, flags, &|_| ())
 }
 
-fn init_with_progress(objects: &[Value], flags: &[&str], progress: candidate::Progress<'_>) -> Result<Answer, String> {
+fn init_with_progress(objects: &[Value], flags: &[&str], progress: candidate::Progress<'_>) -> Result<InitResult, String> {
     let file = file(objects);
     let words = ["init", "--pods-per-node", "2", "-f", file.path().to_str().unwrap()];
-    let mut answer = answer(&Typed::parse_from([&words, flags].concat()).args, Found::default(), progress)?;
+    let mut answer = generate(&Typed::parse_from([&words, flags].concat()).args, Found::default(), progress)?;
     answer.forecast.source = Some("fleet.json".into());
     Ok(answer)
 }
 
 /// The default report, in a pipe.
-fn report(answer: &Answer) -> String {
+fn report(answer: &InitResult) -> String {
     summary(&text::report(answer, &CommandLine::default()), PIPE)
 }
 

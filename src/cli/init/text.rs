@@ -1,6 +1,6 @@
 //! Renders the human-readable output of `init`: the policies, and its additions to the forecast report.
 
-use super::{answer::Answer, steps};
+use super::{answer::InitResult, steps};
 use crate::{
     api::safe_text::first_of,
     cli::simulate::{
@@ -16,7 +16,7 @@ const NAMED: usize = 3;
 /// Joins the policies into one YAML file, with a warning on top if they aren't safe.
 ///
 /// An administrator applies this file, so it must contain no unvalidated text from the cluster.
-pub fn manifest(answer: &Answer) -> String {
+pub fn manifest(answer: &InitResult) -> String {
     let warning = if answer.forecast.has_left_out_all_nodes() {
         "# NOT SAFE: the forecast left out all nodes, so it proves nothing about these policies.\n"
     } else if !answer.is_safe {
@@ -28,10 +28,10 @@ pub fn manifest(answer: &Answer) -> String {
 }
 
 /// Builds the forecast report with `init`'s own steps, warnings and assumptions.
-pub fn report<'a>(answer: &'a Answer, command: &CommandLine) -> Report<'a> {
+pub fn report<'a>(answer: &'a InitResult, command: &CommandLine) -> Report<'a> {
     let parts = Parts {
         with_rollouts: answer.rollouts.as_ref().map(|rollouts| &rollouts.forecast),
-        steps: steps::all(answer, command),
+        steps: steps::next_steps(answer, command),
         warnings: answer.prices.iter().map(|(pool, price)| Warning { pool, reason: None, text: price.clone() }).collect(),
         assumptions: assumptions(answer),
     };
@@ -39,7 +39,7 @@ pub fn report<'a>(answer: &'a Answer, command: &CommandLine) -> Report<'a> {
 }
 
 /// Returns the assumptions that `init` adds: the new node image, the NodePool changes and unread Deployments.
-fn assumptions(Answer { forecast, image_at, rollouts, .. }: &Answer) -> Vec<String> {
+fn assumptions(InitResult { forecast, image_at, rollouts, .. }: &InitResult) -> Vec<String> {
     let image = match image_at {
         Some(at) => format!("a new node image (AMI) makes all nodes drift on {}", calendar(forecast).date_time(*at)),
         None => "no new node image (AMI) arrives".into(),

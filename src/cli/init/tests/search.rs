@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use super::*;
 
 /// Returns the answer, and the first line of progress of each forecast.
-fn forecasts_of(objects: &[Value], window: &str) -> (Answer, Vec<String>) {
+fn forecasts_of(objects: &[Value], window: &str) -> (InitResult, Vec<String>) {
     let begun = Mutex::new(Vec::new());
     let progress = |line: &str| begun.lock().unwrap().extend(line.split_once(": day 0 of").map(|(forecast, _)| forecast.to_owned()));
     let answer = init_with_progress(objects, &["--from", "2026-12-01", "--window", window], &progress).unwrap();

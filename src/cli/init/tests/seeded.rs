@@ -43,7 +43,7 @@ fn seeded_fleet(rng: &mut Pcg64Mcg) -> Vec<Value> {
 }
 
 /// The fleet after the operator has followed the answer.
-fn changed(mut fleet: Vec<Value>, answer: &Answer) -> Vec<Value> {
+fn changed(mut fleet: Vec<Value>, answer: &InitResult) -> Vec<Value> {
     for change in &answer.changes {
         json_patch::merge(nodepool(&mut fleet, &change.pool), &change.patch);
     }
@@ -66,9 +66,9 @@ fn allowed(pool: &Value) -> Vec<usize> {
     ["Drifted", "Empty", "Underutilized"].into_iter().flat_map(of_reason).collect()
 }
 
-fn assert_one_verdict(answer: &Answer, seed: u64) {
+fn assert_one_verdict(answer: &InitResult, seed: u64) {
     let answers = text::report(answer, &CommandLine::default()).three_answers();
-    let (json, report) = (json!(Json { answer, answers }), report(answer));
+    let (json, report) = (json!(InitJson { answer, answers }), report(answer));
     let word = match (answer.exit_code(), json["exceptions"] == json!([])) {
         (ExitCode::Done, true) => "Yes",
         (ExitCode::Done, false) => "Yes, except",
@@ -80,7 +80,7 @@ fn assert_one_verdict(answer: &Answer, seed: u64) {
     assert!(FINDINGS.iter().all(|(_, code, ..)| !json["answers"][2].to_string().contains(code)), "seed {seed}: {report}");
 }
 
-fn assert_nothing_is_loosened_unsaid(fleet: &[Value], answer: &Answer, seed: u64) {
+fn assert_nothing_is_loosened_unsaid(fleet: &[Value], answer: &InitResult, seed: u64) {
     let mut fleet = fleet.to_vec();
     for change in answer.changes.iter().chain(&answer.offers) {
         let pool = nodepool(&mut fleet, &change.pool);
@@ -92,7 +92,7 @@ fn assert_nothing_is_loosened_unsaid(fleet: &[Value], answer: &Answer, seed: u64
 }
 
 /// The advice for static and built-in pools: their Pods move to an ordinary NodePool.
-fn assert_ordinary_pools_end_the_exceptions(fleet: &[Value], answer: &Answer, window: &str, seed: u64) {
+fn assert_ordinary_pools_end_the_exceptions(fleet: &[Value], answer: &InitResult, window: &str, seed: u64) {
     let is_of_its_kind = |kind| [Kind::StaticPool, Kind::BuiltInDrift].contains(&kind);
     let mut after = fleet.to_vec();
     for exception in answer.exceptions.iter().filter(|exception| is_of_its_kind(exception.kind)) {
@@ -102,7 +102,7 @@ fn assert_ordinary_pools_end_the_exceptions(fleet: &[Value], answer: &Answer, wi
 }
 
 /// The window of the command that the report advises.
-fn advised(answer: &Answer) -> Option<String> {
+fn advised(answer: &InitResult) -> Option<String> {
     Some(report(answer).split_once("--window '")?.1.split_once('\'')?.0.to_owned())
 }
 
@@ -147,7 +147,7 @@ fn the_answer_for_seeded_fleets_of_one_large_pool_is_the_placeholder() {
 }
 
 /// With another seed, and another day of the image.
-fn assert_it_holds(changed: &[Value], answer: &Answer, seed: u64) {
+fn assert_it_holds(changed: &[Value], answer: &InitResult, seed: u64) {
     let file = file(changed);
     let path = file.path().to_str().unwrap();
     assert_eq!(Cli::parse_from(["noderotation", "check", path]).execute(), ExitCode::Done, "seed {seed}");

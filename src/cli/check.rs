@@ -22,7 +22,7 @@ mod details;
 mod summary;
 mod validate;
 
-use validate::{Terms, judge};
+use validate::{CheckOptions, validate_all};
 
 /// Validate RotationPolicy files without a cluster
 ///
@@ -105,8 +105,8 @@ pub fn run(args: CheckArgs) -> ExitCode {
         (template.expire_after, template.termination_grace_period) = (Some(expire_after), args.tgp);
         pool
     });
-    let terms = Terms { now: args.at.unwrap_or_else(wall), cadence: args.cadence, nodes: args.nodes, pool };
-    let verdict = judge(input, &terms);
+    let terms = CheckOptions { now: args.at.unwrap_or_else(wall), cadence: args.cadence, nodes: args.nodes, pool };
+    let verdict = validate_all(input, &terms);
     let printed = match args.output {
         Format::Text => print(&summary::text(&verdict, &terms, Screen::stdout(true))),
         Format::Wide => print(&details::text(&verdict, &terms, Screen::stdout(true))),

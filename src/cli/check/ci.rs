@@ -30,21 +30,21 @@ pub fn github(diagnostics: &[Diagnostic]) -> Vec<String> {
 /// Renders the diagnostics as a SARIF 2.1.0 log, for code scanning.
 pub fn sarif(diagnostics: &[Diagnostic]) -> String {
     let codes: BTreeSet<&str> = diagnostics.iter().map(|diagnostic| diagnostic.code).collect();
-    let rules: Value = codes.into_iter().map(rule).collect();
+    let rules: Value = codes.into_iter().map(sarif_rule).collect();
     let log = json!({
         "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
         "version": "2.1.0",
         "runs": [{
             "tool": {"driver": {"name": PROGRAM, "version": env!("CARGO_PKG_VERSION"), "rules": rules}},
             "columnKind": "unicodeCodePoints",
-            "results": diagnostics.iter().map(result).collect::<Value>(),
+            "results": diagnostics.iter().map(sarif_result).collect::<Value>(),
         }],
     });
     format!("{log:#}\n")
 }
 
 /// Returns the SARIF rule that describes a diagnostic code.
-fn rule(code: &str) -> Value {
+fn sarif_rule(code: &str) -> Value {
     let meaning = match code {
         "InvalidField" => "A field is invalid.",
         "InvalidYaml" => "The file is not valid YAML or JSON.",
@@ -55,7 +55,7 @@ fn rule(code: &str) -> Value {
 }
 
 /// Converts a diagnostic to a SARIF result.
-fn result(diagnostic: &Diagnostic) -> Value {
+fn sarif_result(diagnostic: &Diagnostic) -> Value {
     let Diagnostic { file, line, column, severity, code, .. } = diagnostic;
     let place = json!({"artifactLocation": {"uri": file}, "region": {"startLine": line, "startColumn": column}});
     json!({"ruleId": code, "level": severity, "message": {"text": diagnostic.sentence()}, "locations": [{"physicalLocation": place}]})

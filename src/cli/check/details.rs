@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use super::validate::{Judged, OnPool, Terms, Verdict};
+use super::validate::{CheckOptions, CheckResult, CheckedPolicy, PolicyOnPool};
 use crate::{
     api::{
         history::stored,
@@ -18,31 +18,31 @@ use crate::{
 };
 
 /// The number of upcoming windows and blackouts to show.
-const COMING: usize = 3;
+const UPCOMING: usize = 3;
 
 /// Renders `-o wide`: the diagnostics, then each policy's next windows and blackouts and its figures per NodePool.
-pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
+pub fn text(verdict: &CheckResult, terms: &CheckOptions, screen: Screen) -> String {
     let mut text = headline(verdict, screen);
     for judged in &verdict.policies {
-        let _ = writeln!(text, "\n{}", screen.wrap(&format!("{}: {}", judged.policy.name, windows(judged)), 2));
-        for occurrence in coming(judged, terms.now) {
-            let _ = writeln!(text, "  next    {}", in_zones(judged, occurrence));
+        let _ = writeln!(text, "\n{}", screen.wrap(&format!("{}: {}", judged.policy.name, describe_schedule(judged)), 2));
+        for occurrence in upcoming_windows(judged, terms.now) {
+            let _ = writeln!(text, "  next    {}", format_window(judged, occurrence));
         }
-        for Closure { start, end, reason, .. } in judged.schedule.blackouts.ahead(terms.now).take(COMING) {
+        for Closure { start, end, reason, .. } in judged.schedule.blackouts.ahead(terms.now).take(UPCOMING) {
             let zone = judged.policy.settings.zone();
             let [start, end] = [*start, *end].map(|time| format_minute(zone, time));
             let reason = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
             let _ = writeln!(text, "  closed  {start} to {end} {zone}{reason}");
         }
         for on in verdict.pools.iter().filter(|on| on.policy == judged.policy.name) {
-            let _ = writeln!(text, "  {}", screen.wrap(&follows(on), 10));
+            let _ = writeln!(text, "  {}", screen.wrap(&format_figures(on), 10));
         }
     }
     text
 }
 
 /// Renders the line that says whether the policies are ready to apply, followed by each diagnostic.
-pub fn headline(verdict: &Verdict, screen: Screen) -> String {
+pub fn headline(verdict: &CheckResult, screen: Screen) -> String {
     let count = |severity| verdict.diagnostics.iter().filter(|diagnostic| diagnostic.severity == severity).count();
     let (answer, tone) = match (count(Severity::Error), count(Severity::Warning)) {
         (0, 0) => ("Ready to apply", Tone::Good),
@@ -55,14 +55,14 @@ pub fn headline(verdict: &Verdict, screen: Screen) -> String {
     let mut text = format!("{}: {policies}, {errors}, {warnings}\n", screen.paint(answer, tone));
     for diagnostic in &verdict.diagnostics {
         let (place, code) = (diagnostic.place(), diagnostic.code);
-        let line = format!("{place}: {}: {} [{code}]", word(diagnostic.severity, screen), diagnostic.sentence());
+        let line = format!("{place}: {}: {} [{code}]", severity_label(diagnostic.severity, screen), diagnostic.sentence());
         let _ = writeln!(text, "{}", screen.wrap(&line, 2));
     }
     text
 }
 
 /// Returns `error`, `warning` or `note` in its color.
-fn word(severity: Severity, screen: Screen) -> String {
+fn severity_label(severity: Severity, screen: Screen) -> String {
     match severity {
         Severity::Error => screen.paint("error", Tone::Bad),
         Severity::Warning => screen.paint("warning", Tone::Warning),
@@ -71,7 +71,7 @@ fn word(severity: Severity, screen: Screen) -> String {
 }
 
 /// Describes the spacing and length of a policy's windows, or says that it is invalid, suspended or always open.
-fn windows(judged: &Judged) -> String {
+fn describe_schedule(judged: &CheckedPolicy) -> String {
     let schedule = &judged.schedule;
     let show = |span: Option<_>| span.map_or("-".into(), format_duration);
     if !judged.policy.is_valid() {
@@ -89,16 +89,16 @@ fn windows(judged: &Judged) -> String {
 
 /// Returns the open and next windows of a policy, minus blackouts. Returns none if the policy is invalid, suspended or
 /// always open.
-pub fn coming(judged: &Judged, now: Time) -> impl Iterator<Item = Occurrence> + '_ {
+pub fn upcoming_windows(judged: &CheckedPolicy, now: Time) -> impl Iterator<Item = Occurrence> + '_ {
     let (policy, schedule) = (&judged.policy, &judged.schedule);
     let is_shown = policy.is_valid() && !policy.settings.suspend && !schedule.always_open;
     let occurrences = if is_shown { schedule.occurrences.as_slice() } else { &[] };
     let open = occurrences.iter().flat_map(|occurrence| schedule.blackouts.left_of(*occurrence));
-    open.filter(move |open| open.end > now).take(COMING)
+    open.filter(move |open| open.end > now).take(UPCOMING)
 }
 
 /// Formats the start and end of a window in the policy's time zone.
-fn in_zones(judged: &Judged, occurrence: Occurrence) -> String {
+fn format_window(judged: &CheckedPolicy, occurrence: Occurrence) -> String {
     let zone = judged.policy.settings.zone();
     let (start, end) = (zone.local(occurrence.start), zone.local(occurrence.end));
     let end = if start.date_naive() == end.date_naive() { end.format("%H:%M") } else { end.format("%a %H:%M") };
@@ -106,7 +106,7 @@ fn in_zones(judged: &Judged, occurrence: Occurrence) -> String {
 }
 
 /// Formats the figures that are derived for a NodePool, such as its age threshold, on one line.
-fn follows(on: &OnPool) -> String {
+fn format_figures(on: &PolicyOnPool) -> String {
     let (name, derivation) = (on.pool.as_ref().map_or("--expire-after: ".into(), |pool| format!("NodePool {pool}: ")), &on.derivation);
     let age = derivation.age_threshold.map_or("never".into(), format_duration);
     let lifetime = derivation.expire_after.map_or("Never".into(), format_duration);
@@ -119,14 +119,14 @@ fn follows(on: &OnPool) -> String {
 }
 
 /// Renders `-o json`: the policies, NodePools and diagnostics, as described in `docs/commands.md`.
-pub fn json(verdict: &Verdict, terms: &Terms) -> String {
-    let policies: Vec<Value> = verdict.policies.iter().map(|judged| policy(judged, terms.now)).collect();
-    let pools: Vec<Value> = verdict.pools.iter().map(pool).collect();
+pub fn json(verdict: &CheckResult, terms: &CheckOptions) -> String {
+    let policies: Vec<Value> = verdict.policies.iter().map(|judged| policy_json(judged, terms.now)).collect();
+    let pools: Vec<Value> = verdict.pools.iter().map(pool_json).collect();
     let whole = json!({"policies": policies, "pools": pools, "diagnostics": verdict.diagnostics});
     format!("{whole:#}\n")
 }
 
-fn policy(judged: &Judged, now: Time) -> Value {
+fn policy_json(judged: &CheckedPolicy, now: Time) -> Value {
     let schedule = &judged.schedule;
     json!({
         "name": judged.policy.name,
@@ -136,11 +136,11 @@ fn policy(judged: &Judged, now: Time) -> Value {
         "period": schedule.period.map(format_duration),
         "shortestWindow": schedule.shortest.map(format_duration),
         "gap": schedule.gap.map(format_duration),
-        "nextWindows": Vec::from_iter(coming(judged, now)),
+        "nextWindows": Vec::from_iter(upcoming_windows(judged, now)),
     })
 }
 
-fn pool(on: &OnPool) -> Value {
+fn pool_json(on: &PolicyOnPool) -> Value {
     let derivation = &on.derivation;
     let findings: Vec<Value> = on.findings.iter().map(|finding| json!({"code": finding.code.name(), "message": finding.message})).collect();
     json!({

@@ -4,7 +4,7 @@ use chrono::{Weekday, WeekdaySet};
 
 use super::{
     details,
-    validate::{Judged, OnPool, Terms, Verdict},
+    validate::{CheckOptions, CheckResult, CheckedPolicy, PolicyOnPool},
 };
 use crate::{
     api::{safe_text::first_of, time::duration_in_words},
@@ -21,18 +21,18 @@ use crate::{
 const NAMED: usize = 3;
 
 /// Renders the diagnostics, then each policy's windows and when the nodes of its NodePools are replaced.
-pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
+pub fn text(verdict: &CheckResult, terms: &CheckOptions, screen: Screen) -> String {
     let mut text = details::headline(verdict, screen);
     for judged in &verdict.policies {
         text += "\n";
-        text += &screen.lines(&[Styled::plain(format!("{}: {}", judged.policy.name, windows(judged, terms)))]);
+        text += &screen.lines(&[Styled::plain(format!("{}: {}", judged.policy.name, describe_windows(judged, terms)))]);
         let pools = verdict.pools.iter().filter(|on| on.policy == judged.policy.name);
         for on in pools {
             let name = on.pool.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
             // Without a pool or a lifetime, only maxAge can be judged.
             let is_known = on.pool.is_some() || terms.pool.is_some();
             let life = is_known.then(|| lifetime::sentences(&on.derivation, judged.schedule.always_open));
-            let sentences: Vec<String> = life.into_iter().chain(max_age(on)).collect();
+            let sentences: Vec<String> = life.into_iter().chain(describe_max_age(on)).collect();
             text.extend((!sentences.is_empty()).then(|| format!("  {}\n", screen.wrap(&(name + &sentences.join(" ")), 4))));
         }
     }
@@ -40,8 +40,8 @@ pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
 }
 
 /// Describes a policy's windows, its next window and its coming blackouts, or says that it is invalid or suspended.
-fn windows(judged: &Judged, terms: &Terms) -> String {
-    let Judged { policy, schedule, .. } = judged;
+fn describe_windows(judged: &CheckedPolicy, terms: &CheckOptions) -> String {
+    let CheckedPolicy { policy, schedule, .. } = judged;
     if !policy.is_valid() {
         return "invalid, so it starts no rotations".into();
     }
@@ -49,10 +49,10 @@ fn windows(judged: &Judged, terms: &Terms) -> String {
         return "suspended, so no rotation starts until spec.suspend is false".into();
     }
     let calendar = Calendar { now: terms.now, zone: policy.settings.zone() };
-    let mut entries: Vec<String> = policy.settings.windows.iter().map(window).collect();
+    let mut entries: Vec<String> = policy.settings.windows.iter().map(describe_window).collect();
     entries.dedup();
     let mut text = if schedule.always_open { "always open".into() } else { first_of(entries, NAMED, ["; "; 2]) };
-    text += &match details::coming(judged, terms.now).next() {
+    text += &match details::upcoming_windows(judged, terms.now).next() {
         Some(next) if next.start <= terms.now => format!(". Open until {}.", calendar.date_time(next.end)),
         Some(next) => format!(". Next window: {}.", calendar.date_time(next.start)),
         None => ".".into(),
@@ -65,7 +65,7 @@ fn windows(judged: &Judged, terms: &Terms) -> String {
 }
 
 /// Describes one window, such as `every night 01:00 to 05:00 Europe/Berlin`.
-fn window(window: &Window) -> String {
+fn describe_window(window: &Window) -> String {
     let is_by_day = (6 * 60..18 * 60).contains(&window.start);
     let days = match window.days {
         WeekdaySet::ALL if is_by_day => "every day".into(),
@@ -78,7 +78,7 @@ fn window(window: &Window) -> String {
 
 /// Returns a sentence that says up to which NodePool size `maxAge` is met. Returns `None` if it is unset or can't be
 /// met, which a diagnostic reports.
-fn max_age(on: &OnPool) -> Option<String> {
+fn describe_max_age(on: &PolicyOnPool) -> Option<String> {
     let limit = duration_in_words(on.derivation.max_age?);
     let most = on.max_age_kept_for.filter(|_| on.findings.iter().all(|finding| finding.code != Code::MaxAgeNotKept))?;
     Some(match most {

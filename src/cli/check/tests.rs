@@ -31,16 +31,16 @@ spec:
 
 const PIPE: Screen = Screen { width: None, height: None, color: false, headers: true };
 
-fn terms() -> Terms {
-    Terms { now: parse_annotation("2026-11-30T07:00:00Z").unwrap(), cadence: TimeDelta::minutes(1), nodes: 0, pool: None }
+fn terms() -> CheckOptions {
+    CheckOptions { now: parse_annotation("2026-11-30T07:00:00Z").unwrap(), cadence: TimeDelta::minutes(1), nodes: 0, pool: None }
 }
 
-fn judge(files: &[(&str, &str)], terms: &Terms) -> validate::Verdict {
+fn judge(files: &[(&str, &str)], terms: &CheckOptions) -> validate::CheckResult {
     let mut input = Input::default();
     for (name, text) in files {
         input.add(name, Text::new(text.as_bytes()).unwrap()).unwrap();
     }
-    super::judge(input, terms)
+    super::validate_all(input, terms)
 }
 
 fn told(files: &[(&str, &str)]) -> String {
@@ -99,7 +99,7 @@ fn ci_systems_get_each_diagnostic_with_its_place() {
 #[test]
 fn a_lifetime_on_the_command_line_stands_for_a_pool() {
     let pool = serde_json::from_value(serde_json::json!({"spec": {"template": {"spec": {"expireAfter": "72h"}}}})).unwrap();
-    let terms = Terms { pool: Some(pool), nodes: 500, ..terms() };
+    let terms = CheckOptions { pool: Some(pool), nodes: 500, ..terms() };
     insta::assert_snapshot!(details::text(&judge(&[("policy.yaml", POLICY)], &terms), &terms, PIPE));
 }
 
@@ -153,7 +153,7 @@ fn a_pool_at_its_limit_is_told() {
     let messages = |limits: &str, used: &str, nodes| {
         let pool = format!("{POOL}status: {{resources: {{{used}}}}}\n")
             .replace("spec:\n  template", &format!("spec:\n  limits: {{{limits}}}\n  template"));
-        let terms = Terms { nodes, ..terms() };
+        let terms = CheckOptions { nodes, ..terms() };
         let verdict = judge(&[("all.yaml", &format!("{POLICY}{pool}"))], &terms);
         verdict.diagnostics.into_iter().map(|told| told.message).collect::<Vec<_>>()
     };

@@ -30,7 +30,7 @@ const BUDGETS: &str = "spec.disruption.budgets";
 
 /// The flags of `check` that affect the result.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Terms {
+pub struct CheckOptions {
     pub now: Time,
     pub cadence: TimeDelta,
     /// The number of nodes in each NodePool.
@@ -41,17 +41,17 @@ pub struct Terms {
 
 /// The result of `check`.
 #[derive(Debug)]
-pub struct Verdict {
+pub struct CheckResult {
     /// The problems found, sorted by file and position.
     pub diagnostics: Vec<Diagnostic>,
-    pub policies: Vec<Judged>,
+    pub policies: Vec<CheckedPolicy>,
     /// One result for each NodePool that has a policy, and for each policy on the NodePool from the flags.
-    pub pools: Vec<OnPool>,
+    pub pools: Vec<PolicyOnPool>,
 }
 
 /// A policy that was read from a file, with the schedule of its windows.
 #[derive(Debug)]
-pub struct Judged {
+pub struct CheckedPolicy {
     pub policy: Policy,
     pub schedule: Schedule,
     object: Object,
@@ -59,7 +59,7 @@ pub struct Judged {
 
 /// The derived figures and the findings of one policy on one NodePool.
 #[derive(Debug)]
-pub struct OnPool {
+pub struct PolicyOnPool {
     /// The NodePool's name, or `None` for the NodePool from the flags.
     pub pool: Option<String>,
     pub policy: String,
@@ -69,7 +69,7 @@ pub struct OnPool {
     pub max_age_kept_for: Option<usize>,
 }
 
-impl Verdict {
+impl CheckResult {
     /// Returns 0 without errors, 2 if policies are missing, in conflict or of an unknown kind, and otherwise 1.
     pub fn exit_code(&self) -> ExitCode {
         let errors: Vec<&str> = self.diagnostics.iter().filter(|told| told.severity == Severity::Error).map(|told| told.code).collect();
@@ -82,32 +82,35 @@ impl Verdict {
 }
 
 /// Validates each policy on its own and on the NodePools that it selects, and collects all diagnostics.
-pub fn judge(input: Input, terms: &Terms) -> Verdict {
+pub fn validate_all(input: Input, terms: &CheckOptions) -> CheckResult {
     let Input { first_file, policies, pools, errors: mut told, flaws, .. } = input;
-    let judged =
-        |(policy, object): (Policy, Object)| Judged { schedule: Schedule::from_settings(&policy.settings, terms.now), policy, object };
-    let policies: Vec<Judged> = policies.into_iter().map(judged).collect();
+    let judged = |(policy, object): (Policy, Object)| CheckedPolicy {
+        schedule: Schedule::from_settings(&policy.settings, terms.now),
+        policy,
+        object,
+    };
+    let policies: Vec<CheckedPolicy> = policies.into_iter().map(judged).collect();
     if policies.is_empty() && told.is_empty() {
         let file = first_file.as_deref().unwrap_or("-");
         let message = "no RotationPolicy found, so no node would be rotated. `noderotation init` generates one";
         told.push(Diagnostic::of_file("NoPolicy", file, Place::START, message));
     }
     told.extend(flaws);
-    told.extend(twice(&policies));
-    told.extend(policies.iter().filter_map(unevaluated));
+    told.extend(duplicate_names(&policies));
+    told.extend(policies.iter().filter_map(unevaluated_query_note));
     let valid = policies.iter().filter(|judged| judged.policy.is_valid());
-    let mut judged: Vec<OnPool> = valid.map(|judged| alone(judged, terms, !pools.is_empty(), &mut told)).collect();
+    let mut judged: Vec<PolicyOnPool> = valid.map(|judged| check_policy(judged, terms, !pools.is_empty(), &mut told)).collect();
     judged.retain(|on| terms.pool.is_some() || (pools.is_empty() && on.derivation.max_age.is_some()));
-    judged.extend(together(&policies, &pools, terms, &mut told));
+    judged.extend(check_pools(&policies, &pools, terms, &mut told));
     told.sort();
     told.dedup();
-    Verdict { diagnostics: told, policies, pools: judged }
+    CheckResult { diagnostics: told, policies, pools: judged }
 }
 
 /// Returns an error for each policy that has the name of an earlier one, which it would overwrite.
-fn twice(policies: &[Judged]) -> impl Iterator<Item = Diagnostic> + '_ {
+fn duplicate_names(policies: &[CheckedPolicy]) -> impl Iterator<Item = Diagnostic> + '_ {
     policies.iter().enumerate().filter_map(|(index, judged)| {
-        let Judged { object, .. } = policies[..index].iter().find(|earlier| earlier.policy.name == judged.policy.name)?;
+        let CheckedPolicy { object, .. } = policies[..index].iter().find(|earlier| earlier.policy.name == judged.policy.name)?;
         let at = format!("{}:{}", object.file, object.place("metadata.name").line);
         let message = format!("a policy with this name is already defined at {at}, and this one would overwrite it: rename or remove one");
         Some(Diagnostic::error("DuplicateName", &judged.object, "metadata.name", &message))
@@ -115,15 +118,15 @@ fn twice(policies: &[Judged]) -> impl Iterator<Item = Diagnostic> + '_ {
 }
 
 /// Returns a note if the policy has a `pauseWhile` query, which `check` can't evaluate.
-fn unevaluated(judged: &Judged) -> Option<Diagnostic> {
+fn unevaluated_query_note(judged: &CheckedPolicy) -> Option<Diagnostic> {
     judged.policy.settings.pause_while.as_ref()?;
     let message = "check doesn't evaluate the query: test it in Prometheus, and set --prometheus on the CronJob";
     Some(Diagnostic::new(Severity::Note, "QueryNotEvaluated", &judged.object, "spec.pauseWhile", message))
 }
 
-impl OnPool {
+impl PolicyOnPool {
     /// Derives the figures and findings of a policy on `pool`. `pools` are all NodePools, which some findings compare.
-    fn new(Judged { policy, schedule, .. }: &Judged, pool: &NodePool, pools: &[&NodePool], terms: &Terms) -> Self {
+    fn new(CheckedPolicy { policy, schedule, .. }: &CheckedPolicy, pool: &NodePool, pools: &[&NodePool], terms: &CheckOptions) -> Self {
         let nodes = terms.nodes;
         let derivation = Derivation::of_pool(&policy.settings, schedule, pool, nodes, terms.cadence);
         let rules = Rules::new(pool, &policy.settings, schedule, terms.cadence, terms.now);
@@ -135,16 +138,16 @@ impl OnPool {
 
 /// Checks a policy against the NodePool from the flags, and appends its findings as diagnostics. Without that NodePool,
 /// it only reports findings that don't depend on one.
-fn alone(judged: &Judged, terms: &Terms, has_pools: bool, told: &mut Vec<Diagnostic>) -> OnPool {
+fn check_policy(judged: &CheckedPolicy, terms: &CheckOptions, has_pools: bool, told: &mut Vec<Diagnostic>) -> PolicyOnPool {
     let mut on = match &terms.pool {
-        Some(pool) => OnPool::new(judged, pool, &[], terms),
-        None => OnPool::new(judged, &NodePool::default(), &[], terms),
+        Some(pool) => PolicyOnPool::new(judged, pool, &[], terms),
+        None => PolicyOnPool::new(judged, &NodePool::default(), &[], terms),
     };
     on.findings
         .retain(|finding| terms.pool.is_some() || needs_no_pool(finding.code) || (finding.code == Code::MaxAgeNotKept && !has_pools));
     // The flags can't describe disruption budgets.
     on.findings.retain(|finding| finding.code != Code::DriftBudgetMissing);
-    told.extend(on.findings.iter().map(|finding| tell(judged, None, finding)));
+    told.extend(on.findings.iter().map(|finding| finding_to_diagnostic(judged, None, finding)));
     on
 }
 
@@ -163,7 +166,12 @@ fn needs_no_pool(code: Code) -> bool {
 
 /// Checks each NodePool against the policy that applies to it, and returns the results. It appends diagnostics for
 /// findings, conflicts, NodePools without a policy and policies without a NodePool.
-fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, told: &mut Vec<Diagnostic>) -> Vec<OnPool> {
+fn check_pools(
+    policies: &[CheckedPolicy],
+    pools: &[(NodePool, Object)],
+    terms: &CheckOptions,
+    told: &mut Vec<Diagnostic>,
+) -> Vec<PolicyOnPool> {
     let by_name: BTreeMap<String, Policy> = policies.iter().map(|judged| (judged.policy.name.clone(), judged.policy.clone())).collect();
     let (mut governed, mut tied_names) = (Vec::new(), BTreeSet::new());
     let all = Vec::from_iter(pools.iter().map(|(pool, _)| pool));
@@ -179,13 +187,13 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
             }
             [policy] => {
                 let Some(judged) = policies.iter().find(|judged| judged.policy.name == policy.name) else { continue };
-                let on = OnPool::new(judged, pool, &all, terms);
+                let on = PolicyOnPool::new(judged, pool, &all, terms);
                 // An unreadable budget was already reported when the file was parsed.
                 let new = on.findings.iter().filter(|finding| finding.code != Code::BudgetUnreadable);
-                told.extend(new.map(|finding| tell(judged, Some(object), finding)));
-                told.extend(not_held(judged, pool, object, terms.now));
-                told.extend(on_limits(judged, pool, &all, object, terms.nodes));
-                governed.push(OnPool { pool: Some(pool.metadata.name.clone()), ..on });
+                told.extend(new.map(|finding| finding_to_diagnostic(judged, Some(object), finding)));
+                told.extend(drift_not_held_warning(judged, pool, object, terms.now));
+                told.extend(limits_diagnostic(judged, pool, &all, object, terms.nodes));
+                governed.push(PolicyOnPool { pool: Some(pool.metadata.name.clone()), ..on });
             }
             tied => {
                 tied_names.extend(tied.iter().map(|policy| policy.name.as_str()));
@@ -196,9 +204,9 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
             }
         }
     }
-    told.extend(alike(policies, &tied_names));
-    let is_busy = |judged: &&Judged| {
-        tied_names.contains(judged.policy.name.as_str()) || governed.iter().any(|on: &OnPool| on.policy == judged.policy.name)
+    told.extend(identical_selectors(policies, &tied_names));
+    let is_busy = |judged: &&CheckedPolicy| {
+        tied_names.contains(judged.policy.name.as_str()) || governed.iter().any(|on: &PolicyOnPool| on.policy == judged.policy.name)
     };
     let idle = policies.iter().filter(|judged| !pools.is_empty() && !is_busy(judged));
     let message = "this policy applies to none of the NodePools in these files";
@@ -207,7 +215,7 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
 }
 
 /// Returns a diagnostic if `spec.limits` leaves no room for a replacement node, now or once the NodePool is full.
-fn on_limits(judged: &Judged, pool: &NodePool, pools: &[&NodePool], object: &Object, nodes: usize) -> Option<Diagnostic> {
+fn limits_diagnostic(judged: &CheckedPolicy, pool: &NodePool, pools: &[&NodePool], object: &Object, nodes: usize) -> Option<Diagnostic> {
     let remedy = headroom::remedy(pool, pools);
     let (severity, code, message) = match (headroom::full(pool, nodes), headroom::overflow(pool, pools)) {
         (_, Some(_)) if judged.policy.settings.by != ReplacementMethod::Placeholder => return None,
@@ -226,7 +234,12 @@ fn on_limits(judged: &Judged, pool: &NodePool, pools: &[&NodePool], object: &Obj
 }
 
 /// Returns a warning if the NodePool's disruption budgets would keep `driftInWindows` from working.
-fn not_held(Judged { policy, schedule, .. }: &Judged, pool: &NodePool, object: &Object, now: Time) -> Option<Diagnostic> {
+fn drift_not_held_warning(
+    CheckedPolicy { policy, schedule, .. }: &CheckedPolicy,
+    pool: &NodePool,
+    object: &Object,
+    now: Time,
+) -> Option<Diagnostic> {
     let obstacle = budget::obstacle(pool).filter(|_| policy.settings.drift_in_windows)?;
     let message = drift_not_held(pool, &policy.settings, schedule, now, &obstacle);
     Some(Diagnostic::new(Severity::Warning, "DriftNotHeld", object, BUDGETS, &message))
@@ -234,12 +247,12 @@ fn not_held(Judged { policy, schedule, .. }: &Judged, pool: &NodePool, object: &
 
 /// Returns an error for each policy whose selector equals that of an earlier one, so that neither applies. Policies in
 /// the given set are skipped, because their conflict is already reported.
-fn alike(policies: &[Judged], told: &BTreeSet<&str>) -> Vec<Diagnostic> {
+fn identical_selectors(policies: &[CheckedPolicy], told: &BTreeSet<&str>) -> Vec<Diagnostic> {
     let (path, mut alike) = ("spec.nodePoolSelector", Vec::new());
-    let mut seen: BTreeMap<Vec<Constraint>, &Judged> = BTreeMap::new();
+    let mut seen: BTreeMap<Vec<Constraint>, &CheckedPolicy> = BTreeMap::new();
     for judged in policies.iter().filter(|judged| !told.contains(judged.policy.name.as_str())) {
         let Some(selector) = &judged.policy.selector else { continue };
-        let Judged { policy, object, .. } = *seen.entry(constraints(selector)).or_insert(judged);
+        let CheckedPolicy { policy, object, .. } = *seen.entry(constraints(selector)).or_insert(judged);
         // Policies with the same name don't conflict: the later one overwrites the earlier one.
         if policy.name != judged.policy.name {
             let (other, at) = (&policy.name, format!("{}:{}", object.file, object.place(path).line));
@@ -252,11 +265,11 @@ fn alike(policies: &[Judged], told: &BTreeSet<&str>) -> Vec<Diagnostic> {
 }
 
 /// Converts a finding to a diagnostic that points at the policy or NodePool field that causes it.
-fn tell(judged: &Judged, pool: Option<&Object>, finding: &Finding) -> Diagnostic {
+fn finding_to_diagnostic(judged: &CheckedPolicy, pool: Option<&Object>, finding: &Finding) -> Diagnostic {
     // EKS rejects a NodePool over its lifetime cap, and a maximum age that is only usually met is not met.
     let is_error = finding.code.level() == Level::Fatal || matches!(finding.code, Code::HardCapExceeded | Code::MaxAgeNotKept);
     let severity = if is_error { Severity::Error } else { Severity::Warning };
-    let (code, (of_pool, path)) = (finding.code.name(), field(finding.code));
+    let (code, (of_pool, path)) = (finding.code.name(), causing_field(finding.code));
     match pool.filter(|_| !needs_no_pool(finding.code)) {
         Some(pool) if of_pool => Diagnostic::new(severity, code, pool, path, &finding.message),
         pool => {
@@ -268,7 +281,7 @@ fn tell(judged: &Judged, pool: Option<&Object>, finding: &Finding) -> Diagnostic
 }
 
 /// Returns the field that causes a finding: whether it is in the NodePool rather than the policy, and its path.
-fn field(code: Code) -> (bool, &'static str) {
+fn causing_field(code: Code) -> (bool, &'static str) {
     match code {
         Code::KBelowOne | Code::KBelowTwo => (false, "spec.minRotationChances"),
         Code::OverrideNonPositive | Code::OverrideGBelowOne | Code::OverrideGBelowK => (false, "spec.ageThreshold"),

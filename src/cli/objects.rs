@@ -36,19 +36,19 @@ mod text;
 mod tree;
 mod yaml;
 
-use diagnostic::{Diagnostic, Object, Severity};
+use diagnostic::{Diagnostic, FileObject, Severity};
 pub use paths::names;
-pub use text::Text;
-pub use tree::Place;
-use tree::Stop;
+pub use text::FileContents;
+use tree::ParseError;
+pub use tree::Position;
 
 /// The objects and problems found in all files.
 #[derive(Default)]
 pub struct Input {
     pub first_file: Option<String>,
     /// The policies, including invalid ones.
-    pub policies: Vec<(Policy, Object)>,
-    pub pools: Vec<(NodePool, Object)>,
+    pub policies: Vec<(Policy, FileObject)>,
+    pub pools: Vec<(NodePool, FileObject)>,
     /// The NodeClaims, Nodes, Pods, PDBs, volumes, workloads and Namespaces. If it is `None`, these kinds are skipped.
     pub fleet: Option<Objects>,
     /// Problems that make an object unusable.
@@ -72,7 +72,7 @@ impl Input {
 
     /// Adds the objects in these files and directories, where `-` is standard input. Fails if a file can't be read.
     pub fn read(mut self, arguments: &[PathBuf]) -> Result<Self, String> {
-        paths::each(arguments, |name, text| self.add(name, text))?;
+        paths::for_each_file(arguments, |name, text| self.add(name, text))?;
         let bound = |(claim, name): (_, String)| Some((claim, Volume::Bound { terms: self.affinities.get(&name)?.clone(), name }));
         if let Some(fleet) = &mut self.fleet {
             fleet.volumes = std::mem::take(&mut self.bindings).into_iter().filter_map(bound).collect();
@@ -81,38 +81,38 @@ impl Input {
     }
 
     /// Adds the objects in one file. A syntax error becomes a diagnostic, and only an I/O or size error fails.
-    pub fn add(&mut self, file: &str, text: Text<'_>) -> io::Result<()> {
+    pub fn add(&mut self, file: &str, text: FileContents<'_>) -> io::Result<()> {
         self.first_file.get_or_insert_with(|| file.into());
-        match text.objects(&mut |node| self.take(&Object { file: file.into(), node })) {
+        match text.for_each_object(&mut |node| self.add_object(&FileObject { file: file.into(), node })) {
             Ok(()) => {}
-            Err(Stop::Fault(at, why)) => self.errors.push(Diagnostic::of_file("InvalidYaml", file, at, &why)),
-            Err(Stop::Unreadable(error)) => return Err(error),
+            Err(ParseError::Syntax(at, why)) => self.errors.push(Diagnostic::file_error("InvalidYaml", file, at, &why)),
+            Err(ParseError::Unreadable(error)) => return Err(error),
         }
         Ok(())
     }
 
     /// Validates one object and stores it according to its kind. Unrelated kinds are ignored.
-    fn take(&mut self, object: &Object) {
+    fn add_object(&mut self, object: &FileObject) {
         let taken = match (object.group(), object.kind()) {
-            (_, envelope::KIND) => return self.policy(object),
+            (_, envelope::KIND) => return self.add_policy(object),
             ("noderotation.io", kind) if !kind.ends_with("List") => {
                 let error = Diagnostic::error("UnknownKind", object, "kind", &format!("{kind:?}: must be {}", envelope::KIND));
                 return self.errors.push(Diagnostic { object: String::new(), ..error });
             }
             // Other projects also have a kind named NodePool.
-            (group, "NodePool") if group.is_empty() || group.starts_with("karpenter.") => self.pool(object),
+            (group, "NodePool") if group.is_empty() || group.starts_with("karpenter.") => self.add_pool(object),
             ("karpenter.sh", kind) if !["NodeClaim", "NodeOverlay"].contains(&kind) && !kind.ends_with("List") => {
                 let message = format!("{kind:?}: unknown kind, so the object is ignored: did you mean NodePool?");
                 return self.flaws.push(Diagnostic::new(Severity::Warning, "UnknownKind", object, "kind", &message));
             }
-            _ => self.part_of_fleet(object),
+            _ => self.add_fleet_object(object),
         };
         let error = |Problem { path, message }| Diagnostic::error("InvalidField", object, &path, &message);
         self.errors.extend(taken.err().into_iter().flatten().map(error));
     }
 
     /// Parses and stores a RotationPolicy, even an invalid one, and records its errors.
-    fn policy(&mut self, object: &Object) {
+    fn add_policy(&mut self, object: &FileObject) {
         let value = object.node.as_written();
         let mut policy = read::policy(&value);
         policy.problems.splice(..0, envelope::problems(&value, &envelope::API_VERSION, |policy| policy.allow(&["spec"])));
@@ -124,11 +124,11 @@ impl Input {
     }
 
     /// Parses and stores a NodePool, and records its minor problems. Returns the problems if it is unusable.
-    fn pool(&mut self, object: &Object) -> Result<(), Problems> {
+    fn add_pool(&mut self, object: &FileObject) -> Result<(), Problems> {
         let value = object.node.json();
         let mut problems = nodepool::problems(&value);
-        let lifetimes = nodepool::lifetimes(&value["spec"]["template"]["spec"], "spec.template.spec");
-        let mut pool: NodePool = match typed(&value) {
+        let lifetimes = nodepool::lifetime_problems(&value["spec"]["template"]["spec"], "spec.template.spec");
+        let mut pool: NodePool = match deserialize(&value) {
             Ok(pool) if lifetimes.is_empty() => pool,
             read => {
                 problems.splice(..0, lifetimes);
@@ -141,25 +141,27 @@ impl Input {
         if value["metadata"]["managedFields"].is_null() {
             pool.budget_managers = nodepool::budget_managers(&value);
         }
-        self.flaws.extend(problems.iter().map(|problem| flaw(problem, &pool, object)));
-        self.flaws.extend(copied_budgets(&pool, object));
+        self.flaws.extend(problems.iter().map(|problem| pool_diagnostic(problem, &pool, object)));
+        self.flaws.extend(copied_budgets_warning(&pool, object));
         self.pools.push((pool, object.clone()));
         Ok(())
     }
 
     /// Stores an object that a forecast needs, such as a NodeClaim, Pod or PDB, if the fleet is being collected.
-    fn part_of_fleet(&mut self, object: &Object) -> Result<(), Problems> {
+    fn add_fleet_object(&mut self, object: &FileObject) -> Result<(), Problems> {
         let Some(fleet) = &mut self.fleet else { return Ok(()) };
         match (object.group(), object.kind()) {
             ("karpenter.sh", "NodeClaim") => {
                 let value = object.node.json();
-                let lifetimes = nodepool::lifetimes(&value["spec"], "spec");
-                let mut claim: NodeClaim = if lifetimes.is_empty() { typed(&value)? } else { return Err(lifetimes) };
+                let lifetimes = nodepool::lifetime_problems(&value["spec"], "spec");
+                let mut claim: NodeClaim = if lifetimes.is_empty() { deserialize(&value)? } else { return Err(lifetimes) };
                 claim.spec.fill_defaults();
                 fleet.claims.insert(stored_name(object)?, self.slimmer.compact_claim(claim).into());
             }
-            ("", "Node") => drop(fleet.nodes.insert(stored_name(object)?, self.slimmer.compact_node(typed(&object.node.json())?).into())),
-            ("", "Pod") => fleet.pods.push(self.slimmer.compact_pod(typed(&in_namespace(object))?).into()),
+            ("", "Node") => {
+                drop(fleet.nodes.insert(stored_name(object)?, self.slimmer.compact_node(deserialize(&object.node.json())?).into()))
+            }
+            ("", "Pod") => fleet.pods.push(self.slimmer.compact_pod(deserialize(&with_default_namespace(object))?).into()),
             ("", "Namespace") if object.node.text(&["metadata", "labels", keys::MOVE]) == Some(keys::BY_ROLLOUT) => {
                 fleet.rollout_namespaces.extend(object.name().map(str::to_owned));
             }
@@ -173,15 +175,15 @@ impl Input {
                 self.affinities.extend(object.name().map(|name| (name.into(), terms)));
             }
             ("apps", kind @ ("ReplicaSet" | "StatefulSet")) => {
-                let set: Scalable = typed(&in_namespace(object))?;
+                let set: Scalable = deserialize(&with_default_namespace(object))?;
                 fleet.min_ready.add(kind, &set);
                 let scales = fleet.scales.entry(set.metadata.namespace.clone()).or_default();
                 Controller::of(kind).into_iter().for_each(|controller| set.clone().add_to(scales, controller));
             }
             // Manifests may be unrendered templates, so errors are ignored. The report lists unread Deployments where
             // they matter.
-            ("apps", "Deployment") => fleet.deployments.extend(typed(&in_namespace(object)).map(Deployment::with_its_key)),
-            ("policy", "PodDisruptionBudget") => fleet.budgets.get_or_insert_default().push(budget(&in_namespace(object))?),
+            ("apps", "Deployment") => fleet.deployments.extend(deserialize(&with_default_namespace(object)).map(Deployment::with_its_key)),
+            ("policy", "PodDisruptionBudget") => fleet.budgets.get_or_insert_default().push(parse_pdb(&with_default_namespace(object))?),
             ("policy", "PodDisruptionBudgetList") => drop(fleet.budgets.get_or_insert_default()),
             _ => {}
         }
@@ -193,12 +195,14 @@ impl Input {
 ///
 /// An unknown field is only a warning, because a newer Karpenter may know it. It is an error if it looks like a
 /// misspelled or misplaced field that noderotation reads.
-fn flaw(problem: &Problem, pool: &NodePool, object: &Object) -> Diagnostic {
+fn pool_diagnostic(problem: &Problem, pool: &NodePool, object: &FileObject) -> Diagnostic {
     let Problem { path, message } = problem;
     if !read::is_unknown(problem) {
         return Diagnostic::error("InvalidField", object, path, message);
     }
-    let Some(meant) = nodepool::meant(path) else { return Diagnostic::new(Severity::Warning, "UnknownField", object, path, message) };
+    let Some(meant) = nodepool::intended_field(path) else {
+        return Diagnostic::new(Severity::Warning, "UnknownField", object, path, message);
+    };
     let spec = &pool.spec.template.spec;
     let counts = match meant.rsplit('.').next() {
         Some("expireAfter") => format!(", so {} applies", spec.expire_after().map_or("Never".into(), format_duration)),
@@ -211,7 +215,7 @@ fn flaw(problem: &Problem, pool: &NodePool, object: &Object) -> Diagnostic {
 }
 
 /// Returns a warning if a manifest contains noderotation's own budget entries, which each apply would reset.
-fn copied_budgets(pool: &NodePool, object: &Object) -> Option<Diagnostic> {
+fn copied_budgets_warning(pool: &NodePool, object: &FileObject) -> Option<Diagnostic> {
     let message = "contains entries that noderotation manages, and each apply would reset them: remove them from the manifest";
     let is_copied = budget::has_ours(pool) && pool.metadata.uid.is_empty();
     is_copied.then(|| Diagnostic::new(Severity::Warning, "DriftNotHeld", object, "spec.disruption.budgets", message))
@@ -222,7 +226,7 @@ fn problem(path: &str, message: impl Into<String>) -> Problems {
 }
 
 /// Deserializes an object. On failure, it returns a problem with the path and value of the invalid field.
-fn typed<T: DeserializeOwned>(object: &Value) -> Result<T, Problems> {
+fn deserialize<T: DeserializeOwned>(object: &Value) -> Result<T, Problems> {
     from_value(object).map_err(|error| {
         let path = error.path.to_string();
         let pointer: String = error.path.iter().map(|part| format!("/{part}").replace(['[', ']'], "")).collect();
@@ -233,14 +237,14 @@ fn typed<T: DeserializeOwned>(object: &Value) -> Result<T, Problems> {
 }
 
 /// Returns the name of an object that was exported from a cluster. Fails if it has no name or creation timestamp.
-fn stored_name(object: &Object) -> Result<String, Problems> {
+fn stored_name(object: &FileObject) -> Result<String, Problems> {
     let missing = "missing: must be a timestamp such as 2030-01-07T06:00:00Z";
     object.node.text(&["metadata", "creationTimestamp"]).ok_or_else(|| problem("metadata.creationTimestamp", missing))?;
     object.name().map(str::to_owned).ok_or_else(|| problem("metadata.name", "missing: the object must have a name"))
 }
 
 /// Returns the object as JSON, with the namespace `default` if it has none.
-fn in_namespace(object: &Object) -> Value {
+fn with_default_namespace(object: &FileObject) -> Value {
     let mut value = object.node.json();
     if let Some(Value::Object(metadata)) = value.get_mut("metadata") {
         metadata.entry("namespace").or_insert_with(|| "default".into());
@@ -249,8 +253,8 @@ fn in_namespace(object: &Object) -> Value {
 }
 
 /// Parses a PDB, and validates its `maxUnavailable` and `minAvailable`.
-fn budget(value: &Value) -> Result<PodDisruptionBudget, Problems> {
-    let budget = PodDisruptionBudget::from(typed::<PartialPdb>(value)?);
+fn parse_pdb(value: &Value) -> Result<PodDisruptionBudget, Problems> {
+    let budget = PodDisruptionBudget::from(deserialize::<PartialPdb>(value)?);
     let amounts = budget.spec.iter().flat_map(|spec| [("maxUnavailable", &spec.max_unavailable), ("minAvailable", &spec.min_available)]);
     for (field, amount) in amounts {
         let is_right = amount.as_ref().is_none_or(|amount| match amount {

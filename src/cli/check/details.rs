@@ -54,7 +54,7 @@ pub fn headline(verdict: &CheckResult, screen: Screen) -> String {
     let warnings = counted(count(Severity::Warning), "warning", "warnings");
     let mut text = format!("{}: {policies}, {errors}, {warnings}\n", screen.paint(answer, tone));
     for diagnostic in &verdict.diagnostics {
-        let (place, code) = (diagnostic.place(), diagnostic.code);
+        let (place, code) = (diagnostic.location(), diagnostic.code);
         let line = format!("{place}: {}: {} [{code}]", severity_label(diagnostic.severity, screen), diagnostic.sentence());
         let _ = writeln!(text, "{}", screen.wrap(&line, 2));
     }

@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::{api::time::parse_annotation, cli::objects::Text};
+use crate::{api::time::parse_annotation, cli::objects::FileContents};
 
 const POLICY: &str = "\
 apiVersion: noderotation.io/v1alpha1
@@ -38,7 +38,7 @@ fn terms() -> CheckOptions {
 fn judge(files: &[(&str, &str)], terms: &CheckOptions) -> validate::CheckResult {
     let mut input = Input::default();
     for (name, text) in files {
-        input.add(name, Text::new(text.as_bytes()).unwrap()).unwrap();
+        input.add(name, FileContents::new(text.as_bytes()).unwrap()).unwrap();
     }
     super::validate_all(input, terms)
 }

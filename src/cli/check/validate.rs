@@ -10,8 +10,8 @@ use crate::{
     cli::{
         ExitCode,
         objects::{
-            Input, Place,
-            diagnostic::{Diagnostic, Object, Severity},
+            Input, Position,
+            diagnostic::{Diagnostic, FileObject, Severity},
         },
     },
     headroom,
@@ -54,7 +54,7 @@ pub struct CheckResult {
 pub struct CheckedPolicy {
     pub policy: Policy,
     pub schedule: Schedule,
-    object: Object,
+    object: FileObject,
 }
 
 /// The derived figures and the findings of one policy on one NodePool.
@@ -84,7 +84,7 @@ impl CheckResult {
 /// Validates each policy on its own and on the NodePools that it selects, and collects all diagnostics.
 pub fn validate_all(input: Input, terms: &CheckOptions) -> CheckResult {
     let Input { first_file, policies, pools, errors: mut told, flaws, .. } = input;
-    let judged = |(policy, object): (Policy, Object)| CheckedPolicy {
+    let judged = |(policy, object): (Policy, FileObject)| CheckedPolicy {
         schedule: Schedule::from_settings(&policy.settings, terms.now),
         policy,
         object,
@@ -93,7 +93,7 @@ pub fn validate_all(input: Input, terms: &CheckOptions) -> CheckResult {
     if policies.is_empty() && told.is_empty() {
         let file = first_file.as_deref().unwrap_or("-");
         let message = "no RotationPolicy found, so no node would be rotated. `noderotation init` generates one";
-        told.push(Diagnostic::of_file("NoPolicy", file, Place::START, message));
+        told.push(Diagnostic::file_error("NoPolicy", file, Position::START, message));
     }
     told.extend(flaws);
     told.extend(duplicate_names(&policies));
@@ -111,7 +111,7 @@ pub fn validate_all(input: Input, terms: &CheckOptions) -> CheckResult {
 fn duplicate_names(policies: &[CheckedPolicy]) -> impl Iterator<Item = Diagnostic> + '_ {
     policies.iter().enumerate().filter_map(|(index, judged)| {
         let CheckedPolicy { object, .. } = policies[..index].iter().find(|earlier| earlier.policy.name == judged.policy.name)?;
-        let at = format!("{}:{}", object.file, object.place("metadata.name").line);
+        let at = format!("{}:{}", object.file, object.position_of("metadata.name").line);
         let message = format!("a policy with this name is already defined at {at}, and this one would overwrite it: rename or remove one");
         Some(Diagnostic::error("DuplicateName", &judged.object, "metadata.name", &message))
     })
@@ -168,7 +168,7 @@ fn needs_no_pool(code: Code) -> bool {
 /// findings, conflicts, NodePools without a policy and policies without a NodePool.
 fn check_pools(
     policies: &[CheckedPolicy],
-    pools: &[(NodePool, Object)],
+    pools: &[(NodePool, FileObject)],
     terms: &CheckOptions,
     told: &mut Vec<Diagnostic>,
 ) -> Vec<PolicyOnPool> {
@@ -215,7 +215,13 @@ fn check_pools(
 }
 
 /// Returns a diagnostic if `spec.limits` leaves no room for a replacement node, now or once the NodePool is full.
-fn limits_diagnostic(judged: &CheckedPolicy, pool: &NodePool, pools: &[&NodePool], object: &Object, nodes: usize) -> Option<Diagnostic> {
+fn limits_diagnostic(
+    judged: &CheckedPolicy,
+    pool: &NodePool,
+    pools: &[&NodePool],
+    object: &FileObject,
+    nodes: usize,
+) -> Option<Diagnostic> {
     let remedy = headroom::remedy(pool, pools);
     let (severity, code, message) = match (headroom::full(pool, nodes), headroom::overflow(pool, pools)) {
         (_, Some(_)) if judged.policy.settings.by != ReplacementMethod::Placeholder => return None,
@@ -237,7 +243,7 @@ fn limits_diagnostic(judged: &CheckedPolicy, pool: &NodePool, pools: &[&NodePool
 fn drift_not_held_warning(
     CheckedPolicy { policy, schedule, .. }: &CheckedPolicy,
     pool: &NodePool,
-    object: &Object,
+    object: &FileObject,
     now: Time,
 ) -> Option<Diagnostic> {
     let obstacle = budget::obstacle(pool).filter(|_| policy.settings.drift_in_windows)?;
@@ -255,7 +261,7 @@ fn identical_selectors(policies: &[CheckedPolicy], told: &BTreeSet<&str>) -> Vec
         let CheckedPolicy { policy, object, .. } = *seen.entry(constraints(selector)).or_insert(judged);
         // Policies with the same name don't conflict: the later one overwrites the earlier one.
         if policy.name != judged.policy.name {
-            let (other, at) = (&policy.name, format!("{}:{}", object.file, object.place(path).line));
+            let (other, at) = (&policy.name, format!("{}:{}", object.file, object.position_of(path).line));
             let advice = "add a constraint to one of the two selectors";
             let message = format!("the policy {other} ({at}) selects the same NodePools, so they are not rotated: {advice}");
             alike.push(Diagnostic::error("PolicyConflict", &judged.object, path, &message));
@@ -265,7 +271,7 @@ fn identical_selectors(policies: &[CheckedPolicy], told: &BTreeSet<&str>) -> Vec
 }
 
 /// Converts a finding to a diagnostic that points at the policy or NodePool field that causes it.
-fn finding_to_diagnostic(judged: &CheckedPolicy, pool: Option<&Object>, finding: &Finding) -> Diagnostic {
+fn finding_to_diagnostic(judged: &CheckedPolicy, pool: Option<&FileObject>, finding: &Finding) -> Diagnostic {
     // EKS rejects a NodePool over its lifetime cap, and a maximum age that is only usually met is not met.
     let is_error = finding.code.level() == Level::Fatal || matches!(finding.code, Code::HardCapExceeded | Code::MaxAgeNotKept);
     let severity = if is_error { Severity::Error } else { Severity::Warning };

@@ -4,18 +4,18 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::tree::{Node, Place};
+use super::tree::{ParsedValue, Position};
 use crate::api::safe_text::{one_line, with_colons};
 
 /// A Kubernetes object from a file, with the position of each field.
 #[derive(Debug, Clone)]
-pub struct Object {
+pub struct FileObject {
     /// The path as given on the command line, or `-` for standard input.
     pub file: String,
-    pub(super) node: Node,
+    pub(super) node: ParsedValue,
 }
 
-impl Object {
+impl FileObject {
     pub fn kind(&self) -> &str {
         self.node.text(&["kind"]).unwrap_or_default()
     }
@@ -36,13 +36,13 @@ impl Object {
     }
 
     /// Returns the position of the field at `path`, or of its nearest parent if it is missing.
-    pub fn place(&self, path: &str) -> Place {
+    pub fn position_of(&self, path: &str) -> Position {
         self.node.locate(path)
     }
 }
 
 /// Formats the kind and name, such as `RotationPolicy nights`.
-impl fmt::Display for Object {
+impl fmt::Display for FileObject {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} {}", self.kind(), self.name().unwrap_or("(without a name)"))
     }
@@ -79,7 +79,7 @@ pub struct Diagnostic {
 
 impl Diagnostic {
     /// Formats the position as `FILE:LINE:COLUMN`.
-    pub fn place(&self) -> String {
+    pub fn location(&self) -> String {
         format!("{}:{}:{}", one_line(&self.file), self.line, self.column)
     }
 
@@ -89,7 +89,7 @@ impl Diagnostic {
     }
 
     /// Returns an error at a position in a file that concerns no particular object.
-    pub fn of_file(code: &'static str, file: &str, at: Place, message: &str) -> Self {
+    pub fn file_error(code: &'static str, file: &str, at: Position, message: &str) -> Self {
         Self {
             file: file.into(),
             line: at.line,
@@ -103,13 +103,13 @@ impl Diagnostic {
     }
 
     /// Returns a diagnostic that points at the field `path` of an object.
-    pub fn new(severity: Severity, code: &'static str, object: &Object, path: &str, message: &str) -> Self {
+    pub fn new(severity: Severity, code: &'static str, object: &FileObject, path: &str, message: &str) -> Self {
         Self { severity, ..Self::error(code, object, path, message) }
     }
 
     /// Returns an error that points at the field `path` of an object.
-    pub fn error(code: &'static str, object: &Object, path: &str, message: &str) -> Self {
+    pub fn error(code: &'static str, object: &FileObject, path: &str, message: &str) -> Self {
         let name = one_line(&object.to_string()).into_owned();
-        Self { object: name, path: one_line(path).into_owned(), ..Self::of_file(code, &object.file, object.place(path), message) }
+        Self { object: name, path: one_line(path).into_owned(), ..Self::file_error(code, &object.file, object.position_of(path), message) }
     }
 }

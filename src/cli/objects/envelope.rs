@@ -17,12 +17,12 @@ pub const fn kind<T>(message: &'static str, read: fn(&Value) -> Option<T>) -> Ki
 pub const API_VERSION: Kind<()> = kind("must be noderotation.io/v1alpha1", |value| (value == "noderotation.io/v1alpha1").then_some(()));
 const NAME: Kind<String> =
     kind("must be a name of lowercase letters, digits, '-' and '.' that starts and ends with a letter or digit", |value| {
-        text(value, is_subdomain)
+        string_if(value, is_subdomain)
     });
 /// The value of `generateName`, a prefix that the API server completes.
-const PREFIX: Kind<String> = Kind { read: |value| text(value, |prefix| is_subdomain(&format!("{prefix}x"))), ..NAME };
+const PREFIX: Kind<String> = Kind { read: |value| string_if(value, |prefix| is_subdomain(&format!("{prefix}x"))), ..NAME };
 const KEY: Kind<String> = kind("must be a key such as team or example.com/team", |value| {
-    text(value, |key| is_label_key(key) && key.split_once('/').is_none_or(|(prefix, _)| is_subdomain(prefix)))
+    string_if(value, |key| is_label_key(key) && key.split_once('/').is_none_or(|(prefix, _)| is_subdomain(prefix)))
 });
 /// A label value. The API server reads null as an empty string.
 pub const LABEL: Kind<String> = kind("must be a quoted label value of at most 63 characters", |value| {
@@ -63,6 +63,6 @@ pub fn is_subdomain(text: &str) -> bool {
 }
 
 /// Returns the value if it is a string that passes the given check.
-pub fn text(value: &Value, is_right: fn(&str) -> bool) -> Option<String> {
+pub fn string_if(value: &Value, is_right: fn(&str) -> bool) -> Option<String> {
     value.as_str().filter(|text| is_right(text)).map(str::to_owned)
 }

@@ -13,31 +13,31 @@ use serde::{
 use serde_json::Value;
 
 use super::{
-    tree::{Builder, Content, Place, Stop},
-    yaml::fraction,
+    tree::{Content, ParseError, Position, TreeBuilder},
+    yaml::float_to_json,
 };
 
 /// Returns whether these first bytes of a file are valid JSON so far. A brace isn't enough, because YAML can start with
 /// one.
-pub fn begins(head: &[u8]) -> bool {
+pub fn looks_like_json(head: &[u8]) -> bool {
     IgnoredAny::deserialize(&mut serde_json::Deserializer::from_slice(head)).err().is_none_or(|error| error.is_eof())
 }
 
 /// Feeds consecutive JSON objects and arrays to `builder`, and returns the position at which something else starts.
-pub fn read(text: &mut impl BufRead, builder: &mut Builder<'_>) -> Result<Place, Stop> {
-    let token = Cell::new(Place::START);
-    let mut cursor = Cursor { text, next: Place::START, token: &token, inside: Inside::Space };
+pub fn read(text: &mut impl BufRead, builder: &mut TreeBuilder<'_>) -> Result<Position, ParseError> {
+    let token = Cell::new(Position::START);
+    let mut cursor = Cursor { text, next: Position::START, token: &token, inside: Inside::Space };
     let mut tokens = Tokens { builder, token: &token, stop: None };
     loop {
-        match cursor.text.fill_buf().map_err(Stop::Unreadable)?.first() {
-            Some(byte) if byte.is_ascii_whitespace() => cursor.read_exact(&mut [0]).map_err(Stop::Unreadable)?,
+        match cursor.text.fill_buf().map_err(ParseError::Unreadable)?.first() {
+            Some(byte) if byte.is_ascii_whitespace() => cursor.read_exact(&mut [0]).map_err(ParseError::Unreadable)?,
             Some(b'{' | b'[') => {
                 let read = (&mut tokens).deserialize(&mut serde_json::Deserializer::from_reader(&mut cursor));
                 read.map_err(|error| match tokens.stop.take() {
                     Some(stop) => stop,
-                    None if error.is_io() => Stop::Unreadable(error.into()),
-                    None if error.is_eof() => cursor.next.fault("unexpected end of file: a bracket is not closed"),
-                    None => token.get().fault(error.to_string().split(" at line ").next().unwrap_or_default()),
+                    None if error.is_io() => ParseError::Unreadable(error.into()),
+                    None if error.is_eof() => cursor.next.syntax_error("unexpected end of file: a bracket is not closed"),
+                    None => token.get().syntax_error(error.to_string().split(" at line ").next().unwrap_or_default()),
                 })?;
             }
             _ => return Ok(cursor.next),
@@ -48,8 +48,8 @@ pub fn read(text: &mut impl BufRead, builder: &mut Builder<'_>) -> Result<Place,
 /// A reader that records where the last token started. `serde_json` reports no positions, but reads byte by byte.
 struct Cursor<'a, R> {
     text: R,
-    next: Place,
-    token: &'a Cell<Place>,
+    next: Position,
+    token: &'a Cell<Position>,
     inside: Inside,
 }
 
@@ -87,7 +87,7 @@ impl<R: BufRead> Read for Cursor<'_, R> {
             }
         };
         match byte {
-            b'\n' => self.next = Place { line: self.next.line + 1, column: 1 + indent },
+            b'\n' => self.next = Position { line: self.next.line + 1, column: 1 + indent },
             // UTF-8 continuation bytes don't start a column.
             0x80..0xc0 => {}
             _ => self.next.column += 1,
@@ -98,15 +98,15 @@ impl<R: BufRead> Read for Cursor<'_, R> {
 
 /// A `serde` visitor that passes each token to the builder.
 struct Tokens<'a, 'b> {
-    builder: &'a mut Builder<'b>,
-    token: &'a Cell<Place>,
+    builder: &'a mut TreeBuilder<'b>,
+    token: &'a Cell<Position>,
     /// The builder's error, which a `serde` error can't carry.
-    stop: Option<Stop>,
+    stop: Option<ParseError>,
 }
 
 impl Tokens<'_, '_> {
     /// Calls the builder with the current position. If that fails, it stores the error and aborts the deserializer.
-    fn pass<E: Error>(&mut self, token: impl FnOnce(&mut Builder<'_>, Place) -> Result<(), Stop>) -> Result<(), E> {
+    fn forward<E: Error>(&mut self, token: impl FnOnce(&mut TreeBuilder<'_>, Position) -> Result<(), ParseError>) -> Result<(), E> {
         token(self.builder, self.token.get()).map_err(|stop| {
             self.stop = Some(stop);
             E::custom("")
@@ -115,7 +115,7 @@ impl Tokens<'_, '_> {
 
     /// Passes a scalar value to the builder.
     fn scalar<E: Error>(&mut self, value: Value) -> Result<(), E> {
-        self.pass(|builder, at| builder.scalar(at, value, 0))
+        self.forward(|builder, at| builder.scalar(at, value, 0))
     }
 }
 
@@ -151,7 +151,7 @@ impl<'de> Visitor<'de> for &mut Tokens<'_, '_> {
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<(), E> {
-        self.scalar(fraction(value))
+        self.scalar(float_to_json(value))
     }
 
     fn visit_str<E: Error>(self, value: &str) -> Result<(), E> {
@@ -159,16 +159,16 @@ impl<'de> Visitor<'de> for &mut Tokens<'_, '_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
-        self.pass(|builder, at| builder.begin(at, Content::List(Vec::new()), 0))?;
+        self.forward(|builder, at| builder.begin(at, Content::List(Vec::new()), 0))?;
         while items.next_element_seed(&mut *self)?.is_some() {}
-        self.pass(|builder, _| builder.end())
+        self.forward(|builder, _| builder.end())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
-        self.pass(|builder, at| builder.begin(at, Content::Object(Vec::new()), 0))?;
+        self.forward(|builder, at| builder.begin(at, Content::Object(Vec::new()), 0))?;
         while entries.next_key_seed(&mut *self)?.is_some() {
             entries.next_value_seed(&mut *self)?;
         }
-        self.pass(|builder, _| builder.end())
+        self.forward(|builder, _| builder.end())
     }
 }

@@ -4,7 +4,7 @@
 use chrono::TimeDelta;
 use serde_json::Value;
 
-use super::envelope::{self, ANNOTATION, LABEL, is_subdomain, kind, text};
+use super::envelope::{self, ANNOTATION, LABEL, is_subdomain, kind, string_if};
 use crate::{
     api::{
         budget::{ENTRIES, Nodes},
@@ -28,27 +28,28 @@ const LIMIT: Kind<String> = kind("must be an integer, or a quantity such as 1000
     Quantity::parse_value(value).filter(|_| !value.is_f64()).map(|_| String::new())
 });
 const GROUP: Kind<String> = kind("must be an API group without a version, such as karpenter.k8s.aws", |value| {
-    text(value, |group| !group.is_empty() && !group.contains('/'))
+    string_if(value, |group| !group.is_empty() && !group.contains('/'))
 });
-const FREE_KEY: Kind<String> = kind("is a label that only Karpenter may set: remove it", |value| text(value, |key| !is_restricted(key)));
+const FREE_KEY: Kind<String> =
+    kind("is a label that only Karpenter may set: remove it", |value| string_if(value, |key| !is_restricted(key)));
 const KEY: Kind<String> =
-    kind("must be a label key such as kubernetes.io/arch", |value| text(value, |key| is_name(key) && key.len() <= 316));
+    kind("must be a label key such as kubernetes.io/arch", |value| string_if(value, |key| is_name(key) && key.len() <= 316));
 const OPERATOR: Kind<String> = kind("must be In, NotIn, Exists, DoesNotExist, Gt, Lt, Gte or Lte", |value| {
-    text(value, |operator| ["In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt", "Gte", "Lte"].contains(&operator))
+    string_if(value, |operator| ["In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt", "Gte", "Lte"].contains(&operator))
 });
 const MIN_VALUES: Kind<u64> = kind("must be an integer from 1 to 50", |value| value.as_u64().filter(|count| (1..=50).contains(count)));
-const NAME: Kind<String> = kind("must be a name such as \"true\" or example.com/gpu, in quotes", |value| text(value, is_name));
+const NAME: Kind<String> = kind("must be a name such as \"true\" or example.com/gpu, in quotes", |value| string_if(value, is_name));
 const EFFECT: Kind<String> = kind("must be NoSchedule, PreferNoSchedule or NoExecute", |value| {
-    text(value, |effect| ["NoSchedule", "PreferNoSchedule", "NoExecute"].contains(&effect))
+    string_if(value, |effect| ["NoSchedule", "PreferNoSchedule", "NoExecute"].contains(&effect))
 });
 const SCHEDULE: Kind<String> = kind(
     "must be a five-field cron expression such as \"0 9 * * mon-fri\", without ranges that wrap around (write sat,sun or 22-23,0-4). \
      If Karpenter can't parse a schedule, it allows no disruption",
-    |value| text(value, |schedule| Cron::parse(schedule).is_some()),
+    |value| string_if(value, |schedule| Cron::parse(schedule).is_some()),
 );
 
 /// The fields that noderotation reads, by the path of their parent.
-const READ: [(&str, &[&str]); 6] = [
+const KNOWN_FIELDS: [(&str, &[&str]); 6] = [
     ("spec", &["template", "limits", "replicas", "weight"]),
     ("spec.template", &["spec", "metadata"]),
     ("spec.template.metadata", &["labels", "annotations"]),
@@ -57,21 +58,21 @@ const READ: [(&str, &[&str]); 6] = [
     ("spec.template.spec.nodeClassRef", &["group"]),
 ];
 
-/// Returns the invalid and unknown fields of a NodePool, except those that [`lifetimes`] validates. `nodeClassRef` and
+/// Returns the invalid and unknown fields of a NodePool, except those that [`lifetime_problems`] validates. `nodeClassRef` and
 /// `requirements` may be omitted, because no result then depends on them.
 pub fn problems(pool: &Value) -> Vec<Problem> {
     envelope::problems(pool, &VERSION, |pool| {
         pool.require(&["spec"]);
         pool.object("spec", "", |spec| {
             spec.require(&["template"]);
-            spec.object("template", "", template);
+            spec.object("template", "", check_template);
             let limits = spec.map("limits", "", &TEXT, &LIMIT).unwrap_or_default();
             let is_static = spec.value("replicas", "", &REPLICAS).is_some();
             let has_weight = spec.value("weight", "", &WEIGHT).is_some();
             spec.rule("limits", "", "can only limit nodes if spec.replicas is set", !is_static || limits.keys().all(|key| key == "nodes"));
             spec.rule("weight", "", "is not allowed together with spec.replicas: remove it", !(is_static && has_weight));
             spec.object("disruption", "", |disruption| {
-                disruption.objects("budgets", [""; 2], 0..=ENTRIES, "must be a list of objects such as {nodes: 10%}", budget);
+                disruption.objects("budgets", [""; 2], 0..=ENTRIES, "must be a list of objects such as {nodes: 10%}", check_budget);
                 disruption.allow(&["consolidateAfter", "consolidationPolicy"]);
             });
         });
@@ -79,27 +80,29 @@ pub fn problems(pool: &Value) -> Vec<Problem> {
 }
 
 /// Validates one entry of `spec.disruption.budgets`, and records its problems in the reader.
-fn budget(fields: &mut Reader<'_>) -> Option<()> {
+fn check_budget(fields: &mut Reader<'_>) -> Option<()> {
     let nodes = kind("must be a quoted number or percentage, such as \"5\" or \"10%\"", |value| {
         value.as_str()?.parse().ok().filter(|nodes| !matches!(nodes, Nodes::Percent(101..)))
     });
     fields.value("nodes", "", &nodes);
     let reason = kind("must be Drifted, Empty, Underutilized or Unhealthy", |value| {
-        text(value, |reason| ["Drifted", "Empty", "Underutilized", "Unhealthy"].contains(&reason))
+        string_if(value, |reason| ["Drifted", "Empty", "Underutilized", "Unhealthy"].contains(&reason))
     });
     fields.list("reasons", "", &List { item: reason, ..TEXTS });
     fields.value("schedule", "", &SCHEDULE);
     fields.value(
         "duration",
         "",
-        &kind("must be hours and minutes, such as 8h30m", |value| duration(value.as_str()?).filter(|span| span.num_seconds() % 60 == 0)),
+        &kind("must be hours and minutes, such as 8h30m", |value| {
+            parse_karpenter_duration(value.as_str()?).filter(|span| span.num_seconds() % 60 == 0)
+        }),
     );
     fields.rule("duration", "", "schedule and duration must be set together", fields.has("schedule") == fields.has("duration"));
     Some(())
 }
 
 /// Validates `spec.template`, and records its problems in the reader.
-fn template(template: &mut Reader<'_>) {
+fn check_template(template: &mut Reader<'_>) {
     template.require(&["spec"]);
     template.object("metadata", "", |metadata| {
         let labels = metadata.map("labels", "", &FREE_KEY, &LABEL).unwrap_or_default();
@@ -108,7 +111,7 @@ fn template(template: &mut Reader<'_>) {
     });
     template.object("spec", "", |spec| {
         spec.allow(&["expireAfter", "terminationGracePeriod"]);
-        spec.objects("requirements", [""; 2], 0..=100, "must be a list of objects with key, operator and values", requirement);
+        spec.objects("requirements", [""; 2], 0..=100, "must be a list of objects with key, operator and values", check_requirement);
         for taints in ["taints", "startupTaints"] {
             spec.objects(taints, [""; 2], 0..=usize::MAX, "must be a list of objects with key, value and effect", |taint| {
                 taint.require(&["key", "effect"]);
@@ -127,7 +130,7 @@ fn template(template: &mut Reader<'_>) {
 }
 
 /// Validates one entry of `requirements`, and records its problems in the reader.
-fn requirement(fields: &mut Reader<'_>) -> Option<()> {
+fn check_requirement(fields: &mut Reader<'_>) -> Option<()> {
     fields.require(&["key", "operator"]);
     let key = fields.value("key", "", &KEY).unwrap_or_default();
     fields.rule("key", "", FREE_KEY.message, !is_restricted(&key));
@@ -156,18 +159,18 @@ pub fn budget_managers(pool: &Value) -> Vec<(String, bool)> {
 }
 
 /// Parses a duration as Karpenter's CRD accepts it, without days or fractions.
-fn duration(text: &str) -> Option<TimeDelta> {
+fn parse_karpenter_duration(text: &str) -> Option<TimeDelta> {
     read::duration(text).filter(|_| !text.contains(['d', '.']))
 }
 
 /// Returns the problems with `expireAfter` and `terminationGracePeriod` in a NodeClaim spec or NodePool template. Every
 /// result depends on these two.
-pub fn lifetimes(spec: &Value, path: &str) -> Vec<Problem> {
+pub fn lifetime_problems(spec: &Value, path: &str) -> Vec<Problem> {
     let fields = [("expireAfter", "Never, or a duration such as 336h"), ("terminationGracePeriod", "a duration such as 1h")];
     let problem = |(field, form): (&str, &str)| {
         let value = spec.get(field)?;
         let text = value.as_str().unwrap_or_default();
-        if duration(text).is_some() || (text == "Never" && field == "expireAfter") {
+        if parse_karpenter_duration(text).is_some() || (text == "Never" && field == "expireAfter") {
             return None;
         }
         let advice = match parse_duration(text).or_else(|| read::duration(text)).filter(|span| span.num_seconds() > 0) {
@@ -181,13 +184,13 @@ pub fn lifetimes(spec: &Value, path: &str) -> Vec<Problem> {
 }
 
 /// Returns the path of the known field that an unknown one is probably a misspelled or misplaced form of.
-pub fn meant(path: &str) -> Option<String> {
+pub fn intended_field(path: &str) -> Option<String> {
     let name = match path.rsplit('.').next()? {
         "ttlSecondsUntilExpired" => "expireafter".into(),
         name => name.to_lowercase().replace("seconds", ""),
     };
     let is_like = |field: &&&str| strsim::osa_distance(&field.to_lowercase(), &name) <= field.len().div_ceil(6);
-    READ.iter().find_map(|(object, fields)| Some(format!("{object}.{}", fields.iter().find(is_like)?)))
+    KNOWN_FIELDS.iter().find_map(|(object, fields)| Some(format!("{object}.{}", fields.iter().find(is_like)?)))
 }
 
 /// Returns whether `text` has the syntax of a label key, without its length limit.

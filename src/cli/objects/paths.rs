@@ -6,25 +6,25 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::text::{BYTES, Text, too_large};
+use super::text::{FileContents, MAX_BYTES, too_large};
 use crate::api::safe_text::one_line;
 
 /// The extensions of the files that are read from a directory.
-const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
+const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
 /// Calls `read` once for each file, in the order of the arguments. A directory's files are sorted by path.
-pub fn each(arguments: &[PathBuf], mut read: impl FnMut(&str, Text<'_>) -> io::Result<()>) -> Result<(), String> {
+pub fn for_each_file(arguments: &[PathBuf], mut read: impl FnMut(&str, FileContents<'_>) -> io::Result<()>) -> Result<(), String> {
     let mut seen = BTreeSet::new();
     for argument in arguments {
         let is_folder = argument.is_dir();
-        let paths = if is_folder { inside(argument)? } else { vec![argument.clone()] };
+        let paths = if is_folder { files_under(argument)? } else { vec![argument.clone()] };
         for path in paths {
             // A file that is read twice would look like two policies of the same name.
             if seen.insert(fs::canonicalize(&path).unwrap_or_else(|_| path.clone())) {
-                let failed = |error| format!("reading {}: {}", called(&path), why(&error));
+                let failed = |error| format!("reading {}: {}", display_name(&path), describe_io_error(&error));
                 let text = open(&path).map_err(failed)?;
-                if !is_folder && let Some(why) = nothing(&path, &text) {
-                    return Err(format!("{} is {why}", called(&path)));
+                if !is_folder && let Some(why) = why_no_objects(&path, &text) {
+                    return Err(format!("{} is {why}", display_name(&path)));
                 }
                 read(&path.to_string_lossy(), text).map_err(failed)?;
             }
@@ -35,16 +35,16 @@ pub fn each(arguments: &[PathBuf], mut read: impl FnMut(&str, Text<'_>) -> io::R
 
 /// Joins file names with commas, for a message.
 pub fn names(paths: &[PathBuf]) -> String {
-    paths.iter().map(|path| called(path)).collect::<Vec<_>>().join(", ")
+    paths.iter().map(|path| display_name(path)).collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the name of a file for a message, where `-` becomes `standard input`.
-fn called(path: &Path) -> String {
+fn display_name(path: &Path) -> String {
     if path.as_os_str() == "-" { "standard input".into() } else { one_line(&path.to_string_lossy()).into_owned() }
 }
 
 /// Returns why a file can't contain objects, if it is empty or is `kubectl`'s table output.
-fn nothing(path: &Path, text: &Text<'_>) -> Option<&'static str> {
+fn why_no_objects(path: &Path, text: &FileContents<'_>) -> Option<&'static str> {
     match text.first_word() {
         None if path.as_os_str() == "-" => Some("empty: did kubectl fail?"),
         None => Some("empty"),
@@ -54,7 +54,7 @@ fn nothing(path: &Path, text: &Text<'_>) -> Option<&'static str> {
 }
 
 /// Describes an I/O error, with advice if the file isn't UTF-8.
-fn why(error: &io::Error) -> String {
+fn describe_io_error(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::InvalidData => "the file is not UTF-8 text: save it as UTF-8".into(),
         _ => error.to_string(),
@@ -62,20 +62,20 @@ fn why(error: &io::Error) -> String {
 }
 
 /// Opens a file, or standard input for `-`. Fails if the file is too large.
-fn open(path: &Path) -> io::Result<Text<'static>> {
+fn open(path: &Path) -> io::Result<FileContents<'static>> {
     if path.as_os_str() == "-" {
-        return Text::new(io::stdin().lock());
+        return FileContents::new(io::stdin().lock());
     }
     let file = fs::File::open(path)?;
-    if file.metadata()?.len() > BYTES { Err(too_large()) } else { Text::new(file) }
+    if file.metadata()?.len() > MAX_BYTES { Err(too_large()) } else { FileContents::new(file) }
 }
 
 /// Returns the YAML and JSON files under a directory, recursively and sorted, or an error if there are none. Hidden
 /// entries are skipped, and so are symlinks to directories, which could form a loop.
-fn inside(folder: &Path) -> Result<Vec<PathBuf>, String> {
+fn files_under(folder: &Path) -> Result<Vec<PathBuf>, String> {
     let (mut files, mut folders) = (Vec::new(), vec![folder.to_owned()]);
     while let Some(folder) = folders.pop() {
-        let failed = |error: io::Error| format!("reading directory {}: {error}", called(&folder));
+        let failed = |error: io::Error| format!("reading directory {}: {error}", display_name(&folder));
         for entry in fs::read_dir(&folder).map_err(failed)? {
             let entry = entry.map_err(failed)?;
             let path = entry.path();
@@ -84,14 +84,14 @@ fn inside(folder: &Path) -> Result<Vec<PathBuf>, String> {
             }
             if entry.file_type().map_err(failed)?.is_dir() {
                 folders.push(path);
-            } else if path.extension().is_some_and(|ending| ENDINGS.iter().any(|known| ending == *known)) && path.is_file() {
+            } else if path.extension().is_some_and(|ending| EXTENSIONS.iter().any(|known| ending == *known)) && path.is_file() {
                 files.push(path);
             }
         }
     }
     files.sort();
     if files.is_empty() {
-        return Err(format!("there is no .yaml, .yml or .json file in {} or its subdirectories", called(folder)));
+        return Err(format!("there is no .yaml, .yml or .json file in {} or its subdirectories", display_name(folder)));
     }
     Ok(files)
 }
@@ -104,7 +104,7 @@ mod tests {
         let paths: Vec<PathBuf> = arguments.iter().map(|name| folder.join(name)).collect();
         let short = |text: String| text.replace(&format!("{}/", folder.display()), "");
         let mut names = Vec::new();
-        let read = each(&paths, |name, _| {
+        let read = for_each_file(&paths, |name, _| {
             names.push(short(name.into()));
             Ok(())
         });
@@ -126,7 +126,7 @@ mod tests {
         assert_eq!(names(folder, &["all"]), Ok(all.clone()));
         assert_eq!(names(folder, &["all", "all/b.yaml", "g", "all/in"]), Ok(all), "each once, by whatever way");
         assert_eq!(names(folder, &["g", "all/in"]), Ok(vec!["g".into(), "all/in/c.json".into()]), "a file may have any name");
-        fs::File::create(folder.join("huge")).unwrap().set_len(BYTES + 1).unwrap();
+        fs::File::create(folder.join("huge")).unwrap().set_len(MAX_BYTES + 1).unwrap();
         assert!(names(folder, &["huge"]).unwrap_err().starts_with("reading huge: it has more than 4 GiB"));
         assert!(names(folder, &["none"]).unwrap_err().starts_with("there is no .yaml, .yml or .json file in "));
     }

@@ -1,15 +1,15 @@
 use serde_json::json;
 
-use super::{tree::Node, *};
+use super::{tree::ParsedValue, *};
 
 /// The objects up to the first fault, and that fault.
-fn documents(text: &str) -> (Vec<Node>, Option<String>) {
+fn documents(text: &str) -> (Vec<ParsedValue>, Option<String>) {
     let mut nodes = Vec::new();
-    let stop = Text::new(text.as_bytes()).unwrap().objects(&mut |node| nodes.push(node)).err();
+    let stop = FileContents::new(text.as_bytes()).unwrap().for_each_object(&mut |node| nodes.push(node)).err();
     nodes.retain(|node| node.json().is_object());
     let fault = stop.map(|stop| match stop {
-        Stop::Fault(at, why) => format!("{}:{}: {why}", at.line, at.column),
-        Stop::Unreadable(error) => error.to_string(),
+        ParseError::Syntax(at, why) => format!("{}:{}: {why}", at.line, at.column),
+        ParseError::Unreadable(error) => error.to_string(),
     });
     (nodes, fault)
 }
@@ -43,8 +43,8 @@ fn unread_lists_of_a_long_file_are_skipped_and_all_else_stays() {
 
 #[test]
 fn an_endless_stream_is_refused() {
-    let stop = Text::new(io::repeat(b'x')).unwrap().objects(&mut drop).unwrap_err();
-    assert!(matches!(stop, Stop::Unreadable(error) if error.to_string().starts_with("one object has more than 64 MiB")));
+    let stop = FileContents::new(io::repeat(b'x')).unwrap().for_each_object(&mut drop).unwrap_err();
+    assert!(matches!(stop, ParseError::Unreadable(error) if error.to_string().starts_with("one object has more than 64 MiB")));
     assert!(documents(&"{}".repeat(500_001)).1.unwrap().starts_with("it has more than 4 GiB or 500000 objects"));
 }
 

@@ -9,24 +9,24 @@ use encoding_rs_io::DecodeReaderBytesBuilder;
 
 use super::{
     json,
-    tree::{Builder, Node, Place, Stop},
+    tree::{ParseError, ParsedValue, Position, TreeBuilder},
     yaml,
 };
 
 /// The size limits of one file. Kubernetes supports up to 150,000 Pods, and objects of up to 3 MiB.
-pub const BYTES: u64 = 4 << 30;
-const OBJECTS: usize = 500_000;
-const OBJECT_BYTES: u64 = 64 << 20;
+pub const MAX_BYTES: u64 = 4 << 30;
+const MAX_OBJECTS: usize = 500_000;
+const MAX_OBJECT_BYTES: u64 = 64 << 20;
 /// The number of bytes that are inspected to tell JSON from YAML.
 const HEAD: u64 = 1 << 20;
 
 /// The decoded contents of a file, whose beginning is buffered.
-pub struct Text<'a> {
+pub struct FileContents<'a> {
     head: Vec<u8>,
     rest: Box<dyn Read + 'a>,
 }
 
-impl<'a> Text<'a> {
+impl<'a> FileContents<'a> {
     /// Decodes UTF-8, or UTF-16 with a byte order mark as PowerShell's `>` writes it. Fails on binary data.
     pub fn new(bytes: impl Read + 'a) -> io::Result<Self> {
         let mut rest = Box::new(DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(bytes));
@@ -40,24 +40,24 @@ impl<'a> Text<'a> {
     }
 
     /// Parses the contents as JSON or YAML and calls `take` for each object, up to the first error.
-    pub fn objects(self, take: &mut dyn FnMut(Node)) -> Result<(), Stop> {
+    pub fn for_each_object(self, take: &mut dyn FnMut(ParsedValue)) -> Result<(), ParseError> {
         let (of_object, mut count) = (Cell::new(0), 0);
         let mut take = |node| {
             take(node);
             of_object.set(0);
             count += 1;
-            if count > OBJECTS { Err(Stop::Unreadable(too_large())) } else { Ok(()) }
+            if count > MAX_OBJECTS { Err(ParseError::Unreadable(too_large())) } else { Ok(()) }
         };
-        let mut builder = Builder::new(&mut take);
+        let mut builder = TreeBuilder::new(&mut take);
         let mut text = BufReader::new(Limited { bytes: self.head.chain(self.rest), total: 0, of_object: &of_object });
-        let start = if json::begins(&self.head) { json::read(&mut text, &mut builder)? } else { Place::START };
+        let start = if json::looks_like_json(&self.head) { json::read(&mut text, &mut builder)? } else { Position::START };
         yaml::read(&mut text, start, &mut builder)
     }
 }
 
 /// Returns the error for a file that exceeds the limit on bytes or objects.
 pub fn too_large() -> io::Error {
-    io::Error::other(format!("it has more than {} GiB or {OBJECTS} objects: omit the Pods, or use --from-cluster", BYTES >> 30))
+    io::Error::other(format!("it has more than {} GiB or {MAX_OBJECTS} objects: omit the Pods, or use --from-cluster", MAX_BYTES >> 30))
 }
 
 /// A reader that fails when the file or the current object exceeds its size limit.
@@ -72,9 +72,9 @@ impl<R: Read> Read for Limited<'_, R> {
         let count = self.bytes.read(into)?;
         self.total += count as u64;
         self.of_object.update(|bytes| bytes + count as u64);
-        if self.of_object.get() > OBJECT_BYTES {
-            return Err(io::Error::other(format!("one object has more than {} MiB: is it the output of kubectl?", OBJECT_BYTES >> 20)));
+        if self.of_object.get() > MAX_OBJECT_BYTES {
+            return Err(io::Error::other(format!("one object has more than {} MiB: is it the output of kubectl?", MAX_OBJECT_BYTES >> 20)));
         }
-        if self.total > BYTES { Err(too_large()) } else { Ok(count) }
+        if self.total > MAX_BYTES { Err(too_large()) } else { Ok(count) }
     }
 }

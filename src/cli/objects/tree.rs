@@ -11,40 +11,40 @@ use std::{
 use serde_json::Value;
 
 /// The maximum nesting depth of objects and lists.
-const DEPTH: usize = 128;
+const MAX_DEPTH: usize = 128;
 /// The maximum size in bytes of the values that are in memory at one time.
-const HELD: usize = 128 << 20;
+const MAX_HELD_BYTES: usize = 128 << 20;
 /// The bytes that YAML aliases may copy, in addition to 100 times the size of the literal values.
-const COPIED: usize = 16 << 20;
+const ALIAS_ALLOWANCE: usize = 16 << 20;
 
 /// A position in a file. Lines and columns count from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct Position {
     pub line: usize,
     pub column: usize,
 }
 
-impl Place {
+impl Position {
     pub const START: Self = Self { line: 1, column: 1 };
 
     /// Returns a syntax error at this position.
-    pub fn fault(self, why: impl Into<String>) -> Stop {
-        Stop::Fault(self, why.into())
+    pub fn syntax_error(self, why: impl Into<String>) -> ParseError {
+        ParseError::Syntax(self, why.into())
     }
 }
 
 /// An error that stops the parsing of a file.
 #[derive(Debug)]
-pub enum Stop {
+pub enum ParseError {
     /// A syntax error at this position.
-    Fault(Place, String),
+    Syntax(Position, String),
     Unreadable(io::Error),
 }
 
 /// A parsed value, with the position of its first character.
 #[derive(Debug, Clone)]
-pub struct Node {
-    pub at: Place,
+pub struct ParsedValue {
+    pub at: Position,
     pub content: Content,
 }
 
@@ -52,29 +52,29 @@ pub struct Node {
 pub enum Content {
     /// A string, number, boolean or null.
     Scalar(Value),
-    List(Vec<Node>),
+    List(Vec<ParsedValue>),
     Object(Vec<Field>),
 }
 
 /// A key, its position, and its value.
-type Field = (String, Place, Node);
+type Field = (String, Position, ParsedValue);
 
 /// An object or list that is still being parsed.
-struct Open {
-    node: Node,
+struct OpenCollection {
+    node: ParsedValue,
     /// The key whose value comes next.
-    key: Option<(String, Place)>,
+    key: Option<(String, Position)>,
     anchor: usize,
-    /// The value of [`Builder::held`] when it started.
+    /// The value of [`TreeBuilder::held`] when it started.
     held_before: usize,
 }
 
 /// Assembles parser tokens into values, within limits on depth, memory and alias expansion.
-pub struct Builder<'a> {
-    take: &'a mut dyn FnMut(Node) -> Result<(), Stop>,
-    open: Vec<Open>,
+pub struct TreeBuilder<'a> {
+    take: &'a mut dyn FnMut(ParsedValue) -> Result<(), ParseError>,
+    open: Vec<OpenCollection>,
     /// Anchored values and their sizes, by anchor number. 0 means no anchor.
-    anchors: BTreeMap<usize, (Node, usize)>,
+    anchors: BTreeMap<usize, (ParsedValue, usize)>,
     /// The bytes in `open`. The next field counts those in `anchors`.
     held: usize,
     anchored: usize,
@@ -82,10 +82,10 @@ pub struct Builder<'a> {
     credit: usize,
 }
 
-impl<'a> Builder<'a> {
+impl<'a> TreeBuilder<'a> {
     /// Returns a builder that calls `take` for each item of a top-level list, and for each document without its items.
-    pub fn new(take: &'a mut dyn FnMut(Node) -> Result<(), Stop>) -> Self {
-        Self { take, open: Vec::new(), anchors: BTreeMap::new(), held: 0, anchored: 0, credit: COPIED }
+    pub fn new(take: &'a mut dyn FnMut(ParsedValue) -> Result<(), ParseError>) -> Self {
+        Self { take, open: Vec::new(), anchors: BTreeMap::new(), held: 0, anchored: 0, credit: ALIAS_ALLOWANCE }
     }
 
     /// Returns whether the next value is `metadata.managedFields`, which can be skipped. It is often half of an object,
@@ -95,60 +95,66 @@ impl<'a> Builder<'a> {
     }
 
     /// Adds a scalar as the next key or value.
-    pub fn scalar(&mut self, at: Place, value: Value, anchor: usize) -> Result<(), Stop> {
-        let held_before = self.hold(at, size_of::<Node>() + value.as_str().map_or(0, str::len))?;
+    pub fn scalar(&mut self, at: Position, value: Value, anchor: usize) -> Result<(), ParseError> {
+        let held_before = self.reserve(at, size_of::<ParsedValue>() + value.as_str().map_or(0, str::len))?;
         self.credit = self.credit.saturating_add(100 * (self.held - held_before));
-        self.put(Node { at, content: Content::Scalar(value) }, anchor, held_before)
+        self.add_complete(ParsedValue { at, content: Content::Scalar(value) }, anchor, held_before)
     }
 
     /// Starts a nested object or list.
-    pub fn begin(&mut self, at: Place, content: Content, anchor: usize) -> Result<(), Stop> {
-        self.may_nest(at, 1)?;
-        let held_before = self.hold(at, size_of::<Node>())?;
-        self.open.push(Open { node: Node { at, content }, key: None, anchor, held_before });
+    pub fn begin(&mut self, at: Position, content: Content, anchor: usize) -> Result<(), ParseError> {
+        self.check_depth(at, 1)?;
+        let held_before = self.reserve(at, size_of::<ParsedValue>())?;
+        self.open.push(OpenCollection { node: ParsedValue { at, content }, key: None, anchor, held_before });
         Ok(())
     }
 
     /// Closes the innermost object or list. For an object, it rejects duplicate keys and expands merge keys.
-    pub fn end(&mut self) -> Result<(), Stop> {
-        let Some(Open { mut node, anchor, held_before, .. }) = self.open.pop() else { return Ok(()) };
+    pub fn end(&mut self) -> Result<(), ParseError> {
+        let Some(OpenCollection { mut node, anchor, held_before, .. }) = self.open.pop() else { return Ok(()) };
         if let Content::Object(fields) = &mut node.content {
-            each_key_once(fields, self.open.is_empty())?;
-            merge(fields)?;
+            reject_duplicate_keys(fields, self.open.is_empty())?;
+            expand_merge_keys(fields)?;
         }
-        self.put(node, anchor, held_before)
+        self.add_complete(node, anchor, held_before)
     }
 
     /// Adds a copy of an anchored value. Fails if the alias is recursive or exceeds a limit.
-    pub fn alias(&mut self, at: Place, anchor: usize) -> Result<(), Stop> {
+    pub fn alias(&mut self, at: Position, anchor: usize) -> Result<(), ParseError> {
         let (node, size) =
-            self.anchors.get(&anchor).ok_or_else(|| at.fault("recursive alias: it is used inside the value that it refers to"))?;
-        self.credit = self.credit.checked_sub(*size).ok_or_else(|| at.fault("too large or too complex: expand the YAML aliases"))?;
-        self.may_nest(at, node.depth())?;
-        let (node, size) = (Node { at, ..node.clone() }, *size);
-        let held_before = self.hold(at, size)?;
-        self.put(node, 0, held_before)
+            self.anchors.get(&anchor).ok_or_else(|| at.syntax_error("recursive alias: it is used inside the value that it refers to"))?;
+        self.credit = self.credit.checked_sub(*size).ok_or_else(|| at.syntax_error("too large or too complex: expand the YAML aliases"))?;
+        self.check_depth(at, node.depth())?;
+        let (node, size) = (ParsedValue { at, ..node.clone() }, *size);
+        let held_before = self.reserve(at, size)?;
+        self.add_complete(node, 0, held_before)
     }
 
     /// Fails if `levels` more levels of nesting would exceed the maximum depth.
-    fn may_nest(&self, at: Place, levels: usize) -> Result<(), Stop> {
-        if self.open.len() + levels > DEPTH { Err(at.fault(format!("recursion limit exceeded: more than {DEPTH} levels"))) } else { Ok(()) }
+    fn check_depth(&self, at: Position, levels: usize) -> Result<(), ParseError> {
+        if self.open.len() + levels > MAX_DEPTH {
+            Err(at.syntax_error(format!("recursion limit exceeded: more than {MAX_DEPTH} levels")))
+        } else {
+            Ok(())
+        }
     }
 
     /// Adds `bytes` to the memory in use, and returns the previous total. Fails if that exceeds the limit.
-    fn hold(&mut self, at: Place, bytes: usize) -> Result<usize, Stop> {
+    fn reserve(&mut self, at: Position, bytes: usize) -> Result<usize, ParseError> {
         self.held += bytes;
-        if self.held + self.anchored > HELD {
-            return Err(at.fault(format!("too large or too complex: one object takes more than {} MiB of memory", HELD >> 20)));
+        if self.held + self.anchored > MAX_HELD_BYTES {
+            return Err(
+                at.syntax_error(format!("too large or too complex: one object takes more than {} MiB of memory", MAX_HELD_BYTES >> 20))
+            );
         }
         Ok(self.held - bytes)
     }
 
     /// Adds a complete value to its parent, or emits it if it is a document or an item of a top-level list.
-    fn put(&mut self, mut node: Node, anchor: usize, held_before: usize) -> Result<(), Stop> {
+    fn add_complete(&mut self, mut node: ParsedValue, anchor: usize, held_before: usize) -> Result<(), ParseError> {
         if anchor != 0 {
             self.anchored += self.held - held_before;
-            self.hold(node.at, 0)?;
+            self.reserve(node.at, 0)?;
             self.anchors.insert(anchor, (node.clone(), self.held - held_before));
         }
         if self.open.is_empty() {
@@ -161,36 +167,36 @@ impl<'a> Builder<'a> {
             [] => true,
             [list] => list.is_list(),
             // An item without a kind is kept until the kind of its list is known.
-            [object, list] => object.is_at("items") && list.is_list() && node.inherit(&object.node),
+            [object, list] => object.is_at("items") && list.is_list() && node.inherit_kind(&object.node),
             _ => false,
         };
         match self.open.last_mut().filter(|_| !is_whole) {
             Some(open) => open.push(node),
             None => {
                 self.held = held_before;
-                self.hand_on(node)
+                self.emit(node)
             }
         }
     }
 
     /// Passes each item of a list to the callback, and then the value itself. As in `kubectl`, any object with `items`
     /// is a list.
-    fn hand_on(&mut self, mut node: Node) -> Result<(), Stop> {
+    fn emit(&mut self, mut node: ParsedValue) -> Result<(), ParseError> {
         let items = match &mut node.content {
             Content::Object(fields) => fields.iter_mut().find(|(name, ..)| name == "items").map(|(.., items)| &mut items.content),
             other => Some(other),
         };
         if let Some(Content::List(items)) = items {
             for mut item in std::mem::take(items) {
-                item.inherit(&node);
-                self.hand_on(item)?;
+                item.inherit_kind(&node);
+                self.emit(item)?;
             }
         }
         (self.take)(node)
     }
 }
 
-impl Open {
+impl OpenCollection {
     fn is_list(&self) -> bool {
         matches!(self.node.content, Content::List(_))
     }
@@ -201,20 +207,20 @@ impl Open {
     }
 
     /// Adds a value as the next list item, key or field value. Fails if a key isn't a scalar.
-    fn push(&mut self, node: Node) -> Result<(), Stop> {
+    fn push(&mut self, node: ParsedValue) -> Result<(), ParseError> {
         match (&mut self.node.content, self.key.take(), node) {
             (Content::List(items), _, node) => items.push(node),
             (Content::Object(fields), Some((key, at)), node) => fields.push((key, at, node)),
-            (.., Node { at, content: Content::Scalar(Value::String(key)) }) => self.key = Some((key, at)),
-            (.., Node { at, content: Content::Scalar(key) }) => self.key = Some((key.to_string(), at)),
-            (.., node) => return Err(node.at.fault("a key must be a string: if this is a template, render it first")),
+            (.., ParsedValue { at, content: Content::Scalar(Value::String(key)) }) => self.key = Some((key, at)),
+            (.., ParsedValue { at, content: Content::Scalar(key) }) => self.key = Some((key.to_string(), at)),
+            (.., node) => return Err(node.at.syntax_error("a key must be a string: if this is a template, render it first")),
         }
         Ok(())
     }
 }
 
 /// Fails if an object has a duplicate key.
-fn each_key_once(fields: &[Field], is_document: bool) -> Result<(), Stop> {
+fn reject_duplicate_keys(fields: &[Field], is_document: bool) -> Result<(), ParseError> {
     // `kubectl` prints keys in order, which rules out duplicates.
     if fields.is_sorted_by(|one, next| one.0 < next.0) {
         return Ok(());
@@ -222,12 +228,12 @@ fn each_key_once(fields: &[Field], is_document: bool) -> Result<(), Stop> {
     let mut seen = BTreeSet::new();
     let Some((key, at, _)) = fields.iter().find(|(key, ..)| key != "<<" && !seen.insert(key)) else { return Ok(()) };
     let advice = if is_document { "is a `---` missing before this line?" } else { "remove one of the two" };
-    Err(at.fault(format!("duplicate mapping key `{key}`: {advice}")))
+    Err(at.syntax_error(format!("duplicate mapping key `{key}`: {advice}")))
 }
 
 /// Expands YAML merge keys (`<<`) in place. As in `kubectl`, a later line wins, and so does the first of several merged
 /// objects.
-fn merge(fields: &mut Vec<Field>) -> Result<(), Stop> {
+fn expand_merge_keys(fields: &mut Vec<Field>) -> Result<(), ParseError> {
     if !fields.iter().any(|(key, ..)| key == "<<") {
         return Ok(());
     }
@@ -240,7 +246,7 @@ fn merge(fields: &mut Vec<Field>) -> Result<(), Stop> {
         let sources = if let Content::List(sources) = value.content { sources } else { vec![value] };
         for source in sources.into_iter().rev() {
             let Content::Object(more) = source.content else {
-                return Err(at.fault("the value of `<<` must be an object, or a list of objects"));
+                return Err(at.syntax_error("the value of `<<` must be an object, or a list of objects"));
             };
             merged.extend(more.into_iter().map(|(key, at, value)| (key, (at, value))));
         }
@@ -249,7 +255,7 @@ fn merge(fields: &mut Vec<Field>) -> Result<(), Stop> {
     Ok(())
 }
 
-impl Node {
+impl ParsedValue {
     /// Converts the value to JSON, dropping null fields as the API server does.
     pub fn json(&self) -> Value {
         self.json_with(false)
@@ -291,7 +297,7 @@ impl Node {
 
     /// Copies `kind` and `apiVersion` from the enclosing list if this item has no kind, and returns whether it has one
     /// now. The API server omits them in lists such as `PodList`.
-    fn inherit(&mut self, list: &Self) -> bool {
+    fn inherit_kind(&mut self, list: &Self) -> bool {
         if self.text(&["kind"]).is_some() {
             return true;
         }
@@ -308,12 +314,12 @@ impl Node {
 
     /// Returns the position of a path such as `spec.maintenanceWindows[0].start`: that of a scalar's value, or of an
     /// object's or list's key. For a missing field, it returns the position of the nearest parent.
-    pub fn locate(&self, path: &str) -> Place {
+    pub fn locate(&self, path: &str) -> Position {
         self.locate_from(path, self.at)
     }
 
     /// Returns the position of `path` below this value, or `nearest` if it doesn't exist.
-    fn locate_from(&self, path: &str, nearest: Place) -> Place {
+    fn locate_from(&self, path: &str, nearest: Position) -> Position {
         if path.is_empty() {
             return self.at;
         }

@@ -10,17 +10,17 @@ use std::{
 use serde_json::Value;
 use serde_saphyr::granit_parser::{Event, Marker, Options, Parser, ScalarStyle};
 
-use super::tree::{Builder, Content, Place, Stop};
+use super::tree::{Content, ParseError, Position, TreeBuilder};
 
 /// The keys of long lists that no rule reads, as `kubectl` prints them.
 const UNREAD: [&str; 5] = ["managedFields:", "env:", "volumeMounts:", "sources:", "images:"];
 /// The number of lines in which nothing is skipped. Manually written files are shorter than this.
-const WRITTEN: usize = 20_000;
+const UNFILTERED_LINES: usize = 20_000;
 
 /// Parses the rest of a file, from position `start`, and feeds it to `builder`. Syntax errors get a hint where
 /// possible.
-pub fn read(text: &mut dyn BufRead, start: Place, builder: &mut Builder<'_>) -> Result<(), Stop> {
-    if text.fill_buf().map_err(Stop::Unreadable)?.is_empty() {
+pub fn read(text: &mut dyn BufRead, start: Position, builder: &mut TreeBuilder<'_>) -> Result<(), ParseError> {
+    if text.fill_buf().map_err(ParseError::Unreadable)?.is_empty() {
         return Ok(());
     }
     let (mut line, mut done) = (" ".repeat(start.column - 1), 0);
@@ -39,9 +39,9 @@ pub fn read(text: &mut dyn BufRead, start: Place, builder: &mut Builder<'_>) -> 
     });
     let result = build(characters, start.line - 1, builder);
     match (failed, result, suspect) {
-        (Some(error), ..) => Err(Stop::Unreadable(error)),
-        (_, Err(Stop::Fault(at, why)), Some((line, hint))) if at.line.abs_diff(line) <= 2 => {
-            Err(at.fault(format!("{why} (line {line}: {hint})")))
+        (Some(error), ..) => Err(ParseError::Unreadable(error)),
+        (_, Err(ParseError::Syntax(at, why)), Some((line, hint))) if at.line.abs_diff(line) <= 2 => {
+            Err(at.syntax_error(format!("{why} (line {line}: {hint})")))
         }
         (_, result, _) => result,
     }
@@ -65,7 +65,7 @@ impl Lines<'_> {
         std::mem::swap(line, &mut self.ahead);
         self.read += 1;
         let key = line.trim_start_matches([' ', '-']);
-        if self.read <= WRITTEN || !UNREAD.contains(&key.trim_end()) {
+        if self.read <= UNFILTERED_LINES || !UNREAD.contains(&key.trim_end()) {
             return Ok(());
         }
         let (indent, begin, before) = (" ".repeat(line.len() - key.len()), line.len(), self.read);
@@ -97,12 +97,12 @@ fn hint(line: &str) -> Option<&'static str> {
 }
 
 /// Runs the YAML parser on `characters`, and feeds its events to `builder`.
-fn build(characters: impl Iterator<Item = char>, lines_before: usize, builder: &mut Builder<'_>) -> Result<(), Stop> {
-    let place = |marker: &Marker| Place { line: lines_before + marker.line(), column: marker.col() + 1 };
+fn build(characters: impl Iterator<Item = char>, lines_before: usize, builder: &mut TreeBuilder<'_>) -> Result<(), ParseError> {
+    let place = |marker: &Marker| Position { line: lines_before + marker.line(), column: marker.col() + 1 };
     let mut options = Options::default();
     options.set_emit_comments(false);
     for event in Parser::new_from_iter_with_options(characters, options) {
-        let (event, span) = event.map_err(|error| place(error.marker()).fault(error.info()))?;
+        let (event, span) = event.map_err(|error| place(error.marker()).syntax_error(error.info()))?;
         let at = place(&span.start);
         match event {
             Event::Scalar(text, style, anchor, tag) => {
@@ -110,7 +110,7 @@ fn build(characters: impl Iterator<Item = char>, lines_before: usize, builder: &
                     Some(tag) => matches!(tag.core_suffix(), Some("int" | "float" | "bool" | "null")),
                     None => style == ScalarStyle::Plain,
                 };
-                builder.scalar(at, if is_typed { plain(text, at)? } else { text.into() }, anchor)?;
+                builder.scalar(at, if is_typed { parse_plain_scalar(text, at)? } else { text.into() }, anchor)?;
             }
             Event::MappingStart(_, anchor, _) => builder.begin(at, Content::Object(Vec::new()), anchor)?,
             Event::SequenceStart(_, anchor, _) => builder.begin(at, Content::List(Vec::new()), anchor)?,
@@ -123,34 +123,34 @@ fn build(characters: impl Iterator<Item = char>, lines_before: usize, builder: &
 }
 
 /// Converts an unquoted scalar to null, a boolean, a number or a string, by the rules of YAML 1.1.
-fn plain(text: Cow<'_, str>, at: Place) -> Result<Value, Stop> {
+fn parse_plain_scalar(text: Cow<'_, str>, at: Position) -> Result<Value, ParseError> {
     Ok(match &*text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
         "y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON" | "true" | "True" | "TRUE" => true.into(),
         "n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF" | "false" | "False" | "FALSE" => false.into(),
         ".nan" | ".NaN" | ".NAN" | ".inf" | ".Inf" | ".INF" | "-.inf" | "+.inf" => {
-            return Err(at.fault(format!("Kubernetes doesn't support the number {text}: put it in quotes")));
+            return Err(at.syntax_error(format!("Kubernetes doesn't support the number {text}: put it in quotes")));
         }
         _ if text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)) => {
-            number(&text.replace('_', "")).unwrap_or_else(|| text.into())
+            parse_number(&text.replace('_', "")).unwrap_or_else(|| text.into())
         }
         _ => text.into(),
     })
 }
 
 /// Parses a decimal, hexadecimal, octal or binary integer, or a finite float.
-fn number(text: &str) -> Option<Value> {
+fn parse_number(text: &str) -> Option<Value> {
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     let prefixes = [("0x", 16), ("0X", 16), ("0o", 8), ("0b", 2), ("0", 8), ("", 10)];
     let (digits, radix) = prefixes.into_iter().find_map(|(prefix, radix)| Some((digits.strip_prefix(prefix)?, radix)))?;
     match i64::from_str_radix(digits, radix) {
         Ok(whole) if !digits.starts_with(['+', '-']) => Some(if text.starts_with('-') { -whole } else { whole }.into()),
-        _ => text.parse().ok().filter(|number: &f64| number.is_finite()).map(fraction),
+        _ => text.parse().ok().filter(|number: &f64| number.is_finite()).map(float_to_json),
     }
 }
 
 /// Converts a float to JSON, as an integer if it has no fraction. Kubernetes also reads `2.0` as 2.
-pub fn fraction(number: f64) -> Value {
+pub fn float_to_json(number: f64) -> Value {
     let whole = format!("{number:.0}").parse::<i64>().ok().filter(|_| number.fract() == 0.0);
     whole.map_or_else(|| number.into(), Value::from)
 }

@@ -6,7 +6,7 @@ use crate::{
     api::time::Time,
     cli::objects::{
         Input,
-        diagnostic::{Diagnostic, Object, Severity},
+        diagnostic::{Diagnostic, FileObject, Severity},
         names,
     },
     policy::Policy,
@@ -57,7 +57,7 @@ pub fn or_else(paths: &[PathBuf], found: Found) -> Result<Found, String> {
 /// Reads the fleet and policies in these files. Fails with the first problem that makes an object unusable.
 pub fn read(paths: &[PathBuf]) -> Result<Found, String> {
     let Input { policies, pools, fleet, errors, flaws, .. } = Input::with_fleet().read(paths)?;
-    let line = |told: &Diagnostic| format!("{}: {}", told.place(), told.sentence());
+    let line = |told: &Diagnostic| format!("{}: {}", told.location(), told.sentence());
     let all = policies.iter().map(|(_, object)| object).chain(pools.iter().map(|(_, object)| object));
     let mut nameless = all.filter(|object| object.name().is_none());
     let nameless =
@@ -85,12 +85,12 @@ pub fn read(paths: &[PathBuf]) -> Result<Found, String> {
 
 /// Returns an error for the first object that differs from an earlier one with the same name. Such files probably come
 /// from two clusters.
-fn twice<T: PartialEq>(objects: &[(T, Object)]) -> Option<Diagnostic> {
+fn twice<T: PartialEq>(objects: &[(T, FileObject)]) -> Option<Diagnostic> {
     let mut seen = BTreeMap::new();
     objects.iter().find_map(|(read, object)| {
         let (first, earlier) = *seen.entry(object.name()).or_insert((read, object));
         (first != read).then(|| {
-            let at = format!("{}:{}", earlier.file, earlier.place("metadata.name").line);
+            let at = format!("{}:{}", earlier.file, earlier.position_of("metadata.name").line);
             let message =
                 format!("a different {} with this name is defined at {at}: use the files of one cluster at a time", object.kind());
             Diagnostic::error("DuplicateName", object, "metadata.name", &message)

@@ -47,8 +47,9 @@ pub async fn read<'a>(reached: &Connection, look: &mut Look, config: &Config, de
     let lists: BTreeSet<Need> = unknown.map(|pool| Need::NodesOfPool((*pool).clone())).collect();
     reached.unchecked_session().read(view, &lists).await;
 
-    let wanted =
-        |pool: &&String| chosen(view.claims_of(pool), depth(pool)).into_iter().map(|claim| ((*pool).clone(), claim)).collect::<Vec<_>>();
+    let wanted = |pool: &&String| {
+        selected_claims(view.claims_of(pool), depth(pool)).into_iter().map(|claim| ((*pool).clone(), claim)).collect::<Vec<_>>()
+    };
     let wanted: Vec<(String, String)> = pools.iter().flat_map(wanted).collect();
     let mut holds = Holds::new();
     for batch in wanted.chunks(BATCH) {
@@ -73,11 +74,11 @@ pub async fn read<'a>(reached: &Connection, look: &mut Look, config: &Config, de
             view.facts.volumes.clear();
         }
     }
-    of(look, config, &holds)
+    compute(look, config, &holds)
 }
 
 /// Returns the names of the NodeClaims that `depth` selects, earliest deadline first. Those being removed are skipped.
-fn chosen<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth<'_>) -> Vec<String> {
+fn selected_claims<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth<'_>) -> Vec<String> {
     let mut staying: Vec<&NodeClaim> = claims.filter(|claim| !claim.is_leaving()).collect();
     staying.sort_by_key(|claim| (claim.deadline().unwrap_or(Time::MAX_UTC), claim.metadata.creation_timestamp));
     match depth {
@@ -90,7 +91,7 @@ fn chosen<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth<'_>) -> 
 }
 
 /// Computes the forecast of each NodePool from the decision and the known holds, without reading the cluster.
-fn of(Look { view, decision, now }: &Look, config: &Config, holds: &Holds) -> Forecasts {
+fn compute(Look { view, decision, now }: &Look, config: &Config, holds: &Holds) -> Forecasts {
     let basis = Basis { view, now: *now, config, schedules: &schedules(view, *now) };
     decision.steps.iter().map(|(pool, step)| (pool.clone(), basis.forecast(&step.assessment, holds))).collect()
 }
@@ -103,11 +104,11 @@ pub fn calendar(Look { view, decision, now }: &Look) -> Calendar {
 
 #[cfg(test)]
 /// Returns the forecasts for a View that already contains all Nodes and Pods.
-pub fn known(look: &Look, config: &Config) -> Forecasts {
+pub fn from_complete_view(look: &Look, config: &Config) -> Forecasts {
     let basis = Basis { view: &look.view, now: look.now, config, schedules: &schedules(&look.view, look.now) };
     let mut holds = Holds::new();
     for pool in look.decision.steps.keys() {
-        basis.add_holds(pool, &chosen(look.view.claims_of(pool), Depth::All), &mut holds);
+        basis.add_holds(pool, &selected_claims(look.view.claims_of(pool), Depth::All), &mut holds);
     }
-    of(look, config, &holds)
+    compute(look, config, &holds)
 }

@@ -7,7 +7,7 @@ use super::{
     ExitCode,
     connection::{ClusterAccessArgs, Connection},
     exit::{CommandError, print},
-    forecast::{self, Depth, describe::without_passes},
+    forecast::{self, Depth, describe::missed_passes_warning},
     screen::{Screen, to_json_or_yaml},
     slow_drains, value_parsers,
 };
@@ -110,7 +110,7 @@ async fn nodes(args: &NodesArgs, reached: &Connection) -> Result<ExitCode, Comma
     let mut nodes = Nodes::of(&look, forecasts, &only, args.max_age);
     nodes.replaced = replaced;
     let is_governed = look.decision.steps.values().any(|step| step.assessment.governed);
-    nodes.without_passes = without_passes(&lease, look.now, config.cadence, nodes.calendar).filter(|_| is_governed);
+    nodes.without_passes = missed_passes_warning(&lease, look.now, config.cadence, nodes.calendar).filter(|_| is_governed);
     Ok(match print(&render(&nodes, args.output, Screen::stdout(!args.no_headers))) {
         ExitCode::Done if !nodes.errors.is_empty() => ExitCode::Failed,
         ExitCode::Done if args.max_age.is_some() && nodes.nodes.iter().any(|node| node.too_old) => ExitCode::Failed,

@@ -8,7 +8,7 @@ use super::{
     ExitCode,
     connection::{ClusterAccessArgs, Connection},
     exit::CommandError,
-    forecast::{Depth, describe::without_passes, read},
+    forecast::{Depth, describe::missed_passes_warning, read},
     pool_filter::PoolFilterArgs,
     relative_time::TimeFormatter,
     screen::{Format, OutputArgs, Screen, to_json_or_yaml},
@@ -105,7 +105,7 @@ async fn print_plan(
     let forecasts = read(reached, &mut look, &config, |_| if only.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
     let mut plan = Plan::new(&look, forecasts);
     let is_governed = plan.pools.iter().any(|pool| pool.policy.is_some());
-    plan.without_passes = without_passes(&lease, look.now, config.cadence, plan.calendar).filter(|_| is_governed);
+    plan.without_passes = missed_passes_warning(&lease, look.now, config.cadence, plan.calendar).filter(|_| is_governed);
     // Users without permission to read Leases still get the plan.
     plan.lease_holder = lease.ok().flatten().and_then(|record| record.held(look.now)).map(|held| held.to_string());
     let screen = Screen::stdout(!output.no_headers);

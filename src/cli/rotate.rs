@@ -145,9 +145,9 @@ fn describe_request(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Re
     let calendar = forecast::calendar(look);
     let mut nodes = forecasts.values().flat_map(|forecast| &forecast.nodes);
     let node = nodes.find(|node| node.claim == *name).ok_or_else(|| format!("NodeClaim {name} no longer exists"))?;
-    let mut lines = vec![format!("{} {}.", describe::name(node), describe_fate(node, calendar))];
+    let mut lines = vec![format!("{} {}.", describe::display_name(node), describe_fate(node, calendar))];
     if let Some(Obstacle::Held(held)) = &node.obstacle {
-        lines.push(format!("It is {}.", describe::why(node, calendar)));
+        lines.push(format!("It is {}.", describe::explain(node, calendar)));
         lines.push(describe_override(held.last_resort));
     }
     lines.extend((!node.is_checked).then(|| "Its Pods can't be read. If they hold the node, this request overrides the hold.".into()));
@@ -164,7 +164,8 @@ fn describe_request(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Re
 
 /// Describes when the node will be replaced or why it can't be, as the rest of a sentence that starts with its name.
 fn describe_fate(node: &Node, calendar: Calendar) -> String {
-    let why = if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", describe::why(node, calendar)) };
+    let why =
+        if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", describe::explain(node, calendar)) };
     match node.fate {
         Fate::Replaced(at) | Fate::LastChance(at) if at <= calendar.now => "will be replaced now".into(),
         Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced on {}", calendar.date_time_with_zone(at)),
@@ -194,7 +195,8 @@ mod tests {
     #[test]
     fn a_request_that_comes_to_nothing_says_why() {
         let look = look();
-        let told = |name: &str| describe_request(&look, &forecast::known(&look, &config()), find_claim(&look.view, name).unwrap());
+        let told =
+            |name: &str| describe_request(&look, &forecast::from_complete_view(&look, &config()), find_claim(&look.view, name).unwrap());
         assert_eq!(told("node-batch-1").unwrap_err(), "NodeClaim batch-1 is already being rotated");
         assert!(told("alone-1").unwrap_err().starts_with("no RotationPolicy governs NodePool alone"));
         assert!(find_claim(&look.view, "nobody").is_none());

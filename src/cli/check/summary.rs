@@ -31,7 +31,7 @@ pub fn text(verdict: &CheckResult, terms: &CheckOptions, screen: Screen) -> Stri
             let name = on.pool.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
             // Without a pool or a lifetime, only maxAge can be judged.
             let is_known = on.pool.is_some() || terms.pool.is_some();
-            let life = is_known.then(|| lifetime::sentences(&on.derivation, judged.schedule.always_open));
+            let life = is_known.then(|| lifetime::describe(&on.derivation, judged.schedule.always_open));
             let sentences: Vec<String> = life.into_iter().chain(describe_max_age(on)).collect();
             text.extend((!sentences.is_empty()).then(|| format!("  {}\n", screen.wrap(&(name + &sentences.join(" ")), 4))));
         }

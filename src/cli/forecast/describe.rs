@@ -21,15 +21,15 @@ use crate::{
 
 /// Passes are overdue after this many cadences. A single skipped or hanging pass is harmless, as the next one catches
 /// up.
-pub const MISSED: i32 = 3;
+pub const OVERDUE_CADENCES: i32 = 3;
 
 /// Returns the name of the Node, or that of its NodeClaim if it has no Node.
-pub fn name(node: &Node) -> &str {
+pub fn display_name(node: &Node) -> &str {
     node.node.as_ref().unwrap_or(&node.claim)
 }
 
 /// Returns the table cell that says when a node is replaced or expires.
-pub fn goes(node: &Node, calendar: Calendar) -> Styled {
+pub fn replacement_time(node: &Node, calendar: Calendar) -> Styled {
     match node.fate {
         Fate::Leaving => Styled("now".into(), Tone::Good),
         Fate::Replaced(at) => Styled::plain(format!("{}, about {}", calendar.day(at), calendar.time_of_day(at))),
@@ -48,10 +48,10 @@ pub fn is_forced(node: &Node) -> bool {
 }
 
 /// Returns a phrase that says what blocks a node's replacement, or else why the node is or isn't due.
-pub fn why(node: &Node, calendar: Calendar) -> String {
+pub fn explain(node: &Node, calendar: Calendar) -> String {
     let reason = node.due.map(|(due, _)| if due == Due::Blackout { "before a blackout".into() } else { due.to_string() });
     match (&node.obstacle, node.fate, reason) {
-        (Some(obstacle), ..) => cause(obstacle, calendar),
+        (Some(obstacle), ..) => describe_obstacle(obstacle, calendar),
         (None, Fate::Drifts, _) => "drifted, and no policy restricts drift".into(),
         (None, Fate::Leaving, reason) => reason.unwrap_or("being deleted".into()),
         (None, Fate::Replaced(_), Some(reason)) if !node.is_checked => format!("{reason}, unless it is held"),
@@ -62,7 +62,7 @@ pub fn why(node: &Node, calendar: Calendar) -> String {
 }
 
 /// Returns a phrase that says how an obstacle keeps a node from being replaced.
-fn cause(obstacle: &Obstacle, calendar: Calendar) -> String {
+fn describe_obstacle(obstacle: &Obstacle, calendar: Calendar) -> String {
     match obstacle {
         Obstacle::NoPolicy => "no policy selects the NodePool".into(),
         Obstacle::Protected => format!("protected by {} on the Node", keys::DO_NOT_DISRUPT),
@@ -77,7 +77,7 @@ fn cause(obstacle: &Obstacle, calendar: Calendar) -> String {
 }
 
 /// Returns one sentence for each kind of problem among these nodes, with the date and cause of its first node.
-pub fn troubles<'a>(nodes: impl IntoIterator<Item = &'a Node>, calendar: Calendar) -> Vec<Styled> {
+pub fn summarize_problems<'a>(nodes: impl IntoIterator<Item = &'a Node>, calendar: Calendar) -> Vec<Styled> {
     let mut groups: Vec<(&Node, usize)> = Vec::new();
     let kind = |node: &Node| (std::mem::discriminant(&node.fate), node.obstacle.as_ref().map(std::mem::discriminant));
     for node in nodes {
@@ -86,12 +86,12 @@ pub fn troubles<'a>(nodes: impl IntoIterator<Item = &'a Node>, calendar: Calenda
             None => groups.push((node, 1)),
         }
     }
-    groups.into_iter().filter_map(|(first, count)| trouble(first, count, calendar)).collect()
+    groups.into_iter().filter_map(|(first, count)| describe_problem(first, count, calendar)).collect()
 }
 
 /// Describes `count` nodes that have the same problem as `first`. Returns `None` if `first` has no problem.
-fn trouble(first: &Node, count: usize, calendar: Calendar) -> Option<Styled> {
-    let why = why(first, calendar);
+fn describe_problem(first: &Node, count: usize, calendar: Calendar) -> Option<Styled> {
+    let why = explain(first, calendar);
     let which = if count == 1 { "" } else { ", the first" };
     Some(match first.fate {
         Fate::Leaving | Fate::Replaced(_) => return None,
@@ -116,7 +116,7 @@ fn trouble(first: &Node, count: usize, calendar: Calendar) -> Option<Styled> {
 
 /// Returns the headline that says how many nodes will expire. Nodes without a policy are counted separately, because
 /// that may be intended.
-pub fn expiries<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> Styled {
+pub fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> Styled {
     let nodes: Vec<&Node> = forecasts.into_iter().flat_map(|forecast| &forecast.nodes).collect();
     let (alone, governed): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(|node| node.obstacle == Some(Obstacle::NoPolicy));
     let expiring = governed.iter().filter(|node| matches!(node.fate, Fate::Expires(_))).count();
@@ -139,18 +139,18 @@ pub fn expiries<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> Styled
 }
 
 /// Returns the number of nodes that have a replacement time although their Pods weren't read, so that they may be held.
-pub fn unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> usize {
+pub fn count_unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> usize {
     let nodes = forecasts.into_iter().flat_map(|forecast| &forecast.nodes);
     nodes.filter(|node| matches!(node.fate, Fate::Replaced(_)) && !node.is_checked).count()
 }
 
 /// Returns a warning if no pass has ever run or passes are overdue, because the forecast relies on them.
-pub fn without_passes(lease: &Lease, now: Time, cadence: TimeDelta, calendar: Calendar) -> Option<String> {
+pub fn missed_passes_warning(lease: &Lease, now: Time, cadence: TimeDelta, calendar: Calendar) -> Option<String> {
     let since = match lease.as_ref().ok()? {
         None => "in this cluster yet".into(),
         Some(record) => {
             // A Pod may take minutes to start.
-            let is_overdue = |last: &Time| later(*last, (cadence * MISSED).max(TimeDelta::minutes(5))) < now;
+            let is_overdue = |last: &Time| later(*last, (cadence * OVERDUE_CADENCES).max(TimeDelta::minutes(5))) < now;
             format!("since {}", calendar.date_time(record.since.filter(is_overdue)?))
         }
     };

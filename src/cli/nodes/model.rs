@@ -144,7 +144,7 @@ impl Row {
                 Obstacle::NoWindow => "no-window",
                 Obstacle::NoPlace => "no-place",
             }),
-            why: describe::why(&node, calendar),
+            why: describe::explain(&node, calendar),
             checked: node.is_checked,
             too_old_at: limit.filter(|limit| calendar.now <= *limit && end.is_none_or(|end| *limit < end)),
             forecast: node,

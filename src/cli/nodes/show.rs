@@ -9,7 +9,7 @@ use super::model::{Nodes, Row};
 use crate::{
     api::time::duration_in_words,
     cli::{
-        forecast::describe::{goes, name},
+        forecast::describe::{display_name, replacement_time},
         relative_time::short_duration,
         screen::{Screen, Styled, Tone, counted, or_dash},
     },
@@ -40,11 +40,15 @@ pub fn table(nodes: &Nodes, wide: bool, screen: Screen) -> String {
     let calendar = nodes.calendar;
     let row = |row: &Row| {
         let mut cells = vec![
-            Styled(name(&row.forecast).into(), Tone::Strong),
+            Styled(display_name(&row.forecast).into(), Tone::Strong),
             or_dash(row.pool.as_ref()),
             Styled(short_duration(nodes.now - row.created_at), if row.too_old { Tone::Bad } else { Tone::Plain }),
             or_dash(row.image.as_deref().map(|image| if wide { image.into() } else { end_of(image) })),
-            if row.forecast.hangs_on().is_some() { Styled("its drain is stuck".into(), Tone::Bad) } else { goes(&row.forecast, calendar) },
+            if row.forecast.hangs_on().is_some() {
+                Styled("its drain is stuck".into(), Tone::Bad)
+            } else {
+                replacement_time(&row.forecast, calendar)
+            },
         ];
         if wide {
             cells.extend([Styled::plain(&row.claim), or_dash(row.deadline.map(|deadline| calendar.date_time(deadline)))]);

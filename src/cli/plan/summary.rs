@@ -33,7 +33,7 @@ pub fn headline(plan: &Plan, screen: Screen) -> String {
     let mut lines = freeze_lines(plan).into_iter().map(|line| Styled(line, Tone::Warning)).collect::<Vec<_>>();
     lines.extend(one_off_window_lines(plan).into_iter().map(|line| Styled(line, Tone::Warning)));
     let Styled(answer, tone) = match plan.errors.len() {
-        0 => describe::expiries(plan.pools.iter().map(|pool| &pool.ends)),
+        0 => describe::summarize_expirations(plan.pools.iter().map(|pool| &pool.ends)),
         count => Styled(
             format!("It is unknown whether nodes will expire: {} be evaluated.", counted(count, "object can't", "objects can't")),
             Tone::Bad,
@@ -96,7 +96,7 @@ pub fn render_pools(plan: &Plan, screen: Screen) -> String {
 
 /// Renders a footnote with the number of nodes whose Pods were not checked, or an empty string if there are none.
 fn render_unchecked_note(plan: &Plan, screen: Screen) -> String {
-    let count = describe::unchecked(plan.pools.iter().map(|pool| &pool.ends));
+    let count = describe::count_unchecked(plan.pools.iter().map(|pool| &pool.ends));
     if count == 0 || !screen.headers {
         return String::new();
     }
@@ -127,7 +127,7 @@ fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
         };
         next.push(Styled::plain(format!("{} will be replaced {when}", counted(count, "node", "nodes"))));
     }
-    next.extend(describe::troubles(nodes, calendar));
+    next.extend(describe::summarize_problems(nodes, calendar));
     if next.is_empty() {
         next.push(Styled(
             if pool.policy.is_some() { "no replacement is scheduled" } else { "no policy selects the NodePool" }.into(),
@@ -159,7 +159,7 @@ fn describe_pool(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
     let (Some(policy), Some(derived)) = (&pool.policy, &pool.derivation) else {
         return vec![Styled(format!("No policy selects NodePool {}, so it is not rotated.", pool.name), Tone::Warning)];
     };
-    let life = lifetime::sentences(&derived.derivation, pool.window.as_ref().is_some_and(|window| window.is_always_open));
+    let life = lifetime::describe(&derived.derivation, pool.window.as_ref().is_some_and(|window| window.is_always_open));
     let mut lines = vec![Styled::plain(format!("NodePool {} uses RotationPolicy {policy}. {life}", pool.name))];
     let message = |tone, lead: &str, text: &str| Styled(format!("{lead}: {}", calendar.localize_timestamps(text)), tone);
     for gate in pool.gates.iter().filter(|gate| gate.code != BlockerCode::Finding) {
@@ -188,8 +188,9 @@ fn describe_pool(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
 fn render_nodes(pool: &PoolPlan, calendar: Calendar, screen: Screen) -> String {
     let row = |node: &Node| {
         let [name, age, why] =
-            [describe::name(node).into(), short_duration(calendar.now - node.created), describe::why(node, calendar)].map(Styled::plain);
-        vec![name, age, describe::goes(node, calendar), why]
+            [describe::display_name(node).into(), short_duration(calendar.now - node.created), describe::explain(node, calendar)]
+                .map(Styled::plain);
+        vec![name, age, describe::replacement_time(node, calendar), why]
     };
     let rows = pool.ends.nodes.iter().take(LISTED).map(row).collect();
     let mut text = screen.table_or_list(&["NODE", "AGE", "REPLACEMENT", "REASON"], rows, &[]);

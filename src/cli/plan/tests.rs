@@ -4,7 +4,7 @@ use crate::{
         karpenter::{Condition, NodePool},
         keys,
     },
-    cli::{forecast::known, relative_time::TimeFormatter},
+    cli::{forecast::from_complete_view, relative_time::TimeFormatter},
     fixture,
     pass::Look,
     rotation::decide::{decide, schedules},
@@ -15,7 +15,7 @@ const SCREEN: Screen = Screen { width: Some(120), height: None, color: false, he
 fn plan(pool: Option<&str>) -> Plan {
     let only = PoolFilterArgs { pool: pool.map(str::to_owned), policy: None };
     let look = only.select(fixture::look()).unwrap();
-    Plan::new(&look, known(&look, &fixture::config()))
+    Plan::new(&look, from_complete_view(&look, &fixture::config()))
 }
 
 fn told(pool: Option<&str>, format: Format, screen: Screen) -> String {
@@ -68,7 +68,7 @@ fn no_window_promises_a_start_that_a_gate_forbids() {
         let (mut view, now, config) = (fixture::view(), fixture::at(fixture::NOW), fixture::config());
         change(view.pools.get_mut("web").unwrap());
         let look = Look { decision: decide(&view, now, &config, &schedules(&view, now)), view, now };
-        let plan = Plan::new(&look, known(&look, &config));
+        let plan = Plan::new(&look, from_complete_view(&look, &config));
         plan.pools.last().unwrap().forecast.iter().map(|window| window.claims.len()).collect::<Vec<_>>()
     };
     let frozen = |until: &str| promised(&|pool| drop(pool.metadata.annotations.insert(keys::FREEZE.into(), until.into())));

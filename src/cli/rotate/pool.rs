@@ -80,11 +80,11 @@ fn describe_restart(look: &Look, forecasts: &Forecasts, name: &str) -> Result<St
         days.iter().take(LISTED).map(|day| format!("  {}: {}", calendar.date_time_with_zone(day[0]), counted(day.len(), "node", "nodes"))),
     );
     lines.extend((days.len() > LISTED).then(|| format!("  and {} more days", days.len() - LISTED)));
-    lines.extend(describe::troubles(nodes.iter().copied(), calendar).into_iter().map(|Styled(sentence, _)| sentence + "."));
+    lines.extend(describe::summarize_problems(nodes.iter().copied(), calendar).into_iter().map(|Styled(sentence, _)| sentence + "."));
     if nodes.iter().any(|node| matches!(node.obstacle, Some(Obstacle::Held(_)))) {
         lines.push("A restart doesn't override holds. Fix the cause, or run `noderotation rotate NODE` for each held node.".into());
     }
-    if let unchecked @ 1.. = describe::unchecked(forecasts.values()) {
+    if let unchecked @ 1.. = describe::count_unchecked(forecasts.values()) {
         lines.push(format!("The Pods of {} can't be read, and may block the drain.", counted(unchecked, "node", "nodes")));
     }
     if !starts.is_empty() {

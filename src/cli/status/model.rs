@@ -23,7 +23,7 @@ use crate::{
     candidates::Rules,
     cli::{
         calendar::Calendar,
-        forecast::{Forecasts, calendar, describe::MISSED},
+        forecast::{Forecasts, calendar, describe::OVERDUE_CADENCES},
     },
     kube::lease::{LastPass, Record, freezes::Freeze},
     pass::Look,
@@ -306,7 +306,7 @@ impl Passes {
             return Self { holder: Some(held.by), since: held.since.map(whole), last: record.last, ..Self::default() };
         }
         let renewed = record.since.map(whole);
-        let overdue_since = renewed.map(|renewed| later(renewed, cadence * MISSED)).filter(|overdue| *overdue < now);
+        let overdue_since = renewed.map(|renewed| later(renewed, cadence * OVERDUE_CADENCES)).filter(|overdue| *overdue < now);
         let passes = Self { renewed, overdue_since, ..Self::default() };
         if record.holder.is_empty() {
             return Self { released_at: renewed, last: record.last, ..passes };

@@ -100,7 +100,9 @@ pub fn find_all(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
         let is_suspended = step.assessment.gates.iter().any(|gate| gate.code == BlockerCode::Suspended);
         let expires_soon = |node: &&Node| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
         let expiring = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
-        describe::troubles(expiring, forecast::calendar(look)).into_iter().for_each(|Styled(sentence, _)| add(pool, "Expiring", sentence));
+        describe::summarize_problems(expiring, forecast::calendar(look))
+            .into_iter()
+            .for_each(|Styled(sentence, _)| add(pool, "Expiring", sentence));
     }
     needs.extend(others.iter().flat_map(events));
     needs.extend(missing_policy_message(look).map(|message| Note { pool: String::new(), reason: "Ungoverned", message }));

@@ -13,7 +13,7 @@ const SCREEN: Screen = Screen { width: Some(120), height: None, color: false, he
 
 fn status(lease: Result<Option<Record>, String>) -> Status {
     let look = fixture::look();
-    Status::new(&look, &forecast::known(&look, &fixture::config()), lease, &fixture::config())
+    Status::new(&look, &forecast::from_complete_view(&look, &fixture::config()), lease, &fixture::config())
 }
 
 /// The Lease, last written at this time of the fixture's day. It is 02:00 now.
@@ -80,7 +80,7 @@ fn a_freeze_is_shown_either_as_indefinite_or_with_its_date() {
         let (mut view, now, config) = (fixture::view(), at(fixture::NOW), fixture::config());
         view.pools.get_mut("web").unwrap().metadata.annotations.insert(keys::FREEZE.into(), until.into());
         let look = Look { decision: decide(&view, now, &config, &schedules(&view, now)), view, now };
-        let status = Status::new(&look, &forecast::known(&look, &config), lease("", "01:59:20", None), &config);
+        let status = Status::new(&look, &forecast::from_complete_view(&look, &config), lease("", "01:59:20", None), &config);
         told(&status, Format::Table, Screen { width: None, ..SCREEN })
     };
     for until in ["2099-01-01T00:00:00Z", "9999-12-31T23:59:59Z"] {

@@ -13,7 +13,7 @@ use super::{
     simulate::{
         ClusterArgs, PolicyArgs, WhatIfArgs,
         command_line::CommandLine,
-        files::{self, Found},
+        files::{self, FleetInput},
         html, progress,
         scenario_builder::{self, ScenarioArgs},
         text::{summary, wide},
@@ -55,7 +55,7 @@ use policies::PolicyInput;
 #[command(after_help = EXAMPLES)]
 pub struct InitArgs {
     /// A maintenance window, such as "daily 01:00-05:00 Europe/Berlin"; can be repeated
-    #[arg(long = "window", value_name = "WINDOW", value_parser = whatif::window, required = true)]
+    #[arg(long = "window", value_name = "WINDOW", value_parser = whatif::parse_window, required = true)]
     windows: Vec<Value>,
 
     /// The maximum age of a node (sets maxAge)
@@ -118,23 +118,23 @@ pub fn run(args: &InitArgs) -> ExitCode {
 
 /// Reads the fleet from the cluster, unless `-f` is given.
 #[cfg(feature = "cluster")]
-fn read_cluster(args: &InitArgs) -> Result<Found, ExitCode> {
+fn read_cluster(args: &InitArgs) -> Result<FleetInput, ExitCode> {
     let mut cluster = args.cluster.clone();
     cluster.fleet.from_cluster = cluster.fleet.files.is_empty();
-    super::simulate::cluster::found(&cluster)
+    super::simulate::cluster::read_fleet(&cluster)
 }
 
 /// Returns an empty fleet, because this build has no cluster client.
 #[cfg(not(feature = "cluster"))]
-fn read_cluster(_: &InitArgs) -> Result<Found, ExitCode> {
-    Ok(Found::default())
+fn read_cluster(_: &InitArgs) -> Result<FleetInput, ExitCode> {
+    Ok(FleetInput::default())
 }
 
 /// Searches for the least disruptive safe policies, and forecasts them. If none is safe, it also searches for better
 /// windows. The error describes invalid input.
-fn generate(args: &InitArgs, found: Found, progress: candidate::Progress<'_>) -> Result<InitResult, String> {
+fn generate(args: &InitArgs, found: FleetInput, progress: candidate::Progress<'_>) -> Result<InitResult, String> {
     progress("Reading the objects");
-    let found = files::or_else(&args.cluster.fleet.files, found)?;
+    let found = files::read_or(&args.cluster.fleet.files, found)?;
     if found.objects.is_empty() {
         return Err("there is no NodePool in the input: -f takes manifests, or the output of `kubectl get -o yaml`".into());
     }

@@ -44,11 +44,11 @@ pub(super) mod warnings;
 pub(super) mod whatif;
 
 use command_line::CommandLine;
-use files::Found;
-use report::Report;
+use files::FleetInput;
+use report::ForecastReport;
 use scenario_builder::ScenarioArgs;
 use threads::side_by_side;
-use whatif::When;
+use whatif::WhatIfPeriod;
 
 /// Forecast node replacements with and without noderotation
 ///
@@ -140,7 +140,7 @@ pub(super) struct PolicyArgs {
     pub policies: Vec<PathBuf>,
 
     /// Use one policy for all NodePools with this window, such as "Wed,Sat 02:00-06:00 Europe/Berlin"; can be repeated
-    #[arg(long = "window", value_name = "WINDOW", value_parser = whatif::window)]
+    #[arg(long = "window", value_name = "WINDOW", value_parser = whatif::parse_window)]
     pub windows: Vec<Value>,
 
     /// The maximum age of a node (sets maxAge in all policies)
@@ -148,12 +148,12 @@ pub(super) struct PolicyArgs {
     pub max_age: Option<TimeDelta>,
 
     /// Replace this number or percentage of nodes at a time (sets surge.maxSurge in all policies)
-    #[arg(long, value_name = "NODES", value_parser = whatif::at_once, conflicts_with = "at_once")]
+    #[arg(long, value_name = "NODES", value_parser = whatif::parse_node_count, conflicts_with = "at_once")]
     pub max_surge: Option<Nodes>,
 
     /// Let Karpenter replace this number or percentage of nodes at a time (sets surge.by and surge.atOnce in all
     /// policies)
-    #[arg(long, value_name = "NODES", value_parser = whatif::at_once)]
+    #[arg(long, value_name = "NODES", value_parser = whatif::parse_node_count)]
     pub at_once: Option<Nodes>,
 }
 
@@ -165,13 +165,13 @@ pub(super) struct WhatIfArgs {
     pub from: Option<Time>,
 
     /// The length of the forecast in days
-    #[arg(long, value_name = "N", default_value_t = 30, value_parser = days)]
+    #[arg(long, value_name = "N", default_value_t = 30, value_parser = parse_days)]
     pub days: i64,
 
     /// Simulate insufficient capacity: daily hours such as 02:00-03:00 (in the time zone of the windows, unless you
     /// append one), or FROM/TO
-    #[arg(long, value_name = "HOURS", value_parser = whatif::hours)]
-    pub fail_capacity: Vec<When>,
+    #[arg(long, value_name = "HOURS", value_parser = whatif::parse_hours)]
+    pub fail_capacity: Vec<WhatIfPeriod>,
 
     /// Simulate a new node image (AMI): all nodes drift at this date or timestamp. Compares the settings for drift
     #[arg(long, value_name = "DAY", value_parser = value_parsers::parse_time)]
@@ -188,8 +188,8 @@ pub(super) struct WhatIfArgs {
     pub drain: Option<TimeDelta>,
 
     /// Simulate missed passes: no pass runs for this duration after the first window opens, or during FROM/TO
-    #[arg(long, value_name = "DURATION", value_parser = whatif::outage)]
-    pub outage: Vec<When>,
+    #[arg(long, value_name = "DURATION", value_parser = whatif::parse_missed_passes)]
+    pub outage: Vec<WhatIfPeriod>,
 
     /// The maximum number of concurrent rotations in the cluster; the earliest deadline has priority [default: no
     /// limit]
@@ -253,7 +253,7 @@ Exit codes:
   3  the cluster is unreachable, or required objects can't be read";
 
 /// Parses the value of `--days`, such as `30` or `30d`.
-fn days(text: &str) -> Result<i64, &'static str> {
+fn parse_days(text: &str) -> Result<i64, &'static str> {
     let of_span =
         || value_parsers::parse_span(text).ok().filter(|span| *span == TimeDelta::days(span.num_days())).map(|span| span.num_days());
     let days = text.parse().ok().or_else(of_span);
@@ -263,12 +263,12 @@ fn days(text: &str) -> Result<i64, &'static str> {
 /// Reads the fleet, runs the forecast, prints the report, and returns the exit code.
 pub fn run(args: SimulateArgs) -> ExitCode {
     #[cfg(feature = "cluster")]
-    let found = match cluster::found(&args.cluster.clone().or_named_cluster()) {
+    let found = match cluster::read_fleet(&args.cluster.clone().or_named_cluster()) {
         Ok(found) => found,
         Err(code) => return code,
     };
     #[cfg(not(feature = "cluster"))]
-    let found = Found::default();
+    let found = FleetInput::default();
     let forecast = forecast(&args, found, &progress::show);
     progress::clear();
     match forecast {
@@ -279,9 +279,9 @@ pub fn run(args: SimulateArgs) -> ExitCode {
 
 /// Builds the scenario and simulates it: with and without noderotation, with daily windows, and with other drift
 /// settings.
-fn forecast(args: &SimulateArgs, found: Found, progress: &(dyn Fn(&str) + Sync)) -> Result<Forecast, String> {
+fn forecast(args: &SimulateArgs, found: FleetInput, progress: &(dyn Fn(&str) + Sync)) -> Result<Forecast, String> {
     progress("Reading the objects");
-    let found = files::or_else(&args.cluster.fleet.files, found)?;
+    let found = files::read_or(&args.cluster.fleet.files, found)?;
     let (is_example, source) = (found.objects.is_empty(), found.source.clone());
     let scenario = scenario_builder::build(&ScenarioArgs { cluster: &args.cluster, policy: &args.policy, what_if: &args.what_if }, found)?;
     let show = |variant: &str, day: usize| progress(&format!("Forecast {variant}: day {day} of {}", args.what_if.days));
@@ -305,9 +305,9 @@ fn forecast(args: &SimulateArgs, found: Found, progress: &(dyn Fn(&str) + Sync))
 
 /// Writes the requested HTML and SVG files, and prints the forecast in the requested format.
 fn print(told: &OutputArgs, forecast: &Forecast) -> ExitCode {
-    let report = Report::for_simulate(forecast, &CommandLine::of_this_process());
+    let report = ForecastReport::for_simulate(forecast, &CommandLine::of_this_process());
     let page = told.html.iter().map(|path| (path, html::page(&report, None)));
-    for (path, text) in page.chain(told.picture.iter().map(|path| (path, picture::file(forecast)))) {
+    for (path, text) in page.chain(told.picture.iter().map(|path| (path, picture::svg_file(forecast)))) {
         if let Err(why) = std::fs::write(path, text) {
             return fail(ExitCode::Failed, &format!("writing {}: {why}", path.display())).report();
         }
@@ -315,7 +315,7 @@ fn print(told: &OutputArgs, forecast: &Forecast) -> ExitCode {
     let screen = Screen::stdout(true);
     super::exit::print(&match told.output {
         Format::Text if !told.timeline => text::summary(&report, screen),
-        Format::Text | Format::Wide => format!("{}\n{}", text::wide(&report, screen), text::events(forecast, screen)),
+        Format::Text | Format::Wide => format!("{}\n{}", text::wide(&report, screen), text::events_table(forecast, screen)),
         Format::Json => to_json_or_yaml(forecast, false),
         Format::Yaml => to_json_or_yaml(forecast, true),
     })

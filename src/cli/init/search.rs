@@ -75,7 +75,7 @@ pub fn is_any_safe(fleet: &Scenario, wish: &PolicyInput, progress: Progress<'_>)
 
 /// Returns the initial search state of each NodePool, starting at the setting that the findings recommend.
 fn initial_searches(fleet: &Scenario, wish: &PolicyInput) -> Result<Vec<PoolSearch>, String> {
-    let mut plain = whatif::under(wish.windows.clone())?;
+    let mut plain = whatif::policy_with_windows(wish.windows.clone())?;
     plain.settings.max_age = wish.max_age;
     let fleet = Scenario { policies: [(plain.name.clone(), plain)].into(), ..fleet.clone() };
     let pools = Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool));

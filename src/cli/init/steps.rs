@@ -10,16 +10,16 @@ use super::{
     windows,
 };
 use crate::cli::simulate::{
-    advice::{self, list},
+    advice::{self, list_pools},
     command_line::{CommandLine, shell_words},
-    step::{Detail, Priority, Step},
+    step::{Detail, NextStep, Priority},
 };
 
 /// The file name that the printed commands use for the policies.
 pub const POLICY_FILE: &str = "policies.yaml";
 
 /// Returns all next steps. If better windows were found, the only step is to run `init` again with them.
-pub fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<Step> {
+pub fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<NextStep> {
     let forecast = &answer.forecast;
     if forecast.has_left_out_all_nodes() {
         return advice::steps(forecast, command);
@@ -29,7 +29,7 @@ pub fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<Step> {
         return vec![use_other_windows(windows, command)];
     }
     let mut steps = Vec::from_iter((!answer.is_safe).then(|| {
-        Step::required(
+        NextStep::required(
             "Raise expireAfter or maxAge, or relax the PDBs that slow down the drains. Even a daily 12-hour window is not enough.",
         )
     }));
@@ -41,14 +41,14 @@ pub fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<Step> {
 }
 
 /// Returns the step that runs `init` again with these windows.
-fn use_other_windows(windows: &[Value], command: &CommandLine) -> Step {
+fn use_other_windows(windows: &[Value], command: &CommandLine) -> NextStep {
     let typed = Vec::from_iter(windows.iter().map(windows::format_as_flag));
-    Step::required(format!("Run init again with windows that are long and frequent enough ({}).", typed.join(" and ")))
-        .with([Detail::Command(command.with("--window", &typed))])
+    NextStep::required(format!("Run init again with windows that are long and frequent enough ({}).", typed.join(" and ")))
+        .with([Detail::Command(command.with_flag("--window", &typed))])
 }
 
 /// Returns the steps that set up what the forecast assumes: installing, applying the policies and changing NodePools.
-fn installation(answer: &InitResult) -> Vec<Step> {
+fn installation(answer: &InitResult) -> Vec<NextStep> {
     let is_needed = !(answer.is_safe && answer.forecast.needs_no_passes());
     let install = if is_needed {
         "Install noderotation (README.md), and apply the policies that init has printed."
@@ -56,20 +56,20 @@ fn installation(answer: &InitResult) -> Vec<Step> {
         "This cluster doesn't need noderotation. It would only add waiting for moved Pods to recover, stopping after a bad node image, \
          and maxAge. If you install it anyway, apply the policies that init has printed."
     };
-    let apply = Step::required(install).with([Detail::Command(format!("kubectl apply -f {POLICY_FILE}"))]);
+    let apply = NextStep::required(install).with([Detail::Command(format!("kubectl apply -f {POLICY_FILE}"))]);
     let steps = [apply].into_iter().chain(answer.rivals.iter().map(resolve_interference)).chain(pool_change_steps(&answer.changes));
     let priority = if is_needed { Priority::Required } else { Priority::Optional };
-    steps.map(|step| Step { priority, ..step }).collect()
+    steps.map(|step| NextStep { priority, ..step }).collect()
 }
 
 /// Returns the step to delete or review an existing policy that interferes with the generated ones.
-fn resolve_interference(InterferingPolicy { policy, outcome, pools, is_kept }: &InterferingPolicy) -> Step {
-    let pools = list(&Vec::from_iter(pools.iter().map(String::as_str)));
+fn resolve_interference(InterferingPolicy { policy, outcome, pools, is_kept }: &InterferingPolicy) -> NextStep {
+    let pools = list_pools(&Vec::from_iter(pools.iter().map(String::as_str)));
     let effect = match outcome {
         Interference::Wins => format!("It would take precedence on {pools}, so the forecast doesn't apply there while it exists."),
         Interference::Ties => format!("It would conflict with a new policy on {pools}, and no rotation would start there."),
         Interference::Replaced => {
-            return Step::required(format!(
+            return NextStep::required(format!(
                 "Review the existing policy {policy}. The new one changes its windows, selector, maxAge, maxSurge or surge.by, and keeps \
                  its other fields."
             ));
@@ -78,28 +78,28 @@ fn resolve_interference(InterferingPolicy { policy, outcome, pools, is_kept }: &
     let fields =
         if *is_kept { "The new policies keep its other fields." } else { "First copy the fields that you need, such as blackouts." };
     let delete = Detail::Command(shell_words(["kubectl", "delete", "rotationpolicy", policy]));
-    Step::required(format!("Delete the existing policy {policy}. {effect} {fields}")).with([delete])
+    NextStep::required(format!("Delete the existing policy {policy}. {effect} {fields}")).with([delete])
 }
 
 /// Returns the steps for these NodePool changes. NodePools that need the same command share a step.
-fn pool_change_steps(changes: &[PoolChange]) -> Vec<Step> {
+fn pool_change_steps(changes: &[PoolChange]) -> Vec<NextStep> {
     let mut alike: BTreeMap<(Purpose, &str, String), Vec<&PoolChange>> = BTreeMap::new();
     changes.iter().for_each(|change| alike.entry((change.purpose, &change.cost, patch_flags(change))).or_default().push(change));
     alike.values().map(|changes| change_step(changes)).collect()
 }
 
 /// Returns one step for equivalent changes, with their manifest lines and a `kubectl patch` command.
-fn change_step(changes: &[&PoolChange]) -> Step {
+fn change_step(changes: &[&PoolChange]) -> NextStep {
     let (change, names) = (changes[0], Vec::from_iter(changes.iter().map(|change| change.pool.as_str())));
-    let pools = list(&names);
+    let pools = list_pools(&names);
     let step = match change.purpose {
-        Purpose::Labels => Step::required(format!("Change the labels of NodePool {pools}.")),
-        Purpose::BlockDrift => Step::required(format!("Stop Karpenter from replacing the drifted nodes of {pools} at any hour.")),
-        Purpose::HandOverBudgets if change.loosens => Step::required(format!(
+        Purpose::Labels => NextStep::required(format!("Change the labels of NodePool {pools}.")),
+        Purpose::BlockDrift => NextStep::required(format!("Stop Karpenter from replacing the drifted nodes of {pools} at any hour.")),
+        Purpose::HandOverBudgets if change.loosens => NextStep::required(format!(
             "Let noderotation manage the disruption budgets of {pools}. This loosens a budget, so it is your choice."
         )),
-        Purpose::HandOverBudgets => Step::required(format!("Let noderotation manage the disruption budgets of {pools}.")),
-        Purpose::ScheduleConsolidation => Step::optional(format!("Restrict consolidation in {pools} to the windows.")),
+        Purpose::HandOverBudgets => NextStep::required(format!("Let noderotation manage the disruption budgets of {pools}.")),
+        Purpose::ScheduleConsolidation => NextStep::optional(format!("Restrict consolidation in {pools} to the windows.")),
     };
     let mut manifests: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     changes.iter().for_each(|change| manifests.entry(&change.manifest).or_default().push(&change.pool));
@@ -111,7 +111,7 @@ fn change_step(changes: &[&PoolChange]) -> Step {
         None => "Or, without a manifest:",
     };
     let command = format!("kubectl patch nodepool {} {}", shell_words(names), patch_flags(change));
-    Step { text: format!("{} {}", step.text, change.cost), ..step }
+    NextStep { text: format!("{} {}", step.text, change.cost), ..step }
         .with(manifests.iter().flat_map(manifest))
         .with([Detail::Text(when.into()), Detail::Command(command)])
 }

@@ -37,7 +37,7 @@ fn try_init(objects: &[Value], flags: &[&str]) -> Result<InitResult, String> {
 fn init_with_progress(objects: &[Value], flags: &[&str], progress: candidate::Progress<'_>) -> Result<InitResult, String> {
     let file = file(objects);
     let words = ["init", "--pods-per-node", "2", "-f", file.path().to_str().unwrap()];
-    let mut answer = generate(&Typed::parse_from([&words, flags].concat()).args, Found::default(), progress)?;
+    let mut answer = generate(&Typed::parse_from([&words, flags].concat()).args, FleetInput::default(), progress)?;
     answer.forecast.source = Some("fleet.json".into());
     Ok(answer)
 }
@@ -83,7 +83,7 @@ fn each_pool_gets_its_way_and_the_changes_for_it() {
     let owned = json!({"spec": {"disruption": {"budgets": [{"nodes": "20%"}]}}});
     let full = json!({"spec": {"limits": {"nodes": 2}, "disruption": {"budgets": [{"nodes": "1"}]}}});
     let rival = json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "old"},
-        "spec": {"nodePoolSelector": {}, "maintenanceWindows": [whatif::window(NIGHTS).unwrap()]}});
+        "spec": {"nodePoolSelector": {}, "maintenanceWindows": [whatif::parse_window(NIGHTS).unwrap()]}});
     let fleet = [
         pool("web", 3, 9, &json!({})),
         pool("api", 2, 9, &owned),

@@ -5,7 +5,7 @@ use crate::{
     api::safe_text::first_of,
     cli::simulate::{
         command_line::CommandLine,
-        report::{Parts, Report, calendar},
+        report::{ForecastReport, Parts, calendar},
         warnings::Warning,
     },
 };
@@ -28,14 +28,14 @@ pub fn manifest(answer: &InitResult) -> String {
 }
 
 /// Builds the forecast report with `init`'s own steps, warnings and assumptions.
-pub fn report<'a>(answer: &'a InitResult, command: &CommandLine) -> Report<'a> {
+pub fn report<'a>(answer: &'a InitResult, command: &CommandLine) -> ForecastReport<'a> {
     let parts = Parts {
         with_rollouts: answer.rollouts.as_ref().map(|rollouts| &rollouts.forecast),
         steps: steps::next_steps(answer, command),
         warnings: answer.prices.iter().map(|(pool, price)| Warning { pool, reason: None, text: price.clone() }).collect(),
         assumptions: assumptions(answer),
     };
-    Report::new(&answer.forecast, parts)
+    ForecastReport::new(&answer.forecast, parts)
 }
 
 /// Returns the assumptions that `init` adds: the new node image, the NodePool changes and unread Deployments.

@@ -15,7 +15,7 @@ const HOURS: [i64; 3] = [6, 8, 12];
 
 /// Returns the longer or more frequent windows with the least open time under which the fleet is safe, if any.
 pub fn find_safe_windows(fleet: &Scenario, wish: &PolicyInput, progress: Progress<'_>) -> Option<Vec<Value>> {
-    let given = whatif::under(wish.windows.clone()).ok()?.settings.windows;
+    let given = whatif::policy_with_windows(wish.windows.clone()).ok()?.settings.windows;
     let mut tries = alternatives(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(to_json)));
     tries.find(|windows| {
         let typed = Vec::from_iter(windows.iter().map(format_as_flag)).join(" and ");

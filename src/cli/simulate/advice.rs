@@ -6,7 +6,7 @@ use chrono::Timelike;
 
 use super::{
     command_line::{CommandLine, shell_words},
-    step::{Detail, Priority, Step},
+    step::{Detail, NextStep, Priority},
 };
 use crate::{
     api::{keys, safe_text::first_of, time::to_annotation},
@@ -37,7 +37,7 @@ enum Action<'a> {
 }
 
 /// Returns the next steps that follow from the forecast, except the one that enables rollouts.
-pub fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<Step> {
+pub fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<NextStep> {
     let mut actions: BTreeMap<Action<'_>, Vec<&str>> = BTreeMap::new();
     for pool in &forecast.pools {
         actions_for(pool).into_iter().for_each(|action| actions.entry(action).or_default().push(&pool.name));
@@ -48,12 +48,12 @@ pub fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<Step> {
 }
 
 /// Formats the names of the NodePools that match a predicate as a short list.
-pub fn names(forecast: &Forecast, is_meant: impl Fn(&PoolForecast) -> bool) -> String {
-    list(&Vec::from_iter(forecast.pools.iter().filter(|pool| is_meant(pool)).map(|pool| pool.name.as_str())))
+pub fn list_pools_where(forecast: &Forecast, is_meant: impl Fn(&PoolForecast) -> bool) -> String {
+    list_pools(&Vec::from_iter(forecast.pools.iter().filter(|pool| is_meant(pool)).map(|pool| pool.name.as_str())))
 }
 
 /// Joins the first few NodePool names with commas, and counts the rest.
-pub fn list(pools: &[&str]) -> String {
+pub fn list_pools(pools: &[&str]) -> String {
     first_of(pools, NAMED, [", "; 2])
 }
 
@@ -81,36 +81,36 @@ fn actions_for(pool: &PoolForecast) -> BTreeSet<Action<'_>> {
 
 impl Action<'_> {
     /// Returns the step that tells the user to make this change to the named NodePools.
-    fn step(&self, names: &[&str]) -> Step {
-        let pools = list(names);
+    fn step(&self, names: &[&str]) -> NextStep {
+        let pools = list_pools(names);
         match self {
-            Self::SelectByOnePolicy => Step::required(format!("Make sure that exactly one RotationPolicy selects {pools}.")),
+            Self::SelectByOnePolicy => NextStep::required(format!("Make sure that exactly one RotationPolicy selects {pools}.")),
             Self::KeepDriftInWindows(changes) => {
-                Step::required(format!("To restrict node image updates in {pools} to the windows, {changes}."))
+                NextStep::required(format!("To restrict node image updates in {pools} to the windows, {changes}."))
             }
-            Self::FixFinding(message) => Step::required(format!("Fix the settings for {pools}: {message}.")),
+            Self::FixFinding(message) => NextStep::required(format!("Fix the settings for {pools}: {message}.")),
             Self::EndException(Exception::BeforeFirstWindow | Exception::OldAlready) => {
                 let open = |pool: &&str| Detail::Command(shell_words(["noderotation", "open", pool, "--for", "4h"]));
-                Step::required(format!("Open a one-off window now, to replace the oldest nodes of {pools} in time."))
+                NextStep::required(format!("Open a one-off window now, to replace the oldest nodes of {pools} in time."))
                     .with(names.iter().map(open))
             }
             Self::EndException(Exception::WorkloadNotBack) => {
-                Step::required(format!("Find out why moved Pods don't become Ready in {pools}. The warnings name the workload."))
+                NextStep::required(format!("Find out why moved Pods don't become Ready in {pools}. The warnings name the workload."))
             }
-            Self::EndException(Exception::ForcedDrains) => Step::required(format!(
+            Self::EndException(Exception::ForcedDrains) => NextStep::required(format!(
                 "Make sure that the Pods of {pools} can be evicted within terminationGracePeriod (docs/workloads.md)."
             )),
             Self::EndException(Exception::HeldNodes) => {
-                Step::required(format!("Unblock the held nodes of {pools} (docs/workloads.md). The warnings show the cause."))
+                NextStep::required(format!("Unblock the held nodes of {pools} (docs/workloads.md). The warnings show the cause."))
             }
             Self::EndException(Exception::Suspended) => {
-                Step::required(format!("Remove suspend from the policy of {pools}. The forecast assumes that you do."))
+                NextStep::required(format!("Remove suspend from the policy of {pools}. The forecast assumes that you do."))
             }
-            Self::EndException(Exception::StaticPool) => Step::optional(format!(
+            Self::EndException(Exception::StaticPool) => NextStep::optional(format!(
                 "Move the Pods of {pools} to a NodePool without spec.replicas. The nodes of a static NodePool still expire: its policy \
                  only restricts drift to the windows."
             )),
-            Self::EndException(Exception::BuiltInDrift) => Step::optional(format!(
+            Self::EndException(Exception::BuiltInDrift) => NextStep::optional(format!(
                 "Move the Pods of {pools} to a NodePool of your own (docs/guides/new-image.md). EKS owns the disruption budgets of its \
                  built-in NodePools."
             )),
@@ -119,21 +119,21 @@ impl Action<'_> {
 }
 
 /// Returns a step to start the forecast earlier, if NodeClaims in an old dump were left out because they have expired.
-fn begin_earlier(forecast: &Forecast, command: &CommandLine) -> Option<Step> {
+fn begin_earlier(forecast: &Forecast, command: &CommandLine) -> Option<NextStep> {
     let newest = forecast.left_out.iter().find_map(|objects| match objects {
         LeftOut::Expired { newest, .. } => Some(*newest),
         LeftOut::Unread(_) => None,
     })?;
-    let again = Detail::Command(command.with("--from", &[to_annotation(newest)]));
-    Some(Step::required("Start the forecast earlier, to include the NodeClaims that have expired.").with([again]))
+    let again = Detail::Command(command.with_flag("--from", &[to_annotation(newest)]));
+    Some(NextStep::required("Start the forecast earlier, to include the NodeClaims that have expired.").with([again]))
 }
 
 /// Returns a step to open a window every day, if that was simulated and causes fewer expirations or drains.
-fn daily_windows(forecast: &Forecast) -> Option<Step> {
+fn daily_windows(forecast: &Forecast) -> Option<NextStep> {
     let expired = forecast.sum(|pool| pool.with.expired);
     let daily = forecast.with_daily_windows.filter(|daily| daily.expired <= expired)?;
     let drains = forecast.sum(|pool| pool.with.ended);
-    if daily.expired == expired && tenths(forecast, daily.ended)? >= tenths(forecast, drains)? {
+    if daily.expired == expired && drain_ratio_in_tenths(forecast, daily.ended)? >= drain_ratio_in_tenths(forecast, drains)? {
         return None;
     }
     let mut windows = forecast.pools.iter().flat_map(|pool| &pool.windows);
@@ -144,11 +144,11 @@ fn daily_windows(forecast: &Forecast) -> Option<Step> {
         text += &format!(", and {} instead of {expired}", counted(daily.expired, "expiration", "expirations"));
     }
     let priority = if daily.expired < expired && !forecast.is_safe() { Priority::Required } else { Priority::Optional };
-    Some(Step { priority, ..Step::required(text + ".") })
+    Some(NextStep { priority, ..NextStep::required(text + ".") })
 }
 
 /// Returns a step to enable rollouts if they would prevent outages and aren't fully set up yet.
-pub fn rollouts_for_outages(forecast: &Forecast) -> Option<Step> {
+pub fn rollouts_for_outages(forecast: &Forecast) -> Option<NextStep> {
     let served = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == Remedy::Rollout);
     let wanted = BTreeSet::from_iter(served.map(|gaps| gaps.namespace.clone()));
     let unlabeled = &wanted - &forecast.rollout_namespaces;
@@ -156,8 +156,8 @@ pub fn rollouts_for_outages(forecast: &Forecast) -> Option<Step> {
 }
 
 /// Returns the step that installs the rollouts component if needed, and labels these namespaces.
-pub fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> Step {
-    let step = Step::optional(
+pub fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> NextStep {
+    let step = NextStep::optional(
         "Move single-replica Deployments by a rollout, without an outage. Each must tolerate an old and a new Pod running at the same \
          time, and each move uses one entry of its revisionHistoryLimit.",
     );
@@ -177,7 +177,7 @@ pub fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> Ste
 }
 
 /// Returns a step to add replicas, PDBs or topology spread, for the outages that rollouts can't prevent.
-fn prevent_other_outages(forecast: &Forecast) -> Option<Step> {
+fn prevent_other_outages(forecast: &Forecast) -> Option<NextStep> {
     let workloads = |remedy: Remedy| {
         let count = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == remedy).count();
         (count > 0).then(|| counted(count, "workload", "workloads"))
@@ -185,12 +185,12 @@ fn prevent_other_outages(forecast: &Forecast) -> Option<Step> {
     let replica = workloads(Remedy::Replica).map(|workloads| format!("add a replica to {workloads}"));
     let spread = workloads(Remedy::Spread).map(|workloads| format!("add a PDB or a topology spread to {workloads}"));
     let changes = Vec::from_iter(replica.into_iter().chain(spread)).join(", and ");
-    (!changes.is_empty()).then(|| Step::optional(format!("To prevent outages, {changes}. Add `-o wide` to list them.")))
+    (!changes.is_empty()).then(|| NextStep::optional(format!("To prevent outages, {changes}. Add `-o wide` to list them.")))
 }
 
 /// Returns the ratio of `drained` to the drains without noderotation, in rounded tenths. Returns `None` if there are no
 /// such drains.
-pub fn tenths(forecast: &Forecast, drained: usize) -> Option<usize> {
+pub fn drain_ratio_in_tenths(forecast: &Forecast, drained: usize) -> Option<usize> {
     let without = forecast.sum(|pool| pool.without.ended);
     (drained * 10 + without / 2).checked_div(without)
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
 
-use super::{ClusterArgs, files::Found, progress};
+use super::{ClusterArgs, files::FleetInput, progress};
 use crate::{
     api::{deployment::Deployment, pod::Pod, scale::Controller, shared::Shared},
     cli::{
@@ -28,8 +28,8 @@ use crate::{
 const AT_ONCE: usize = 8;
 
 /// Connects to the cluster and reads its fleet. Returns an empty fleet unless `--from-cluster` is set.
-pub fn found(args: &ClusterArgs) -> Result<Found, ExitCode> {
-    let mut found = Found::default();
+pub fn read_fleet(args: &ClusterArgs) -> Result<FleetInput, ExitCode> {
+    let mut found = FleetInput::default();
     if !args.fleet.from_cluster {
         return Ok(found);
     }
@@ -38,35 +38,35 @@ pub fn found(args: &ClusterArgs) -> Result<Found, ExitCode> {
         progress::show("Reading the cluster ");
         let loaded = load(reached).await;
         progress::clear();
-        found = Found { source: Some(format!("Cluster {}", cluster_name(&reach.target()))), ..loaded? };
+        found = FleetInput { source: Some(format!("Cluster {}", cluster_name(&reach.target()))), ..loaded? };
         Ok(ExitCode::Done)
     });
     if code == ExitCode::Done { Ok(found) } else { Err(code) }
 }
 
 /// Reads the policies, the CronJob's settings and all objects that a forecast needs. Fails if there is no NodePool.
-async fn load(reached: &Connection) -> Result<Found, CommandError> {
+async fn load(reached: &Connection) -> Result<FleetInput, CommandError> {
     let session = reached.unchecked_session();
     let View { policies, pools, claims, unreadable, .. } = fleet(&session).await.map_err(|error| reached.preflight_error(&error))?;
     let config = reached.config(&session).await;
     let left_out = unreadable.iter().map(|Unreadable { kind, name, why, .. }| format!("{kind} {name} can't be read: {why}")).collect();
-    let mut reader = Reader { reached, objects: Objects { pools, claims, left_out, ..Objects::default() } };
+    let mut reader = FleetReader { reached, objects: Objects { pools, claims, left_out, ..Objects::default() } };
     reader.read_nodes_and_pods().await?;
     reader.read_workloads().await?;
     reader.read_deployments().await?;
     if reader.objects.is_empty() {
         return Err(fail(ExitCode::Usage, "there is no NodePool in this cluster"));
     }
-    Ok(Found { objects: reader.objects, policies, now: Some(session.now()), config: Some(config), ..Found::default() })
+    Ok(FleetInput { objects: reader.objects, policies, now: Some(session.now()), config: Some(config), ..FleetInput::default() })
 }
 
 /// Collects the objects of a fleet from the cluster.
-struct Reader<'a> {
+struct FleetReader<'a> {
     reached: &'a Connection,
     objects: Objects,
 }
 
-impl Reader<'_> {
+impl FleetReader<'_> {
     async fn read_nodes_and_pods(&mut self) -> Result<(), CommandError> {
         let pools = self.objects.pools.keys().cloned().chain([NO_POOL.into()]);
         self.read_each(pools.map(Need::NodesOfPool).collect()).await?;

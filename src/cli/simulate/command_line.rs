@@ -16,7 +16,7 @@ impl CommandLine {
     }
 
     /// Returns the command as shell text, with all values of the long flag `flag` replaced by `values`.
-    pub fn with(&self, flag: &str, values: &[String]) -> String {
+    pub fn with_flag(&self, flag: &str, values: &[String]) -> String {
         let mut words = vec!["noderotation"];
         let mut arguments = self.arguments.iter();
         while let Some(word) = arguments.next() {
@@ -45,6 +45,6 @@ mod tests {
     fn a_flag_is_replaced_in_both_of_its_forms_and_a_longer_flag_stays() {
         let arguments = ["init", "--from", "a", "--from-cluster", "--from=b", "-f", "my dump"].map(String::from).into();
         let command = CommandLine { arguments, redirect: Some("out") };
-        assert_eq!(command.with("--from", &["c d".into()]), "noderotation init --from-cluster -f 'my dump' --from 'c d' >out");
+        assert_eq!(command.with_flag("--from", &["c d".into()]), "noderotation init --from-cluster -f 'my dump' --from 'c d' >out");
     }
 }

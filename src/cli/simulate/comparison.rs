@@ -49,8 +49,9 @@ pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: 
         most("Most Pods down, inside windows", |fate| fate.most_down.inside),
         most("Most Pods down, outside windows", |fate| fate.most_down.outside.max(fate.most_down.before)),
     ];
-    let notes = [Some("An outage is a time in which a workload has no Ready Pod.".into()), late_moves(forecast), oldest_node(forecast)];
-    let drift = forecast.drift.iter().map(|drifted| drift_setting(drifted, calendar));
+    let notes =
+        [Some("An outage is a time in which a workload has no Ready Pod.".into()), late_moves_note(forecast), oldest_node_note(forecast)];
+    let drift = forecast.drift.iter().map(|drifted| drift_setting_note(drifted, calendar));
     Comparison {
         columns: sides.iter().map(|(name, _)| *name).collect(),
         rows: rows.into_iter().flatten().collect(),
@@ -60,7 +61,7 @@ pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: 
 }
 
 /// Returns a note that explains why Pods move outside the windows, unless the verdict or an expiration already does.
-fn late_moves(forecast: &Forecast) -> Option<String> {
+fn late_moves_note(forecast: &Forecast) -> Option<String> {
     let moving = Vec::from_iter(forecast.pools.iter().filter(|pool| pool.with.moved.outside > 0));
     let has_drifted = |pool: &PoolForecast| forecast.timeline.iter().any(|entry| entry.pool == pool.name && entry.event == Event::Drifted);
     let has_built_in_drift = |pool: &PoolForecast| pool.verdict.exceptions.contains_key(&Exception::BuiltInDrift) && has_drifted(pool);
@@ -72,7 +73,7 @@ fn late_moves(forecast: &Forecast) -> Option<String> {
 }
 
 /// Returns a note with the highest age that a node reaches, and whether it exceeds `maxAge`.
-fn oldest_node(forecast: &Forecast) -> Option<String> {
+fn oldest_node_note(forecast: &Forecast) -> Option<String> {
     let oldest = forecast.pools.iter().filter_map(|pool| pool.oldest).max()?;
     let is_too_old = forecast.pools.iter().any(|pool| pool.oldest > pool.max_age);
     let limit = if is_too_old { "Some nodes exceed maxAge" } else { "No node exceeds maxAge" };
@@ -80,7 +81,7 @@ fn oldest_node(forecast: &Forecast) -> Option<String> {
 }
 
 /// Returns a note that says how many drifted nodes are replaced inside and outside windows under one drift setting.
-fn drift_setting(drifted: &Drifted, calendar: Calendar) -> String {
+fn drift_setting_note(drifted: &Drifted, calendar: Calendar) -> String {
     let last = drifted.last.map(|last| format!(", the last on {}", calendar.date_time(last))).unwrap_or_default();
     let nodes = counted(drifted.in_window, "drifted node", "drifted nodes");
     let setting = if drifted.replace_drifted {

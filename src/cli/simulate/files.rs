@@ -16,7 +16,7 @@ use crate::{
 
 /// A fleet and its policies, as read from files or from a cluster.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct FleetInput {
     /// The name of the cluster or of the files.
     pub source: Option<String>,
     pub objects: Objects,
@@ -33,7 +33,7 @@ pub struct Found {
     pub has_no_managers: Vec<String>,
 }
 
-impl Found {
+impl FleetInput {
     /// Returns whether the input was meant to contain a fleet but has none. Policies alone are valid input: they are
     /// applied to the example fleet.
     pub fn has_no_fleet(&self) -> bool {
@@ -43,7 +43,7 @@ impl Found {
 }
 
 /// Reads the fleet from `paths`, or returns `found` if there are no paths. Fails if the files lack a fleet.
-pub fn or_else(paths: &[PathBuf], found: Found) -> Result<Found, String> {
+pub fn read_or(paths: &[PathBuf], found: FleetInput) -> Result<FleetInput, String> {
     if paths.is_empty() {
         return Ok(found);
     }
@@ -55,7 +55,7 @@ pub fn or_else(paths: &[PathBuf], found: Found) -> Result<Found, String> {
 }
 
 /// Reads the fleet and policies in these files. Fails with the first problem that makes an object unusable.
-pub fn read(paths: &[PathBuf]) -> Result<Found, String> {
+pub fn read(paths: &[PathBuf]) -> Result<FleetInput, String> {
     let Input { policies, pools, fleet, errors, flaws, .. } = Input::with_fleet().read(paths)?;
     let line = |told: &Diagnostic| format!("{}: {}", told.location(), told.sentence());
     let all = policies.iter().map(|(_, object)| object).chain(pools.iter().map(|(_, object)| object));
@@ -65,13 +65,13 @@ pub fn read(paths: &[PathBuf]) -> Result<Found, String> {
     if let Some(error) = errors.first().or(nameless.as_ref()) {
         return Err(line(error));
     }
-    if let Some(error) = twice(&pools).or_else(|| twice(&policies)) {
+    if let Some(error) = conflicting_duplicate(&pools).or_else(|| conflicting_duplicate(&policies)) {
         return Err(line(&error));
     }
     let has_no_managers =
         pools.iter().filter(|(_, object)| object.is_stored_without_managers()).map(|(pool, _)| pool.metadata.name.clone()).collect();
     let pools = pools.into_iter().map(|(pool, _)| (pool.metadata.name.clone(), pool.into())).collect();
-    Ok(Found {
+    Ok(FleetInput {
         source: Some(names(paths)),
         objects: Objects { pools, ..fleet.unwrap_or_default() },
         policies: policies.into_iter().map(|(policy, _)| (policy.name.clone(), policy)).collect(),
@@ -85,7 +85,7 @@ pub fn read(paths: &[PathBuf]) -> Result<Found, String> {
 
 /// Returns an error for the first object that differs from an earlier one with the same name. Such files probably come
 /// from two clusters.
-fn twice<T: PartialEq>(objects: &[(T, FileObject)]) -> Option<Diagnostic> {
+fn conflicting_duplicate<T: PartialEq>(objects: &[(T, FileObject)]) -> Option<Diagnostic> {
     let mut seen = BTreeMap::new();
     objects.iter().find_map(|(read, object)| {
         let (first, earlier) = *seen.entry(object.name()).or_insert((read, object));

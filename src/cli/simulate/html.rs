@@ -4,7 +4,7 @@ use askama::Template;
 
 use super::{
     picture::Picture,
-    report::{self, Report},
+    report::{self, ForecastReport},
     step::Detail,
 };
 use crate::{
@@ -29,7 +29,7 @@ const LISTED: usize = 2000;
 #[template(path = "page.html")]
 struct Page<'a> {
     forecast: &'a Forecast,
-    report: &'a Report<'a>,
+    report: &'a ForecastReport<'a>,
     /// The YAML that `init` prints.
     policies: Option<&'a str>,
     version: &'static str,
@@ -38,11 +38,11 @@ struct Page<'a> {
     picture: Picture,
     findings: Vec<String>,
     workloads: Vec<[String; 5]>,
-    pools: Vec<Pool<'a>>,
+    pools: Vec<PoolSection<'a>>,
 }
 
 /// The section of the page about one NodePool.
-struct Pool<'a> {
+struct PoolSection<'a> {
     name: &'a str,
     about: String,
     size: String,
@@ -54,7 +54,7 @@ struct Pool<'a> {
 }
 
 /// Renders the report as an HTML page. `policies` is the YAML that `init` generated.
-pub fn page(report: &Report<'_>, policies: Option<&str>) -> String {
+pub fn page(report: &ForecastReport<'_>, policies: Option<&str>) -> String {
     let forecast = report.forecast;
     let page = Page {
         forecast,
@@ -62,17 +62,17 @@ pub fn page(report: &Report<'_>, policies: Option<&str>) -> String {
         policies,
         version: env!("CARGO_PKG_VERSION"),
         stretch: if forecast.step() == 7 { "week" } else { "day" },
-        picture: Picture::of(forecast, report.with_rollouts),
+        picture: Picture::new(forecast, report.with_rollouts),
         findings: report.all_findings(),
         workloads: report.workloads(),
-        pools: forecast.pools.iter().map(|pool| Pool::of(forecast, pool)).collect(),
+        pools: forecast.pools.iter().map(|pool| PoolSection::new(forecast, pool)).collect(),
     };
     page.to_string()
 }
 
-impl<'a> Pool<'a> {
+impl<'a> PoolSection<'a> {
     /// Collects a NodePool's summary, chart, daily figures and events for the page.
-    fn of(forecast: &'a Forecast, pool: &'a PoolForecast) -> Self {
+    fn new(forecast: &'a Forecast, pool: &'a PoolForecast) -> Self {
         let mut events = Vec::from_iter(forecast.timeline.iter().filter(|entry| entry.pool == pool.name));
         let headroom = headroom(forecast, pool, &events);
         let unlisted = events.split_off(events.len().min(LISTED)).len();
@@ -82,11 +82,15 @@ impl<'a> Pool<'a> {
         let limit = pool.node_limit.map(|limit| format!("; spec.limits allow {limit}")).unwrap_or_default();
         Self {
             name: &pool.name,
-            about: about(pool),
+            about: describe_pool(pool),
             size: format!("Nodes: {} at the start, {} at most{limit}.", pool.nodes, pool.with.most_nodes),
             blackouts: pool.blackouts.iter().map(blackout).collect(),
             headroom,
-            days: forecast.stretches(Some(&pool.name)).into_iter().map(|stretch| (report::day(forecast, stretch.day), stretch)).collect(),
+            days: forecast
+                .stretches(Some(&pool.name))
+                .into_iter()
+                .map(|stretch| (report::row_label(forecast, stretch.day), stretch))
+                .collect(),
             events,
             unlisted,
         }
@@ -94,7 +98,7 @@ impl<'a> Pool<'a> {
 }
 
 /// Returns sentences with the NodePool's policy and its counts of rotations, failures and expirations.
-fn about(pool: &PoolForecast) -> String {
+fn describe_pool(pool: &PoolForecast) -> String {
     let policy = match &pool.policy {
         Some(policy) => format!("Policy {policy}"),
         None if pool.conflict.is_empty() => "No policy".into(),

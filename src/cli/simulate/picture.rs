@@ -80,7 +80,7 @@ impl Drain<'_> {
     fn harm(&self) -> Harm {
         match self {
             Self { is_forced: true, .. } => Harm::Forced,
-            Self { outages: 1.., .. } => Harm::Gap,
+            Self { outages: 1.., .. } => Harm::Outage,
             Self { is_in_window: false, .. } => Harm::Outside,
             Self { is_in_window: true, .. } => Harm::None,
         }
@@ -92,19 +92,19 @@ impl Drain<'_> {
 enum Harm {
     None,
     Outside,
-    Gap,
+    Outage,
     Forced,
 }
 
 impl Harm {
-    const ALL: [Self; 4] = [Self::None, Self::Outside, Self::Gap, Self::Forced];
+    const ALL: [Self; 4] = [Self::None, Self::Outside, Self::Outage, Self::Forced];
 
     /// Returns the ID of its marker shape in the template.
     fn shape(self) -> &'static str {
         match self {
             Self::None => "calm",
             Self::Outside => "outside",
-            Self::Gap => "gap",
+            Self::Outage => "gap",
             Self::Forced => "forced",
         }
     }
@@ -114,25 +114,25 @@ impl Harm {
         match self {
             Self::None => "in a window",
             Self::Outside => "outside windows",
-            Self::Gap => "with an outage",
+            Self::Outage => "with an outage",
             Self::Forced => "ended by force",
         }
     }
 }
 
 /// Renders the chart as a standalone SVG file.
-pub fn file(forecast: &Forecast) -> String {
-    Picture { is_file: true, ..Picture::of(forecast, None) }.to_string() + "\n"
+pub fn svg_file(forecast: &Forecast) -> String {
+    Picture { is_file: true, ..Picture::new(forecast, None) }.to_string() + "\n"
 }
 
 impl Picture {
     /// Lays out the chart, with one panel each for today, noderotation and, if given, rollouts.
-    pub fn of(forecast: &Forecast, with_rollouts: Option<&Forecast>) -> Self {
-        let plot = Plot::of(forecast);
+    pub fn new(forecast: &Forecast, with_rollouts: Option<&Forecast>) -> Self {
+        let plot = Plot::new(forecast);
         let today = plot.panel("Today", forecast, &forecast.timeline_without, |pool| &pool.gaps_without);
         let with = plot.panel("With noderotation", forecast, &forecast.timeline, |pool| &pool.gaps);
         let with_rollouts = with_rollouts.map(|other| plot.panel("With rollouts", other, &other.timeline, |pool| &pool.gaps));
-        let tick = |(index, day): (usize, &NaiveDate)| (round(plot.column() * index as f64), day.format("%-d %b").to_string());
+        let tick = |(index, day): (usize, &NaiveDate)| (round(plot.day_width() * index as f64), day.format("%-d %b").to_string());
         let is_inside = |(x, _): &(f64, String)| *x < WIDTH * 0.93;
         Self {
             is_file: false,
@@ -152,13 +152,13 @@ struct Plot<'a> {
 }
 
 impl<'a> Plot<'a> {
-    fn of(forecast: &'a Forecast) -> Self {
+    fn new(forecast: &'a Forecast) -> Self {
         let [first, last] = [forecast.from, forecast.to].map(|at| forecast.zone.local(at).date_naive());
         Self { forecast, days: first.iter_days().take_while(|day| *day <= last).collect() }
     }
 
     /// Returns the width of one day.
-    fn column(&self) -> f64 {
+    fn day_width(&self) -> f64 {
         WIDTH / self.days.len() as f64
     }
 
@@ -168,9 +168,9 @@ impl<'a> Plot<'a> {
     }
 
     /// Returns the coordinates of a time: the left edge of its day, and the vertical position of its time of day.
-    fn place(&self, at: Time) -> (f64, f64) {
+    fn coordinates(&self, at: Time) -> (f64, f64) {
         let seconds = self.forecast.zone.local(at).num_seconds_from_midnight();
-        (self.column() * self.day_index(at) as f64, HEIGHT * f64::from(seconds) / 86_400.0)
+        (self.day_width() * self.day_index(at) as f64, HEIGHT * f64::from(seconds) / 86_400.0)
     }
 
     /// Returns the rectangles for the windows of all NodePools, split at midnight.
@@ -182,8 +182,8 @@ impl<'a> Plot<'a> {
             while start < end {
                 let tomorrow = zone.local(start).date_naive().succ_opt().and_then(|day| zone.instants(day.and_time(NaiveTime::MIN)));
                 let stop = tomorrow.map_or(end, |(midnight, _)| midnight).clamp(later(start, TimeDelta::seconds(1)), end);
-                let ((x, top), (_, bottom)) = (self.place(start), self.place(later(stop, -TimeDelta::seconds(1))));
-                shades.push(Shade { x: round(x), y: round(top), width: round(self.column()), height: round((bottom - top).max(0.0)) });
+                let ((x, top), (_, bottom)) = (self.coordinates(start), self.coordinates(later(stop, -TimeDelta::seconds(1))));
+                shades.push(Shade { x: round(x), y: round(top), width: round(self.day_width()), height: round((bottom - top).max(0.0)) });
                 start = stop;
             }
         }
@@ -199,15 +199,15 @@ impl<'a> Plot<'a> {
     /// Groups the drains that would overlap, and returns a marker for each group. In a long forecast, several days
     /// share a column.
     fn markers(&self, drains: &[Drain<'_>]) -> Vec<Marker> {
-        let days_per_column = (MARKER_WIDTH / self.column()).ceil() as usize;
+        let days_per_column = (MARKER_WIDTH / self.day_width()).ceil() as usize;
         let mut columns: BTreeMap<usize, Vec<(f64, &Drain<'_>)>> = BTreeMap::new();
         for drain in drains {
-            columns.entry(self.day_index(drain.at) / days_per_column).or_default().push((self.place(drain.at).1, drain));
+            columns.entry(self.day_index(drain.at) / days_per_column).or_default().push((self.coordinates(drain.at).1, drain));
         }
         let mut markers = Vec::new();
         for (column, mut placed) in columns {
             let days = column * days_per_column..((column + 1) * days_per_column).min(self.days.len());
-            let x = self.column() * (days.start + days.end) as f64 / 2.0;
+            let x = self.day_width() * (days.start + days.end) as f64 / 2.0;
             placed.sort_by(|(one, _), (other, _)| one.total_cmp(other));
             while let Some(&(y, _)) = placed.first() {
                 let overlapping = placed.partition_point(|(other, _)| *other < y + MARKER_HEIGHT);

@@ -6,7 +6,7 @@ use super::{
     advice,
     command_line::CommandLine,
     comparison::{Comparison, compare},
-    step::{Priority, Step},
+    step::{NextStep, Priority},
     verdict_text,
     warnings::{self, Warning},
 };
@@ -25,17 +25,17 @@ use crate::{
 pub const QUESTION: &str = "Is every node safe?";
 /// The notice that precedes the verdict for the example fleet.
 pub const EXAMPLE: &str = "This is an example fleet. Use --from-cluster to forecast your own cluster.";
-/// The headings of [`Report::workloads`].
+/// The headings of [`ForecastReport::workloads`].
 pub const WORKLOAD_COLUMNS: [&str; 5] = ["Workload", "Outages today", "Inside windows", "Outside windows", "Remedy"];
 
-pub struct Report<'a> {
+pub struct ForecastReport<'a> {
     pub forecast: &'a Forecast,
     pub with_rollouts: Option<&'a Forecast>,
     /// The answer to [`QUESTION`].
     pub verdict: Styled,
     pub comparison: Comparison,
     /// The next steps, required ones first.
-    pub steps: Vec<Step>,
+    pub steps: Vec<NextStep>,
     pub warnings: Vec<String>,
     pub assumptions: Vec<String>,
 }
@@ -44,12 +44,12 @@ pub struct Report<'a> {
 #[derive(Default)]
 pub struct Parts<'a> {
     pub with_rollouts: Option<&'a Forecast>,
-    pub steps: Vec<Step>,
+    pub steps: Vec<NextStep>,
     pub warnings: Vec<Warning<'a>>,
     pub assumptions: Vec<String>,
 }
 
-impl<'a> Report<'a> {
+impl<'a> ForecastReport<'a> {
     /// Builds the verdict, comparison, warnings and assumptions of a forecast, and adds the command's own parts.
     pub fn new(forecast: &'a Forecast, Parts { with_rollouts, mut steps, warnings, assumptions }: Parts<'a>) -> Self {
         let calendar = calendar(forecast);
@@ -61,7 +61,7 @@ impl<'a> Report<'a> {
             comparison: compare(forecast, with_rollouts, calendar),
             steps,
             warnings: warnings::summary(forecast, calendar, warnings),
-            assumptions: forecast.assumed.iter().cloned().chain(assumptions).chain([consolidation(forecast)]).collect(),
+            assumptions: forecast.assumed.iter().cloned().chain(assumptions).chain([consolidation_assumption(forecast)]).collect(),
         }
     }
 
@@ -69,7 +69,7 @@ impl<'a> Report<'a> {
     pub fn for_simulate(forecast: &'a Forecast, command: &CommandLine) -> Self {
         let mut steps = Vec::from_iter(advice::rollouts_for_outages(forecast).into_iter().chain(advice::steps(forecast, command)));
         if !forecast.is_safe() && steps.iter().all(|step| step.priority == Priority::Optional) {
-            steps.push(Step::required("Open longer windows, or let `noderotation init` choose the settings."));
+            steps.push(NextStep::required("Open longer windows, or let `noderotation init` choose the settings."));
         }
         Self::new(forecast, Parts { steps, ..Parts::default() })
     }
@@ -89,8 +89,8 @@ impl<'a> Report<'a> {
 
     /// Returns the verdict, the cost and the next steps, for the JSON field `answers`.
     pub fn three_answers(&self) -> [String; 3] {
-        let steps = Vec::from_iter(self.steps.iter().map(Step::heading)).join(" ");
-        [self.verdict.0.clone(), verdict_text::cost(self.forecast), if steps.is_empty() { "Nothing.".into() } else { steps }]
+        let steps = Vec::from_iter(self.steps.iter().map(NextStep::heading)).join(" ");
+        [self.verdict.0.clone(), verdict_text::describe_cost(self.forecast), if steps.is_empty() { "Nothing.".into() } else { steps }]
     }
 
     pub fn all_findings(&self) -> Vec<String> {
@@ -121,8 +121,8 @@ impl<'a> Report<'a> {
 }
 
 /// Returns the assumption that consolidation isn't simulated, with the NodePools in which it runs outside the windows.
-fn consolidation(forecast: &Forecast) -> String {
-    let pools = advice::names(forecast, |pool| pool.consolidates);
+fn consolidation_assumption(forecast: &Forecast) -> String {
+    let pools = advice::list_pools_where(forecast, |pool| pool.consolidates);
     let outside = if pools.is_empty() { pools } else { format!(". It also runs outside the windows in {pools}") };
     format!("consolidation isn't simulated. It doesn't use rollouts, so its drains add outages to every column{outside}")
 }
@@ -133,7 +133,7 @@ pub fn calendar(forecast: &Forecast) -> Calendar {
 }
 
 /// Formats the label of a table row: the date, prefixed with `week of` if the forecast is summarized by week.
-pub fn day(forecast: &Forecast, day: NaiveDate) -> String {
+pub fn row_label(forecast: &Forecast, day: NaiveDate) -> String {
     let week = if forecast.step() == 7 { "week of " } else { "" };
     format!("{week}{}", day.format("%a %-d %b %Y"))
 }

@@ -9,7 +9,7 @@ use chrono::{DurationRound, SubsecRound, TimeDelta};
 
 use super::{
     ClusterArgs, PolicyArgs, WhatIfArgs,
-    files::{self, Found},
+    files::{self, FleetInput},
     whatif,
 };
 use crate::{
@@ -40,12 +40,12 @@ pub struct ScenarioArgs<'a> {
 
 /// Builds the scenario to simulate from the arguments and the objects that were read. The error says which argument or
 /// file is invalid.
-pub fn build(args: &ScenarioArgs<'_>, found: Found) -> Result<Scenario, String> {
+pub fn build(args: &ScenarioArgs<'_>, found: FleetInput) -> Result<Scenario, String> {
     let from = args.what_if.from.or(found.now.map(|now| now.trunc_subsecs(0))).unwrap_or_else(next_midnight);
     let until = later(from, TimeDelta::days(args.what_if.days));
     let is_read = found.now.is_some() || !args.cluster.fleet.files.is_empty();
     let mut assumed = found.notes;
-    let policies = policies(args, found.policies, is_read, &mut assumed)?;
+    let policies = resolve_policies(args, found.policies, is_read, &mut assumed)?;
     let suspended = policies.values().filter(|policy| policy.settings.suspend);
     assumed.extend(suspended.map(|policy| format!("the policy {} is suspended, so it starts no rotations", policy.name)));
     let pausing = policies.values().filter(|policy| policy.settings.pause_while.is_some());
@@ -66,7 +66,7 @@ pub fn build(args: &ScenarioArgs<'_>, found: Found) -> Result<Scenario, String> 
              --show-managed-fields"
         )
     }));
-    let Fleet { mut pools, given, assumed } = fleet(args, found.objects, &policies, from, assumed)?;
+    let Fleet { mut pools, given, assumed } = build_fleet(args, found.objects, &policies, from, assumed)?;
     pools.iter_mut().for_each(|pool| pool.start = pool.start.filter(|_| args.what_if.provisioning.is_none()));
     for (flag, at) in [("--drift-at", args.what_if.drift_at), ("--bad-image-at", args.what_if.bad_image_at)] {
         if let Some(at) = at.filter(|at| !(from..until).contains(at)) {
@@ -94,25 +94,25 @@ pub fn build(args: &ScenarioArgs<'_>, found: Found) -> Result<Scenario, String> 
     };
     let first = first_opening(&scenario);
     let zone = scenario.zone();
-    scenario.model.no_capacity = args.what_if.fail_capacity.iter().flat_map(|when| when.stretches(from, until, zone, first)).collect();
-    scenario.outages = args.what_if.outage.iter().flat_map(|when| when.stretches(from, until, zone, first)).collect();
+    scenario.model.no_capacity = args.what_if.fail_capacity.iter().flat_map(|when| when.intervals(from, until, zone, first)).collect();
+    scenario.outages = args.what_if.outage.iter().flat_map(|when| when.intervals(from, until, zone, first)).collect();
     scenario.outages.sort_unstable();
     scenario.assumed.extend(scenario.expected_times());
     scenario.assumed.push(pod_start_times());
-    scenario.assumed.extend(what_ifs(args, &scenario));
+    scenario.assumed.extend(describe_what_ifs(args, &scenario));
     Ok(scenario)
 }
 
 /// Returns the policies to simulate, with the flags' overrides, and appends any assumptions to `assumed`.
 ///
 /// They come from the first of: `--policy`, `--window`, the objects that were read, and an example policy.
-fn policies(
+fn resolve_policies(
     args: &ScenarioArgs<'_>,
     read: BTreeMap<String, Policy>,
     is_read: bool,
     assumed: &mut Vec<String>,
 ) -> Result<BTreeMap<String, Policy>, String> {
-    let of_windows = |windows| whatif::under(windows).map(|policy| BTreeMap::from([(policy.name.clone(), policy)]));
+    let of_windows = |windows| whatif::policy_with_windows(windows).map(|policy| BTreeMap::from([(policy.name.clone(), policy)]));
     let mut policies = if !args.policy.policies.is_empty() {
         let policies = files::read(&args.policy.policies)?.policies;
         if policies.is_empty() {
@@ -126,7 +126,7 @@ fn policies(
     } else {
         let lead = if is_read { "there is no RotationPolicy in the input" } else { "the policy is an example" };
         assumed.push(format!("{lead}: every night 01:00-05:00 Europe/Berlin on every NodePool (--policy, --window)"));
-        of_windows(vec![whatif::window("daily 01:00-05:00 Europe/Berlin")?])?
+        of_windows(vec![whatif::parse_window("daily 01:00-05:00 Europe/Berlin")?])?
     };
     let has_new_image = args.what_if.drift_at.or(args.what_if.bad_image_at).is_some();
     if has_new_image && policies.contains_key(whatif::POLICY) && args.policy.policies.is_empty() {
@@ -155,7 +155,7 @@ fn policies(
 }
 
 /// Builds the fleet from `objects`, or an example fleet if there are none, together with the assumptions made.
-fn fleet(
+fn build_fleet(
     args: &ScenarioArgs<'_>,
     objects: Objects,
     policies: &BTreeMap<String, Policy>,
@@ -207,7 +207,7 @@ fn first_opening(scenario: &Scenario) -> Option<Time> {
 }
 
 /// Returns one line for each simulated what-if, such as insufficient capacity or missed passes.
-fn what_ifs(args: &ScenarioArgs<'_>, scenario: &Scenario) -> Vec<String> {
+fn describe_what_ifs(args: &ScenarioArgs<'_>, scenario: &Scenario) -> Vec<String> {
     let calendar = Calendar { now: scenario.from, zone: scenario.zone() };
     let show = |&(from, to): &(Time, Time)| calendar.time_range(from, to);
     let mut told = Vec::new();

@@ -4,7 +4,7 @@
 //! names.
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Step {
+pub struct NextStep {
     pub priority: Priority,
     /// The action, in whole sentences.
     pub text: String,
@@ -28,7 +28,7 @@ pub enum Detail {
     Command(String),
 }
 
-impl Step {
+impl NextStep {
     pub fn required(text: impl Into<String>) -> Self {
         Self { priority: Priority::Required, text: text.into(), details: Vec::new() }
     }

@@ -26,7 +26,7 @@ struct Typed {
 /// The forecast from 1 December for 9 days, unless these flags say otherwise. A value lasts until the next flag.
 pub fn told(flags: &str) -> Result<Forecast, String> {
     let line = format!("simulate --from 2026-12-01 --days 9 {flags}").replace(" --", "\n--");
-    forecast(&Typed::parse_from(line.lines().flat_map(|flag| flag.trim().splitn(2, ' '))).args, Found::default(), &|_| ())
+    forecast(&Typed::parse_from(line.lines().flat_map(|flag| flag.trim().splitn(2, ' '))).args, FleetInput::default(), &|_| ())
 }
 
 fn small(flags: &str) -> Forecast {
@@ -36,8 +36,8 @@ fn small(flags: &str) -> Forecast {
 pub const SCREEN: Screen = Screen { width: Some(80), height: None, color: false, headers: true };
 pub const PIPE: Screen = Screen { width: None, ..SCREEN };
 
-fn report(forecast: &Forecast) -> Report<'_> {
-    Report::for_simulate(forecast, &CommandLine::default())
+fn report(forecast: &Forecast) -> ForecastReport<'_> {
+    ForecastReport::for_simulate(forecast, &CommandLine::default())
 }
 
 /// The default output, in a pipe.
@@ -65,7 +65,7 @@ fn the_text_begins_with_the_answers() {
 #[test]
 fn the_wide_output_lists_the_nodepools_the_days_and_every_event() {
     let forecast = small("--pools 1 --nodes 2");
-    insta::assert_snapshot!(text::wide(&report(&forecast), PIPE) + &text::events(&forecast, PIPE));
+    insta::assert_snapshot!(text::wide(&report(&forecast), PIPE) + &text::events_table(&forecast, PIPE));
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn the_page_is_one_file_without_network_and_escapes_what_it_tells() {
 
 #[test]
 fn windows_and_times_are_read_as_people_write_them() {
-    let days = |text: &str| whatif::window(text).map(|entry| entry["days"].to_string());
+    let days = |text: &str| whatif::parse_window(text).map(|entry| entry["days"].to_string());
     assert_eq!(days("Wed,Sat 02:00-06:00 Europe/Berlin").unwrap(), r#"["Wed","Sat"]"#);
     assert_eq!(days("Fri-Mon 02:00-06:00").unwrap(), r#"["Fri-Mon"]"#);
     assert_eq!(days("daily 22:00-04:00 UTC").unwrap(), r#"["Mon-Sun"]"#);
@@ -122,8 +122,8 @@ fn windows_and_times_are_read_as_people_write_them() {
     assert_eq!(super::value_parsers::parse_time("2026-12-01").map(to_annotation), Ok("2026-12-01T00:00:00Z".into()));
     assert_eq!(super::value_parsers::parse_time("2026-12-01T01:00:00.5+01:00").map(to_annotation), Ok("2026-12-01T00:00:00Z".into()));
     assert!(super::value_parsers::parse_time("tomorrow").is_err());
-    assert!(whatif::outage("2026-12-02/2026-12-01").is_err());
-    assert!(whatif::hours("02:00").is_err());
+    assert!(whatif::parse_missed_passes("2026-12-02/2026-12-01").is_err());
+    assert!(whatif::parse_hours("02:00").is_err());
 }
 
 #[test]

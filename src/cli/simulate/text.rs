@@ -1,9 +1,9 @@
-//! Lays out a [`Report`] for the terminal.
+//! Lays out a [`ForecastReport`] for the terminal.
 
 use super::{
     comparison::{Comparison, Row},
-    report::{EXAMPLE, QUESTION, Report, WORKLOAD_COLUMNS, day},
-    step::{Detail, Step},
+    report::{EXAMPLE, ForecastReport, QUESTION, WORKLOAD_COLUMNS, row_label},
+    step::{Detail, NextStep},
 };
 use crate::{
     cli::screen::{Screen, Styled, Tone},
@@ -17,25 +17,25 @@ use crate::{
 const CODE: &str = "      ";
 
 /// Renders the default report: the verdict, comparison, next steps, warnings and assumptions.
-pub fn summary(report: &Report<'_>, screen: Screen) -> String {
+pub fn summary(report: &ForecastReport<'_>, screen: Screen) -> String {
     join(summary_sections(report, &[], screen))
 }
 
 /// Renders `-o wide`: the default report with more figures, and the findings, workloads, NodePools and days.
-pub fn wide(report: &Report<'_>, screen: Screen) -> String {
+pub fn wide(report: &ForecastReport<'_>, screen: Screen) -> String {
     let workloads = report.workloads().into_iter().map(|row| row.map(Styled::plain).into()).collect();
     let headers = WORKLOAD_COLUMNS.map(str::to_uppercase);
     let lists = [
         list("Findings and Events", &report.all_findings(), screen),
         screen.table(&headers.each_ref().map(String::as_str), workloads),
-        pools(report.forecast, screen),
-        days(report.forecast, screen),
+        pools_table(report.forecast, screen),
+        days_table(report.forecast, screen),
     ];
     join(summary_sections(report, &report.comparison.further_rows, screen).into_iter().chain(lists))
 }
 
 /// Renders each section of the default report, with `further_rows` appended to the comparison table.
-fn summary_sections(report: &Report<'_>, further_rows: &[Row], screen: Screen) -> [String; 5] {
+fn summary_sections(report: &ForecastReport<'_>, further_rows: &[Row], screen: Screen) -> [String; 5] {
     let example = report.forecast.is_example.then(|| Styled(EXAMPLE.into(), Tone::Warning));
     let Styled(verdict, tone) = &report.verdict;
     let head = example.into_iter().chain([Styled(format!("{QUESTION} {verdict}"), *tone), Styled::plain(report.scope())]);
@@ -65,7 +65,7 @@ fn comparison(Comparison { columns, rows, notes, .. }: &Comparison, further_rows
 }
 
 /// Renders the numbered next steps with their manifests and commands.
-fn steps(steps: &[Step], screen: Screen) -> String {
+fn steps(steps: &[NextStep], screen: Screen) -> String {
     let mut text = screen.paint("Next steps:", Tone::Strong) + if steps.is_empty() { " none.\n" } else { "\n" };
     for (number, step) in (1..).zip(steps) {
         let label = format!("{number}. ");
@@ -88,11 +88,11 @@ fn list(heading: &str, items: &[String], screen: Screen) -> String {
 }
 
 /// Renders the table of what happens each day or week: inside windows, outside them, and without noderotation.
-fn days(forecast: &Forecast, screen: Screen) -> String {
+fn days_table(forecast: &Forecast, screen: Screen) -> String {
     let row = |stretch: &Stretch| {
         let bad = if stretch.outside.is_empty() { Tone::Plain } else { Tone::Warning };
         vec![
-            Styled(day(forecast, stretch.day), Tone::Strong),
+            Styled(row_label(forecast, stretch.day), Tone::Strong),
             Styled(stretch.inside.to_text(), Tone::Good),
             Styled(stretch.outside.to_text(), bad),
             Styled(stretch.without.to_text(), Tone::Bad),
@@ -107,7 +107,7 @@ fn days(forecast: &Forecast, screen: Screen) -> String {
 }
 
 /// Renders the table of all events in the simulation with noderotation.
-pub fn events(forecast: &Forecast, screen: Screen) -> String {
+pub fn events_table(forecast: &Forecast, screen: Screen) -> String {
     let rows = forecast.timeline.iter().map(|entry| {
         vec![
             Styled::plain(forecast.zone.local(entry.at).format("%a %Y-%m-%d %H:%M:%S")),
@@ -121,13 +121,13 @@ pub fn events(forecast: &Forecast, screen: Screen) -> String {
 }
 
 /// Renders the table of NodePools with their counts of rotations, failures and expirations.
-fn pools(forecast: &Forecast, screen: Screen) -> String {
+fn pools_table(forecast: &Forecast, screen: Screen) -> String {
     let headers = ["NODEPOOL", "NODES", "POLICY", "ROTATED", "FALLBACK", "FAILED", "EXPIRED", "MISSED WINDOWS", "EXPIRED WITHOUT"];
     let row = |pool: &PoolForecast| {
         vec![
             Styled(pool.name.clone(), Tone::Strong),
             Styled::plain(pool.nodes),
-            governed(pool),
+            policy_cell(pool),
             Styled::plain(pool.outcomes.success),
             Styled::plain(pool.outcomes.fallback),
             Styled::count(pool.outcomes.failure, Tone::Warning),
@@ -140,7 +140,7 @@ fn pools(forecast: &Forecast, screen: Screen) -> String {
 }
 
 /// Returns the table cell with the NodePool's policy name, `none` or `conflict`.
-fn governed(pool: &PoolForecast) -> Styled {
+fn policy_cell(pool: &PoolForecast) -> Styled {
     match &pool.policy {
         Some(policy) => Styled::plain(policy),
         None if pool.conflict.is_empty() => Styled("none".into(), Tone::Bad),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::advice::{names, tenths};
+use super::advice::{drain_ratio_in_tenths, list_pools_where};
 use crate::{
     cli::screen::{Styled, Tone, counted},
     schedule::findings::Code,
@@ -15,15 +15,17 @@ use crate::{
 /// Returns the answer to "Is every node safe?", with the cause or the exceptions.
 pub fn verdict(forecast: &Forecast) -> Styled {
     let exceptions: BTreeSet<Exception> = forecast.pools.iter().flat_map(|pool| pool.verdict.exceptions.keys()).copied().collect();
-    let phrase = |kind: Exception| format!("{} ({})", exception(kind), names(forecast, |pool| pool.verdict.exceptions.contains_key(&kind)));
+    let phrase = |kind: Exception| {
+        format!("{} ({})", describe_exception(kind), list_pools_where(forecast, |pool| pool.verdict.exceptions.contains_key(&kind)))
+    };
     let left_out = (!forecast.left_out.is_empty()).then(|| "objects that were left out".to_owned());
     let exceptions = Vec::from_iter(exceptions.into_iter().map(phrase).chain(left_out.clone()));
     if forecast.has_left_out_all_nodes() {
         Styled("Unknown: all nodes were left out.".into(), Tone::Bad)
     } else if let Some(trouble) = forecast.pools.iter().find_map(|pool| pool.verdict.trouble) {
-        let pools = names(forecast, |pool| pool.verdict.trouble.map(cause) == Some(cause(trouble)));
+        let pools = list_pools_where(forecast, |pool| pool.verdict.trouble.map(describe_trouble) == Some(describe_trouble(trouble)));
         let left_out = if left_out.is_some() { ", and some objects were left out" } else { "" };
-        Styled(format!("No: {} in {pools}{left_out}.", cause(trouble)), Tone::Bad)
+        Styled(format!("No: {} in {pools}{left_out}.", describe_trouble(trouble)), Tone::Bad)
     } else if !exceptions.is_empty() {
         Styled(format!("Yes, except for {}.", exceptions.join(", and for ")), Tone::Warning)
     } else if forecast.needs_no_passes() {
@@ -34,7 +36,7 @@ pub fn verdict(forecast: &Forecast) -> Styled {
 }
 
 /// Describes why a NodePool is unsafe, without figures, so that NodePools with the same cause are listed together.
-fn cause(trouble: Trouble) -> &'static str {
+fn describe_trouble(trouble: Trouble) -> &'static str {
     match trouble {
         Trouble::DriftOutside(_) => "drifted nodes are replaced at any hour",
         Trouble::Expired(_) => "nodes expire",
@@ -46,7 +48,7 @@ fn cause(trouble: Trouble) -> &'static str {
 }
 
 /// Returns the noun phrase for an exception that follows "Yes, except for".
-fn exception(kind: Exception) -> &'static str {
+fn describe_exception(kind: Exception) -> &'static str {
     match kind {
         Exception::WorkloadNotBack => "a workload that doesn't recover after a drain",
         Exception::ForcedDrains => "drains that end by force",
@@ -60,15 +62,15 @@ fn exception(kind: Exception) -> &'static str {
 }
 
 /// Returns sentences that compare drains and outages with and without noderotation. Only the JSON output has them.
-pub fn cost(forecast: &Forecast) -> String {
-    drains(forecast) + &outages(forecast)
+pub fn describe_cost(forecast: &Forecast) -> String {
+    describe_drains(forecast) + &describe_outages(forecast)
 }
 
 /// Returns a sentence that compares the number of drains with and without noderotation.
-fn drains(forecast: &Forecast) -> String {
+fn describe_drains(forecast: &Forecast) -> String {
     let with = forecast.sum(|pool| pool.with.ended);
     let without = forecast.sum(|pool| pool.without.ended);
-    match tenths(forecast, with) {
+    match drain_ratio_in_tenths(forecast, with) {
         _ if with == without => format!("As many drains as without noderotation: {with}."),
         _ if with < without => format!("Fewer drains: {with} instead of {without}."),
         Some(tenths) => format!("{}.{} times the drains: {with} instead of {without}.", tenths / 10, tenths % 10),
@@ -77,7 +79,7 @@ fn drains(forecast: &Forecast) -> String {
 }
 
 /// Returns a sentence that compares the outages with and without noderotation, or an empty string if there are none.
-fn outages(forecast: &Forecast) -> String {
+fn describe_outages(forecast: &Forecast) -> String {
     let side = |fate: fn(&PoolForecast) -> &Fate| match forecast.sum(|pool| fate(pool).gaps.all()) {
         0 => "none".to_owned(),
         all => format!("{all} ({} outside the windows)", forecast.sum(|pool| fate(pool).gaps.outside)),

@@ -1,6 +1,6 @@
 //! Collects the warnings of a report: objects that were left out, and the findings and Events of the NodePools.
 
-use super::advice::{is_step, list};
+use super::advice::{is_step, list_pools};
 use crate::{
     api::events::{Kind, REASONS, Reason},
     cli::calendar::Calendar,
@@ -111,7 +111,7 @@ fn grouped<'a>(warnings: impl Iterator<Item = Warning<'a>>, calendar: Calendar) 
     }
     let line = |group: Vec<Warning<'_>>| {
         let (same, similar): (Vec<_>, Vec<_>) = group.iter().partition(|warning| warning.text == group[0].text);
-        let [same, similar] = [same, similar].map(|warnings| list(&Vec::from_iter(warnings.iter().map(|warning| warning.pool))));
+        let [same, similar] = [same, similar].map(|warnings| list_pools(&Vec::from_iter(warnings.iter().map(|warning| warning.pool))));
         let similar = if similar.is_empty() { similar } else { format!(" (similar in {similar})") };
         format!("{same}{similar}: {}", calendar.localize_timestamps(&group[0].text))
     };

@@ -22,7 +22,7 @@ pub const DAILY: &str = "Mon-Sun";
 
 /// The period during which a what-if applies.
 #[derive(Debug, Clone, PartialEq)]
-pub enum When {
+pub enum WhatIfPeriod {
     /// This long after the first window opens.
     For(TimeDelta),
     /// From the first time up to, but not including, the second.
@@ -32,48 +32,48 @@ pub enum When {
 }
 
 /// Parses a period written as `FROM/TO`. Returns `None` if the text has no slash.
-fn between(text: &str) -> Option<Result<When, String>> {
+fn parse_between(text: &str) -> Option<Result<WhatIfPeriod, String>> {
     let (from, to) = text.split_once('/')?;
     Some(match (value_parsers::parse_time(from), value_parsers::parse_time(to)) {
-        (Ok(from), Ok(to)) if from < to => Ok(When::Between(from, to)),
+        (Ok(from), Ok(to)) if from < to => Ok(WhatIfPeriod::Between(from, to)),
         (Ok(_), Ok(_)) => Err("TO must be later than FROM".into()),
         (Err(why), _) | (_, Err(why)) => Err(why.into()),
     })
 }
 
 /// Parses a number or percentage of nodes, for `--at-once` and `--max-surge`.
-pub fn at_once(text: &str) -> Result<Nodes, &'static str> {
+pub fn parse_node_count(text: &str) -> Result<Nodes, &'static str> {
     (read::AT_ONCE.read)(&text.into()).ok_or(read::AT_ONCE.message)
 }
 
 /// Parses the value of `--outage`: a duration such as `6h`, or `FROM/TO`.
-pub fn outage(text: &str) -> Result<When, String> {
+pub fn parse_missed_passes(text: &str) -> Result<WhatIfPeriod, String> {
     let advice = "must be a duration such as 6h, or FROM/TO with two dates or timestamps";
-    between(text).unwrap_or_else(|| value_parsers::parse_span(text).map(When::For).map_err(|_| advice.into()))
+    parse_between(text).unwrap_or_else(|| value_parsers::parse_span(text).map(WhatIfPeriod::For).map_err(|_| advice.into()))
 }
 
 /// Parses the value of `--fail-capacity`: daily hours such as `02:00-03:00` with an optional time zone, or `FROM/TO`.
-pub fn hours(text: &str) -> Result<When, String> {
-    if let Some(when) = between(text).filter(|_| !text.contains(' ')) {
+pub fn parse_hours(text: &str) -> Result<WhatIfPeriod, String> {
+    if let Some(when) = parse_between(text).filter(|_| !text.contains(' ')) {
         return when;
     }
     let advice = || "must be hours such as 02:00-03:00 or \"02:00-03:00 Europe/Berlin\", or FROM/TO with two timestamps".to_owned();
     let entry = value_parsers::window::parse_window(&format!("daily {text}")).map_err(|_| advice())?;
     let has_zone = text.split_whitespace().last().is_some_and(|word| word.starts_with(char::is_alphabetic));
-    let policy = under(vec![entry])?;
+    let policy = policy_with_windows(vec![entry])?;
     let window = policy.settings.windows.into_iter().next().ok_or_else(advice)?;
-    Ok(When::Daily(Box::new(window), has_zone))
+    Ok(WhatIfPeriod::Daily(Box::new(window), has_zone))
 }
 
 /// Parses and validates a `--window` such as `Wed,Sat 02:00-06:00 Europe/Berlin`, and returns it as an entry of
 /// `maintenanceWindows`.
-pub fn window(text: &str) -> Result<Value, String> {
+pub fn parse_window(text: &str) -> Result<Value, String> {
     let entry = value_parsers::window::parse_window(text)?;
-    under(vec![entry.clone()]).map(|_| entry)
+    policy_with_windows(vec![entry.clone()]).map(|_| entry)
 }
 
 /// Builds a policy with these windows that selects every NodePool. The error lists each invalid field.
-pub fn under(windows: Vec<Value>) -> Result<Policy, String> {
+pub fn policy_with_windows(windows: Vec<Value>) -> Result<Policy, String> {
     let object = json!({
         "metadata": {"name": POLICY, "uid": POLICY, "generation": 1},
         "spec": {"nodePoolSelector": {}, "maintenanceWindows": windows, "surge": {"readyTimeout": "20m"}},
@@ -87,10 +87,10 @@ pub fn under(windows: Vec<Value>) -> Result<Policy, String> {
     if problems.is_empty() { Ok(policy) } else { Err(problems.join("; ")) }
 }
 
-impl When {
+impl WhatIfPeriod {
     /// Returns the start and end of each period in which the what-if applies, in order. Daily periods are limited to
     /// those that overlap `from..until`.
-    pub fn stretches(&self, from: Time, until: Time, zone: Zone, first_opening: Option<Time>) -> Vec<(Time, Time)> {
+    pub fn intervals(&self, from: Time, until: Time, zone: Zone, first_opening: Option<Time>) -> Vec<(Time, Time)> {
         match self {
             Self::For(span) => {
                 let begin = first_opening.unwrap_or(from);

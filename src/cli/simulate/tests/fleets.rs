@@ -93,7 +93,7 @@ fn no_node_expires_in_short_blackouts_if_the_windows_before_them_have_room() {
         };
         let spec = json!({
             "nodePoolSelector": {}, "surge": {"readyTimeout": "20m"}, "blackouts": (0..months).map(month_end).collect::<Value>(),
-            "maintenanceWindows": [super::whatif::window("daily 01:00-05:00 Europe/Berlin").unwrap()],
+            "maintenanceWindows": [super::whatif::parse_window("daily 01:00-05:00 Europe/Berlin").unwrap()],
         });
         let policy =
             json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "books"}, "spec": spec});
@@ -159,7 +159,7 @@ fn a_node_with_protected_jobs_goes_when_its_last_job_has_ended() {
 fn pods_that_request_a_device_which_their_node_lacks_delay_no_rotation() {
     let requests = |requests: Value| move |pod: &mut Value| pod["spec"]["containers"][0]["resources"]["requests"] = requests.clone();
     // These Pods never come back, and would hold their nodes.
-    let windows = [super::whatif::window("daily 01:00-05:00 Europe/Berlin").unwrap()];
+    let windows = [super::whatif::parse_window("daily 01:00-05:00 Europe/Berlin").unwrap()];
     let spec = json!({"nodePoolSelector": {}, "maintenanceWindows": windows, "surge": {"settleTimeout": "0s"}});
     let policy = json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "nights"}, "spec": spec});
     let fate = |odd: usize| {

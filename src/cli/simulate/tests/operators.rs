@@ -141,7 +141,7 @@ fn two_pools_of_one_name_are_an_error_unless_they_are_equal() {
 fn a_dump_without_field_managers_is_named_where_they_matter() {
     let mut web = pool("web", &life(), [10]);
     web[0]["metadata"]["resourceVersion"] = json!("7");
-    let windows = [super::whatif::window("daily 01:00-05:00 Europe/Berlin").unwrap()];
+    let windows = [super::whatif::parse_window("daily 01:00-05:00 Europe/Berlin").unwrap()];
     let is_named = |holds_drift: bool| {
         let spec = json!({"nodePoolSelector": {}, "maintenanceWindows": windows, "driftInWindows": holds_drift});
         let policy =

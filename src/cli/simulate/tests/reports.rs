@@ -10,7 +10,7 @@ use super::{
 
 /// The numbers of this class in one panel of the picture, from left to right.
 fn numbers_in(forecast: &Forecast, panel: usize, class: &str) -> Vec<usize> {
-    let picture = picture::file(forecast);
+    let picture = picture::svg_file(forecast);
     let panel = picture.split(r#"<tspan class="name">"#).nth(panel + 1).unwrap();
     let tag = format!(r#"<text class="{class}" y=""#);
     panel.split(&tag).skip(1).map(|rest| rest.split(['>', '<']).nth(1).unwrap().parse().unwrap()).collect()
@@ -22,7 +22,7 @@ fn drains_that_overlap_share_a_marker_with_their_number_and_the_workloads_that_t
     // Two nodes expire in the same minute, and the third a day later.
     let forecast = forecast(&[pool("web", &life(), [324, 324, 300]), singles, budget("maxUnavailable", 1)], "1");
     assert_eq!((numbers_in(&forecast, 0, "drains"), numbers_in(&forecast, 0, "outages")), (vec![2], vec![4]));
-    let picture = picture::file(&forecast);
+    let picture = picture::svg_file(&forecast);
     assert!(picture.contains("Today: 2 drains, 2 outside windows, up to 2 at once. 4 outages, up to 3 per drain."), "{picture}");
     assert!(picture.contains("web-0, Tue 1 Dec 13:00: 3 workloads down\nweb-1, Tue 1 Dec 13:00: 1 workload down"), "{picture}");
 }
@@ -30,7 +30,7 @@ fn drains_that_overlap_share_a_marker_with_their_number_and_the_workloads_that_t
 #[test]
 fn the_picture_marks_forced_drains_and_cuts_windows_at_midnight() {
     let forecast = small("--days 4 --max-unavailable 0 --window daily 22:00-04:00 Europe/Berlin");
-    let picture = picture::file(&forecast);
+    let picture = picture::svg_file(&forecast);
     let forced = forecast.sum(|pool| pool.with.forced + pool.without.forced);
     assert!(forced > 0 && picture.matches(r##"<use href="#forced"/>"##).count() == forced, "{picture}");
     assert!(picture.contains(r#"y="0" width="132" height="40""#) && picture.contains(r#"y="220" width="132" height="20""#), "{picture}");

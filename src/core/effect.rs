@@ -159,7 +159,7 @@ pub fn apply(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
 
 /// Returns the request for a dry run before the rotation has begun. It is like [`apply`], except that a NodeClaim need
 /// not be `draining` for its deletion to be tried.
-pub fn rehearse(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
+pub fn apply_for_dry_run(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
     match (effect, fresh) {
         (Effect::Claim(_, ClaimWrite::Delete { uid }), Some(Fresh::NodeClaim(claim)))
             if claim.metadata.uid == *uid && !claim.metadata.is_deleting() =>
@@ -213,4 +213,9 @@ impl fmt::Display for Effect {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.describe().0)
     }
+}
+
+#[deprecated = "renamed to `apply_for_dry_run`"]
+pub fn rehearse(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
+    apply_for_dry_run(effect, fresh, pass)
 }

@@ -97,7 +97,7 @@ pub enum Need {
     /// The result of a query to Prometheus.
     Query(String),
     /// Whether the API server would agree to a write, asked by server-side dry run.
-    Rehearsal(Rehearsal),
+    Rehearsal(DryRun),
 }
 
 impl fmt::Display for Need {
@@ -125,23 +125,23 @@ impl fmt::Display for Need {
 
 /// A write to try as a dry run before anything is changed. Two are equal if they have the same object and verb.
 #[derive(Debug, Clone)]
-pub struct Rehearsal(pub Effect);
+pub struct DryRun(pub Effect);
 
-impl PartialEq for Rehearsal {
+impl PartialEq for DryRun {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Rehearsal {}
+impl Eq for DryRun {}
 
-impl PartialOrd for Rehearsal {
+impl PartialOrd for DryRun {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Rehearsal {
+impl Ord for DryRun {
     fn cmp(&self, other: &Self) -> Ordering {
         let key = |Self(write): &Self| (write.target(), matches!(write, Effect::Claim(_, ClaimWrite::Delete { .. })));
         key(self).cmp(&key(other))
@@ -226,7 +226,7 @@ pub struct Facts {
     pub claim_events: BTreeMap<&'static str, BTreeMap<String, String>>,
     /// By query. A failure is a result, too.
     pub queries: BTreeMap<String, QueryResult>,
-    pub rehearsals: BTreeMap<Rehearsal, Answer>,
+    pub rehearsals: BTreeMap<DryRun, Answer>,
     /// The facts that couldn't be read, with the reason. A node or NodePool that needs one can't be evaluated.
     pub failed: BTreeMap<Need, Unread>,
 }
@@ -382,8 +382,8 @@ impl View {
     }
 
     /// Returns the API server's answer to a dry run of this write.
-    pub fn rehearsal(&self, effect: Effect) -> Result<&Answer, Missing> {
-        let rehearsal = Rehearsal(effect);
+    pub fn dry_run(&self, effect: Effect) -> Result<&Answer, Missing> {
+        let rehearsal = DryRun(effect);
         self.facts.rehearsals.get(&rehearsal).ok_or_else(|| Missing::one(Need::Rehearsal(rehearsal)))
     }
 }
@@ -418,5 +418,15 @@ impl Missing {
             }
         }
         if missing.0.is_empty() { Ok(known) } else { Err(missing) }
+    }
+}
+
+#[deprecated = "renamed to `DryRun`"]
+pub use DryRun as Rehearsal;
+
+impl View {
+    #[deprecated = "renamed to `dry_run`"]
+    pub fn rehearsal(&self, effect: Effect) -> Result<&Answer, Missing> {
+        self.dry_run(effect)
     }
 }

@@ -14,7 +14,7 @@ use super::{
     execute::{Mode, parse_object, read, request, without_label},
 };
 use crate::{
-    effect::{Effect, Fresh, Target, Verdict, rehearse as judge},
+    effect::{Effect, Fresh, Target, Verdict, apply_for_dry_run as judge},
     view::Answer,
 };
 
@@ -23,7 +23,7 @@ const TRIES: u32 = 3;
 
 /// Checks with a dry run whether the API server would accept an effect of the pass with ID `pass`. A `known` copy of
 /// the object saves a read. If that copy is stale, the dry run conflicts and the object is read again.
-pub async fn rehearse(api: &Api, pass: &str, effect: &Effect, mut known: Option<Fresh>) -> Answer {
+pub async fn dry_run(api: &Api, pass: &str, effect: &Effect, mut known: Option<Fresh>) -> Answer {
     let target = effect.target();
     let mut last = String::new();
     for tried in 0..TRIES {

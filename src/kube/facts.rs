@@ -12,7 +12,7 @@ use k8s_openapi::api::{events::v1::Event, policy::v1::PodDisruptionBudget};
 
 use super::{
     call::Api,
-    dry_run::rehearse,
+    dry_run::dry_run,
     execute,
     limits::estimate_memory,
     list::{List, Listed},
@@ -172,7 +172,7 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
             Box::new(|facts| drop(facts.volumes.insert((namespace, claim), found)))
         }
         Need::Rehearsal(write) => {
-            let answer = rehearse(api, pass, &write.0, view.copy_of(&write.0.target())).await;
+            let answer = dry_run(api, pass, &write.0, view.copy_of(&write.0.target())).await;
             Box::new(|facts| drop(facts.rehearsals.insert(write, answer)))
         }
         Need::ClaimEvents(reason) => {

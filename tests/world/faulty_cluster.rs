@@ -23,7 +23,7 @@ use noderotation::{
         time::{Time, later},
     },
     cluster::{Cluster, Failure},
-    effect::{Effect, Fresh, Outcome, PlaceholderWrite, Verdict, apply, rehearse},
+    effect::{Effect, Fresh, Outcome, PlaceholderWrite, Verdict, apply, apply_for_dry_run},
     pass::{PassReport, carry_out, decide_with_facts},
     policy::Policy,
     rotation::{
@@ -260,7 +260,7 @@ impl FaultyCluster {
 
     /// The effect with the placeholder that admission makes of the one it creates.
     fn admitted(&self, effect: &Effect, world: &World) -> Result<Effect, (u16, String)> {
-        let verdict = rehearse(effect, world.fresh(&effect.target()).as_ref(), "nobody");
+        let verdict = apply_for_dry_run(effect, world.fresh(&effect.target()).as_ref(), "nobody");
         if let Some(refusal) = self.refusal.as_ref().filter(|refusal| writes(&verdict) && (refusal.meets)(effect)) {
             return Err((refusal.status, WORDS.into()));
         }

@@ -164,7 +164,7 @@ fn find_obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'
     if let Some(abandonment) = recently_abandoned(context, claim, opted).filter(|_| may_abandon) {
         return abandoned(&abandonment.describe());
     }
-    match context.config.rehearse.then(|| context.view.rehearsal(opted.roll_out(context.now))).transpose()? {
+    match context.config.rehearse.then(|| context.view.dry_run(opted.roll_out(context.now))).transpose()? {
         Some(Answer::Refused { status, words }) => {
             let why = format!("the API server rejected a dry run of the update ({status}): {words}");
             if may_abandon { abandoned(&why) } else { passing(&why) }
@@ -316,7 +316,7 @@ pub fn is_any_rejected(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
 
 /// Returns whether this pass has seen the API server reject the dry run of this rollout.
 fn is_rejected(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> bool {
-    matches!(context.view.rehearsal(opted.roll_out(context.now)), Ok(Answer::Refused { .. }))
+    matches!(context.view.dry_run(opted.roll_out(context.now)), Ok(Answer::Refused { .. }))
 }
 
 /// Returns the message of the node's [`hold`], if it has one.

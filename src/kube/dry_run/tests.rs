@@ -9,7 +9,7 @@ use crate::{
     cluster::Cluster,
     effect::{ClaimWrite, Fresh, NodeWrite, PlaceholderWrite},
     kube::tests::{at, put_first, server, terms, times},
-    view::{Need, Rehearsal, View},
+    view::{DryRun, Need, View},
 };
 
 const CLAIM: &str = "/apis/karpenter.sh/v1/nodeclaims/c1";
@@ -53,7 +53,7 @@ fn assert_unknown(answer: Answer, words: &str) {
 /// The answer of a session that does not hold the Lease.
 async fn answer(fake: &ApiServer, effect: Effect, mut view: View) -> Answer {
     let session = crate::kube::session::Session::begin(fake.client(), terms());
-    let rehearsal = Rehearsal(effect);
+    let rehearsal = DryRun(effect);
     session.read(&mut view, &BTreeSet::from([Need::Rehearsal(rehearsal.clone())])).await;
     assert_eq!(view.facts.failed, std::collections::BTreeMap::new(), "a rehearsal never fails a pool");
     view.facts.rehearsals.remove(&rehearsal).unwrap()

@@ -25,7 +25,7 @@ pub fn check_rotation<'a>(
     }
     let name = &claim.metadata.name;
     let writes = writes.into_iter().cloned().chain([delete(claim)]);
-    let answers = Missing::all(writes.map(|write| Ok((context.view.rehearsal(write.clone())?, write))))?;
+    let answers = Missing::all(writes.map(|write| Ok((context.view.dry_run(write.clone())?, write))))?;
     let refused = |event| Ok(Err(Blocker::of_event(BlockerCode::Refused, event)));
     for (answer, write) in answers {
         if let Answer::Refused { status, words } = answer {
@@ -74,7 +74,7 @@ fn deletion_rejection<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Resul
     if !context.config.rehearse {
         return Ok(None);
     }
-    match context.view.rehearsal(delete(claim))? {
+    match context.view.dry_run(delete(claim))? {
         Answer::Refused { status, words } => Ok(Some((*status, words))),
         Answer::Agreed { .. } | Answer::Unknown(_) => Ok(None),
     }

@@ -121,7 +121,7 @@ fn is_rejected_for_abort(context: &PoolContext<'_>, claim: &NodeClaim, writes: &
     if !context.config.rehearse || !context.is_aborted(&claim.metadata.name) {
         return Ok(false);
     }
-    let answers = Missing::all(writes.iter().map(|planned| context.view.rehearsal(planned.effect.clone())))?;
+    let answers = Missing::all(writes.iter().map(|planned| context.view.dry_run(planned.effect.clone())))?;
     Ok(answers.iter().any(|answer| matches!(answer, Answer::Refused { .. })))
 }
 

@@ -132,7 +132,7 @@ fn read_cluster(_: &InitArgs) -> Result<FleetInput, ExitCode> {
 
 /// Searches for the least disruptive safe policies, and forecasts them. If none is safe, it also searches for better
 /// windows. The error describes invalid input.
-fn generate(args: &InitArgs, found: FleetInput, progress: candidate::Progress<'_>) -> Result<InitResult, String> {
+fn generate(args: &InitArgs, found: FleetInput, progress: candidate::SearchProgress<'_>) -> Result<InitResult, String> {
     progress("Reading the objects");
     let found = files::read_or(&args.cluster.fleet.files, found)?;
     if found.objects.is_empty() {

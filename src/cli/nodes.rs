@@ -27,7 +27,7 @@ mod model;
 mod replaced;
 mod show;
 
-use model::Nodes;
+use model::NodeList;
 
 /// Show each node's age and AMI, and when it will be replaced
 ///
@@ -93,10 +93,10 @@ async fn nodes(args: &NodesArgs, reached: &Connection) -> Result<ExitCode, Comma
     }
     let replaced = args.name.as_deref().map(|name| replaced::find(&view, name)).unwrap_or_default();
     let only = match args.name.as_deref() {
-        None => Only::default(),
-        Some(name) => match (Only::find(&view, name), replaced.first()) {
+        None => NodeFilter::default(),
+        Some(name) => match (NodeFilter::find(&view, name), replaced.first()) {
             (Some(only), _) => only,
-            (None, Some(gone)) => Only { pool: Some(gone.pool.clone()), claim: Some(gone.claim.clone()) },
+            (None, Some(gone)) => NodeFilter { pool: Some(gone.pool.clone()), claim: Some(gone.claim.clone()) },
             (None, None) => return Err(replaced::not_found(&view, name, session.now()).into()),
         },
     };
@@ -107,7 +107,7 @@ async fn nodes(args: &NodesArgs, reached: &Connection) -> Result<ExitCode, Comma
     let depth = |_: &str| only.claim.as_deref().map_or(Depth::All, Depth::Only);
     let mut forecasts = forecast::read(reached, &mut look, &config, depth).await;
     slow_drains::read_blocking_pods(reached, &mut look, &config, &mut forecasts).await;
-    let mut nodes = Nodes::of(&look, forecasts, &only, args.max_age);
+    let mut nodes = NodeList::new(&look, forecasts, &only, args.max_age);
     nodes.replaced = replaced;
     let is_governed = look.decision.steps.values().any(|step| step.assessment.governed);
     nodes.without_passes = missed_passes_warning(&lease, look.now, config.cadence, nodes.calendar).filter(|_| is_governed);
@@ -118,7 +118,7 @@ async fn nodes(args: &NodesArgs, reached: &Connection) -> Result<ExitCode, Comma
     })
 }
 
-fn render(nodes: &Nodes, format: Format, screen: Screen) -> String {
+fn render(nodes: &NodeList, format: Format, screen: Screen) -> String {
     match format {
         Format::Table => show::table(nodes, false, screen),
         Format::Wide => show::table(nodes, true, screen),
@@ -131,12 +131,12 @@ fn render(nodes: &Nodes, format: Format, screen: Screen) -> String {
 
 /// The filter that the NAME argument sets. The default selects all nodes.
 #[derive(Default)]
-struct Only {
+struct NodeFilter {
     pool: Option<String>,
     claim: Option<String>,
 }
 
-impl Only {
+impl NodeFilter {
     fn find(view: &View, name: &str) -> Option<Self> {
         let is_named = |claim: &&NodeClaim| claim.metadata.name == name || claim.node() == Some(name);
         match view.claims.values().map(|claim| &**claim).find(is_named) {

@@ -86,7 +86,7 @@ pub(super) struct ClusterArgs {
     // Before `connection`, which takes its flags out of the matches.
     #[cfg(feature = "cluster")]
     #[command(flatten)]
-    target: target::Target,
+    target: target::ForecastTarget,
 
     #[cfg(feature = "cluster")]
     #[command(flatten)]

@@ -69,13 +69,13 @@ enum QueryResponse {
 #[serde(tag = "resultType", content = "result", rename_all = "lowercase")]
 enum Data {
     #[serde(alias = "matrix")]
-    Vector(Vec<Series>),
+    Vector(Vec<QuerySeries>),
     #[serde(alias = "string")]
     Scalar(IgnoredAny),
 }
 
 #[derive(Deserialize)]
-struct Series {
+struct QuerySeries {
     metric: BTreeMap<String, String>,
 }
 
@@ -159,7 +159,7 @@ fn parse_response(status: StatusCode, body: &[u8]) -> Result<QueryResult, String
         return Err("the query returns a scalar or string, which is never empty: it must select series".into());
     };
     if !series.is_empty() {
-        let names: BTreeSet<&str> = series.iter().filter_map(Series::name).collect();
+        let names: BTreeSet<&str> = series.iter().filter_map(QuerySeries::name).collect();
         return Ok(QueryResult::Found { series: series.len(), names: excerpt(&first_of(names, NAMED, [", "; 2])) });
     }
     // Thanos and remote reads return a warning if a store is down. Warnings about the PromQL itself don't mean missing
@@ -170,7 +170,7 @@ fn parse_response(status: StatusCode, body: &[u8]) -> Result<QueryResult, String
     }
 }
 
-impl Series {
+impl QuerySeries {
     /// Returns the series' alert name or metric name. Other labels are kept out of Events, which more people may be
     /// able to read than Prometheus.
     fn name(&self) -> Option<&str> {

@@ -30,7 +30,7 @@ const DAYS: (i64, i64) = (30, 70);
 const IMAGE_DAYS: (i64, i64) = (3, 30);
 
 /// A callback that displays a line of progress.
-pub type Progress<'a> = &'a (dyn Fn(&str) + Sync);
+pub type SearchProgress<'a> = &'a (dyn Fn(&str) + Sync);
 
 /// A candidate's policies, the NodePool changes that they need, and their forecast results.
 pub struct EvaluatedCandidate {
@@ -81,14 +81,14 @@ struct SimulatedScenario {
 
 impl SimulatedScenario {
     /// Simulates the scenario with noderotation, and summarizes it as a forecast.
-    fn play(scenario: Scenario, progress: Progress<'_>) -> Self {
+    fn play(scenario: Scenario, progress: SearchProgress<'_>) -> Self {
         let played = play_with_progress(&scenario, progress);
         Self { forecast: scenario.one_sided_forecast(played.clone()), scenario, played }
     }
 }
 
 /// Simulates the scenario with noderotation, and reports each day to `progress`.
-pub fn play_with_progress(scenario: &Scenario, progress: Progress<'_>) -> Vec<Played> {
+pub fn play_with_progress(scenario: &Scenario, progress: SearchProgress<'_>) -> Vec<Played> {
     let days = (scenario.until - scenario.from).num_days();
     let on_day = |day: usize| progress(&format!("day {day} of {days}"));
     on_day(0);
@@ -96,7 +96,12 @@ pub fn play_with_progress(scenario: &Scenario, progress: Progress<'_>) -> Vec<Pl
 }
 
 /// Generates the policies for `chosen`, forecasts them with and without a new node image, and scores each NodePool.
-pub fn evaluate(fleet: &Scenario, chosen: &[Chosen], wish: &PolicyInput, progress: Progress<'_>) -> Result<EvaluatedCandidate, String> {
+pub fn evaluate(
+    fleet: &Scenario,
+    chosen: &[Chosen],
+    wish: &PolicyInput,
+    progress: SearchProgress<'_>,
+) -> Result<EvaluatedCandidate, String> {
     let policies = policies::generate(&Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool)), chosen, wish);
     let mut scenario = Scenario { policies: policies.iter().map(parse_policy).collect::<Result<_, _>>()?, ..fleet.clone() };
     let resume = |policy: &mut Policy| std::mem::take(&mut policy.settings.suspend).then(|| policy.name.clone());

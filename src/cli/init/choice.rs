@@ -24,7 +24,7 @@ const AT_ONCE_PERCENTAGES: [u8; 3] = [10, 25, 50];
 
 /// The settings that distinguish the generated policies. NodePools with equal settings share a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Choice {
+pub struct MethodChoice {
     pub drift: Setting,
     pub concurrency: Concurrency,
 }
@@ -50,7 +50,7 @@ pub enum NoPlaceholderReason {
 /// A choice for one NodePool, with the facts that its policy is written from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Chosen {
-    pub choice: Choice,
+    pub choice: MethodChoice,
     pub why: Option<NoPlaceholderReason>,
     /// The needed and the highest acceptable `minRotationChances`. Only set for placeholders.
     pub chances: Option<Chances>,
@@ -63,7 +63,7 @@ pub fn settings_to_try(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
     let (pool, nodes) = (&*spec.pool, spec.size());
     let drift = drift::recommended_setting(pool, ReplacementMethod::Placeholder);
     let Some(policy) = policy.filter(|_| pool.spec.replicas.is_none()) else {
-        return vec![Chosen { choice: Choice { drift, concurrency: Concurrency::MaxSurge(1) }, why: None, chances: None }];
+        return vec![Chosen { choice: MethodChoice { drift, concurrency: Concurrency::MaxSurge(1) }, why: None, chances: None }];
     };
     let settings = Settings { replace_drifted: drift == Setting::ReplaceDrifted, ..policy.settings.clone() };
     let on = PoolCheck::of(&settings, schedule, pool, nodes, derivation);
@@ -74,8 +74,11 @@ pub fn settings_to_try(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
     let useful = || MAX_SURGES.into_iter().filter(|slots| *slots as usize <= nodes.max(1));
     let within_budget = useful().rfind(|slots| *slots as usize <= general_budget(pool, nodes)).unwrap_or(1);
     let first = on.needed_surge().unwrap_or(within_budget).min(within_budget);
-    let chosen =
-        |slots| Chosen { choice: Choice { drift, concurrency: Concurrency::MaxSurge(slots) }, why: None, chances: Some(on.chances(slots)) };
+    let chosen = |slots| Chosen {
+        choice: MethodChoice { drift, concurrency: Concurrency::MaxSurge(slots) },
+        why: None,
+        chances: Some(on.chances(slots)),
+    };
     useful().filter(|slots| *slots >= first).map(chosen).collect()
 }
 
@@ -112,14 +115,14 @@ fn at_once_settings(pool: &NodePool, nodes: usize, needed: usize, why: NoPlaceho
     // Users can't raise the budgets of a built-in NodePool.
     let shares = if drift::is_built_in(pool) { &AT_ONCE_PERCENTAGES[..1] } else { &AT_ONCE_PERCENTAGES };
     let first = shares.iter().position(|share| Nodes::Percent(*share).count_in(nodes) >= needed).unwrap_or(shares.len() - 1);
-    let choice = |share: &u8| Choice {
+    let choice = |share: &u8| MethodChoice {
         drift: drift::recommended_setting(pool, ReplacementMethod::Karpenter),
         concurrency: Concurrency::AtOnce(*share),
     };
     shares[first..].iter().map(|share| Chosen { choice: choice(share), why: Some(why), chances: None }).collect()
 }
 
-impl Choice {
+impl MethodChoice {
     /// Returns whether placeholders or Karpenter replace the nodes.
     pub fn method(self) -> ReplacementMethod {
         match self.concurrency {

@@ -8,7 +8,7 @@ use chrono::TimeDelta;
 use serde_json::{Value, json};
 
 use super::{
-    choice::{Choice, Chosen, Concurrency, NoPlaceholderReason},
+    choice::{Chosen, Concurrency, MethodChoice, NoPlaceholderReason},
     preserved_fields::{self, PreservedFields, format_days},
 };
 use crate::{
@@ -49,14 +49,14 @@ pub struct GeneratedPolicy {
 pub fn generate(pools: &[&NodePool], chosen: &[Chosen], wish: &PolicyInput) -> Vec<GeneratedPolicy> {
     // No selector can tell the built-in NodePools apart, so they share the fastest setting among them.
     let built_in = chosen.iter().map(|chosen| chosen.choice).filter(|choice| choice.drift == Setting::None).max();
-    let mut groups: BTreeMap<Choice, Vec<(&NodePool, &Chosen)>> = BTreeMap::new();
+    let mut groups: BTreeMap<MethodChoice, Vec<(&NodePool, &Chosen)>> = BTreeMap::new();
     for (pool, chosen @ Chosen { choice, .. }) in pools.iter().zip(chosen) {
         groups.entry(built_in.filter(|_| choice.drift == Setting::None).unwrap_or(*choice)).or_default().push((pool, chosen));
     }
     let own = groups.iter().filter(|(choice, _)| choice.drift != Setting::None);
     let of_most_pools = own.max_by_key(|(_, group)| group.len()).map(|(choice, _)| choice);
     let widest = groups.keys().find(|choice| choice.drift == Setting::ReplaceDrifted).or(of_most_pools).copied();
-    let written = |(choice, group): (&Choice, &Vec<(&NodePool, &Chosen)>)| {
+    let written = |(choice, group): (&MethodChoice, &Vec<(&NodePool, &Chosen)>)| {
         let (name, members) = (choice.policy_name(widest == Some(*choice)), Vec::from_iter(group.iter().map(|(pool, _)| *pool)));
         let names = Vec::from_iter(members.iter().map(|pool| pool.metadata.name.clone()));
         let selector = if widest == Some(*choice) {
@@ -156,7 +156,11 @@ fn drift_yaml(setting: Setting) -> &'static str {
 }
 
 /// Renders the `surge` section of a policy.
-fn surge_yaml(Choice { drift, concurrency: pace }: Choice, reasons: &BTreeSet<NoPlaceholderReason>, kept: &PreservedFields) -> String {
+fn surge_yaml(
+    MethodChoice { drift, concurrency: pace }: MethodChoice,
+    reasons: &BTreeSet<NoPlaceholderReason>,
+    kept: &PreservedFields,
+) -> String {
     let others = kept_lines(&kept.surge, "    ");
     // A static NodePool is never rotated, so it needs no `surge` section.
     if (drift, pace) == (Setting::DriftInWindows, Concurrency::MaxSurge(1)) && others.is_empty() {

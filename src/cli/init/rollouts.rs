@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::candidate::{EvaluatedCandidate, Progress, play_with_progress};
+use super::candidate::{EvaluatedCandidate, SearchProgress, play_with_progress};
 use crate::world::{history::Remedy, scenario::forecast::Forecast};
 
 /// The optional step of enabling rollouts, with the number of outages before and after.
@@ -24,7 +24,10 @@ pub struct RolloutComparison {
 
 /// Runs another forecast with rollouts enabled, and returns the comparison. Returns `None` if rollouts would prevent no
 /// outage, or are already enabled.
-pub fn compare(EvaluatedCandidate { scenario, played, .. }: &EvaluatedCandidate, progress: Progress<'_>) -> Option<RolloutComparison> {
+pub fn compare(
+    EvaluatedCandidate { scenario, played, .. }: &EvaluatedCandidate,
+    progress: SearchProgress<'_>,
+) -> Option<RolloutComparison> {
     let before = scenario.one_sided_forecast(played.clone());
     let served = before.gaps.iter().filter(|gaps| gaps.kind == "Deployment" && gaps.remedy != Remedy::Replica);
     let wanted = BTreeSet::from_iter(served.clone().map(|gaps| gaps.namespace.clone()));

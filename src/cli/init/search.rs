@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::{
-    candidate::{EvaluatedCandidate, Progress, Score, evaluate},
+    candidate::{EvaluatedCandidate, Score, SearchProgress, evaluate},
     choice::{self, Chosen, Concurrency},
     policies::PolicyInput,
 };
@@ -38,12 +38,12 @@ struct PoolSearch {
 struct CandidateCache<'a> {
     fleet: &'a Scenario,
     wish: &'a PolicyInput,
-    progress: Progress<'a>,
+    progress: SearchProgress<'a>,
     evaluated: Vec<(Vec<Chosen>, EvaluatedCandidate)>,
 }
 
 /// Raises each NodePool's concurrency until that no longer helps, and returns the best policies with their forecast.
-pub fn find_best(fleet: &Scenario, wish: &PolicyInput, progress: Progress<'_>) -> Result<EvaluatedCandidate, String> {
+pub fn find_best(fleet: &Scenario, wish: &PolicyInput, progress: SearchProgress<'_>) -> Result<EvaluatedCandidate, String> {
     let mut tries = CandidateCache { fleet, wish, progress, evaluated: Vec::new() };
     let mut searches = initial_searches(fleet, wish)?;
     loop {
@@ -62,7 +62,7 @@ pub fn find_best(fleet: &Scenario, wish: &PolicyInput, progress: Progress<'_>) -
 
 /// Returns whether the fleet is safe under the initial settings or the fastest ones. It evaluates at most two
 /// candidates.
-pub fn is_any_safe(fleet: &Scenario, wish: &PolicyInput, progress: Progress<'_>) -> Result<bool, String> {
+pub fn is_any_safe(fleet: &Scenario, wish: &PolicyInput, progress: SearchProgress<'_>) -> Result<bool, String> {
     let mut tries = CandidateCache { fleet, wish, progress, evaluated: Vec::new() };
     let mut searches = initial_searches(fleet, wish)?;
     let scores = tries.scores(searches.iter().map(|search| search.current).collect())?;

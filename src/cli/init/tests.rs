@@ -34,7 +34,7 @@ fn try_init(objects: &[Value], flags: &[&str]) -> Result<InitResult, String> {
     init_with_progress(objects, flags, &|_| ())
 }
 
-fn init_with_progress(objects: &[Value], flags: &[&str], progress: candidate::Progress<'_>) -> Result<InitResult, String> {
+fn init_with_progress(objects: &[Value], flags: &[&str], progress: candidate::SearchProgress<'_>) -> Result<InitResult, String> {
     let file = file(objects);
     let words = ["init", "--pods-per-node", "2", "-f", file.path().to_str().unwrap()];
     let mut answer = generate(&Typed::parse_from([&words, flags].concat()).args, FleetInput::default(), progress)?;

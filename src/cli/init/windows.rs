@@ -3,7 +3,7 @@
 use chrono::{Weekday, WeekdaySet};
 use serde_json::{Value, json};
 
-use super::{candidate::Progress, policies::PolicyInput, search::is_any_safe};
+use super::{candidate::SearchProgress, policies::PolicyInput, search::is_any_safe};
 use crate::{
     cli::simulate::whatif,
     policy::{Window, farthest_day, open_days},
@@ -14,7 +14,7 @@ use crate::{
 const HOURS: [i64; 3] = [6, 8, 12];
 
 /// Returns the longer or more frequent windows with the least open time under which the fleet is safe, if any.
-pub fn find_safe_windows(fleet: &Scenario, wish: &PolicyInput, progress: Progress<'_>) -> Option<Vec<Value>> {
+pub fn find_safe_windows(fleet: &Scenario, wish: &PolicyInput, progress: SearchProgress<'_>) -> Option<Vec<Value>> {
     let given = whatif::policy_with_windows(wish.windows.clone()).ok()?.settings.windows;
     let mut tries = alternatives(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(to_json)));
     tries.find(|windows| {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chrono::{SubsecRound, TimeDelta};
 use serde::Serialize;
 
-use super::{Only, replaced::ReplacedNode};
+use super::{NodeFilter, replaced::ReplacedNode};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -24,10 +24,10 @@ use crate::{
 };
 
 #[derive(Serialize)]
-pub struct Nodes {
+pub struct NodeList {
     pub now: Time,
     /// The existing nodes, in the order in which they will be replaced or expire.
-    pub nodes: Vec<Row>,
+    pub nodes: Vec<NodeRow>,
     /// The nodes with the requested name that are gone, the latest first.
     pub replaced: Vec<ReplacedNode>,
     /// The errors of the objects that can't be read, by object name.
@@ -40,7 +40,7 @@ pub struct Nodes {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Row {
+pub struct NodeRow {
     pub node: Option<String>,
     pub claim: String,
     pub pool: Option<String>,
@@ -65,8 +65,8 @@ pub struct Row {
     pub too_old_at: Option<Time>,
 }
 
-impl Nodes {
-    pub(super) fn of(look: &Look, forecasts: Forecasts, only: &Only, max_age: Option<TimeDelta>) -> Self {
+impl NodeList {
+    pub(super) fn new(look: &Look, forecasts: Forecasts, only: &NodeFilter, max_age: Option<TimeDelta>) -> Self {
         let Look { view, decision, .. } = look;
         let calendar = Calendar { now: look.now.trunc_subsecs(0), ..forecast::calendar(look) };
         let mut ends: BTreeMap<String, (Node, TimeDelta)> = BTreeMap::new();
@@ -76,11 +76,11 @@ impl Nodes {
         let row = |claim: &NodeClaim| {
             let error = decision.errors.get(claim.pool().unwrap_or_default());
             let (node, rotation) =
-                ends.remove(&claim.metadata.name).unwrap_or_else(|| (unjudged(claim, error, calendar.now), TimeDelta::zero()));
+                ends.remove(&claim.metadata.name).unwrap_or_else(|| (estimate_without_pool(claim, error, calendar.now), TimeDelta::zero()));
             let of_policy = || decision.steps.get(claim.pool()?)?.assessment.derivation?.max_age;
-            Row::of(claim, node, rotation, max_age.or_else(of_policy), calendar)
+            NodeRow::new(claim, node, rotation, max_age.or_else(of_policy), calendar)
         };
-        let mut nodes: Vec<Row> = view.claims.values().map(|claim| &**claim).filter(|claim| only.has(claim)).map(row).collect();
+        let mut nodes: Vec<NodeRow> = view.claims.values().map(|claim| &**claim).filter(|claim| only.has(claim)).map(row).collect();
         nodes.sort_by_key(|row| row.forecast.order());
         let unreadable = view.unreadable.iter().filter(|broken| broken.kind == "NodeClaim" && only.claim.is_none());
         let unreadable = unreadable.filter(|broken| only.has_pool(broken.pool.as_deref()));
@@ -90,7 +90,7 @@ impl Nodes {
 }
 
 /// Returns the estimate for a NodeClaim whose NodePool is missing or can't be evaluated, so that its age is still shown.
-fn unjudged(claim: &NodeClaim, error: Option<&String>, now: Time) -> Node {
+fn estimate_without_pool(claim: &NodeClaim, error: Option<&String>, now: Time) -> Node {
     let gate = |error| Obstacle::Gate(Blocker::new(BlockerCode::Refused, format!("its NodePool can't be evaluated: {error}")));
     Node {
         claim: claim.metadata.name.clone(),
@@ -104,8 +104,8 @@ fn unjudged(claim: &NodeClaim, error: Option<&String>, now: Time) -> Node {
     }
 }
 
-impl Row {
-    fn of(claim: &NodeClaim, node: Node, rotation: TimeDelta, max_age: Option<TimeDelta>, calendar: Calendar) -> Self {
+impl NodeRow {
+    fn new(claim: &NodeClaim, node: Node, rotation: TimeDelta, max_age: Option<TimeDelta>, calendar: Calendar) -> Self {
         let age = calendar.now - node.created;
         let end = match node.fate {
             Fate::Leaving | Fate::Drifts => node.hangs_on().is_none().then_some(calendar.now),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 
-use super::model::{Nodes, Row};
+use super::model::{NodeList, NodeRow};
 use crate::{
     api::time::duration_in_words,
     cli::{
@@ -36,14 +36,14 @@ const COLUMNS: [&str; 15] = [
 /// The width of the image column without `-o wide`, which is the length of an AMI ID.
 const IMAGE: usize = 21;
 
-pub fn table(nodes: &Nodes, wide: bool, screen: Screen) -> String {
+pub fn table(nodes: &NodeList, wide: bool, screen: Screen) -> String {
     let calendar = nodes.calendar;
-    let row = |row: &Row| {
+    let row = |row: &NodeRow| {
         let mut cells = vec![
             Styled(display_name(&row.forecast).into(), Tone::Strong),
             or_dash(row.pool.as_ref()),
             Styled(short_duration(nodes.now - row.created_at), if row.too_old { Tone::Bad } else { Tone::Plain }),
-            or_dash(row.image.as_deref().map(|image| if wide { image.into() } else { end_of(image) })),
+            or_dash(row.image.as_deref().map(|image| if wide { image.into() } else { shorten_image(image) })),
             if row.forecast.hangs_on().is_some() {
                 Styled("its drain is stuck".into(), Tone::Bad)
             } else {
@@ -63,17 +63,17 @@ pub fn table(nodes: &Nodes, wide: bool, screen: Screen) -> String {
         return table;
     }
     let separator = if table.is_empty() { "" } else { "\n" };
-    format!("{}{separator}{table}", screen.lines(&answer(nodes)))
+    format!("{}{separator}{table}", screen.lines(&summary_lines(nodes)))
 }
 
 /// Shortens an image ID to its end, because other clouds have the version at the end of a path.
-fn end_of(image: &str) -> String {
+fn shorten_image(image: &str) -> String {
     let skipped = image.chars().count().saturating_sub(IMAGE);
     if skipped == 0 { image.into() } else { std::iter::once('…').chain(image.chars().skip(skipped + 1)).collect() }
 }
 
 /// Returns the lines above the table: errors, replaced nodes, and whether a node exceeds its maximum age.
-fn answer(nodes: &Nodes) -> Vec<Styled> {
+fn summary_lines(nodes: &NodeList) -> Vec<Styled> {
     let mut lines: Vec<Styled> = nodes.errors.iter().map(|(name, why)| Styled(format!("{name} can't be read: {why}"), Tone::Bad)).collect();
     lines.extend(nodes.replaced.iter().map(|node| Styled::plain(node.describe(nodes.calendar))));
     let Some(oldest) = nodes.nodes.iter().map(|row| row.created_at).min() else {
@@ -102,7 +102,7 @@ fn answer(nodes: &Nodes) -> Vec<Styled> {
     lines
 }
 
-pub fn csv(nodes: &Nodes, headers: bool) -> String {
+pub fn csv(nodes: &NodeList, headers: bool) -> String {
     let rows = nodes.nodes.iter().map(|row| {
         let row = json!(row);
         COLUMNS.map(|column| cell(&row[column]))

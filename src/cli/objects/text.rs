@@ -49,7 +49,7 @@ impl<'a> FileContents<'a> {
             if count > MAX_OBJECTS { Err(ParseError::Unreadable(too_large())) } else { Ok(()) }
         };
         let mut builder = TreeBuilder::new(&mut take);
-        let mut text = BufReader::new(Limited { bytes: self.head.chain(self.rest), total: 0, of_object: &of_object });
+        let mut text = BufReader::new(LimitedReader { bytes: self.head.chain(self.rest), total: 0, of_object: &of_object });
         let start = if json::looks_like_json(&self.head) { json::read(&mut text, &mut builder)? } else { Position::START };
         yaml::read(&mut text, start, &mut builder)
     }
@@ -61,13 +61,13 @@ pub fn too_large() -> io::Error {
 }
 
 /// A reader that fails when the file or the current object exceeds its size limit.
-struct Limited<'a, R> {
+struct LimitedReader<'a, R> {
     bytes: R,
     total: u64,
     of_object: &'a Cell<u64>,
 }
 
-impl<R: Read> Read for Limited<'_, R> {
+impl<R: Read> Read for LimitedReader<'_, R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = self.bytes.read(into)?;
         self.total += count as u64;

@@ -88,7 +88,7 @@ pub struct PoolPlan {
     pub next_deadline: Option<Time>,
     pub findings: Vec<Finding>,
     /// The conditions that the next pass reports as Events, other than findings and gates.
-    pub events: Vec<Event>,
+    pub events: Vec<PlanEvent>,
     /// Room under `spec.limits`, by resource.
     pub headroom: BTreeMap<String, ResourceHeadroom>,
     pub step: NextStep,
@@ -146,7 +146,7 @@ pub struct DueClaim {
 }
 
 #[derive(Serialize)]
-pub struct Event {
+pub struct PlanEvent {
     pub reason: &'static str,
     pub message: String,
 }
@@ -279,7 +279,7 @@ impl PlannedWrite {
 }
 
 /// Returns the step's Events, without those that repeat a finding, a gate or a rotation in flight.
-fn other_events(step: &Step) -> Vec<Event> {
+fn other_events(step: &Step) -> Vec<PlanEvent> {
     let seen = &step.assessment;
     let is_told = |notice: &Notice| {
         seen.findings.iter().any(|finding| finding.code.name() == notice.reason)
@@ -287,7 +287,7 @@ fn other_events(step: &Step) -> Vec<Event> {
             || seen.flights().any(|flight| flight.waiting_for == notice.message)
     };
     let others = step.events().filter(|notice| !is_told(notice));
-    others.map(|notice| Event { reason: notice.reason, message: notice.message.clone() }).collect()
+    others.map(|notice| PlanEvent { reason: notice.reason, message: notice.message.clone() }).collect()
 }
 
 /// Returns the limit, usage and remainder of each resource in the NodePool's `spec.limits`. Returns `None` if there are

@@ -27,7 +27,7 @@ const NAMED: usize = 6;
 
 /// A change that a NodePool needs. NodePools that need the same one share a step.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Action<'a> {
+enum PoolFix<'a> {
     SelectByOnePolicy,
     /// Contains the description of the changes to make.
     KeepDriftInWindows(&'a str),
@@ -38,7 +38,7 @@ enum Action<'a> {
 
 /// Returns the next steps that follow from the forecast, except the one that enables rollouts.
 pub fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<NextStep> {
-    let mut actions: BTreeMap<Action<'_>, Vec<&str>> = BTreeMap::new();
+    let mut actions: BTreeMap<PoolFix<'_>, Vec<&str>> = BTreeMap::new();
     for pool in &forecast.pools {
         actions_for(pool).into_iter().for_each(|action| actions.entry(action).or_default().push(&pool.name));
     }
@@ -64,22 +64,22 @@ pub fn is_step(pool: &PoolForecast, finding: &Finding) -> bool {
 }
 
 /// Returns the changes that would fix the NodePool's missing policy, drift handling, findings and exceptions.
-fn actions_for(pool: &PoolForecast) -> BTreeSet<Action<'_>> {
+fn actions_for(pool: &PoolForecast) -> BTreeSet<PoolFix<'_>> {
     if pool.policy.is_none() {
-        return [Action::SelectByOnePolicy].into();
+        return [PoolFix::SelectByOnePolicy].into();
     }
     let is_built_in = pool.verdict.exceptions.contains_key(&Exception::BuiltInDrift);
-    let drift = pool.drift_remedy.as_deref().filter(|_| !is_built_in).map(Action::KeepDriftInWindows);
-    let findings = pool.findings.iter().filter(|finding| is_step(pool, finding)).map(|finding| Action::FixFinding(&finding.message));
+    let drift = pool.drift_remedy.as_deref().filter(|_| !is_built_in).map(PoolFix::KeepDriftInWindows);
+    let findings = pool.findings.iter().filter(|finding| is_step(pool, finding)).map(|finding| PoolFix::FixFinding(&finding.message));
     let exceptions = pool.verdict.exceptions.keys().map(|kind| match kind {
         // Both have the same remedy.
-        Exception::OldAlready => Action::EndException(Exception::BeforeFirstWindow),
-        kind => Action::EndException(*kind),
+        Exception::OldAlready => PoolFix::EndException(Exception::BeforeFirstWindow),
+        kind => PoolFix::EndException(*kind),
     });
     drift.into_iter().chain(findings).chain(exceptions).collect()
 }
 
-impl Action<'_> {
+impl PoolFix<'_> {
     /// Returns the step that tells the user to make this change to the named NodePools.
     fn step(&self, names: &[&str]) -> NextStep {
         let pools = list_pools(names);

@@ -15,14 +15,14 @@ use crate::{
 pub struct Comparison {
     /// The heading of each column of figures.
     pub columns: Vec<&'static str>,
-    pub rows: Vec<Row>,
+    pub rows: Vec<ComparisonRow>,
     /// The rows that `-o wide` and the page add.
-    pub further_rows: Vec<Row>,
+    pub further_rows: Vec<ComparisonRow>,
     /// Sentences that explain the figures.
     pub notes: Vec<String>,
 }
 
-pub struct Row {
+pub struct ComparisonRow {
     pub name: &'static str,
     pub figures: Vec<usize>,
 }
@@ -32,7 +32,8 @@ pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: 
     let fates = |forecast: &Forecast, side: fn(&PoolForecast) -> Fate| Vec::from_iter(forecast.pools.iter().map(side));
     let mut sides = vec![("Today", fates(forecast, |pool| pool.without)), ("With noderotation", fates(forecast, |pool| pool.with))];
     sides.extend(with_rollouts.map(|forecast| ("With rollouts", fates(forecast, |pool| pool.with))));
-    let row = |name, figure: &dyn Fn(&[Fate]) -> usize| Row { name, figures: sides.iter().map(|(_, fates)| figure(fates)).collect() };
+    let row =
+        |name, figure: &dyn Fn(&[Fate]) -> usize| ComparisonRow { name, figures: sides.iter().map(|(_, fates)| figure(fates)).collect() };
     let sum = |name, figure: fn(&Fate) -> usize| row(name, &|fates| fates.iter().map(figure).sum());
     let most = |name, figure: fn(&Fate) -> u32| row(name, &|fates| fates.iter().map(figure).max().unwrap_or_default() as usize);
     let forced = Some(sum("Drains ended by force", |fate| fate.forced)).filter(|row| row.figures.iter().any(|drains| *drains > 0));

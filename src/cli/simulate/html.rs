@@ -27,7 +27,7 @@ const LISTED: usize = 2000;
 
 #[derive(Template)]
 #[template(path = "page.html")]
-struct Page<'a> {
+struct HtmlPage<'a> {
     forecast: &'a Forecast,
     report: &'a ForecastReport<'a>,
     /// The YAML that `init` prints.
@@ -56,7 +56,7 @@ struct PoolSection<'a> {
 /// Renders the report as an HTML page. `policies` is the YAML that `init` generated.
 pub fn page(report: &ForecastReport<'_>, policies: Option<&str>) -> String {
     let forecast = report.forecast;
-    let page = Page {
+    let page = HtmlPage {
         forecast,
         report,
         policies,

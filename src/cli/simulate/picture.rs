@@ -66,7 +66,7 @@ struct Marker {
     tooltip: String,
 }
 
-struct Drain<'a> {
+struct DrainBar<'a> {
     claim: &'a str,
     at: Time,
     is_in_window: bool,
@@ -75,7 +75,7 @@ struct Drain<'a> {
     outages: usize,
 }
 
-impl Drain<'_> {
+impl DrainBar<'_> {
     /// Returns the drain's worst impact, which selects the shape of its marker.
     fn harm(&self) -> Harm {
         match self {
@@ -198,9 +198,9 @@ impl<'a> Plot<'a> {
 
     /// Groups the drains that would overlap, and returns a marker for each group. In a long forecast, several days
     /// share a column.
-    fn markers(&self, drains: &[Drain<'_>]) -> Vec<Marker> {
+    fn markers(&self, drains: &[DrainBar<'_>]) -> Vec<Marker> {
         let days_per_column = (MARKER_WIDTH / self.day_width()).ceil() as usize;
-        let mut columns: BTreeMap<usize, Vec<(f64, &Drain<'_>)>> = BTreeMap::new();
+        let mut columns: BTreeMap<usize, Vec<(f64, &DrainBar<'_>)>> = BTreeMap::new();
         for drain in drains {
             columns.entry(self.day_index(drain.at) / days_per_column).or_default().push((self.coordinates(drain.at).1, drain));
         }
@@ -218,8 +218,8 @@ impl<'a> Plot<'a> {
     }
 
     /// Returns one marker for these drains, with their totals and a tooltip that lists them.
-    fn marker(&self, x: f64, y: f64, drains: &[&Drain<'_>]) -> Marker {
-        let line = |drain: &&Drain<'_>| {
+    fn marker(&self, x: f64, y: f64, drains: &[&DrainBar<'_>]) -> Marker {
+        let line = |drain: &&DrainBar<'_>| {
             let workloads = counted(drain.outages, "workload", "workloads");
             format!("{}, {}: {workloads} down", drain.claim, calendar(self.forecast).date_time(drain.at))
         };
@@ -236,12 +236,12 @@ impl<'a> Plot<'a> {
 
 /// Returns the first drain of each NodeClaim in the timeline, with its outages and whether it was in a window or
 /// forced.
-fn drains<'a>(pools: &[PoolForecast], timeline: &'a [Entry], gaps: fn(&PoolForecast) -> &Vec<WorkloadOutage>) -> Vec<Drain<'a>> {
+fn drains<'a>(pools: &[PoolForecast], timeline: &'a [Entry], gaps: fn(&PoolForecast) -> &Vec<WorkloadOutage>) -> Vec<DrainBar<'a>> {
     let forced = BTreeSet::from_iter(timeline.iter().filter(|entry| entry.event == Event::Forced).map(|entry| &entry.claim));
     let mut outages: BTreeMap<&String, usize> = BTreeMap::new();
     pools.iter().flat_map(gaps).for_each(|gap| *outages.entry(&gap.claim).or_default() += 1);
     let mut known = BTreeSet::new();
-    let drain = |Entry { at, pool, claim, .. }: &'a Entry| Drain {
+    let drain = |Entry { at, pool, claim, .. }: &'a Entry| DrainBar {
         claim,
         at: *at,
         is_in_window: pools.iter().any(|other| other.name == *pool && is_open(&other.windows, *at)),
@@ -266,7 +266,7 @@ fn most_at_once(timeline: &[Entry]) -> usize {
 }
 
 /// Returns a panel's summary line, which counts its drains and outages.
-fn summary(drains: &[Drain<'_>], most_at_once: usize) -> String {
+fn summary(drains: &[DrainBar<'_>], most_at_once: usize) -> String {
     let Some(worst) = drains.iter().map(|drain| drain.outages).max() else { return "No drains.".into() };
     let outside = drains.iter().filter(|drain| !drain.is_in_window).count();
     let outages = match drains.iter().map(|drain| drain.outages).sum() {

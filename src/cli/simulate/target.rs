@@ -5,11 +5,11 @@ use clap::{ArgMatches, Args, Command, Error, FromArgMatches, parser::ValueSource
 
 /// It adds no flag, and only looks at those of the connection.
 #[derive(Debug, Clone, Copy)]
-pub struct Target {
+pub struct ForecastTarget {
     pub is_named: bool,
 }
 
-impl FromArgMatches for Target {
+impl FromArgMatches for ForecastTarget {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         let is_typed = |flag| matches.value_source(flag) == Some(ValueSource::CommandLine);
         Ok(Self { is_named: ["context", "kubeconfig", "impersonate"].into_iter().any(is_typed) })
@@ -20,7 +20,7 @@ impl FromArgMatches for Target {
     }
 }
 
-impl Args for Target {
+impl Args for ForecastTarget {
     fn augment_args(command: Command) -> Command {
         command
     }

@@ -1,7 +1,7 @@
 //! Lays out a [`ForecastReport`] for the terminal.
 
 use super::{
-    comparison::{Comparison, Row},
+    comparison::{Comparison, ComparisonRow},
     report::{EXAMPLE, ForecastReport, QUESTION, WORKLOAD_COLUMNS, row_label},
     step::{Detail, NextStep},
 };
@@ -35,7 +35,7 @@ pub fn wide(report: &ForecastReport<'_>, screen: Screen) -> String {
 }
 
 /// Renders each section of the default report, with `further_rows` appended to the comparison table.
-fn summary_sections(report: &ForecastReport<'_>, further_rows: &[Row], screen: Screen) -> [String; 5] {
+fn summary_sections(report: &ForecastReport<'_>, further_rows: &[ComparisonRow], screen: Screen) -> [String; 5] {
     let example = report.forecast.is_example.then(|| Styled(EXAMPLE.into(), Tone::Warning));
     let Styled(verdict, tone) = &report.verdict;
     let head = example.into_iter().chain([Styled(format!("{QUESTION} {verdict}"), *tone), Styled::plain(report.scope())]);
@@ -54,8 +54,8 @@ fn join(sections: impl IntoIterator<Item = String>) -> String {
 }
 
 /// Renders the comparison table and its notes.
-fn comparison(Comparison { columns, rows, notes, .. }: &Comparison, further_rows: &[Row], screen: Screen) -> String {
-    let cells = |Row { name, figures }: &Row| {
+fn comparison(Comparison { columns, rows, notes, .. }: &Comparison, further_rows: &[ComparisonRow], screen: Screen) -> String {
+    let cells = |ComparisonRow { name, figures }: &ComparisonRow| {
         let figures = figures.iter().zip(columns).map(|(figure, column)| format!("{figure:>0$}", column.len()));
         Vec::from_iter([(*name).to_owned()].into_iter().chain(figures).map(Styled::plain))
     };

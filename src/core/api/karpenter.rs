@@ -31,7 +31,7 @@ pub const AUTO_MODE_CAP: TimeDelta = TimeDelta::days(21);
 pub type RawResources = BTreeMap<String, Value>;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(from = "Stored")]
+#[serde(from = "StoredNodePool")]
 pub struct NodePool {
     pub metadata: Meta,
     pub spec: Shared<NodePoolSpec>,
@@ -46,7 +46,7 @@ pub struct NodePool {
 
 #[derive(Default, Deserialize)]
 #[serde(default, expecting = "a NodePool")]
-struct Stored {
+struct StoredNodePool {
     metadata: Managed,
     spec: Shared<NodePoolSpec>,
     status: Shared<NodePoolStatus>,
@@ -61,8 +61,8 @@ struct Managed {
     managed_fields: Value,
 }
 
-impl From<Stored> for NodePool {
-    fn from(Stored { metadata, spec, status }: Stored) -> Self {
+impl From<StoredNodePool> for NodePool {
+    fn from(StoredNodePool { metadata, spec, status }: StoredNodePool) -> Self {
         let entries = metadata.managed_fields.as_array().into_iter().flatten();
         let entries = entries.filter(|entry| entry["fieldsV1"]["f:spec"]["f:disruption"]["f:budgets"].is_object());
         let managers = entries.filter_map(|entry| Some((entry["manager"].as_str()?.to_owned(), entry["operation"] == "Apply")));

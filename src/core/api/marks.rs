@@ -41,7 +41,7 @@ pub struct Marks {
 
 /// The progress of one NodeClaim that Karpenter replaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Stored", into = "Stored")]
+#[serde(from = "StoredMark", into = "StoredMark")]
 pub struct Mark {
     pub uid: String,
     /// The reason why it is due. With [`Due::Drift`], the NodeClaim has no mark, because it is really drifted.
@@ -81,7 +81,7 @@ pub struct Attempt {
 /// The serialized form of a [`Mark`].
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Stored {
+struct StoredMark {
     uid: String,
     due: Due,
     at: StoredTime,
@@ -98,8 +98,8 @@ struct Stored {
     reason: Option<String>,
 }
 
-impl From<Stored> for Mark {
-    fn from(Stored { uid, due, at, deadline, ordered, launch_failed, begun, deleted, reason }: Stored) -> Self {
+impl From<StoredMark> for Mark {
+    fn from(StoredMark { uid, due, at, deadline, ordered, launch_failed, begun, deleted, reason }: StoredMark) -> Self {
         let [deadline, launch_failed, begun, deleted] = [deadline, launch_failed, begun, deleted].map(|time| Some(time?.0));
         let phase = match (begun, deleted) {
             (Some(begun), Some(deleted)) => Phase::Draining { attempt: Attempt { begun, reason }, deleted },
@@ -110,7 +110,7 @@ impl From<Stored> for Mark {
     }
 }
 
-impl From<Mark> for Stored {
+impl From<Mark> for StoredMark {
     fn from(Mark { uid, due, at, deadline, is_prelaunched, launch_failed, phase }: Mark) -> Self {
         let begun = phase.attempt().map(|attempt| attempt.begun);
         let reason = phase.attempt().and_then(|attempt| attempt.reason.clone());

@@ -42,7 +42,7 @@ fn sum<'a>(pods: impl Iterator<Item = &'a Pod>) -> Result<Resources, UnreadableQ
 /// sum of containers and sidecars, or the highest peak of an init container with the sidecars before it. Pod-level
 /// `resources` replace this, and overhead is added.
 pub fn effective_requests(pod: &Pod) -> Result<Resources, UnreadableQuantity> {
-    let reader = Reader { pod };
+    let reader = RequestReader { pod };
     let Some(spec) = &pod.spec else { return Ok(Resources::default()) };
     let mut containers =
         spec.containers.iter().enumerate().map(|(index, container)| reader.container("spec.containers", index, container, true));
@@ -78,11 +78,11 @@ fn counts_for_whole_pod(resource: &str) -> bool {
 }
 
 /// Parses the resource lists of one Pod, with its name in errors.
-struct Reader<'a> {
+struct RequestReader<'a> {
     pod: &'a Pod,
 }
 
-impl Reader<'_> {
+impl RequestReader<'_> {
     /// Parses a resource list at `path` of the Pod. A missing list is empty.
     fn list(&self, path: fmt::Arguments<'_>, list: Option<&BTreeMap<String, ApiQuantity>>) -> Result<Resources, UnreadableQuantity> {
         let Some(list) = list else { return Ok(Resources::default()) };

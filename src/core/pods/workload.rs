@@ -23,7 +23,7 @@ const REASON: usize = 200;
 /// A controller whose Pods are meant to stay Ready. A Deployment stays the same across its ReplicaSets. Each
 /// ReplicaSet of an Argo Rollout is one of its own, because a preview serves nobody.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-#[serde(try_from = "Stored<'de>")]
+#[serde(try_from = "StoredWorkload<'de>")]
 pub struct Workload(Arc<Name>);
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,7 +38,7 @@ struct Name {
 /// The serialized form of a workload. It is short, because one annotation holds thousands: a label's value is empty if
 /// it equals the workload's name.
 #[derive(Serialize, Deserialize)]
-struct Stored<'a>(
+struct StoredWorkload<'a>(
     #[serde(borrow)] Cow<'a, str>,
     #[serde(borrow)] Cow<'a, str>,
     #[serde(borrow)] Cow<'a, str>,
@@ -127,14 +127,14 @@ impl Serialize for Workload {
             let index = LABELS.iter().position(|known| known == key)?;
             Some((index, if value == name { "" } else { value }.into()))
         });
-        Stored(namespace.into(), kind.into(), name.into(), label).serialize(serializer)
+        StoredWorkload(namespace.into(), kind.into(), name.into(), label).serialize(serializer)
     }
 }
 
-impl TryFrom<Stored<'_>> for Workload {
+impl TryFrom<StoredWorkload<'_>> for Workload {
     type Error = &'static str;
 
-    fn try_from(Stored(namespace, kind, name, label): Stored<'_>) -> Result<Self, Self::Error> {
+    fn try_from(StoredWorkload(namespace, kind, name, label): StoredWorkload<'_>) -> Result<Self, Self::Error> {
         let label = label.as_ref().and_then(|(index, value)| Some((*LABELS.get(*index)?, if value.is_empty() { &*name } else { value })));
         Self::new(&namespace, &kind, &name, label).ok_or("invalid workload name")
     }

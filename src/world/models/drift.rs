@@ -37,7 +37,7 @@ pub(super) struct DisruptionController {
     /// The drifted hosts, by the index of their NodePool.
     queues: BTreeMap<usize, Queue>,
     /// The commands in progress, by the ID of the host that they replace.
-    commands: BTreeMap<u32, Command>,
+    commands: BTreeMap<u32, DisruptionCommand>,
     /// The message of the last `DisruptionBlocked` Event about each host.
     blocked: BTreeMap<u32, &'static str>,
     /// The UIDs of NodeClaims that commands have deleted.
@@ -55,7 +55,7 @@ struct Queue {
 
 /// A disruption command: the replacement of one drifted node.
 #[derive(Clone)]
-struct Command {
+struct DisruptionCommand {
     pool: usize,
     begun: Time,
     replacements: Vec<u32>,
@@ -174,7 +174,7 @@ impl World {
                     let is_marked =
                         self.hosts.get(id).and_then(|host| self.view.claims.get(&host.claim)).is_some_and(|claim| claim.is_marked());
                     let event = if is_marked { Event::Draining } else { Event::Drifted };
-                    self.drift.commands.insert(id, Command { pool, begun: self.now, replacements, event });
+                    self.drift.commands.insert(id, DisruptionCommand { pool, begun: self.now, replacements, event });
                     self.set_disrupted(id, true);
                     self.follow_commands();
                     return true;

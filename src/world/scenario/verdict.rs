@@ -93,7 +93,7 @@ impl Verdict {
 
 /// Returns the verdict on a NodePool, from its findings and its run with noderotation.
 pub(super) fn evaluate(scenario: &Scenario, rule: &Rule<'_>, played: &Played, findings: &[Finding]) -> Verdict {
-    let case = Case { scenario, rule, played, held: held_claims(rule, played) };
+    let case = VerdictInput { scenario, rule, played, held: held_claims(rule, played) };
     let trouble = case.trouble(findings);
     Verdict { trouble, exceptions: case.exceptions(trouble) }
 }
@@ -132,14 +132,14 @@ fn held_claims<'a>(rule: &Rule<'a>, played: &'a Played) -> BTreeSet<&'a str> {
 }
 
 /// Everything that the verdict on one NodePool is based on.
-struct Case<'a> {
+struct VerdictInput<'a> {
     scenario: &'a Scenario,
     rule: &'a Rule<'a>,
     played: &'a Played,
     held: BTreeSet<&'a str>,
 }
 
-impl Case<'_> {
+impl VerdictInput<'_> {
     /// Returns the NodePool's most important avoidable problem; `None` if it is safe.
     fn trouble(&self, findings: &[Finding]) -> Option<Trouble> {
         let pool = &self.rule.pool.pool;

@@ -21,11 +21,11 @@ pub struct Kind<T> {
     pub message: &'static str,
     /// Reads a value; `None` if it is not of this type.
     pub read: fn(&Value) -> Option<T>,
-    pub rule: Option<Rule<T>>,
+    pub rule: Option<ValidationRule<T>>,
 }
 
 /// An additional validation rule for a value.
-pub struct Rule<T> {
+pub struct ValidationRule<T> {
     /// The condition in CEL, for the API server.
     #[allow(dead_code, reason = "only the test that writes the CRD reads it")]
     pub cel: &'static str,
@@ -40,7 +40,7 @@ pub struct List<T> {
     pub message: &'static str,
     pub item: Kind<T>,
     /// A rule of the list in the CRD that each item must meet.
-    pub rule: Option<Rule<T>>,
+    pub rule: Option<ValidationRule<T>>,
 }
 
 /// Visits the fields of one object in the order of their declaration. Each method returns `None` if its field is unset
@@ -152,7 +152,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Parses a value and checks its rules. If it is invalid, records the error and returns `None`.
-    fn check<T>(&mut self, value: &Value, path: &str, kind: &Kind<T>, rule: Option<&Rule<T>>) -> Option<T> {
+    fn check<T>(&mut self, value: &Value, path: &str, kind: &Kind<T>, rule: Option<&ValidationRule<T>>) -> Option<T> {
         let read = (kind.read)(value);
         let broken = |read: &T| kind.rule.iter().chain(rule).find(|rule| !(rule.holds)(read));
         let message = read.as_ref().map_or(Some(kind.message), |read| broken(read).map(|rule| rule.message));

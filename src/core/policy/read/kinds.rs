@@ -3,7 +3,7 @@
 use chrono::{NaiveDate, TimeDelta, Weekday, WeekdaySet};
 use serde_json::Value;
 
-use super::fields::{Kind, List, Rule};
+use super::fields::{Kind, List, ValidationRule};
 use crate::{
     api::{budget::Nodes, keys, safe_text::one_line, time::parse_duration, zone::Zone},
     policy::{AgeThreshold, ReplacementMethod},
@@ -12,7 +12,7 @@ use crate::{
 pub const BOOLEAN: Kind<bool> =
     Kind { schema: r#"{"type": "boolean"}"#, message: "must be true or false", read: Value::as_bool, rule: None };
 pub const NEVER: Kind<bool> = Kind {
-    rule: Some(Rule {
+    rule: Some(ValidationRule {
         cel: "self == false",
         message: "must be false: pre-pulling container images is not supported",
         holds: |enabled| !enabled,
@@ -23,7 +23,11 @@ pub const ONE: Kind<i64> = Kind {
     schema: r#"{"type": "integer", "format": "int64"}"#,
     message: "must be 1",
     read: Value::as_i64,
-    rule: Some(Rule { cel: "self == 1", message: "must be 1: for more nodes at a time, use surge.maxSurge", holds: |count| *count == 1 }),
+    rule: Some(ValidationRule {
+        cel: "self == 1",
+        message: "must be 1: for more nodes at a time, use surge.maxSurge",
+        holds: |count| *count == 1,
+    }),
 };
 /// `minRotationChances`. A value below 1 is left to the findings, which explain its effect. Values are capped at a
 /// million, so that no formula overflows.
@@ -52,7 +56,7 @@ pub const AT_ONCE: Kind<Nodes> = Kind {
             .ok()
             .filter(|nodes: &Nodes| nodes.to_string() == text && matches!(nodes, Nodes::Count(1..100_000) | Nodes::Percent(1..=100)))
     },
-    rule: Some(Rule {
+    rule: Some(ValidationRule {
         cel: "type(self) == int ? self > 0 && self < 100000 : self.matches('^([1-9][0-9]*|[1-9][0-9]?%|100%)$')",
         message: SOME_NODES,
         holds: |_| true,
@@ -109,7 +113,7 @@ pub const DAYS: List<WeekdaySet> = List {
         read: |value| days(value.as_str()?),
         rule: None,
     },
-    rule: Some(Rule {
+    rule: Some(ValidationRule {
         cel: "size(self) > 0 && self.all(day, day.lowerAscii().matches('^(mon|tue|wed|thu|fri|sat|sun)(-(mon|tue|wed|thu|fri|sat|sun))?$'))",
         message: "list the days, each one of Mon, Tue, Wed, Thu, Fri, Sat, Sun, or a range such as Mon-Fri",
         holds: |_| true,
@@ -119,7 +123,7 @@ pub const DATE: Kind<NaiveDate> = Kind {
     schema: r#"{"type": "string", "maxLength": 10, "pattern": "^[0-9]{4}-((0[13578]|1[02])-(0[1-9]|[12][0-9]|3[01])|(0[469]|11)-(0[1-9]|[12][0-9]|30)|02-(0[1-9]|[12][0-9]))$"}"#,
     message: "must be a date as \"YYYY-MM-DD\", such as \"2026-12-19\"",
     read: |value| date(value.as_str()?),
-    rule: Some(Rule {
+    rule: Some(ValidationRule {
         cel: "!self.endsWith('-02-29') || int(self.substring(0, 4)) % 4 == 0 && (int(self.substring(0, 4)) % 100 != 0 || int(self.substring(0, 4)) % 400 == 0)",
         message: "February has no 29th in that year",
         holds: |_| true,
@@ -157,7 +161,7 @@ pub const LABEL_KEYS: List<String> = List {
     sizes: 0..=16,
     message: "must be a list of label keys, such as [topology.kubernetes.io/zone]",
     item: LABEL_KEY,
-    rule: Some(Rule {
+    rule: Some(ValidationRule {
         cel: "self.all(key, key != 'kubernetes.io/hostname')",
         message: "no replacement node can have the same kubernetes.io/hostname: remove this label",
         holds: |key| key != keys::HOSTNAME_LABEL,
@@ -172,7 +176,7 @@ pub const OPERATOR: Kind<String> = Kind {
 
 /// Returns the type of a duration that must be positive.
 const fn longer_than_0(message: &'static str) -> Kind<TimeDelta> {
-    Kind { rule: Some(Rule { cel: "self.matches('[1-9]')", message, holds: |span| *span > TimeDelta::zero() }), ..DURATION }
+    Kind { rule: Some(ValidationRule { cel: "self.matches('[1-9]')", message, holds: |span| *span > TimeDelta::zero() }), ..DURATION }
 }
 
 /// Reads days, hours, minutes and seconds, and rounds fractions up to whole seconds. A day has 24 hours. Unlike Go's

@@ -38,7 +38,7 @@ const AHEAD: TimeDelta = TimeDelta::days(30);
 
 /// The planned changes to our entries in the NodePool disruption budgets.
 #[derive(Default)]
-pub struct Budget {
+pub struct BudgetPlan {
     pub state: Drift,
     /// The writes that close, narrow or remove the entries.
     pub bookkeeping: Bookkeeping,
@@ -46,64 +46,64 @@ pub struct Budget {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Wanted {
+enum WantedBudget {
     NoEntries,
     Closed,
     Open { until: Time },
 }
 
 /// Plans the writes that open, close or remove our NodePool disruption budget for drift.
-pub fn plan_budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftBudget) -> Budget {
+pub fn plan_budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftBudget) -> BudgetPlan {
     let wanted = wanted_entries(context, state);
-    let mut next = Budget { state: drift_state(context, state, wanted), ..Budget::default() };
-    if wanted != Wanted::NoEntries {
-        let closing = if let Wanted::Open { until } = wanted { Wait::until(until) } else { Wait::NOTHING };
+    let mut next = BudgetPlan { state: drift_state(context, state, wanted), ..BudgetPlan::default() };
+    if wanted != WantedBudget::NoEntries {
+        let closing = if let WantedBudget::Open { until } = wanted { Wait::until(until) } else { Wait::NOTHING };
         next.bookkeeping.wait = state.wait().and(closing);
         next.bookkeeping.events.extend(kept_entries_event(context).into_iter().chain(unreadable_policy_event(context)));
     } else if !has_traces(context) {
         return next;
     }
     match (budget::obstacle(context.pool), wanted) {
-        (None | Some(Obstacle::Owned(_) | Obstacle::Full), Wanted::NoEntries) => remove(context, &mut next),
+        (None | Some(Obstacle::Owned(_) | Obstacle::Full), WantedBudget::NoEntries) => remove(context, &mut next),
         (Some(obstacle), _) => {
             next.state = Drift::NotHeld;
             next.bookkeeping.events.push(not_held_event(context, &obstacle));
             // A full list has no room for the entry that closes the window.
             if budget::has_ours(context.pool) { close(context, &mut next) } else { remove(context, &mut next) }
         }
-        (None, Wanted::Closed) => close(context, &mut next),
-        (None, Wanted::Open { until }) => open_until(context, until, numbers, &mut next),
+        (None, WantedBudget::Closed) => close(context, &mut next),
+        (None, WantedBudget::Open { until }) => open_until(context, until, numbers, &mut next),
     }
     next
 }
 
 /// Returns whether our entries should be absent, closed, or open until the end of the window.
-fn wanted_entries(context: &PoolContext<'_>, state: &PoolState) -> Wanted {
+fn wanted_entries(context: &PoolContext<'_>, state: &PoolState) -> WantedBudget {
     let settings = context.settings();
     let has_ours = || budget::has_ours(context.pool);
     if unclear_policy_blocker(context).is_some_and(|doubt| doubt.stops(Act::OpenDrift)) {
         let is_asked = settings.drift_in_windows || context.tied.iter().any(|policy| policy.settings.drift_in_windows);
-        return if has_ours() || is_asked { Wanted::Closed } else { Wanted::NoEntries };
+        return if has_ours() || is_asked { WantedBudget::Closed } else { WantedBudget::NoEntries };
     }
     let is_stopped = state.blockers.stopping(Act::OpenDrift).any(Blocker::closes_pool);
     if settings.drift_in_windows {
         let open = context.open_part().filter(|_| !is_stopped);
-        return open.map_or(Wanted::Closed, |open| Wanted::Open { until: open.end });
+        return open.map_or(WantedBudget::Closed, |open| WantedBudget::Open { until: open.end });
     }
     // Marks must be removed before our entries are. Otherwise Karpenter would replace the marked nodes at once.
     let marks_must_go = settings.by != ReplacementMethod::Karpenter || is_stopped;
     let has_marks = || context.claims.iter().any(|claim| claim.is_marked() && !claim.metadata.is_deleting());
-    if marks_must_go && has_marks() && has_ours() { Wanted::Closed } else { Wanted::NoEntries }
+    if marks_must_go && has_marks() && has_ours() { WantedBudget::Closed } else { WantedBudget::NoEntries }
 }
 
 /// Returns the state of drift handling that `status` and metrics show.
-fn drift_state(context: &PoolContext<'_>, state: &PoolState, wanted: Wanted) -> Drift {
+fn drift_state(context: &PoolContext<'_>, state: &PoolState, wanted: WantedBudget) -> Drift {
     match wanted {
         _ if state.drift_watch.is_endless => Drift::Endless,
-        Wanted::Open { .. } => Drift::Open,
-        Wanted::Closed => Drift::Closed,
-        Wanted::NoEntries if context.settings().replace_drifted => Drift::ByPlaceholder,
-        Wanted::NoEntries => Drift::Off,
+        WantedBudget::Open { .. } => Drift::Open,
+        WantedBudget::Closed => Drift::Closed,
+        WantedBudget::NoEntries if context.settings().replace_drifted => Drift::ByPlaceholder,
+        WantedBudget::NoEntries => Drift::Off,
     }
 }
 
@@ -115,7 +115,7 @@ fn has_traces(context: &PoolContext<'_>) -> bool {
 }
 
 /// Adds the writes that remove our entries and give up our ownership of the list.
-fn remove(context: &PoolContext<'_>, next: &mut Budget) {
+fn remove(context: &PoolContext<'_>, next: &mut BudgetPlan) {
     next.bookkeeping.writes.extend(write_if_changed(context, Vec::new()));
     if budget::has_ours(context.pool) || context.pool.shares_budgets() {
         next.bookkeeping.writes.push(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::DisownBudgets)));
@@ -123,12 +123,12 @@ fn remove(context: &PoolContext<'_>, next: &mut Budget) {
 }
 
 /// Adds the write that replaces our entries with one that allows no drift.
-fn close(context: &PoolContext<'_>, next: &mut Budget) {
+fn close(context: &PoolContext<'_>, next: &mut BudgetPlan) {
     next.bookkeeping.writes.extend(write_if_changed(context, vec![budget::for_drift(Nodes::Count(0))]));
 }
 
 /// Adds the writes that allow drift until `end`. Narrowing is bookkeeping, while widening becomes the step's opening.
-fn open_until(context: &PoolContext<'_>, end: Time, numbers: DriftBudget, next: &mut Budget) {
+fn open_until(context: &PoolContext<'_>, end: Time, numbers: DriftBudget, next: &mut BudgetPlan) {
     let entries = |nodes: usize| {
         // This entry closes the budget at the end of the window, even if passes stop running.
         let closing = (end - context.now < AHEAD).then(|| budget::closing_at(end));

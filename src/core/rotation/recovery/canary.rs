@@ -5,7 +5,7 @@ use chrono::{SubsecRound, TimeDelta};
 
 use super::{
     baseline, losses,
-    new_nodes::{self, Health},
+    new_nodes::{self, DaemonSetHealth},
     unrecovered,
 };
 use crate::{
@@ -143,7 +143,7 @@ fn drift_started(&Observation { context, transitions, recovery, .. }: &Observati
 }
 
 /// The recovery state of the canary's workloads.
-enum Progress {
+enum CanaryProgress {
     Recovering,
     Recovered,
     /// They did not recover, or the drain got stuck before it moved them.
@@ -157,7 +157,7 @@ fn run_ended(seen: &Observation<'_>) -> Found {
     let Some(run) = &recovery.canary.run else { return Ok(None) };
     let at = context.now.trunc_subsecs(0);
     let health = new_nodes::health(context, &run.nodes, run.scope)?;
-    if let Health::Failed(halt) = health {
+    if let DaemonSetHealth::Failed(halt) = health {
         return Ok(Some(Event::Failed(halt)));
     }
     if !context.view.has_drain_begun(&run.claim) {
@@ -165,30 +165,30 @@ fn run_ended(seen: &Observation<'_>) -> Found {
         return Ok((!is_in_flight).then_some(Event::Abandoned));
     }
     Ok(match (progress(seen, &run.claim)?, health) {
-        (Progress::Recovering, _) | (_, Health::Starting) => None,
-        (Progress::Recovered, Health::Healthy(scope)) => Some(Event::Passed { at, scope }),
-        (Progress::Recovered | Progress::Unknown, _) => Some(Event::Inconclusive { at }),
+        (CanaryProgress::Recovering, _) | (_, DaemonSetHealth::Starting) => None,
+        (CanaryProgress::Recovered, DaemonSetHealth::Healthy(scope)) => Some(Event::Passed { at, scope }),
+        (CanaryProgress::Recovered | CanaryProgress::Unknown, _) => Some(Event::Inconclusive { at }),
     })
 }
 
 /// Returns whether the workloads moved from this NodeClaim have recovered. The old node need not be gone: its Pods may
 /// take an hour to terminate.
-fn progress(&Observation { context, recovery, .. }: &Observation<'_>, claim: &str) -> Result<Progress, Missing> {
-    let Some(drained) = recovery.moved.drains.get(claim) else { return Ok(Progress::Recovered) };
+fn progress(&Observation { context, recovery, .. }: &Observation<'_>, claim: &str) -> Result<CanaryProgress, Missing> {
+    let Some(drained) = recovery.moved.drains.get(claim) else { return Ok(CanaryProgress::Recovered) };
     if let Some(overdue) = drained.overdue {
-        return Ok(if overdue.is_evidence() { Progress::Unknown } else { Progress::Recovered });
+        return Ok(if overdue.is_evidence() { CanaryProgress::Unknown } else { CanaryProgress::Recovered });
     }
     let is_absent =
         |baseline: &Baseline| recovery.absent.iter().any(|absence| absence.workload == baseline.workload && !absence.is_overdue());
     let baselines = Vec::from_iter(Baseline::all_of(claim, drained));
     if baselines.iter().any(is_absent) {
-        return Ok(Progress::Recovering);
+        return Ok(CanaryProgress::Recovering);
     }
     let moved = Missing::all(baselines.iter().map(|baseline| context.view.or_default(unrecovered::has_moved(context, baseline))))?;
     Ok(match context.claim(claim) {
-        _ if !moved.contains(&false) => Progress::Recovered,
-        Some(old) if !drain::is_overlong(context, old) => Progress::Recovering,
-        Some(_) | None => Progress::Unknown,
+        _ if !moved.contains(&false) => CanaryProgress::Recovered,
+        Some(old) if !drain::is_overlong(context, old) => CanaryProgress::Recovering,
+        Some(_) | None => CanaryProgress::Unknown,
     })
 }
 
@@ -197,7 +197,7 @@ fn recovered(&Observation { context, recovery, .. }: &Observation<'_>) -> Found 
     let has_recovered = match recovery.canary.verdict.halt().map(|halt| &halt.cause) {
         None => false,
         Some(Cause::Workloads) => losses::consecutive_failures(&recovery.moved).next().is_none(),
-        Some(Cause::DaemonSet(nodes)) => matches!(new_nodes::health(context, nodes, Scope::DaemonSets)?, Health::Healthy(_)),
+        Some(Cause::DaemonSet(nodes)) => matches!(new_nodes::health(context, nodes, Scope::DaemonSets)?, DaemonSetHealth::Healthy(_)),
     };
     Ok(has_recovered.then_some(Event::Recovered))
 }

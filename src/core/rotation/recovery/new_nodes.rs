@@ -26,7 +26,7 @@ const POD_CREATION_DELAY: TimeDelta = TimeDelta::minutes(1);
 
 /// The result of checking new nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Health {
+pub enum DaemonSetHealth {
     NoNewNode,
     /// DaemonSet Pods are not Ready yet, but still have time.
     Starting,
@@ -89,21 +89,21 @@ pub fn daemon_set_halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: 
 }
 
 /// Checks the new nodes, newest first, until one is healthy in the `wanted` scope or has a failed DaemonSet.
-pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Result<Health, Missing> {
+pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Result<DaemonSetHealth, Missing> {
     let new = created_since(context, nodes.since);
     let settled = new.iter().copied().find(|claim| is_past_settle_timeout(context, claim));
     let read = new.iter().copied().take(NODES).chain(settled).map(|claim| {
         let unready = context.view.or_default(unready_daemon_set(context, nodes, claim.node().unwrap_or_default()))?;
         Ok((claim, unready, scope_of(context, claim)?))
     });
-    let mut health = Health::NoNewNode;
+    let mut health = DaemonSetHealth::NoNewNode;
     for (claim, unready, shown) in Missing::all(read)? {
         match unready {
-            None if wanted <= shown => return Ok(Health::Healthy(wanted)),
-            None if health == Health::Starting => {}
-            None => health = Health::Healthy(shown),
-            Some(_) if !is_past_settle_timeout(context, claim) => health = Health::Starting,
-            Some(daemon_set) => return Ok(Health::Failed(daemon_set_halt(context, nodes, daemon_set, claim))),
+            None if wanted <= shown => return Ok(DaemonSetHealth::Healthy(wanted)),
+            None if health == DaemonSetHealth::Starting => {}
+            None => health = DaemonSetHealth::Healthy(shown),
+            Some(_) if !is_past_settle_timeout(context, claim) => health = DaemonSetHealth::Starting,
+            Some(daemon_set) => return Ok(DaemonSetHealth::Failed(daemon_set_halt(context, nodes, daemon_set, claim))),
         }
     }
     Ok(health)
@@ -118,8 +118,8 @@ pub fn later_failure(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<Opti
         return Ok(None);
     }
     Ok(match health(context, nodes, Scope::DaemonSets)? {
-        Health::Failed(halt) => Some(halt),
-        Health::NoNewNode | Health::Starting | Health::Healthy(_) => None,
+        DaemonSetHealth::Failed(halt) => Some(halt),
+        DaemonSetHealth::NoNewNode | DaemonSetHealth::Starting | DaemonSetHealth::Healthy(_) => None,
     })
 }
 

@@ -59,14 +59,14 @@ pub fn update<'a>(
         history.gaps.push(Gap { from, to: now });
     }
     history.nodes_since.get_or_insert(now);
-    let mut events = expiries::count(context, &mut history, last_look.filter(|last| !is_gap(last)));
+    let mut events = expiries::count_expirations(context, &mut history, last_look.filter(|last| !is_gap(last)));
     let expired = stored(events.len());
     let of_force = force::count(context, &mut history.forced)?;
     let forced = stored(of_force.len());
     of_force.iter().for_each(|event| history.current.forced.add(&event.subject, now));
     events.extend(of_force);
     told.filter_map(overrides::parse_override_event).for_each(|new| history.current.add_yield(new));
-    history.held = held(context, &history, skipped);
+    history.held = held_claims(context, &history, skipped);
     rollouts::follow(context, &mut history);
     let closed = close_windows(context, state, &mut history);
     keep_last(&mut history.windows);
@@ -75,7 +75,7 @@ pub fn update<'a>(
     nodes::record_drains(context, &mut history, commands);
 
     if before.is_none() && context.pool.metadata.annotation(keys::HISTORY).is_some() {
-        events.push(unreadable(context));
+        events.push(unreadable_event(context));
     }
     let write = (before.as_ref() != Some(&history)).then(|| write(context, &history, expired, forced)).flatten();
     Ok(Some(Box::new(Entry { history, closed, write, events })))
@@ -83,7 +83,7 @@ pub fn update<'a>(
 
 /// Returns the names of the held NodeClaims. Passes read Pods only while a rotation can start, so a name stays until its
 /// node is drained or no longer due.
-fn held(context: &PoolContext<'_>, history: &History, skipped: &[Blocker]) -> BTreeSet<String> {
+fn held_claims(context: &PoolContext<'_>, history: &History, skipped: &[Blocker]) -> BTreeSet<String> {
     let found = skipped.iter().filter_map(Blocker::bucket).filter(|(_, bucket)| *bucket == Bucket::Held);
     let all: BTreeSet<&str> = found.map(|(claim, _)| claim).chain(history.held.iter().map(String::as_str)).collect();
     let is_waiting = |name: &&str| context.is_due(name) && !context.view.has_drain_begun(name) && !context.is_in_flight(name);
@@ -151,7 +151,7 @@ fn write(context: &PoolContext<'_>, history: &History, expired: u32, forced: u32
     Some(context.dispensable(Effect::Pool(context.name().into(), write)).gone_is_fine())
 }
 
-fn unreadable(context: &PoolContext<'_>) -> Notice {
+fn unreadable_event(context: &PoolContext<'_>) -> Notice {
     let message = format!("{}: {} can't be parsed, so the history is reset", context.name(), keys::HISTORY);
     context.notice(Reason::StateUnreadable, message).on(format!("{}/{}", context.name(), keys::HISTORY))
 }

@@ -7,7 +7,7 @@ use crate::{
     policy::Policy,
     rotation::{
         context::{LookAhead, PoolContext},
-        slots::pace::{self, Limit},
+        slots::pace::{self, PaceLimit},
     },
     schedule::findings::{Code, Finding},
     view::Missing,
@@ -30,7 +30,8 @@ pub fn correct_findings(
     if !is_asked || (slots == 1 && !advises_speed) {
         return Ok(None);
     }
-    let Some(Limit { nodes, cause }) = pace::strictest_limit(context, slots)?.filter(|limit| limit.nodes < slots || advises_speed) else {
+    let Some(PaceLimit { nodes, cause }) = pace::strictest_limit(context, slots)?.filter(|limit| limit.nodes < slots || advises_speed)
+    else {
         return Ok(None);
     };
     let mut limited = policy.clone();

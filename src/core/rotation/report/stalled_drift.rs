@@ -40,7 +40,7 @@ const NAMED: usize = 3;
 /// The stored progress of a NodePool that has drifted nodes and restricts drift to its windows.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Progress {
+struct DriftProgress {
     drifted: usize,
     /// When the number of drifted nodes last fell, or a pass first saw any. Earlier windows don't count toward a stall.
     moved_at: Option<Time>,
@@ -64,7 +64,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
 
     let mut next = Stalled { drifted: drifted.len(), ..Stalled::default() };
     let from = context.pool.metadata.annotation(keys::DRIFT_PROGRESS);
-    let progress = (context.settings().holds_drift() && !drifted.is_empty()).then(|| Progress::updated(context, from, drifted.len()));
+    let progress = (context.settings().holds_drift() && !drifted.is_empty()).then(|| DriftProgress::updated(context, from, drifted.len()));
     let to = progress.and_then(|progress| serde_json::to_string(&progress).ok());
     if to.as_deref() != from {
         next.bookkeeping
@@ -83,7 +83,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
     next.nodes = stayed_through(2);
     let stalled = &drifted[..stayed_through(1)];
     let causes = Missing::all(stalled.iter().take(NAMED).map(|(_, claim)| explain_stall(context, state, claim)))?;
-    for ((since, claim), Cause { detail: cause, gate }) in stalled.iter().zip(causes) {
+    for ((since, claim), StallCause { detail: cause, gate }) in stalled.iter().zip(causes) {
         let name = &claim.metadata.name;
         let message = format!(
             "NodeClaim {name} on Node {} has been drifted since {}, but has not been replaced: {cause}. Stalled drifted nodes: {}",
@@ -96,7 +96,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
     Ok(next)
 }
 
-impl Progress {
+impl DriftProgress {
     /// Returns the stored progress with the current number of drifted nodes. Its time is reset if that number has
     /// fallen.
     fn updated(context: &PoolContext<'_>, stored: Option<&str>, drifted: usize) -> Self {
@@ -126,20 +126,20 @@ fn start_of_last(context: &PoolContext<'_>, windows: u8) -> Time {
 }
 
 /// Why a drifted node is not replaced.
-struct Cause {
+struct StallCause {
     detail: String,
     /// The gate from which the detail comes, if any.
     gate: Option<BlockerCode>,
 }
 
 /// Explains why this drifted node is not replaced. Causes in the NodePool and its gates come before those on the node.
-fn explain_stall(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Cause, Missing> {
+fn explain_stall(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<StallCause, Missing> {
     if let Some(detail) = cause_in_pool(context, state) {
-        return Ok(Cause { detail, gate: None });
+        return Ok(StallCause { detail, gate: None });
     }
     match gate_against_drift(context, state) {
-        Some(gate) => Ok(Cause { detail: gate.detail.clone(), gate: Some(gate.code) }),
-        None => Ok(Cause { detail: cause_on_node(context, claim)?, gate: None }),
+        Some(gate) => Ok(StallCause { detail: gate.detail.clone(), gate: Some(gate.code) }),
+        None => Ok(StallCause { detail: cause_on_node(context, claim)?, gate: None }),
     }
 }
 

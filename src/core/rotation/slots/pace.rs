@@ -26,7 +26,7 @@ const ROUNDS: usize = 4;
 
 /// A limit on concurrent replacements, and its cause.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limit {
+pub struct PaceLimit {
     /// The nodes that can be replaced at a time.
     pub nodes: usize,
     pub cause: String,
@@ -34,15 +34,15 @@ pub struct Limit {
 
 /// Returns the strictest limit from PDBs, workloads, `spec.limits` and `--max-in-flight`, if it allows at most `slots`
 /// nodes at a time.
-pub fn strictest_limit(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>, Missing> {
-    let by_cluster = context.config.max_in_flight.map(|nodes| Limit { nodes, cause: "--max-in-flight".into() });
+pub fn strictest_limit(context: &PoolContext<'_>, slots: usize) -> Result<Option<PaceLimit>, Missing> {
+    let by_cluster = context.config.max_in_flight.map(|nodes| PaceLimit { nodes, cause: "--max-in-flight".into() });
     let limits = [by_workloads(context, slots)?, by_nodepool_limits(context, slots), by_cluster];
     Ok(limits.into_iter().flatten().filter(|limit| limit.nodes <= slots).min_by_key(|limit| limit.nodes))
 }
 
 /// Returns how many replacement nodes fit in `spec.limits` at a time, counting the rotations in flight. Returns `None`
 /// if none fits, which a gate reports instead.
-fn by_nodepool_limits(context: &PoolContext<'_>, slots: usize) -> Option<Limit> {
+fn by_nodepool_limits(context: &PoolContext<'_>, slots: usize) -> Option<PaceLimit> {
     let model = context.claims.iter().find(|claim| claim.is("Initialized"))?;
     let mut spare = Spare::of(context.pool, context.claims);
     let fitting = (0..=slots).take_while(|_| {
@@ -51,12 +51,12 @@ fn by_nodepool_limits(context: &PoolContext<'_>, slots: usize) -> Option<Limit> 
         fits
     });
     let nodes = fitting.count() + context.anchors.len() + context.marks.in_flight();
-    (nodes > 0).then(|| Limit { nodes, cause: "the headroom in spec.limits of the NodePool".into() })
+    (nodes > 0).then(|| PaceLimit { nodes, cause: "the headroom in spec.limits of the NodePool".into() })
 }
 
 /// Estimates how many nodes PDBs and workloads let drain at a time, by dividing a sample of nodes into rounds that can
 /// drain together. Returns `None` if the sample shows no limit.
-fn by_workloads(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>, Missing> {
+fn by_workloads(context: &PoolContext<'_>, slots: usize) -> Result<Option<PaceLimit>, Missing> {
     let mut staying = Vec::from_iter(context.claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()));
     staying.sort_by_key(|claim| claim.metadata.creation_timestamp);
     // Nodes of one age have the same workloads, so the sample is spread over all ages.
@@ -72,7 +72,7 @@ fn by_workloads(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>
         }
     }
     let cause = conflicts.into_iter().max_by_key(|(_, count)| *count).filter(|_| step == 1 || rounds.len() >= ROUNDS);
-    Ok(cause.map(|(cause, _)| Limit { nodes: sample.len().div_ceil(rounds.len()), cause: cause.into() }))
+    Ok(cause.map(|(cause, _)| PaceLimit { nodes: sample.len().div_ceil(rounds.len()), cause: cause.into() }))
 }
 
 /// Returns how many Pods this node's drain evicts from each PDB and workload, and how many disruptions those allow

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{NodeAffinity, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PreferredSchedulingTerm};
 
-use super::labels::Wanted;
+use super::labels::WantedLabels;
 use crate::{
     api::{
         karpenter::{Node, NodeClaim, NodePool, Requirement},
@@ -62,7 +62,7 @@ impl std::fmt::Display for Dropped {
 ///
 /// Labels that these Pods select are required too. So is the zone if one of them has a PersistentVolumeClaim, or if the
 /// zone is preferred and one of them depends on it.
-pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted<'_>, pods: &[Pod]) -> Affinity {
+pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &WantedLabels<'_>, pods: &[Pod]) -> Affinity {
     let old = OldNode { pool, claim, node };
     let moving: Vec<&Pod> = pods.iter().filter(|pod| moves(pod)).collect();
     let needs_zone = moving.iter().any(|pod| has_volume(pod));

@@ -23,7 +23,7 @@ const SCARCE: [&str; 2] = [ZONE_LABEL, CAPACITY_TYPE_LABEL];
 
 /// The keys of the labels that a replacement should share with the old node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Wanted<'a> {
+pub struct WantedLabels<'a> {
     pub required: Vec<&'a str>,
     /// Our own preferences, the most important first.
     pub ranked: Vec<&'a str>,
@@ -42,7 +42,7 @@ pub enum InstanceChoice {
 
 /// Whether the replacement must be in the old node's zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Zone {
+pub enum ZoneRequirement {
     ByPolicy,
     /// The zone is required, so that replicas stay spread across zones.
     Kept,
@@ -50,14 +50,18 @@ pub enum Zone {
 
 /// Returns whether the zone must be kept because a moving Pod spreads across zones. It is not kept after a shortage,
 /// which may be limited to this zone, or if the node is out of time.
-pub fn zone_requirement(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Pod]) -> Result<Zone, Missing> {
+pub fn zone_requirement(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Pod]) -> Result<ZoneRequirement, Missing> {
     let is_on = !context.settings().settle_timeout.is_zero() && claim.metadata.annotation(keys::SHORTAGE).is_none();
     let is_asked_for = is_on && pods.iter().any(|pod| moves(pod) && spreads_over_zones(pod));
-    Ok(if is_asked_for && !overrides::has_urgency(context, claim, Urgency::Backlog)? { Zone::Kept } else { Zone::ByPolicy })
+    Ok(if is_asked_for && !overrides::has_urgency(context, claim, Urgency::Backlog)? {
+        ZoneRequirement::Kept
+    } else {
+        ZoneRequirement::ByPolicy
+    })
 }
 
 /// Returns the label keys to require and to prefer for the replacement of this NodeClaim.
-pub fn wanted_labels<'a>(settings: &'a Settings, claim: &NodeClaim, machine: InstanceChoice, zone: Zone) -> Wanted<'a> {
+pub fn wanted_labels<'a>(settings: &'a Settings, claim: &NodeClaim, machine: InstanceChoice, zone: ZoneRequirement) -> WantedLabels<'a> {
     let is_relaxed = is_relaxed(settings, claim);
     let keeps_type = machine == InstanceChoice::SameType;
     // Another type on spot is cheaper than the same type on demand.
@@ -68,8 +72,8 @@ pub fn wanted_labels<'a>(settings: &'a Settings, claim: &NodeClaim, machine: Ins
         is_relaxed.then_some(ZONE_LABEL),
     ];
     let of_policy = settings.required.iter().map(String::as_str).filter(|key| !(is_relaxed && SCARCE.contains(key)));
-    Wanted {
-        required: of_policy.chain((zone == Zone::Kept).then_some(ZONE_LABEL)).collect(),
+    WantedLabels {
+        required: of_policy.chain((zone == ZoneRequirement::Kept).then_some(ZONE_LABEL)).collect(),
         ranked: ranked.into_iter().flatten().collect(),
         preferred: settings.preferred.iter().map(String::as_str).collect(),
     }

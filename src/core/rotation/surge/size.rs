@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::{
     affinity::{Dropped, affinity},
-    labels::{self, InstanceChoice, Zone},
+    labels::{self, InstanceChoice, ZoneRequirement},
     pod::{keep_apart, placeholder},
     request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
 };
@@ -84,7 +84,7 @@ pub fn pending_daemonset_pods<'a>(context: &PoolContext<'a>, claim: &NodeClaim) 
 /// Builds the placeholder for these Pods, checks it against the NodePool's limits, and collects the Events about it.
 fn build_surge(
     reservation: Reservation,
-    zone: Zone,
+    zone: ZoneRequirement,
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     node: &Node,

@@ -37,7 +37,7 @@ const COOLDOWN: TimeDelta = TimeDelta::minutes(10);
 
 /// A change to the policy or NodePool that can be advised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Change {
+enum PolicyChange {
     /// Sets the length of every window, in hours.
     Hours(i64),
     Cooldown(TimeDelta),
@@ -56,7 +56,7 @@ fn open_also(days: WeekdaySet) -> String {
     days.single_day().map_or("open a window every night".into(), |day| format!("open the window on {day} too"))
 }
 
-impl std::fmt::Display for Change {
+impl std::fmt::Display for PolicyChange {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Hours(hours) => write!(formatter, "make each window {hours}h long"),
@@ -78,7 +78,7 @@ impl PoolCheck<'_> {
         let rounds = [(WINDOW_FIT.len(), false), (up_to_worst, false), (WINDOW_FIT.len(), true), (up_to_worst, true)];
         let (old, more_days) = (self.current_codes(), self.schedule.with_more_days());
         let works = rounds.into_iter().find_map(|(count, may_divide)| {
-            let changes = self.change_combinations().filter(|tried| may_divide || !matches!(tried.last(), Some(Change::Pools(_))));
+            let changes = self.change_combinations().filter(|tried| may_divide || !matches!(tried.last(), Some(PolicyChange::Pools(_))));
             let days = std::iter::once(None).chain(more_days.iter().map(Some));
             let mut tries = changes.flat_map(|tried| days.clone().map(move |days| (days, tried.clone())));
             tries.find(|(days, tried)| {
@@ -89,7 +89,7 @@ impl PoolCheck<'_> {
             Some((days, works)) => {
                 let parts = days.map(|(days, _)| open_also(*days)).into_iter().chain(works.iter().map(ToString::to_string));
                 let advice = Vec::from_iter(parts).join(", and ");
-                let changes_template = works.iter().any(|change| matches!(change, Change::Life(_)));
+                let changes_template = works.iter().any(|change| matches!(change, PolicyChange::Life(_)));
                 if changes_template { format!("{advice}. {}", template_warning(self.pool, self.settings)) } else { advice }
             }
             None if self.claims > 1 && self.derivation.at_once == 1 => {
@@ -104,7 +104,7 @@ impl PoolCheck<'_> {
     pub(super) fn single_chance_advice(&self, worst: Code) -> &'static str {
         let ended = [Code::ANonPositive, Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
         let is_next_step = worst == Code::ANonPositive && self.settings.min_rotation_chances == 2;
-        if is_next_step && self.resolves(self.schedule, &[Change::Chances(1)], &ended, &self.current_codes()) {
+        if is_next_step && self.resolves(self.schedule, &[PolicyChange::Chances(1)], &ended, &self.current_codes()) {
             ". Or set minRotationChances to 1, but then a node that misses its only window expires at any hour"
         } else {
             ""
@@ -117,32 +117,32 @@ impl PoolCheck<'_> {
     }
 
     /// Returns the combinations of changes to try, least intrusive first.
-    fn change_combinations(&self) -> impl Iterator<Item = Vec<Change>> {
+    fn change_combinations(&self) -> impl Iterator<Item = Vec<PolicyChange>> {
         // These two are wrong whatever else is changed.
-        let chances = (self.settings.min_rotation_chances == 1).then_some(Change::Chances(2));
-        let life = self.hard_cap_exceeded().and(self.pool.spec.template.spec.longest_life()).map(Change::Life);
-        let auto = (self.settings.age_threshold != AgeThreshold::Auto).then_some(Some(Change::Auto));
+        let chances = (self.settings.min_rotation_chances == 1).then_some(PolicyChange::Chances(2));
+        let life = self.hard_cap_exceeded().and(self.pool.spec.template.spec.longest_life()).map(PolicyChange::Life);
+        let auto = (self.settings.age_threshold != AgeThreshold::Auto).then_some(Some(PolicyChange::Auto));
         let singles = auto.into_iter().chain([None]).chain(self.single_changes().map(Some));
         singles.map(move |single| [chances, life, single].into_iter().flatten().collect())
     }
 
     /// Returns the single changes to cooldown, window length, chances, lifetime and NodePool size, in order of
     /// preference.
-    fn single_changes(&self) -> impl Iterator<Item = Change> {
-        let cooldown = (self.settings.cooldown_after > COOLDOWN).then_some(Change::Cooldown(COOLDOWN));
+    fn single_changes(&self) -> impl Iterator<Item = PolicyChange> {
+        let cooldown = (self.settings.cooldown_after > COOLDOWN).then_some(PolicyChange::Cooldown(COOLDOWN));
         // If windows never close, each pass is a chance: a minute more for each.
         let pass = self.derivation.period.filter(|_| self.schedule.always_open).map(|pass| pass.num_seconds().max(1));
-        let chances = pass.map(|pass| Change::Chances(self.rotation_with_cooldown().num_seconds() * self.claims / pass));
+        let chances = pass.map(|pass| PolicyChange::Chances(self.rotation_with_cooldown().num_seconds() * self.claims / pass));
         let length = if self.schedule.always_open { LONGEST } else { self.shortest_window().num_hours() };
         let more_chances = if self.schedule.always_open { 0 } else { CHANCES };
         let days = self.derivation.expire_after.map_or(DAYS, |lifetime| lifetime.num_days());
         cooldown
             .into_iter()
             .chain(chances)
-            .chain((length + 1..=LONGEST).map(Change::Hours))
-            .chain((self.settings.min_rotation_chances + 1..=more_chances).map(Change::Chances))
-            .chain((days + 1..=DAYS).map(|days| Change::Life(TimeDelta::days(days))))
-            .chain([2, 3, 4, 5, 6, 8, 10].map(Change::Pools))
+            .chain((length + 1..=LONGEST).map(PolicyChange::Hours))
+            .chain((self.settings.min_rotation_chances + 1..=more_chances).map(PolicyChange::Chances))
+            .chain((days + 1..=DAYS).map(|days| PolicyChange::Life(TimeDelta::days(days))))
+            .chain([2, 3, 4, 5, 6, 8, 10].map(PolicyChange::Pools))
     }
 
     /// Returns the length of the shortest window as the policy states it, ignoring daylight saving changes.
@@ -153,27 +153,27 @@ impl PoolCheck<'_> {
 
     /// Returns whether these windows and changes resolve the findings in `ended`, without causing one that isn't in
     /// `old`.
-    fn resolves(&self, windows: &Schedule, changes: &[Change], ended: &[Code], old: &[Code]) -> bool {
+    fn resolves(&self, windows: &Schedule, changes: &[PolicyChange], ended: &[Code], old: &[Code]) -> bool {
         let (mut settings, mut claims, mut expire_after) = (self.settings.clone(), self.claims, self.derivation.expire_after);
         let Schedule { always_open, period, mut shortest, mut gap, .. } = *windows;
         let mut rhythm = windows.rhythm.clone();
         for change in changes {
             match change {
-                Change::Hours(hours) => {
+                PolicyChange::Hours(hours) => {
                     let more = TimeDelta::hours(*hours) - self.shortest_window();
                     gap = gap.map(|gap| gap - more);
                     shortest = shortest.map(|shortest| shortest + more);
                     rhythm.week.iter_mut().for_each(|length| *length = (*length + more).min(TimeDelta::hours(*hours)));
                 }
-                Change::Cooldown(pause) => settings.cooldown_after = *pause,
-                Change::Auto => settings.age_threshold = AgeThreshold::Auto,
-                Change::Chances(chances) => settings.min_rotation_chances = *chances,
-                Change::Life(life) => expire_after = Some(*life),
-                Change::Pools(pools) => claims = (claims - 1).div_euclid(*pools) + 1,
+                PolicyChange::Cooldown(pause) => settings.cooldown_after = *pause,
+                PolicyChange::Auto => settings.age_threshold = AgeThreshold::Auto,
+                PolicyChange::Chances(chances) => settings.min_rotation_chances = *chances,
+                PolicyChange::Life(life) => expire_after = Some(*life),
+                PolicyChange::Pools(pools) => claims = (claims - 1).div_euclid(*pools) + 1,
             }
         }
         let is_costly =
-            |age: TimeDelta| changes.iter().any(|change| matches!(change, Change::Chances(3..))) && Some(age * 2) < expire_after;
+            |age: TimeDelta| changes.iter().any(|change| matches!(change, PolicyChange::Chances(3..))) && Some(age * 2) < expire_after;
         let schedule = Schedule { always_open, period, shortest, gap, rhythm, ..Schedule::default() };
         let derivation = self.derivation.recompute(&settings, &schedule, expire_after);
         // Each additional chance shortens the life of nodes.

@@ -4,7 +4,7 @@
 use std::ops::RangeInclusive;
 
 use super::*;
-use crate::policy::read::fields::{List, Rule};
+use crate::policy::read::fields::{List, ValidationRule};
 
 const COMMITTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crds/noderotation.io_rotationpolicies.yaml");
 const DOCS: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/policies.md"));
@@ -36,7 +36,7 @@ fn of_kind<T>(kind: &Kind<T>) -> Value {
     if let Some(pattern) = schema["pattern"].as_str().map(str::to_owned) {
         add_rule(&mut schema, &format!("self.matches('{pattern}')"), kind.message);
     }
-    if let Some(Rule { cel, message, .. }) = kind.rule {
+    if let Some(ValidationRule { cel, message, .. }) = kind.rule {
         add_rule(&mut schema, cel, message);
     }
     schema
@@ -63,7 +63,7 @@ impl Fields for Schema {
 
     fn list<T>(&mut self, name: &'static str, help: &str, list: &List<T>) -> Option<Vec<T>> {
         let mut schema = of_list(&list.sizes, of_kind(&list.item));
-        if let Some(Rule { cel, message, .. }) = list.rule {
+        if let Some(ValidationRule { cel, message, .. }) = list.rule {
             add_rule(&mut schema, cel, message);
         }
         self.add(name, help, schema);

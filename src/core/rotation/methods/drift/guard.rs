@@ -27,7 +27,7 @@ const MOST: usize = 500;
 
 /// The measures that keep held drifted nodes from Karpenter.
 #[derive(Default)]
-pub struct Guard {
+pub struct DriftGuard {
     pub closes_budget: bool,
     /// The NodeClaims whose Nodes are protected from Karpenter. The sweep unprotects all others.
     pub protected: BTreeSet<String>,
@@ -39,8 +39,8 @@ pub struct Guard {
 
 /// Finds the drifted nodes that are held, and decides whether to protect each of them or to close the NodePool
 /// disruption budget.
-pub fn protect_held_nodes(context: &PoolContext<'_>, state: &PoolState) -> Result<Guard, Missing> {
-    let mut guard = Guard::default();
+pub fn protect_held_nodes(context: &PoolContext<'_>, state: &PoolState) -> Result<DriftGuard, Missing> {
+    let mut guard = DriftGuard::default();
     let is_waiting = |claim: &&NodeClaim| !claim.is_leaving() && !context.is_anchored(&claim.metadata.name);
     let waiting: Vec<&NodeClaim> = context.drifted().filter(is_waiting).collect();
     if !context.settings().drift_in_windows || waiting.is_empty() || state.blockers.gates().any(|gate| gate.stops(Act::OpenDrift)) {

@@ -33,7 +33,7 @@ pub fn deletion_reason(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<
 }
 
 /// What is known about the end of a NodeClaim that is gone.
-pub enum Outcome {
+pub enum MarkOutcome {
     Final(Ended),
     /// Karpenter's Event with the reason may still arrive. The record keeps this entry until then.
     AwaitingEvent(Mark),
@@ -42,10 +42,10 @@ pub enum Outcome {
 }
 
 /// Determines how a recorded NodeClaim that is gone has ended, from its entry and Karpenter's Events.
-pub fn determine(context: &PoolContext<'_>, mark: &Mark) -> Result<Outcome, Missing> {
+pub fn determine(context: &PoolContext<'_>, mark: &Mark) -> Result<MarkOutcome, Missing> {
     let are_events_kept = (context.now - mark.since()).abs() < KEPT;
     let reason = match deletion_reason(context, mark) {
-        Err(missing) if are_events_kept => return context.view.failure(missing).map(|_| Outcome::EventsUnreadable),
+        Err(missing) if are_events_kept => return context.view.failure(missing).map(|_| MarkOutcome::EventsUnreadable),
         reason => context.view.or_default(reason)?,
     };
     let last_look = context.config.history.and_then(|recording| recording.last_look);
@@ -54,7 +54,7 @@ pub fn determine(context: &PoolContext<'_>, mark: &Mark) -> Result<Outcome, Miss
     let unwatched = mark.deadline.filter(|deadline| *deadline <= context.now).zip(last_look).map(|(deadline, last)| deadline - last);
     let may_have_gone_earlier = unwatched.is_some_and(|unwatched| unwatched > context.config.cadence + POD_START);
     if (is_after_gap || may_have_gone_earlier) && reason.is_none() && matches!(mark.phase, Phase::Marked | Phase::Launching(_)) {
-        return Ok(Outcome::Final(Ended::Unseen));
+        return Ok(MarkOutcome::Final(Ended::Unseen));
     }
     let is_past_deadline = |at| mark.deadline.is_some_and(|deadline| deadline <= at);
     let has_expired = match mark.phase {
@@ -66,13 +66,13 @@ pub fn determine(context: &PoolContext<'_>, mark: &Mark) -> Result<Outcome, Miss
     let deleted = mark.phase.deleted().unwrap_or(context.now.trunc_subsecs(0));
     let may_get_event = reason.is_none() && are_events_kept && (context.now - deleted).abs() < EVENT_DELAY;
     Ok(if has_expired {
-        Outcome::Final(Ended::Expired)
+        MarkOutcome::Final(Ended::Expired)
     } else if reason.as_deref() == Some(DRIFTED) {
-        Outcome::Final(Ended::Success)
+        MarkOutcome::Final(Ended::Success)
     } else if may_get_event && mark.is_in_flight() {
         let attempt = Attempt { begun: mark.phase.attempt().map_or(deleted, |attempt| attempt.begun), reason: None };
-        Outcome::AwaitingEvent(Mark { phase: Phase::Draining { attempt, deleted }, ..mark.clone() })
+        MarkOutcome::AwaitingEvent(Mark { phase: Phase::Draining { attempt, deleted }, ..mark.clone() })
     } else {
-        Outcome::Final(Ended::Nothing)
+        MarkOutcome::Final(Ended::Nothing)
     })
 }

@@ -32,7 +32,7 @@
 
 use chrono::{SubsecRound, TimeDelta};
 
-use super::outcome::{self, Outcome};
+use super::outcome::{self, MarkOutcome};
 use crate::{
     api::{
         encoded::Encoded,
@@ -114,10 +114,10 @@ fn next_entry(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next
         (_, ObservedClaim::Gone) if mark.is_by_placeholder() => Next(None, Some(Change::Ended(Ended::Success))),
         (_, ObservedClaim::Deleting { .. }) if mark.is_by_placeholder() => stay(),
         (_, ObservedClaim::Gone) => match outcome::determine(context, mark)? {
-            Outcome::Final(Ended::Nothing) if !mark.is_in_flight() => Next(None, None),
-            Outcome::Final(ended) => Next(None, Some(Change::Ended(ended))),
-            Outcome::AwaitingEvent(entry) => Next(Some(entry), None),
-            Outcome::EventsUnreadable => stay(),
+            MarkOutcome::Final(Ended::Nothing) if !mark.is_in_flight() => Next(None, None),
+            MarkOutcome::Final(ended) => Next(None, Some(Change::Ended(ended))),
+            MarkOutcome::AwaitingEvent(entry) => Next(Some(entry), None),
+            MarkOutcome::EventsUnreadable => stay(),
         },
         (_, ObservedClaim::Deleting { at, attempt }) => enter(Phase::Draining { attempt, deleted: at }),
         (Phase::Launching(earlier), ObservedClaim::Disrupting(attempt)) if earlier.is_for_drift() && earlier.begun < attempt.begun => {

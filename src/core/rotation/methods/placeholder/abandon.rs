@@ -8,7 +8,7 @@ use super::{
     ending::{Cancellation, cancel},
     launches,
     replacement::attempt_start,
-    rolling_out::{self, Progress},
+    rolling_out::{self, RolloutProgress},
 };
 use crate::{
     api::{karpenter::NodeClaim, keys},
@@ -40,7 +40,7 @@ pub fn abandon_impossible_rollouts(
     let mut rest = record.clone();
     let mut abandoned = abandoned_in_this_attempt(context, claim).map(|earlier| earlier.deployments).unwrap_or_default();
     for (opted, progress) in staying.iter().zip(rolling_out::progress_of_all(context, claim, record, staying)?) {
-        let Progress::Impossible(abandonment, why) = progress else { continue };
+        let RolloutProgress::Impossible(abandonment, why) = progress else { continue };
         // A reverted template needs no write, and the admission policy rejects one after an opt-out.
         if abandonment == Abandonment::QuotaFull {
             next.effects.push(record.revert(context, opted));
@@ -72,10 +72,10 @@ pub fn step_at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Re
         return cancel_if(context, claim, |_| true);
     }
     let progress = rolling_out::progress_of_all(context, claim, record, &staying)?;
-    if progress.contains(&Progress::Awaited) {
+    if progress.contains(&RolloutProgress::Awaited) {
         return Ok(None);
     }
-    if !progress.contains(&Progress::OwnerDeploys) {
+    if !progress.contains(&RolloutProgress::OwnerDeploys) {
         return abandon_impossible_rollouts(context, claim, record, &staying);
     }
     let mut next = cancel(context, claim, Cancellation::OwnerDeploying);

@@ -9,7 +9,7 @@ use super::{
     launches::{self, UselessLaunches},
     preferences, ready,
     replacement::{self, Replacement, attempt_start},
-    rollback::{Cause, rollback},
+    rollback::{RollbackCause, rollback},
     rolling_out, spread, turns, unscheduled,
 };
 use crate::{
@@ -50,7 +50,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
     let timeout = context.settings().ready_timeout;
     if context.now - started > timeout {
         let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| step_after_rollout_timeout(context, claim, &record))?;
-        return eviction.map_or_else(|| rollback(context, claim, Cause::Timeout { after: timeout, gate }), Ok);
+        return eviction.map_or_else(|| rollback(context, claim, RollbackCause::Timeout { after: timeout, gate }), Ok);
     }
     let name = &claim.metadata.name;
     let (pod_name, pod) = (placeholder_name(name), placeholder_of(context.view, name));
@@ -310,13 +310,13 @@ fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Com
         Some(UselessLaunches::TooSmall(node)) => {
             let why = format!("the new node {node} has less allocatable capacity than Karpenter expected");
             if next_reservation(context, Some(pod)) == Reservation::WholeNode {
-                return rollback(context, claim, Cause::InVain(why));
+                return rollback(context, claim, RollbackCause::InVain(why));
             }
             // The useless nodes count toward the limits, so they are deleted now.
             add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next)
         }
         Some(UselessLaunches::TooMany(count)) => {
-            rollback(context, claim, Cause::InVain(format!("the placeholder was not scheduled on any of {count} new nodes")))
+            rollback(context, claim, RollbackCause::InVain(format!("the placeholder was not scheduled on any of {count} new nodes")))
         }
     }
 }

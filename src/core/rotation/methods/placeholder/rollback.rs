@@ -41,14 +41,14 @@ use crate::{
 /// started.
 pub fn abort(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     if State::of(&claim.metadata) == State::Pending {
-        return rollback(context, claim, Cause::Operator);
+        return rollback(context, claim, RollbackCause::Operator);
     }
     Ok(cancel(context, claim, Cancellation::Aborted))
 }
 
 /// The reason for a rollback.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Cause<'a> {
+pub enum RollbackCause<'a> {
     /// The attempt took longer than `after`. A closed `gate` was holding its drain.
     Timeout { after: TimeDelta, gate: Option<&'a Blocker> },
     /// Karpenter would keep launching useless nodes, for this reason.
@@ -59,7 +59,7 @@ pub enum Cause<'a> {
 
 /// Returns the command that rolls back an attempt: it reverts the rollouts, cleans up, deletes unused new nodes, sets
 /// the NodeClaim to `failed`, and counts the failure. An attempt that only waited for a hold is canceled instead.
-pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) -> Result<Command, Missing> {
+pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: RollbackCause<'_>) -> Result<Command, Missing> {
     let (name, started) = (&claim.metadata.name, attempt_start(context.now, &claim.metadata));
     let pod = placeholder_of(context.view, name);
     let state = PlaceholderState::of(pod);
@@ -69,7 +69,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
         // Only the cordon was tried, so nothing has failed.
         return Ok(cancel(context, claim, Cancellation::StillHeld(&hold)));
     }
-    if let Cause::Timeout { gate, .. } = cause
+    if let RollbackCause::Timeout { gate, .. } = cause
         && record.is_none()
         && let Some(hold) = awaited_workload(context, claim, gate)?
     {
@@ -77,7 +77,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
         return Ok(cancel(context, claim, Cancellation::WaitingForWorkload(&hold)));
     }
     // A gate keeps rollouts from beginning, so no Deployment is blamed while it is closed.
-    let has_had_its_time = matches!(cause, Cause::Timeout { gate: None, .. });
+    let has_had_its_time = matches!(cause, RollbackCause::Timeout { gate: None, .. });
     let failure = record.filter(|_| has_had_its_time).map_or(Ok(None), |record| rolling_out::find_failure(context, claim, &record))?;
     let (detail, why) = match &failure {
         Some(failure) => (format!("the rollouts from NodeClaim {name} did not finish within readyTimeout"), failure.why.clone()),
@@ -93,11 +93,11 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     let has_node_come = context.claims.iter().any(|came| ready::came_after(came, started) && came.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);
-    if !is_noted && !has_node_come && state == PlaceholderState::Unbound && cause != Cause::Operator {
+    if !is_noted && !has_node_come && state == PlaceholderState::Unbound && cause != RollbackCause::Operator {
         next.effects
             .push(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteNoNode { claim: name.clone(), at: context.now })));
     }
-    let has_timed_out = matches!(cause, Cause::Timeout { .. });
+    let has_timed_out = matches!(cause, RollbackCause::Timeout { .. });
     if let Some(pod) = pod.filter(|_| has_timed_out && state == PlaceholderState::Unbound)
         && context.view.or_default(unscheduled::lacks_capacity(context, claim, pod))?
     {
@@ -143,7 +143,7 @@ fn awaited_workload(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<&
 }
 
 /// Returns two messages for a rollback: the description of the action, and the reason for the failure.
-fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause<'_>) -> Result<(String, String), Missing> {
+fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &RollbackCause<'_>) -> Result<(String, String), Missing> {
     let name = &claim.metadata.name;
     let pod = placeholder_of(context.view, name);
     let state = PlaceholderState::of(pod);
@@ -162,22 +162,22 @@ fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause<
             .map_or_else(|| state.to_string(), |hold| format!("the old node is held: {}", hold.detail)),
     };
     Ok(match cause {
-        Cause::Timeout { after, gate: Some(gate) } if waits_only_for_gate => {
+        RollbackCause::Timeout { after, gate: Some(gate) } if waits_only_for_gate => {
             let timeout = format_duration(*after);
             (
                 format!("the drain of NodeClaim {name} was still blocked after readyTimeout {timeout}"),
                 format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.code, gate.detail),
             )
         }
-        Cause::Timeout { after, .. } => {
+        RollbackCause::Timeout { after, .. } => {
             let timeout = format_duration(*after);
             (
                 format!("no replacement node for NodeClaim {name} was Ready within readyTimeout {timeout}"),
                 format!("no replacement node was Ready within readyTimeout {timeout}: {missing}{hint}"),
             )
         }
-        Cause::InVain(why) => (format!("rolling back the rotation of NodeClaim {name} to stop further launches"), why.clone()),
-        Cause::Operator => (format!("rolling back the rotation of NodeClaim {name}"), format!("aborted by a user: {missing}")),
+        RollbackCause::InVain(why) => (format!("rolling back the rotation of NodeClaim {name} to stop further launches"), why.clone()),
+        RollbackCause::Operator => (format!("rolling back the rotation of NodeClaim {name}"), format!("aborted by a user: {missing}")),
     })
 }
 

@@ -127,7 +127,7 @@ fn is_rejected_for_abort(context: &PoolContext<'_>, claim: &NodeClaim, writes: &
 
 /// The state of a recorded rollout whose old Pods are still on the node.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub enum Progress {
+pub enum RolloutProgress {
     /// It is in progress, and fails at the timeout. A Deployment that opted in by annotation has no other state.
     #[default]
     Awaited,
@@ -143,30 +143,30 @@ pub fn progress_of_all(
     claim: &NodeClaim,
     record: &Record,
     pods: &[OptedIn<'_>],
-) -> Result<Vec<Progress>, Missing> {
+) -> Result<Vec<RolloutProgress>, Missing> {
     Missing::all(pods.iter().map(|pod| context.view.or_default(progress(context, claim, record, pod))))
 }
 
 /// Returns whether a rollout is still awaited, was replaced by the owner's deploy, or is impossible.
-fn progress(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, pod: &OptedIn<'_>) -> Result<Progress, Missing> {
+fn progress(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, pod: &OptedIn<'_>) -> Result<RolloutProgress, Missing> {
     if pod.opt_in() == OptIn::Annotation || !context.config.rollouts {
-        return Ok(Progress::Awaited);
+        return Ok(RolloutProgress::Awaited);
     }
-    let impossible = |abandonment: Abandonment| Progress::Impossible(abandonment, abandonment.describe());
+    let impossible = |abandonment: Abandonment| RolloutProgress::Impossible(abandonment, abandonment.describe());
     if best_effort::has_opted_out(context, pod)? {
         return Ok(impossible(Abandonment::OptedOut));
     }
-    let Some(deployment) = pod.deployment(context)? else { return Ok(Progress::Awaited) };
+    let Some(deployment) = pod.deployment(context)? else { return Ok(RolloutProgress::Awaited) };
     let is_timed_out = context.now - record.since > context.settings().ready_timeout;
     let may_abandon = rollouts::may_abandon(claim, pod);
     if may_abandon && is_reverted(deployment, record) && (record.tries >= TRIES || is_timed_out) {
         return Ok(impossible(Abandonment::Reverted));
     }
     if may_abandon && let Some(error) = best_effort::quota_error(context, pod, deployment, record.since)? {
-        return Ok(Progress::Impossible(Abandonment::QuotaFull, format!("{} ({error})", Abandonment::QuotaFull.describe())));
+        return Ok(RolloutProgress::Impossible(Abandonment::QuotaFull, format!("{} ({error})", Abandonment::QuotaFull.describe())));
     }
     let deploy = best_effort::judge_deploy(context, pod, deployment, attempt_start(context.now, &claim.metadata))?;
-    Ok(if deployment.is_rolling_out() && deploy == Deploy::Progressing { Progress::OwnerDeploys } else { Progress::Awaited })
+    Ok(if deployment.is_rolling_out() && deploy == Deploy::Progressing { RolloutProgress::OwnerDeploys } else { RolloutProgress::Awaited })
 }
 
 /// Returns whether the Deployment's template lacks this attempt's annotation while no rollout is in progress.
@@ -201,7 +201,8 @@ pub fn find_failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Recor
         }
     };
     let progress = progress_of_all(context, claim, record, &pods)?;
-    let pods = Vec::from_iter(pods.into_iter().zip(progress).filter_map(|(pod, progress)| (progress == Progress::Awaited).then_some(pod)));
+    let pods =
+        Vec::from_iter(pods.into_iter().zip(progress).filter_map(|(pod, progress)| (progress == RolloutProgress::Awaited).then_some(pod)));
     if pods.is_empty() {
         return Ok(None);
     }

@@ -34,13 +34,13 @@ const LAUNCH: TimeDelta = TimeDelta::seconds(30);
 const VALUES: usize = 20;
 
 /// The allowed values of each node label that a placeholder requires.
-type Labels = BTreeMap<String, Vec<String>>;
+type ShortageLabels = BTreeMap<String, Vec<String>>;
 
 /// The value of [`keys::SHORTAGE_OF`].
 #[derive(Serialize, Deserialize)]
 pub struct ShortageRecord {
     at: Time,
-    labels: Labels,
+    labels: ShortageLabels,
 }
 
 impl ShortageRecord {
@@ -139,7 +139,7 @@ fn unbound_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Opti
 }
 
 /// Returns the node labels that the placeholder requires, with their allowed values.
-fn required_labels(placeholder: &Pod) -> Labels {
+fn required_labels(placeholder: &Pod) -> ShortageLabels {
     let required = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
     let narrowing = required.filter(|one| one.operator == "In" && one.key != keys::NODEPOOL_LABEL);
     narrowing.filter_map(|one| Some((one.key.clone(), one.values.clone().filter(|values| values.len() <= VALUES)?))).collect()

@@ -30,7 +30,7 @@ const ENTRY: usize = r#""":"2030-01-01T00:00:00Z","#.len();
 /// A NodeClaim may outlive its deadline by a moment, and the outcome of its rotation takes a pass.
 const PASSES_LATE: i32 = 2;
 
-enum Fate {
+enum DeadlineOutcome {
     /// A later pass will know.
     Open,
     Expired,
@@ -40,55 +40,55 @@ enum Fate {
 
 /// Counts the recorded NodeClaims that have expired, records the next deadlines, and returns an Event for each
 /// expiration. `last_look` is the time of the previous pass, or `None` after missed passes.
-pub fn count(context: &PoolContext<'_>, history: &mut History, last_look: Option<Time>) -> Vec<Notice> {
+pub fn count_expirations(context: &PoolContext<'_>, history: &mut History, last_look: Option<Time>) -> Vec<Notice> {
     let mut events = Vec::new();
     let mut open = BTreeMap::new();
     for (name, deadline) in std::mem::take(&mut history.deadlines) {
-        match fate(context, &name, deadline, last_look) {
-            Fate::Open => drop(open.insert(name, deadline)),
-            Fate::Expired => {
+        match deadline_outcome(context, &name, deadline, last_look) {
+            DeadlineOutcome::Open => drop(open.insert(name, deadline)),
+            DeadlineOutcome::Expired => {
                 history.current.expired.add(&name, deadline);
                 nodes::record_expiration(context, history, &name, deadline);
-                events.push(event(context, &name, deadline));
+                events.push(expiration_event(context, &name, deadline));
             }
-            Fate::Unseen => history.current.unseen.add(&name, deadline),
-            Fate::WentEarlier => {}
+            DeadlineOutcome::Unseen => history.current.unseen.add(&name, deadline),
+            DeadlineOutcome::WentEarlier => {}
         }
     }
-    history.deadlines = nearest(context, open);
+    history.deadlines = nearest_deadlines(context, open);
     events
 }
 
 /// Determines whether a NodeClaim with a recorded deadline has expired.
-fn fate(context: &PoolContext<'_>, name: &str, deadline: Time, last_look: Option<Time>) -> Fate {
+fn deadline_outcome(context: &PoolContext<'_>, name: &str, deadline: Time, last_look: Option<Time>) -> DeadlineOutcome {
     if let Some(claim) = context.claim(name) {
         return match claim.metadata.deletion_timestamp {
-            None => Fate::Open,
-            Some(deleted) if deadline <= deleted && State::of(&claim.metadata) != State::Draining => Fate::Expired,
-            Some(_) => Fate::WentEarlier,
+            None => DeadlineOutcome::Open,
+            Some(deleted) if deadline <= deleted && State::of(&claim.metadata) != State::Draining => DeadlineOutcome::Expired,
+            Some(_) => DeadlineOutcome::WentEarlier,
         };
     }
     if context.view.why_unreadable("NodeClaim", name).is_some() {
-        return Fate::Open;
+        return DeadlineOutcome::Open;
     }
     if context.now < deadline {
-        return Fate::WentEarlier;
+        return DeadlineOutcome::WentEarlier;
     }
     // If it was a success, the write that counts it removes the name.
     if context.is_in_flight(name) {
-        return Fate::Open;
+        return DeadlineOutcome::Open;
     }
     let just_after = later(deadline, context.config.cadence * PASSES_LATE + TimeDelta::minutes(1));
     match last_look {
-        None => Fate::Unseen,
-        Some(last) if last <= just_after => Fate::Expired,
+        None => DeadlineOutcome::Unseen,
+        Some(last) if last <= just_after => DeadlineOutcome::Expired,
         // The last pass would have judged it, so the record is an old one, as from a backup.
-        Some(_) => Fate::WentEarlier,
+        Some(_) => DeadlineOutcome::WentEarlier,
     }
 }
 
 /// Adds the upcoming deadlines to the undecided ones in `all`, and returns the earliest that fit the size limit.
-fn nearest(context: &PoolContext<'_>, mut all: BTreeMap<String, Time>) -> BTreeMap<String, Time> {
+fn nearest_deadlines(context: &PoolContext<'_>, mut all: BTreeMap<String, Time>) -> BTreeMap<String, Time> {
     let horizon = later(context.now.date_naive().and_time(NaiveTime::MIN).and_utc(), AHEAD);
     let near = |claim: &&NodeClaim| {
         let deadline = claim.deadline().filter(|deadline| *deadline < horizon && !claim.metadata.is_deleting())?;
@@ -108,7 +108,7 @@ fn nearest(context: &PoolContext<'_>, mut all: BTreeMap<String, Time>) -> BTreeM
     all.into_iter().take_while(fits).collect()
 }
 
-fn event(context: &PoolContext<'_>, name: &str, deadline: Time) -> Notice {
+fn expiration_event(context: &PoolContext<'_>, name: &str, deadline: Time) -> Notice {
     let place = if context.schedule.open_part(deadline).is_some() { "inside" } else { "outside" };
     let message = format!(
         "Karpenter expired NodeClaim {name} of NodePool {} at {}, {place} a maintenance window, without waiting for a replacement node",

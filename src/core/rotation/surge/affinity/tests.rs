@@ -53,8 +53,8 @@ fn asked(pool: &NodePool, node: &Node, keys: &[&str], pods: &[Pod]) -> Vec<Value
     shape(affinity(pool, &claim(json!([])), node, &required(keys), pods))
 }
 
-fn required<'a>(keys: &[&'a str]) -> Wanted<'a> {
-    Wanted { required: keys.into(), ..Wanted::default() }
+fn required<'a>(keys: &[&'a str]) -> WantedLabels<'a> {
+    WantedLabels { required: keys.into(), ..WantedLabels::default() }
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn each_operator_admits_what_karpenter_admits() {
 fn no_term_names_a_hostname() {
     let host = keys::HOSTNAME_LABEL;
     let node = node(json!({host: "ip-10-0-0-7", "instance": "m5"}));
-    let wanted = Wanted { preferred: vec![host, "instance"], ..required(&[host]) };
+    let wanted = WantedLabels { preferred: vec![host, "instance"], ..required(&[host]) };
     let affinity = affinity(&pool(json!([])), &claim(json!([])), &node, &wanted, &[selecting(host, "NotIn", &["ip-10-0-0-9"])]);
     let why = "a new node has a different hostname, and Karpenter launches no node for a Pod that selects one";
     assert_eq!(shape(affinity), [json!([{"weight": 1, "preference": term("instance", "In", &["m5"])}]), dropped(host, "ip-10-0-0-7", why)]);

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// The maximum number of read-check-write attempts for one effect.
-const JUDGEMENTS: u32 = 5;
+const MAX_ATTEMPTS: u32 = 5;
 /// The maximum number of times that a write is sent if its responses are lost.
 const UNCLEAR_TRIES: u32 = 3;
 /// The delay before an object is read again after a lost response, multiplied by the responses lost so far.
@@ -50,7 +50,7 @@ struct UncertainWrite {
 pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, Failure> {
     let target = &effect.target();
     let mut doubt: Option<UncertainWrite> = None;
-    for _ in 0..JUDGEMENTS {
+    for _ in 0..MAX_ATTEMPTS {
         let fresh = read(api, target).await?;
         if let Some(outcome) = doubt.as_ref().and_then(|doubt| doubt.outcome_if_deleted(fresh.as_ref())) {
             return Ok(outcome);
@@ -75,7 +75,7 @@ pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, 
         Some(doubt) if doubt.lost > 0 => Err(doubt.failure()),
         doubt => {
             let last = doubt.map(|doubt| doubt.why).unwrap_or_default();
-            Ok(Outcome::Raced(format!("{JUDGEMENTS} conflicts in a row, the last: {last}")))
+            Ok(Outcome::Raced(format!("{MAX_ATTEMPTS} conflicts in a row, the last: {last}")))
         }
     }
 }

@@ -44,7 +44,7 @@ pub struct Session {
     found: OnceCell<Result<Option<Record>, Failure>>,
     /// The ID that signs this pass's writes.
     pub pass: String,
-    teller: EventPublisher,
+    events: EventPublisher,
     /// `None` for interactive commands, which use the query results of the last pass.
     prometheus: Option<Prometheus>,
 }
@@ -71,7 +71,7 @@ impl Session {
         let (lease, pass) = (Lease::untaken(), format!("{:016x}", OsRng.unwrap_err().next_u64()));
         Self {
             api: Api::new(client, terms),
-            teller: EventPublisher::new(&lease.identity, &pass),
+            events: EventPublisher::new(&lease.identity, &pass),
             lease,
             found: OnceCell::new(),
             pass,
@@ -146,7 +146,7 @@ impl Session {
     /// Returns the API server's error if it forbids creating Events. If they were forbidden `before`, a dry run checks
     /// again.
     pub async fn events_refused(&self, before: bool) -> Option<String> {
-        self.teller.refusal(&self.api, before).await
+        self.events.refusal(&self.api, before).await
     }
 
     /// Releases the Lease, and stores the result of the pass on it.
@@ -187,7 +187,7 @@ impl Cluster for Session {
     }
 
     async fn tell(&self, notices: &[Notice]) {
-        self.teller.publish(&self.api, notices).await;
+        self.events.publish(&self.api, notices).await;
     }
 
     /// Updates the status with a merge patch, so a field that must be removed has to be `null` in `status`.

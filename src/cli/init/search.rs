@@ -37,14 +37,14 @@ struct PoolSearch {
 /// Runs forecasts and caches them, so that no combination of settings is simulated twice.
 struct CandidateCache<'a> {
     fleet: &'a Scenario,
-    wish: &'a PolicyInput,
+    input: &'a PolicyInput,
     progress: SearchProgress<'a>,
     evaluated: Vec<(Vec<Chosen>, EvaluatedCandidate)>,
 }
 
 /// Raises each NodePool's concurrency until that no longer helps, and returns the best policies with their forecast.
 pub fn find_best(fleet: &Scenario, wish: &PolicyInput, progress: SearchProgress<'_>) -> Result<EvaluatedCandidate, String> {
-    let mut tries = CandidateCache { fleet, wish, progress, evaluated: Vec::new() };
+    let mut tries = CandidateCache { fleet, input: wish, progress, evaluated: Vec::new() };
     let mut searches = initial_searches(fleet, wish)?;
     loop {
         let scores = tries.scores(searches.iter().map(|search| search.current).collect())?;
@@ -63,7 +63,7 @@ pub fn find_best(fleet: &Scenario, wish: &PolicyInput, progress: SearchProgress<
 /// Returns whether the fleet is safe under the initial settings or the fastest ones. It evaluates at most two
 /// candidates.
 pub fn is_any_safe(fleet: &Scenario, wish: &PolicyInput, progress: SearchProgress<'_>) -> Result<bool, String> {
-    let mut tries = CandidateCache { fleet, wish, progress, evaluated: Vec::new() };
+    let mut tries = CandidateCache { fleet, input: wish, progress, evaluated: Vec::new() };
     let mut searches = initial_searches(fleet, wish)?;
     let scores = tries.scores(searches.iter().map(|search| search.current).collect())?;
     if searches.iter().zip(&scores).any(|(search, score)| score.unsafe_nodes > 0 && search.untried_fastest(score).is_none()) {
@@ -137,7 +137,7 @@ impl CandidateCache<'_> {
             return Ok(index);
         }
         let (number, paces) = (self.evaluated.len() + 1, choice::describe_concurrency(&chosen));
-        let tried = evaluate(self.fleet, &chosen, self.wish, &|day| (self.progress)(&format!("#{number} ({paces}): {day}")))?;
+        let tried = evaluate(self.fleet, &chosen, self.input, &|day| (self.progress)(&format!("#{number} ({paces}): {day}")))?;
         self.evaluated.push((chosen, tried));
         Ok(self.evaluated.len() - 1)
     }

@@ -110,7 +110,7 @@ impl Harm {
     }
 
     /// Returns its label in the legend.
-    fn words(self) -> &'static str {
+    fn describe(self) -> &'static str {
         match self {
             Self::None => "in a window",
             Self::Outside => "outside windows",

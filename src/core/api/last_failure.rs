@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::{keys, meta::Meta, safe_text, time::Time};
 
 /// The most characters that are kept of a cause. The scheduler's messages can fill pages.
-const WORDS: usize = 500;
+const MAX_MESSAGE_CHARS: usize = 500;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastFailure {
@@ -20,7 +20,7 @@ pub struct LastFailure {
 
 impl LastFailure {
     pub fn new(at: Time, claim: &str, why: &str) -> Self {
-        Self { at: at.trunc_subsecs(0), claim: claim.into(), why: why.chars().take(WORDS).collect() }
+        Self { at: at.trunc_subsecs(0), claim: claim.into(), why: why.chars().take(MAX_MESSAGE_CHARS).collect() }
     }
 
     /// Reads the last failure from a NodePool's annotation. Returns `None` if it is absent or invalid.

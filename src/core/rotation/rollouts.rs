@@ -154,7 +154,7 @@ fn find_obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'
         return lasting("the node is too close to its expiration");
     }
     if deployment.is_rolling_out() {
-        let deploy = is_by_label.then(|| best_effort::judge_deploy(context, opted, deployment, attempt_start(context, claim)));
+        let deploy = is_by_label.then(|| best_effort::classify_deploy(context, opted, deployment, attempt_start(context, claim)));
         return match deploy.transpose()? {
             Some(Deploy::Progressing) => Ok(Some(Obstacle::OwnerDeploys)),
             Some(Deploy::FailedEarlier) if may_abandon => abandoned("its last deploy has exceeded its progress deadline"),
@@ -373,7 +373,7 @@ pub fn evicted(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, 
 
 /// Returns an Event that lists the workloads that would have downtime, because the drain evicts all their Ready Pods.
 /// It lists the Pods of each namespace, so only commands call it.
-pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
+pub fn expected_outages(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
     let pods = context.view.pods_on(claim.node().unwrap_or_default())?;
     let moving = moving(context, claim)?;
     let evicted = pods.iter().filter(|pod| is_serving(pod) && is_waited_for(pod, context.now));
@@ -413,3 +413,8 @@ fn exposed_pods(context: &PoolContext<'_>, workload: &Workload, pod: &Pod) -> Re
 const SPREAD: &str =
     "Spread replicas across nodes with topologySpreadConstraints, add a PodDisruptionBudget, or enable rollouts for the Deployment";
 const REMEDY: &str = "Add a replica, or enable rollouts for the Deployment (docs/workloads.md)";
+
+#[deprecated = "renamed to `expected_outages`"]
+pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
+    expected_outages(context, claim)
+}

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// How long `status` reports a removed freeze.
-const TOLD: TimeDelta = TimeDelta::days(1);
+const REPORT_PERIOD: TimeDelta = TimeDelta::days(1);
 /// The maximum number of NodePools recorded, because an object's annotations are limited to 256 KiB.
 const POOLS: usize = 1000;
 
@@ -56,7 +56,8 @@ impl Seen {
                 // The NodePool is still frozen, and a separate Event reports that.
                 Stamp::Unreadable => return None,
                 _ => {
-                    let seen = self.0.get(name).filter(|seen| now < seen.until && seen.removed_at.is_none_or(|at| now - at < TOLD))?;
+                    let seen =
+                        self.0.get(name).filter(|seen| now < seen.until && seen.removed_at.is_none_or(|at| now - at < REPORT_PERIOD))?;
                     Freeze { removed_at: seen.removed_at.or(Some(now.trunc_subsecs(0))), ..*seen }
                 }
             };

@@ -86,7 +86,7 @@ impl Record {
 /// The maximum number of NodePools, and of queries, that are stored.
 const NAMED: usize = 20;
 /// The maximum number of characters of a stored reason.
-const WORDS: usize = 300;
+const MAX_MESSAGE_CHARS: usize = 300;
 
 /// The result of the last pass. It is stored on the Lease at its release, because the log is deleted with the Pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,7 +126,7 @@ impl LastPass {
             ended_at: to_annotation(now),
             exit_code,
             failed: failed.take(NAMED).collect(),
-            why: why.chars().take(WORDS).collect(),
+            why: why.chars().take(MAX_MESSAGE_CHARS).collect(),
             ..Self::default()
         }
     }

@@ -6,7 +6,7 @@ use super::{
     ScheduledEvent, World,
     host::Host,
     pods::{Phase, Pod},
-    shape::{Shape, preferred, required, wish},
+    shape::{Shape, label_requirement, preferred, required},
 };
 use crate::{
     api::{karpenter::Requirement, keys},
@@ -166,7 +166,7 @@ impl World {
         let zone =
             pod.zone.iter().map(|zone| LabelRequirement { key: keys::ZONE_LABEL, operator: "In", values: std::slice::from_ref(zone) });
         let terms = pod.origin.volumes.iter().filter_map(|terms| terms.first());
-        let of_volumes = terms.flat_map(|term| term.match_expressions.iter().flatten()).map(wish);
+        let of_volumes = terms.flat_map(|term| term.match_expressions.iter().flatten()).map(label_requirement);
         for wish in preferred(&pod.object).chain(required(&pod.object)).chain(of_volumes).chain(zone) {
             shape.satisfy(&wish, &pool.spec.pool);
         }

@@ -113,7 +113,7 @@ impl Shape {
 }
 
 /// Converts a node selector requirement into a [`LabelRequirement`].
-pub(super) fn wish(term: &NodeSelectorRequirement) -> LabelRequirement<'_> {
+pub(super) fn label_requirement(term: &NodeSelectorRequirement) -> LabelRequirement<'_> {
     LabelRequirement { key: &term.key, operator: &term.operator, values: term.values.as_deref().unwrap_or_default() }
 }
 
@@ -121,7 +121,7 @@ pub(super) fn wish(term: &NodeSelectorRequirement) -> LabelRequirement<'_> {
 pub(super) fn required(pod: &Pod) -> impl Iterator<Item = LabelRequirement<'_>> {
     let selector = pod.spec.iter().flat_map(|spec| &spec.node_selector).flat_map(|selector| selector.iter());
     let selected = selector.map(|(key, value)| LabelRequirement { key, operator: "In", values: std::slice::from_ref(value) });
-    selected.chain(required_terms(pod).first().into_iter().flat_map(|term| term.match_expressions.iter().flatten()).map(wish))
+    selected.chain(required_terms(pod).first().into_iter().flat_map(|term| term.match_expressions.iter().flatten()).map(label_requirement))
 }
 
 /// Returns the requirements of a Pod's highest-weight preferred node affinity term, which Karpenter tries first
@@ -129,5 +129,9 @@ pub(super) fn required(pod: &Pod) -> impl Iterator<Item = LabelRequirement<'_>> 
 pub(super) fn preferred(pod: &Pod) -> impl Iterator<Item = LabelRequirement<'_>> {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.node_affinity.as_ref());
     let terms = affinity.into_iter().flat_map(|affinity| affinity.preferred_during_scheduling_ignored_during_execution.iter().flatten());
-    terms.max_by_key(|term| term.weight).into_iter().flat_map(|term| term.preference.match_expressions.iter().flatten()).map(wish)
+    terms
+        .max_by_key(|term| term.weight)
+        .into_iter()
+        .flat_map(|term| term.preference.match_expressions.iter().flatten())
+        .map(label_requirement)
 }

@@ -66,7 +66,9 @@ pub fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
     preview.events.extend(repairs::events(context)?);
     if context.config.look_ahead != LookAhead::Everywhere {
         let gaps = Missing::all(
-            next_candidates_with_holds(context)?.into_iter().map(|(claim, _)| context.view.or_default(rollouts::gaps(context, claim))),
+            next_candidates_with_holds(context)?
+                .into_iter()
+                .map(|(claim, _)| context.view.or_default(rollouts::expected_outages(context, claim))),
         )?;
         preview.events.extend(gaps.into_iter().flatten());
     }

@@ -117,7 +117,7 @@ pub enum Deploy {
 
 /// Classifies a Deployment's ongoing rollout as the owner's healthy deploy, one that failed before the attempt, or
 /// unfinished.
-pub fn judge_deploy(
+pub fn classify_deploy(
     context: &PoolContext<'_>,
     opted: &OptedIn<'_>,
     deployment: &Deployment,

@@ -27,7 +27,7 @@ use crate::{
 
 /// The maximum number of distinct requirements that are copied from the Pods. The placeholder's node is still checked
 /// against all of them.
-const WISHES: usize = 100;
+const MAX_REQUIREMENTS: usize = 100;
 /// The maximum number of ranked preferences. Each combination needs its own weight, and Kubernetes allows weights up to
 /// 100.
 const RANKED: usize = 5;
@@ -234,7 +234,8 @@ impl OldNode<'_> {
     fn add_pod_requirements(&self, pods: &[&Pod], terms: &mut Vec<NodeSelectorRequirement>, dropped: &mut Vec<Dropped>) {
         let mut seen = BTreeSet::new();
         let wishes = pods.chunk_by(|one, other| select_alike(one, other)).flat_map(|alike| self.requirements_of_pod(alike[0]));
-        for wish in wishes.filter(|wish| seen.insert((wish.key.clone(), wish.operator.clone(), wish.values.clone()))).take(WISHES) {
+        for wish in wishes.filter(|wish| seen.insert((wish.key.clone(), wish.operator.clone(), wish.values.clone()))).take(MAX_REQUIREMENTS)
+        {
             let is_pinned = |term: &NodeSelectorRequirement| {
                 term.key == wish.key && term.operator == "In" && term.values.as_ref().is_some_and(|values| values.len() == 1)
             };

@@ -42,7 +42,7 @@ pub fn request(
     let is_offered = |resource: &str| [&allocatable, &reported].iter().any(|list| list.get(resource).is_positive());
     wanted.0.retain(|resource, _| reported.0.is_empty() || matches!(resource.as_str(), "cpu" | "memory") || is_offered(resource));
     let allocatable = memory_estimate::allocatable(claim, allocatable, &reported, claims);
-    let request = clamp::clamp(wanted, &allocatable, &daemonsets).judge_band(&reported, &allocatable);
+    let request = clamp::clamp(wanted, &allocatable, &daemonsets).check_band(&reported, &allocatable);
     Ok(match reservation {
         Reservation::Pods => request,
         Reservation::WholeNode => request.reserve_whole_node(&allocatable, &daemonsets),

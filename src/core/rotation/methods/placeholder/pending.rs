@@ -310,14 +310,16 @@ fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Com
         Some(UselessLaunches::TooSmall(node)) => {
             let why = format!("the new node {node} has less allocatable capacity than Karpenter expected");
             if next_reservation(context, Some(pod)) == Reservation::WholeNode {
-                return rollback(context, claim, RollbackCause::InVain(why));
+                return rollback(context, claim, RollbackCause::UselessLaunches(why));
             }
             // The useless nodes count toward the limits, so they are deleted now.
             add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next)
         }
-        Some(UselessLaunches::TooMany(count)) => {
-            rollback(context, claim, RollbackCause::InVain(format!("the placeholder was not scheduled on any of {count} new nodes")))
-        }
+        Some(UselessLaunches::TooMany(count)) => rollback(
+            context,
+            claim,
+            RollbackCause::UselessLaunches(format!("the placeholder was not scheduled on any of {count} new nodes")),
+        ),
     }
 }
 

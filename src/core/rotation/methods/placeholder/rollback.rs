@@ -52,7 +52,7 @@ pub enum RollbackCause<'a> {
     /// The attempt took longer than `after`. A closed `gate` was holding its drain.
     Timeout { after: TimeDelta, gate: Option<&'a Blocker> },
     /// Karpenter would keep launching useless nodes, for this reason.
-    InVain(String),
+    UselessLaunches(String),
     /// A user aborted the rotation.
     Operator,
 }
@@ -176,7 +176,9 @@ fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Rollba
                 format!("no replacement node was Ready within readyTimeout {timeout}: {missing}{hint}"),
             )
         }
-        RollbackCause::InVain(why) => (format!("rolling back the rotation of NodeClaim {name} to stop further launches"), why.clone()),
+        RollbackCause::UselessLaunches(why) => {
+            (format!("rolling back the rotation of NodeClaim {name} to stop further launches"), why.clone())
+        }
         RollbackCause::Operator => (format!("rolling back the rotation of NodeClaim {name}"), format!("aborted by a user: {missing}")),
     })
 }

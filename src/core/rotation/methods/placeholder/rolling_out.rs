@@ -165,7 +165,7 @@ fn progress(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, pod: 
     if may_abandon && let Some(error) = best_effort::quota_error(context, pod, deployment, record.since)? {
         return Ok(RolloutProgress::Impossible(Abandonment::QuotaFull, format!("{} ({error})", Abandonment::QuotaFull.describe())));
     }
-    let deploy = best_effort::judge_deploy(context, pod, deployment, attempt_start(context.now, &claim.metadata))?;
+    let deploy = best_effort::classify_deploy(context, pod, deployment, attempt_start(context.now, &claim.metadata))?;
     Ok(if deployment.is_rolling_out() && deploy == Deploy::Progressing { RolloutProgress::OwnerDeploys } else { RolloutProgress::Awaited })
 }
 

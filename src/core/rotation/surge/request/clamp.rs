@@ -48,7 +48,7 @@ impl Limited {
 impl SurgeRequest {
     /// Fills `beyond_band` with the resources that were lowered by more than the Node's allocatable exceeds its
     /// NodeClaim's. Resources that the Node doesn't report are left out.
-    pub fn judge_band(mut self, node: &Resources, allocatable: &Resources) -> Self {
+    pub fn check_band(mut self, node: &Resources, allocatable: &Resources) -> Self {
         let judged = self.clamped.iter().filter_map(|limited| {
             let band = node.0.get(&limited.resource)?.saturating_sub(allocatable.get(&limited.resource));
             (limited.shortfall() > band).then(|| BeyondBand { limited: limited.clone(), band })
@@ -86,6 +86,13 @@ pub fn clamp(wanted: Resources, allocatable: &Resources, daemonsets: &Resources)
     clamp
 }
 
+impl SurgeRequest {
+    #[deprecated = "renamed to `check_band`"]
+    pub fn judge_band(self, node: &Resources, allocatable: &Resources) -> Self {
+        self.check_band(node, allocatable)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -118,7 +125,7 @@ mod tests {
         let daemonsets = resources(&[("memory", "100Mi")]);
         let judged = |memory| {
             let node = resources(&[("memory", memory), ("cpu", "2")]);
-            clamp(wanted.clone(), &allocatable, &daemonsets).judge_band(&node, &allocatable).beyond_band
+            clamp(wanted.clone(), &allocatable, &daemonsets).check_band(&node, &allocatable).beyond_band
         };
         // 17Mi are missing: of 17Mi all is explained, of 16Mi not; the Node says nothing of the GPU.
         assert_eq!(judged("3050Mi"), []);

@@ -398,7 +398,7 @@ fn exposed_pods(context: &PoolContext<'_>, workload: &Workload, pod: &Pod) -> Re
     let (replicas, budgets) = Missing::both(context.view.pods_of(workload), context.view.budgets_in(workload.namespace()))?;
     let count = replicas.ready_pods();
     // The node waits until the missing replica is Ready.
-    if WorkloadStatus::read(context, workload)?.is_some_and(|service| count < service.wanted) {
+    if WorkloadStatus::read(context, workload)?.is_some_and(|workload_status| count < workload_status.wanted) {
         return Ok(None);
     }
     let keeps_a_pod = |budget: &PodDisruptionBudget| {

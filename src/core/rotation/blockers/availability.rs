@@ -23,14 +23,14 @@ pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result
     if delay.is_zero() {
         return Ok(None);
     }
-    let Some(service) = context.view.or_default(WorkloadStatus::read(context, workload))? else { return Ok(None) };
+    let Some(status) = context.view.or_default(WorkloadStatus::read(context, workload))? else { return Ok(None) };
     let held = |why: String| Ok(Some(Blocker::new(BlockerCode::NotAvailable, format!("{workload} has minReadySeconds, and {why}"))));
-    let elsewhere = || service.serving.iter().filter(|(node, _)| *node != own);
+    let elsewhere = || status.serving.iter().filter(|(node, _)| *node != own);
     if let Some((node, _)) = elsewhere().find(|(node, _)| ready_replicas::is_being_rotated(context, node, own)) {
         return held(format!("its Pod on Node {node} is moved first"));
     }
     let drains = || context.baselines_of(workload).filter(|baseline| is_on_time(context, baseline));
-    if let Some(drain) = drains().find(|drain| service.ready() < drain.ready.min(service.wanted)) {
+    if let Some(drain) = drains().find(|drain| status.ready() < drain.ready.min(status.wanted)) {
         return held(format!("its Pod from NodeClaim {} is not Ready yet", drain.claim));
     }
     let was_moved = drains().next().is_some() || has_just_recovered(context, workload, delay);
@@ -48,7 +48,7 @@ pub fn holds_by_node<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a str, Bloc
     let moved = context.moved_workloads().chain(context.records.earlier.keys().filter(is_recent));
     let holds = moved.map(|workload| {
         let Some(hold) = hold(context, workload, "")? else { return Ok(Vec::new()) };
-        let serving = WorkloadStatus::read(context, workload)?.into_iter().flat_map(|service| service.serving);
+        let serving = WorkloadStatus::read(context, workload)?.into_iter().flat_map(|status| status.serving);
         Ok(serving.map(|(node, _)| (node, hold.clone())).collect())
     });
     Ok(Missing::all(holds)?.into_iter().flatten().collect())

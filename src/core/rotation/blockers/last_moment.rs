@@ -50,12 +50,12 @@ fn compute_excess(context: &PoolContext<'_>) -> Result<Excess, Missing> {
 /// Whether the node has a hold that even its last moment would not override.
 fn stays_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let of_pods = Missing::both(pods::unschedulable_pod_blocker(context, claim), pods::hold(context, claim, Drainer::Pass));
-    let ((irreplaceable, hold), of_services) = Missing::both(of_pods, ready_replicas::holds(context, claim))?;
+    let ((irreplaceable, hold), of_replicas) = Missing::both(of_pods, ready_replicas::holds(context, claim))?;
     let stays = |hold: &Blocker| match hold.code.override_effect() {
         None => true,
         Some(Then::NeedsGrace) => claim.spec.grace().is_none() && !pods::is_held_by_moved_pods(context, claim, hold),
         Some(Then::Lifted | Then::GoesLast | Then::AwaitsPods) => hold.code.overridden_by() == [Urgency::Requested],
     };
-    let mut lasting = irreplaceable.iter().chain(&hold).chain(&of_services).filter(|hold| hold.code.row().shown == Shown::Held);
+    let mut lasting = irreplaceable.iter().chain(&hold).chain(&of_replicas).filter(|hold| hold.code.row().shown == Shown::Held);
     Ok(lasting.any(stays))
 }

@@ -60,11 +60,11 @@ struct DrainImpact<'a> {
 /// Returns the holds of a node whose drain would leave a workload with too few Ready Pods, or whose workloads can't be
 /// checked.
 pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
-    let services = match statuses_on_node(context, claim) {
-        Ok(services) => services,
+    let statuses = match statuses_on_node(context, claim) {
+        Ok(statuses) => statuses,
         Err(missing) => return Ok(vec![hold_for_unreadable_fact(context, claim, missing)?]),
     };
-    let of_known = services.iter().flat_map(|(workload, service)| holds_for_workload(context, claim, workload, service));
+    let of_known = statuses.iter().flat_map(|(workload, status)| holds_for_workload(context, claim, workload, status));
     Ok(of_known
         .chain(workloads_on_node(context, claim)?.find_map(|workload| hold_for_oversized_workload(context, claim, workload)))
         .collect())
@@ -87,11 +87,11 @@ fn hold_for_oversized_workload(context: &PoolContext<'_>, claim: &NodeClaim, wor
 /// the nodes that start in the same pass.
 pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
     let mut shares = Shares::default();
-    for (workload, service) in context.view.or_default(statuses_on_node(context, claim))? {
-        let DrainImpact { here, left, .. } = drain_impact(context, claim, workload, &service);
+    for (workload, status) in context.view.or_default(statuses_on_node(context, claim))? {
+        let DrainImpact { here, left, .. } = drain_impact(context, claim, workload, &status);
         // With `minReadySeconds`, its nodes are drained one after the other.
         let is_available_at_once = context.view.min_ready(workload)? == 0;
-        let allowed = if is_available_at_once { (here + left).saturating_sub(majority_of(service.wanted)) } else { 0 };
+        let allowed = if is_available_at_once { (here + left).saturating_sub(majority_of(status.wanted)) } else { 0 };
         shares.add(workload.to_string(), Share { pods: here, allowed, is_strict: true });
     }
     Ok(shares)
@@ -99,9 +99,9 @@ pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Mi
 
 /// Returns a blocker if moving this node's Pods to `host` would co-locate all Ready Pods of a workload there.
 pub fn colocation_blocker(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
-    let is_gathered = |(workload, service): &(&Workload, WorkloadStatus<'_>)| {
-        let on_host = service.serving.iter().find(|(node, _)| *node == host);
-        on_host.is_some_and(|(_, ready)| ready.pods == drain_impact(context, claim, workload, service).left)
+    let is_gathered = |(workload, status): &(&Workload, WorkloadStatus<'_>)| {
+        let on_host = status.serving.iter().find(|(node, _)| *node == host);
+        on_host.is_some_and(|(_, ready)| ready.pods == drain_impact(context, claim, workload, status).left)
     };
     let gathered = context.view.or_default(statuses_on_node(context, claim))?.into_iter().find(is_gathered);
     Ok(gathered.map(|(workload, _)| Blocker::new(BlockerCode::Gathering, format!("Node {host} would have all Ready Pods of {workload}"))))
@@ -118,21 +118,21 @@ fn workloads_on_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result
 /// Returns the status of each workload with a Ready Pod on the node, except for those that exceed a size limit.
 fn statuses_on_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(&'a Workload, WorkloadStatus<'a>)>, Missing> {
     let found =
-        workloads_on_node(context, claim)?.map(|workload| Ok(WorkloadStatus::read(context, workload)?.map(|service| (workload, service))));
+        workloads_on_node(context, claim)?.map(|workload| Ok(WorkloadStatus::read(context, workload)?.map(|status| (workload, status))));
     Ok(Missing::all(found)?.into_iter().flatten().collect())
 }
 
 /// Returns the holds that one workload puts on this node: at most one for a lasting cause, and one for a temporary
 /// cause.
-fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, service: &WorkloadStatus<'_>) -> Vec<Blocker> {
-    let DrainImpact { here, left, gaps } = drain_impact(context, claim, workload, service);
-    let is_too_few = |left: usize| left + here < service.wanted && left < majority_of(service.wanted);
+fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, status: &WorkloadStatus<'_>) -> Vec<Blocker> {
+    let DrainImpact { here, left, gaps } = drain_impact(context, claim, workload, status);
+    let is_too_few = |left: usize| left + here < status.wanted && left < majority_of(status.wanted);
     if here == 0 || !is_too_few(left) {
         return Vec::new();
     }
     let first = |cause: MissingCause| gaps.iter().find(|gap| gap.cause == cause);
     let coming: usize = gaps.iter().filter(|gap| gap.cause != MissingCause::Lasting).map(|gap| gap.pods).sum();
-    let has_last_pods = left == 0 && (service.is_fully_ready() || context.records.in_doubt.contains(workload));
+    let has_last_pods = left == 0 && (status.is_fully_ready() || context.records.in_doubt.contains(workload));
     let lasting = first(MissingCause::Lasting).filter(|_| is_too_few(left + coming));
     let lasting = lasting.map(|gap| (if has_last_pods { BlockerCode::LastPods } else { BlockerCode::WorkloadDown }, gap));
     let brief = match (first(MissingCause::OwnDrain), first(MissingCause::Temporary)) {
@@ -142,16 +142,16 @@ fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &W
         (None, None) => None,
     };
     let blocker = |(code, gap): (BlockerCode, &MissingPods<'_>)| {
-        Blocker::new(code, format!("{workload} would be left with {left} of {} Pods Ready. {}", service.wanted, gap.example.describe()))
+        Blocker::new(code, format!("{workload} would be left with {left} of {} Pods Ready. {}", status.wanted, gap.example.describe()))
     };
     lasting.into_iter().chain(brief).map(blocker).collect()
 }
 
 /// Counts a workload's Ready Pods on this node and on others, and classifies its missing Pods by cause.
-fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, service: &WorkloadStatus<'a>) -> DrainImpact<'a> {
+fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, status: &WorkloadStatus<'a>) -> DrainImpact<'a> {
     let own = claim.node().unwrap_or_default();
     let mut sight = DrainImpact { here: 0, left: 0, gaps: Vec::new() };
-    for &(node, ready) in &service.serving {
+    for &(node, ready) in &status.serving {
         match departure_cause(context, node, own) {
             _ if node == own => sight.here += ready.pods,
             None => sight.left += ready.pods,
@@ -160,7 +160,7 @@ fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Wor
     }
     let drains = || context.baselines_of(workload).filter(|baseline| !baseline.is_overdue);
     let is_young = |pod: &Unready| context.now - pod.created < context.settings().settle_timeout;
-    let unready = service.replicas.unready.iter().filter(|pod| pod.node.as_deref() != Some(own));
+    let unready = status.replicas.unready.iter().filter(|pod| pod.node.as_deref() != Some(own));
     sight.gaps.extend(unready.map(|pod| {
         let cause = match drains().any(|drain| drain.since <= pod.created) {
             _ if !is_young(pod) => MissingCause::Lasting,
@@ -170,16 +170,16 @@ fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Wor
         MissingPods { cause, pods: 1, example: ExamplePod::Unready(pod) }
     }));
     let or_own = |cause: MissingCause| if drains().next().is_some() { MissingCause::OwnDrain } else { cause };
-    let terminating = service.replicas.terminating.iter().take(service.missing_or_terminating());
+    let terminating = status.replicas.terminating.iter().take(status.missing_or_terminating());
     let cause_of = |pod: &Unready| if is_young(pod) { or_own(MissingCause::Temporary) } else { MissingCause::Lasting };
     sight.gaps.extend(terminating.map(|pod| MissingPods { cause: cause_of(pod), pods: 1, example: ExamplePod::Unready(pod) }));
-    let orphans = service.orphans.iter();
+    let orphans = status.orphans.iter();
     sight.gaps.extend(orphans.map(|(node, ready)| MissingPods {
         cause: or_own(MissingCause::Temporary),
         pods: ready.pods,
         example: ExamplePod::Orphan(&ready.pod, node),
     }));
-    let pods = service.uncreated();
+    let pods = status.uncreated();
     sight.gaps.extend((pods > 0).then(|| MissingPods { cause: or_own(MissingCause::Lasting), pods, example: ExamplePod::Uncreated }));
     sight
 }

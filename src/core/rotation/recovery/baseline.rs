@@ -85,9 +85,9 @@ pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, nam
 /// count too, or one of them would hide the loss of a Pod from this node.
 fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, since: Time) -> Result<Counts, Missing> {
     Missing::all(workloads.iter().map(|workload| {
-        let Some(service) = WorkloadStatus::read(context, workload)? else { return Ok((workload.clone(), None)) };
-        let ready = service.ready() + service.replicas.unready_since(since).count();
-        let is_ill = ready < service.wanted && !context.records.in_doubt.contains(workload);
+        let Some(status) = WorkloadStatus::read(context, workload)? else { return Ok((workload.clone(), None)) };
+        let ready = status.ready() + status.replicas.unready_since(since).count();
+        let is_ill = ready < status.wanted && !context.records.in_doubt.contains(workload);
         let earlier = context.baselines_of(workload).filter(|earlier| !earlier.is_overdue);
         Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded: is_ill })))
     }))

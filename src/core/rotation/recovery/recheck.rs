@@ -45,14 +45,14 @@ pub fn recheck_recovered(context: &PoolContext<'_>, recovery: &mut Recovery) -> 
     let entries = std::mem::take(&mut recovery.moved.earlier).into_iter().map(|earlier| {
         // If a later drain tracks the workload, that drain creates a new entry.
         let is_due = earlier.in_doubt && context.now - earlier.at >= timeout && context.baselines_of(&earlier.workload).next().is_none();
-        let service = if is_due { context.view.or_default(WorkloadStatus::read(context, &earlier.workload).map(Some))? } else { None };
-        Ok((earlier, service))
+        let status = if is_due { context.view.or_default(WorkloadStatus::read(context, &earlier.workload).map(Some))? } else { None };
+        Ok((earlier, status))
     });
-    for (mut earlier, service) in Missing::all(entries)? {
+    for (mut earlier, status) in Missing::all(entries)? {
         earlier.at = earlier.at.min(context.horizon());
-        match service {
+        match status {
             None => {}
-            Some(Some(service)) if !service.is_fully_ready() => recovery.absent.extend(relapse(context, &earlier.workload, &service)),
+            Some(Some(status)) if !status.is_fully_ready() => recovery.absent.extend(relapse(context, &earlier.workload, &status)),
             Some(_) if is_scale_known(context, &earlier.workload) => continue,
             Some(_) => earlier.in_doubt = false,
         }
@@ -68,16 +68,16 @@ pub fn recheck_recovered(context: &PoolContext<'_>, recovery: &mut Recovery) -> 
 
 /// Describes a workload that became unhealthy after it had recovered. Returns `None` while its missing Pods are young,
 /// or could be due to a scale-down.
-fn relapse(context: &PoolContext<'_>, workload: &Workload, service: &WorkloadStatus<'_>) -> Option<Absence> {
-    let late = || service.replicas.unready.iter().filter(|pod| context.now - pod.created >= context.settings().settle_timeout);
-    let pod = late().min().map(ToString::to_string).or_else(|| service.describe_lost_pod().filter(|_| service.orphans.is_empty()))?;
-    let (ready, wanted) = (service.ready(), service.wanted);
+fn relapse(context: &PoolContext<'_>, workload: &Workload, status: &WorkloadStatus<'_>) -> Option<Absence> {
+    let late = || status.replicas.unready.iter().filter(|pod| context.now - pod.created >= context.settings().settle_timeout);
+    let pod = late().min().map(ToString::to_string).or_else(|| status.describe_lost_pod().filter(|_| status.orphans.is_empty()))?;
+    let (ready, wanted) = (status.ready(), status.wanted);
     Some(Absence {
         workload: workload.clone(),
         stage: Stage::Overdue,
         since: None,
         message: format!("{workload} became unhealthy again after a drain: {ready} of {wanted} Pods are Ready. {pod}"),
-        ready_nodes: service.serving.iter().map(|(node, _)| (*node).to_owned()).collect(),
+        ready_nodes: status.serving.iter().map(|(node, _)| (*node).to_owned()).collect(),
         unready_nodes: BTreeSet::from_iter(late().filter_map(|pod| pod.node.clone())),
     })
 }

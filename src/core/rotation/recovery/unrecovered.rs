@@ -31,15 +31,15 @@ pub fn check_workload(context: &PoolContext<'_>, baseline: &Baseline) -> Result<
         ready_nodes: BTreeSet::new(),
         unready_nodes: BTreeSet::new(),
     };
-    let service = match WorkloadStatus::read(context, workload) {
-        Ok(Some(service)) if service.ready() < *before => service,
+    let status = match WorkloadStatus::read(context, workload) {
+        Ok(Some(status)) if status.ready() < *before => status,
         Ok(_) => return Ok(None),
         Err(missing) => return Ok(Some(absent(context.view.failure(missing)?))),
     };
-    let ready = service.ready();
+    let ready = status.ready();
     let ended = || (!context.view.claims.contains_key(&**claim)).then(|| baseline.ended.unwrap_or(context.now));
-    let unready = service.replicas.unready_since(*since).min().map(|pod| (pod.created, pod.to_string()));
-    let Some((missing_since, pod)) = unready.or_else(|| ended().zip(service.describe_lost_pod())) else { return Ok(None) };
+    let unready = status.replicas.unready_since(*since).min().map(|pod| (pod.created, pod.to_string()));
+    let Some((missing_since, pod)) = unready.or_else(|| ended().zip(status.describe_lost_pod())) else { return Ok(None) };
     let is_starting = is_starting(context, baseline, ready, missing_since);
     if is_starting && is_left_to_another_drain(context, baseline, ready, missing_since) {
         return Ok(None);
@@ -48,18 +48,18 @@ pub fn check_workload(context: &PoolContext<'_>, baseline: &Baseline) -> Result<
     Ok(Some(Absence {
         stage: if is_starting { Stage::Starting } else { absent.stage },
         since: Some(missing_since),
-        ready_nodes: service.serving.iter().map(|(node, _)| (*node).to_owned()).collect(),
-        unready_nodes: service.replicas.unready_since(*since).filter_map(|pod| pod.node.clone()).collect(),
+        ready_nodes: status.serving.iter().map(|(node, _)| (*node).to_owned()).collect(),
+        unready_nodes: status.replicas.unready_since(*since).filter_map(|pod| pod.node.clone()).collect(),
         ..absent
     }))
 }
 
 /// Whether a drain has moved the Ready Pods of this workload, and their successors are Ready.
 pub fn has_moved(context: &PoolContext<'_>, baseline: &Baseline) -> Result<bool, Missing> {
-    let Some(service) = WorkloadStatus::read(context, &baseline.workload)? else { return Ok(true) };
+    let Some(status) = WorkloadStatus::read(context, &baseline.workload)? else { return Ok(true) };
     let old_node = context.view.claims.get(&*baseline.claim).and_then(|claim| claim.node());
-    let has_left = service.serving.iter().all(|(node, _)| Some(*node) != old_node);
-    Ok(has_left && service.ready() >= baseline.ready.min(service.wanted))
+    let has_left = status.serving.iter().all(|(node, _)| Some(*node) != old_node);
+    Ok(has_left && status.ready() >= baseline.ready.min(status.wanted))
 }
 
 /// Whether the missing Pods count as starting normally: they are young, and most Pods are Ready. This never applies

@@ -373,10 +373,10 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
     }
 }
 
-/// Returns when all timed gates have opened and a slot is free. `service` is how long a rotation occupies its slot.
-fn first_start(context: &PoolContext<'_>, seen: &Assessment, service: TimeDelta) -> Time {
+/// Returns when all timed gates have opened and a slot is free. `slot_time` is how long a rotation occupies its slot.
+fn first_start(context: &PoolContext<'_>, seen: &Assessment, slot_time: TimeDelta) -> Time {
     let oldest = seen.in_flight.first().filter(|_| seen.in_flight.len() >= context.max_surge());
-    let after_flight = oldest.map(|flight| later(flight.begun.unwrap_or(context.now), service));
+    let after_flight = oldest.map(|flight| later(flight.begun.unwrap_or(context.now), slot_time));
     seen.gates.iter().filter_map(|gate| gate.until).chain(after_flight).fold(context.now, Time::max)
 }
 

@@ -165,9 +165,9 @@ impl PoolCheck<'_> {
 
     /// Returns a message if a rotation and its cooldown take longer than the time between two windows.
     pub(super) fn rotation_spans_next_window(&self) -> Option<String> {
-        let (gap, service) = (self.schedule.gap?, self.rotation_with_cooldown());
-        let [rotation, cooldown, sum, between] = [self.derivation.t_rot_est, self.settings.cooldown_after, service, gap].map(show);
-        (service > gap).then(|| {
+        let (gap, round) = (self.schedule.gap?, self.rotation_with_cooldown());
+        let [rotation, cooldown, sum, between] = [self.derivation.t_rot_est, self.settings.cooldown_after, round, gap].map(show);
+        (round > gap).then(|| {
             format!(
                 "a rotation of {rotation} + cooldownAfter {cooldown} = {sum} is longer than the {between} between two windows, so a \
                  late rotation delays the next window: leave more time between the windows, or merge them"

@@ -63,22 +63,22 @@ impl Calendar {
 
     /// Rewrites the RFC 3339 timestamps in a message as local dates, or as `further notice` for an indefinite freeze.
     pub fn localize_timestamps(self, message: &str) -> String {
-        let mut told = String::new();
+        let mut text = String::new();
         let mut rest = message;
         while let Some(letter) = rest.chars().next() {
             let stamp = rest.get(..STAMP).filter(|stamp| letter.is_ascii_digit() && stamp.ends_with('Z'));
             match stamp.and_then(parse_annotation) {
                 Some(time) => {
-                    told += &if is_indefinite(time) { "further notice".into() } else { self.date_time(time) };
+                    text += &if is_indefinite(time) { "further notice".into() } else { self.date_time(time) };
                     rest = &rest[STAMP..];
                 }
                 None => {
-                    told.push(letter);
+                    text.push(letter);
                     rest = &rest[letter.len_utf8()..];
                 }
             }
         }
-        told
+        text
     }
 }
 

@@ -257,10 +257,10 @@ mod tests {
     fn what_a_freeze_means_is_told_for_the_pool_as_it_is() {
         let view = view();
         let calendar = Calendar::for_pool(&view, "web", at(NOW));
-        let told = |pool: &str, until: Time| describe_freeze(&view.pools[pool], until, calendar);
-        assert_eq!(told("web", indefinite_end()), "NodePool web: no rotation starts until you run `noderotation unfreeze web`.");
+        let text = |pool: &str, until: Time| describe_freeze(&view.pools[pool], until, calendar);
+        assert_eq!(text("web", indefinite_end()), "NodePool web: no rotation starts until you run `noderotation unfreeze web`.");
         assert_eq!(
-            told("batch", at("2026-12-05T04:00:00Z")),
+            text("batch", at("2026-12-05T04:00:00Z")),
             "NodePool batch: no rotation starts until Sat 5 Dec 05:00 Europe/Berlin.\nThe rotation of NodeClaim batch-1 is paused, and will be rolled back at readyTimeout."
         );
         let expiries = |until| expiration_warning(view.claims_of("web"), at(until), calendar);

@@ -153,14 +153,14 @@ fn generate(args: &InitArgs, found: FleetInput, progress: candidate::SearchProgr
         return Err(mistake);
     }
     let of_copies = changes::unlabel_copies(&mut fleet.pools);
-    let wish = PolicyInput { windows: args.windows.clone(), max_age: args.max_age, existing };
+    let input = PolicyInput { windows: args.windows.clone(), max_age: args.max_age, existing };
     let progress = &|forecast: &str| progress(&format!("Forecast {forecast}"));
-    let mut best = search::find_best(&fleet, &wish, progress)?;
+    let mut best = search::find_best(&fleet, &input, progress)?;
     best.changes.splice(..0, of_copies);
-    let better = if best.is_safe() { None } else { windows::find_safe_windows(&fleet, &wish, progress) };
+    let better = if best.is_safe() { None } else { windows::find_safe_windows(&fleet, &input, progress) };
     progress("without noderotation");
     let (rollouts, forecast) = side_by_side(|| rollouts::compare(&best, progress), || best.complete_forecast());
-    Ok(InitResult::new(best, Forecast { source, ..forecast }, better, rollouts, &wish.existing))
+    Ok(InitResult::new(best, Forecast { source, ..forecast }, better, rollouts, &input.existing))
 }
 
 /// Returns an error message if the NodePool exceeds the maximum node lifetime of EKS Auto Mode.

@@ -61,11 +61,11 @@ pub fn ensure_exists<T>(view: &View, kind: &str, name: &str, known: &BTreeMap<St
     if known.contains_key(name) || view.why_unreadable(kind, name).is_some() {
         return Ok(());
     }
-    let told = first_of(known.keys(), NAMED, [", ", " "]);
+    let text = first_of(known.keys(), NAMED, [", ", " "]);
     let known = match known.len() {
         0 => "the cluster has none".into(),
-        1 => format!("the cluster has only {told}"),
-        _ => format!("the cluster has {told}"),
+        1 => format!("the cluster has only {text}"),
+        _ => format!("the cluster has {text}"),
     };
     Err(format!("there is no {kind} {name}; {known}"))
 }

@@ -195,10 +195,10 @@ mod tests {
     #[test]
     fn a_request_that_comes_to_nothing_says_why() {
         let look = look();
-        let told =
+        let text =
             |name: &str| describe_request(&look, &forecast::from_complete_view(&look, &config()), find_claim(&look.view, name).unwrap());
-        assert_eq!(told("node-batch-1").unwrap_err(), "NodeClaim batch-1 is already being rotated");
-        assert!(told("alone-1").unwrap_err().starts_with("no RotationPolicy governs NodePool alone"));
+        assert_eq!(text("node-batch-1").unwrap_err(), "NodeClaim batch-1 is already being rotated");
+        assert!(text("alone-1").unwrap_err().starts_with("no RotationPolicy governs NodePool alone"));
         assert!(find_claim(&look.view, "nobody").is_none());
     }
 }

@@ -208,8 +208,8 @@ fn split_words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let after_spaces = line.match_indices(' ').map(|(space, _)| space + 1);
     let starts = after_spaces.filter(|start| !line[*start..].starts_with(' ') && !line[*start..].trim_start().starts_with("kubectl"));
     let mut start = 0;
-    let words = starts.chain([line.len()]).map(move |end| &line[std::mem::replace(&mut start, end)..end]);
-    Box::new(words.filter(|word| !word.is_empty()).map(Word::from))
+    let message = starts.chain([line.len()]).map(move |end| &line[std::mem::replace(&mut start, end)..end]);
+    Box::new(message.filter(|word| !word.is_empty()).map(Word::from))
 }
 
 /// Returns whether a stream gets colors: it must be a terminal, and `NO_COLOR` must be unset or empty.
@@ -310,9 +310,9 @@ mod tests {
 
     #[test]
     fn only_colours_command_a_terminal() {
-        let told = SCREEN.paint("x", Tone::Bad);
+        let text = SCREEN.paint("x", Tone::Bad);
         let colour = Screen { color: true, ..SCREEN }.paint("x", Tone::Bad);
-        assert_eq!((printable(&told), printable(&colour)), (told, colour));
+        assert_eq!((printable(&text), printable(&colour)), (text, colour));
         let cells = [Tone::Strong, Tone::Good, Tone::Warning, Tone::Bad, Tone::Faint].map(|tone| vec![Styled("x".into(), tone)]);
         let table = Screen { color: true, ..SCREEN }.table(&["A"], cells.into());
         assert_eq!(printable(&table), table);
@@ -325,14 +325,14 @@ mod tests {
     fn a_column_is_left_out_before_a_word_is_broken() {
         let rows = || vec![row(["payments", "nights", "in 3h"])];
         let headers = ["POOL", "POLICY", "WINDOW"];
-        let told = SCREEN.table_with_optional_columns(&headers, rows(), &["POLICY"]);
-        assert_eq!(told, "POOL      POLICY  WINDOW\npayments  nights  in 3h\n", "it fits");
+        let text = SCREEN.table_with_optional_columns(&headers, rows(), &["POLICY"]);
+        assert_eq!(text, "POOL      POLICY  WINDOW\npayments  nights  in 3h\n", "it fits");
         let narrow = Screen { width: Some(20), ..SCREEN };
         assert_eq!(narrow.table_with_optional_columns(&headers, rows(), &["POLICY"]), "POOL      WINDOW\npayments  in 3h\n");
         assert!(narrow.table(&headers, rows()).contains("payments"), "the first column stays whole");
         assert_eq!(
             Screen { width: None, ..SCREEN }.table_with_optional_columns(&headers, rows(), &["POLICY"]),
-            told,
+            text,
             "a pipe takes everything"
         );
     }

@@ -203,10 +203,10 @@ mod tests {
     fn a_whole_instance_above_what_remains_is_a_doubt() {
         let (limits, used) = (json!({"cpu": "48", "memory": "192Gi"}), json!({"cpu": "45", "memory": "90Gi", "nodes": "12"}));
         let doubt = |capacities: &[serde_json::Value]| doubted(limits.clone(), used.clone(), capacities);
-        let told = "cpu: 2 requested, 3 remaining of limit 48, but the smallest node that would fit the request has 4 (NodeClaim web-1)";
+        let text = "cpu: 2 requested, 3 remaining of limit 48, but the smallest node that would fit the request has 4 (NodeClaim web-1)";
         let (four, eight) = (json!({"cpu": "4", "memory": "16Gi"}), json!({"cpu": "8", "memory": "32Gi"}));
         // One that would not hold the request, that can't be read or isn't known yet, says nothing.
-        assert_eq!(doubt(&[eight, four.clone(), json!({"cpu": "1"}), json!({"cpu": "3 x"}), json!({})]), [told]);
+        assert_eq!(doubt(&[eight, four.clone(), json!({"cpu": "1"}), json!({"cpu": "3 x"}), json!({})]), [text]);
         assert_eq!(doubt(&[four, json!({"cpu": 3})]), Vec::<String>::new());
         assert_eq!(doubt(&[]), Vec::<String>::new());
         assert_eq!(doubted(json!({"memory": "91Gi"}), used.clone(), &[json!({"cpu": 4, "memory": "1Gi"})]), Vec::<String>::new());

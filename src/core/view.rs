@@ -383,8 +383,8 @@ impl View {
 
     /// Returns the API server's answer to a dry run of this write.
     pub fn dry_run(&self, effect: Effect) -> Result<&Answer, Missing> {
-        let rehearsal = DryRun(effect);
-        self.facts.rehearsals.get(&rehearsal).ok_or_else(|| Missing::one(Need::Rehearsal(rehearsal)))
+        let request = DryRun(effect);
+        self.facts.rehearsals.get(&request).ok_or_else(|| Missing::one(Need::Rehearsal(request)))
     }
 }
 

@@ -289,7 +289,7 @@ async fn collect(mut body: kube::client::Body, limit: usize) -> Result<Bytes, Ca
 /// Formats an error with all its causes, omitting those that the message already contains.
 pub fn chain(error: &dyn StdError) -> String {
     let causes = std::iter::successors(error.source(), |&cause| cause.source()).map(ToString::to_string);
-    causes.fold(error.to_string(), |words, cause| if words.contains(&cause) { words } else { format!("{words}: {cause}") })
+    causes.fold(error.to_string(), |message, cause| if message.contains(&cause) { message } else { format!("{message}: {cause}") })
 }
 
 /// Returns the instant that is `span` from now, capped at one year.
@@ -300,26 +300,26 @@ pub fn after(span: Duration) -> Instant {
 
 /// Converts a transport error into [`CallError::Broken`], with a hint if it concerns a certificate.
 fn transport_error(error: &kube::Error) -> CallError {
-    let words = match error {
+    let message = match error {
         // The wrapper only says that there is an error.
         kube::Error::Service(cause) => chain(cause.as_ref()),
         other => chain(other),
     };
-    let hint = if words.contains("certificate") {
+    let hint = if message.contains("certificate") {
         "; check that certificate-authority in the kubeconfig signed the server's certificate, and that the local clock is correct"
     } else {
         ""
     };
-    CallError::Broken(format!("{words}{hint}"))
+    CallError::Broken(format!("{message}{hint}"))
 }
 
 /// Converts an error response into [`CallError::Status`]. The body may be a `Status` object or any text.
 fn status_error(code: u16, headers: &HeaderMap, body: &[u8]) -> CallError {
     let status = serde_json::from_slice::<kube::core::Status>(body).ok();
-    let words = status.map(|status| status.message).filter(|message| !message.is_empty());
-    let words = words.unwrap_or_else(|| String::from_utf8_lossy(body).trim().chars().take(QUOTED).collect());
+    let text = status.map(|status| status.message).filter(|message| !message.is_empty());
+    let text = text.unwrap_or_else(|| String::from_utf8_lossy(body).trim().chars().take(QUOTED).collect());
     let seconds = headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.trim().parse().ok());
-    CallError::Status { code, words: one_line(&words).into_owned(), retry_after: seconds.map(Duration::from_secs) }
+    CallError::Status { code, words: one_line(&text).into_owned(), retry_after: seconds.map(Duration::from_secs) }
 }
 
 #[deprecated = "renamed to `SessionSettings`"]

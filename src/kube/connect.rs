@@ -340,17 +340,17 @@ mod tests {
             context: context.map(Into::into),
             ..Target::default()
         };
-        let told = async |target: Target| from_kubeconfig(&target).await.unwrap_err().to_string();
-        assert_eq!(told(reached("one", Some("red"))).await, "no context \"red\" in the kubeconfig; available contexts: blue, green");
+        let text = async |target: Target| from_kubeconfig(&target).await.unwrap_err().to_string();
+        assert_eq!(text(reached("one", Some("red"))).await, "no context \"red\" in the kubeconfig; available contexts: blue, green");
         assert_eq!(
-            told(reached("one", None)).await,
+            text(reached("one", None)).await,
             "the kubeconfig has no current context: set --context; available contexts: blue, green"
         );
         std::fs::write(path("broken"), "users:\n- user:\n    token: secret\n   name: [").unwrap();
-        let broken = told(reached("broken", None)).await;
+        let broken = text(reached("broken", None)).await;
         assert!(broken.contains("line 4") && !broken.contains("secret"), "{broken}");
         std::fs::write(path("none"), "kind: Config").unwrap();
-        assert_eq!(told(reached("none", Some("red"))).await, "no context \"red\" in the kubeconfig; available contexts: none");
+        assert_eq!(text(reached("none", Some("red"))).await, "no context \"red\" in the kubeconfig; available contexts: none");
     }
 
     #[tokio::test]
@@ -367,21 +367,21 @@ mod tests {
 
     #[test]
     fn credentials_go_over_tls_or_to_this_machine_and_into_no_error() {
-        let judged = |server, user, proxy: Option<_>| {
+        let evaluated = |server, user, proxy: Option<_>| {
             let mut config = Config::new(Uri::from_static(server));
             (config.auth_info, config.proxy_url) = (serde_saphyr::from_str(user).unwrap(), proxy.map(Uri::from_static));
             validate_config(&config)
         };
         let (token, oidc) = ("token: t", "auth-provider: {name: oidc, config: {id-token: t}}");
         for (server, user) in [("https://api", token), ("http://127.0.0.1:8001", token), ("http://api", "{}")] {
-            judged(server, user, None).unwrap();
+            evaluated(server, user, None).unwrap();
         }
         for (server, user, proxy) in
             [("http://api", token, None), ("http://api", oidc, None), ("http://localhost", token, Some("http://proxy"))]
         {
-            assert!(matches!(judged(server, user, proxy), Err(ConnectError::Unencrypted(_))), "{server}, {user}");
+            assert!(matches!(evaluated(server, user, proxy), Err(ConnectError::Unencrypted(_))), "{server}, {user}");
         }
-        let why = judged("https://api", "{}", Some("socks4://me:secret@proxy")).unwrap_err();
+        let why = evaluated("https://api", "{}", Some("socks4://me:secret@proxy")).unwrap_err();
         assert_eq!(why.to_string(), "the proxy address must start with http://, https:// or socks5://");
     }
 

@@ -62,10 +62,10 @@ async fn send_dry_run(api: &Api, target: &Target, verdict: &Verdict) -> Result<A
     match api.read(request).await {
         // A webhook may mutate a new object, so the result of a create is returned.
         Ok(body) => Ok(Answer::Agreed { after: if creates { parse_returned_object(target, &body) } else { None } }),
-        Err(CallError::Status { code: 409, words, .. }) => Err(words),
-        Err(CallError::Status { code: 404, words, .. }) if !creates => Ok(Answer::Unknown(format!("{attempted}: {words}"))),
-        Err(CallError::Status { code: status @ 400..=500, words, .. }) if would_reject_real_write(status, &words) => {
-            Ok(Answer::Refused { status, words })
+        Err(CallError::Status { code: 409, words: message, .. }) => Err(message),
+        Err(CallError::Status { code: 404, words: message, .. }) if !creates => Ok(Answer::Unknown(format!("{attempted}: {message}"))),
+        Err(CallError::Status { code: status @ 400..=500, words: message, .. }) if would_reject_real_write(status, &message) => {
+            Ok(Answer::Refused { status, words: message })
         }
         Err(error) => Ok(Answer::Unknown(error.failure(&attempted).to_string())),
     }
@@ -83,8 +83,8 @@ fn parse_returned_object(target: &Target, body: &Bytes) -> Option<Box<Fresh>> {
 /// Returns whether an error means that the real write would also be rejected. It doesn't if only the dry run is
 /// rejected, or the cause is the credentials (401) or the server's load (408, 429). It does for the 500 that the API
 /// server returns if a required webhook is unreachable.
-fn would_reject_real_write(status: u16, words: &str) -> bool {
-    let squeezed: String = words.to_lowercase().chars().filter(|character| character.is_alphanumeric()).collect();
+fn would_reject_real_write(status: u16, message: &str) -> bool {
+    let squeezed: String = message.to_lowercase().chars().filter(|character| character.is_alphanumeric()).collect();
     let is_of_a_webhook = squeezed.contains("failedcallingwebhook");
     !matches!(status, 401 | 408 | 429) && (status < 500 || is_of_a_webhook) && !squeezed.contains("dryrun")
 }

@@ -127,10 +127,14 @@ async fn write(api: &Api, target: &Target, verdict: Verdict, before: Option<Fres
         // Another client has deleted it, or a proxy delivered this request twice.
         CallError::Status { code: 404, .. } if deletes.is_some() => Ok(Sent::Clear(Outcome::landed(before, None))),
         CallError::Status { code: 404, .. } if !creates => Ok(Sent::Clear(Outcome::Gone)),
-        CallError::Status { code: 409, words, .. } => Ok(Sent::Doubtful(UncertainWrite { before, deletes, lost, attempted, why: words })),
+        CallError::Status { code: 409, words: message, .. } => {
+            Ok(Sent::Doubtful(UncertainWrite { before, deletes, lost, attempted, why: message }))
+        }
         // The credentials or the server's load are the reason, not this write.
         CallError::Status { code: 401 | 429, .. } => Err(error.failure(&attempted)),
-        CallError::Status { code: status @ 400..500, words, .. } if lost == 0 => Ok(Sent::Clear(Outcome::Refused { status, words })),
+        CallError::Status { code: status @ 400..500, words: message, .. } if lost == 0 => {
+            Ok(Sent::Clear(Outcome::Refused { status, words: message }))
+        }
         error if lost > 0 => Ok(Sent::Doubtful(UncertainWrite { before, deletes, lost, attempted, why: error.to_string() })),
         error => Err(error.failure(&attempted)),
     }

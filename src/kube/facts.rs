@@ -177,11 +177,11 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
         }
         Need::ClaimEvents(reason) => {
             let list = super::events::list(format!("regarding.kind=NodeClaim,reason={reason}"));
-            let said = |event: Event| Some((last_seen(&event), event.regarding?.uid?, one_line(&event.note?).into_owned()));
-            let mut said = read_all_items(api, &list, |raw| json::from_slice(raw).map(said)).await?;
-            said.sort();
+            let event_message = |event: Event| Some((last_seen(&event), event.regarding?.uid?, one_line(&event.note?).into_owned()));
+            let mut event_message = read_all_items(api, &list, |raw| json::from_slice(raw).map(event_message)).await?;
+            event_message.sort();
             Box::new(move |facts| {
-                drop(facts.claim_events.insert(reason, said.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
+                drop(facts.claim_events.insert(reason, event_message.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
             })
         }
         // The session queries Prometheus, and workloads are read in batches.
@@ -264,12 +264,12 @@ fn require_all_items<T>(list: &List, listed: Result<Listed<T>, Failure>) -> Resu
 /// deprecated fields.
 fn newest_by_reporter(mut events: Vec<Event>) -> BTreeMap<String, PodEvent> {
     events.sort_by_key(last_seen);
-    let said = |event: Event| {
+    let event_message = |event: Event| {
         let source = event.deprecated_source.and_then(|source| source.component);
         let reporter = event.reporting_controller.filter(|name| !name.is_empty()).or(source).unwrap_or_else(|| "unknown".into());
         (reporter, PodEvent { reason: event.reason.unwrap_or_default(), message: one_line(&event.note.unwrap_or_default()).into_owned() })
     };
-    events.into_iter().map(said).collect()
+    events.into_iter().map(event_message).collect()
 }
 
 /// Returns the latest of an Event's timestamps.

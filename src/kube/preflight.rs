@@ -32,12 +32,12 @@ pub async fn preflight(api: &Api) -> Result<(), Failure> {
 /// `None` for other errors and for optional resources.
 pub fn verdict(path: &str, error: &CallError) -> Option<Failure> {
     let (_, resource, hint) = NEEDED.into_iter().find(|(needed, ..)| *needed == path)?;
-    let CallError::Status { code, words, .. } = error else { return None };
+    let CallError::Status { code, words: message, .. } = error else { return None };
     let kind = if path == POLICIES && *code == 404 { Failure::NotInstalled } else { Failure::Preflight };
     Some(kind(match code {
-        404 => format!("the API server does not serve {resource}: {hint} (API server: {words})"),
-        403 => format!("no permission to list {resource}: check the RBAC rules of this user (API server: {words})"),
-        401 => format!("the API server rejected the credentials: {words}"),
+        404 => format!("the API server does not serve {resource}: {hint} (API server: {message})"),
+        403 => format!("no permission to list {resource}: check the RBAC rules of this user (API server: {message})"),
+        401 => format!("the API server rejected the credentials: {message}"),
         _ => return None,
     }))
 }

@@ -179,8 +179,8 @@ impl QuerySeries {
 }
 
 /// Truncates the server's text and puts it on one line.
-fn excerpt(words: &str) -> String {
-    one_line(&words.chars().take(QUOTED).collect::<String>()).into_owned()
+fn excerpt(message: &str) -> String {
+    one_line(&message.chars().take(QUOTED).collect::<String>()).into_owned()
 }
 
 #[cfg(test)]

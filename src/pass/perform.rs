@@ -152,7 +152,7 @@ async fn apply_write(cluster: &impl Cluster, planned: &Planned, performed: &mut 
         match report {
             OnLanded::Events(notices) => cluster.tell(notices).await,
             OnLanded::Log(line) => tracing::info!("{line}"),
-            OnLanded::Found(words) => cluster.tell(before.as_ref().and_then(|pool| words(pool, &planned.effect)).as_slice()).await,
+            OnLanded::Found(message) => cluster.tell(before.as_ref().and_then(|pool| message(pool, &planned.effect)).as_slice()).await,
         }
     }
     match outcome {
@@ -165,7 +165,7 @@ async fn apply_write(cluster: &impl Cluster, planned: &Planned, performed: &mut 
             tracing::debug!("{}: not written: {why}", planned.effect);
             Continuation::Stop
         }
-        Outcome::Refused { status, words } => performed.record_rejection(planned, status, &words),
+        Outcome::Refused { status, words: message } => performed.record_rejection(planned, status, &message),
     }
 }
 
@@ -192,17 +192,17 @@ impl Performed {
     }
 
     /// Records the Event and the error for a write that the API server rejected. Returns how to continue.
-    fn record_rejection(&mut self, planned: &Planned, status: u16, words: &str) -> Continuation {
+    fn record_rejection(&mut self, planned: &Planned, status: u16, text: &str) -> Continuation {
         let (refusal, after) = match &planned.on_refused {
             OnRefused::GoOn(refusal) => (Some(refusal), Continuation::Next),
             OnRefused::Instead(refusal, _) => (refusal.as_ref(), Continuation::Instead),
         };
-        let with_words = |event: &Notice| Notice { message: format!("{} ({status}): {words}", event.message), ..event.clone() };
-        self.conditions.extend(refusal.map(with_words));
+        let with_message = |event: &Notice| Notice { message: format!("{} ({status}): {text}", event.message), ..event.clone() };
+        self.conditions.extend(refusal.map(with_message));
         if let Continuation::Next = after {
             return after;
         }
-        self.errors.push(format!("{}: the API server rejected the write ({status}): {words}", planned.effect.target()));
+        self.errors.push(format!("{}: the API server rejected the write ({status}): {text}", planned.effect.target()));
         after
     }
 }

@@ -72,13 +72,13 @@ impl Gateway {
 
 /// Returns the beginning of a response body, for an error message.
 async fn body_excerpt(mut response: Response) -> String {
-    let mut words = Vec::new();
-    while words.len() < QUOTED
+    let mut message = Vec::new();
+    while message.len() < QUOTED
         && let Ok(Some(piece)) = response.chunk().await
     {
-        words.extend_from_slice(&piece[..piece.len().min(QUOTED)]);
+        message.extend_from_slice(&piece[..piece.len().min(QUOTED)]);
     }
-    String::from_utf8_lossy(&words).trim().chars().take(QUOTED).collect()
+    String::from_utf8_lossy(&message).trim().chars().take(QUOTED).collect()
 }
 
 /// Returns a policy that follows only redirects that keep the method and body. Others would turn the push into a GET,

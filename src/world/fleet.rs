@@ -117,7 +117,7 @@ impl fmt::Display for LeftOut {
         match self {
             Self::Expired { claims: 1, .. } => formatter.write_str("1 NodeClaim that expired before the forecast starts"),
             Self::Expired { claims, .. } => write!(formatter, "{claims} NodeClaims that expired before the forecast starts"),
-            Self::Unread(words) => formatter.write_str(words),
+            Self::Unread(message) => formatter.write_str(message),
         }
     }
 }

@@ -23,18 +23,18 @@ const UPCOMING: usize = 3;
 /// Renders `-o wide`: the diagnostics, then each policy's next windows and blackouts and its figures per NodePool.
 pub fn text(verdict: &CheckResult, terms: &CheckOptions, screen: Screen) -> String {
     let mut text = headline(verdict, screen);
-    for judged in &verdict.policies {
-        let _ = writeln!(text, "\n{}", screen.wrap(&format!("{}: {}", judged.policy.name, describe_schedule(judged)), 2));
-        for occurrence in upcoming_windows(judged, terms.now) {
-            let _ = writeln!(text, "  next    {}", format_window(judged, occurrence));
+    for checked in &verdict.policies {
+        let _ = writeln!(text, "\n{}", screen.wrap(&format!("{}: {}", checked.policy.name, describe_schedule(checked)), 2));
+        for occurrence in upcoming_windows(checked, terms.now) {
+            let _ = writeln!(text, "  next    {}", format_window(checked, occurrence));
         }
-        for Closure { start, end, reason, .. } in judged.schedule.blackouts.ahead(terms.now).take(UPCOMING) {
-            let zone = judged.policy.settings.zone();
+        for Closure { start, end, reason, .. } in checked.schedule.blackouts.ahead(terms.now).take(UPCOMING) {
+            let zone = checked.policy.settings.zone();
             let [start, end] = [*start, *end].map(|time| format_minute(zone, time));
             let reason = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
             let _ = writeln!(text, "  closed  {start} to {end} {zone}{reason}");
         }
-        for on in verdict.pools.iter().filter(|on| on.policy == judged.policy.name) {
+        for on in verdict.pools.iter().filter(|on| on.policy == checked.policy.name) {
             let _ = writeln!(text, "  {}", screen.wrap(&format_figures(on), 10));
         }
     }
@@ -71,13 +71,13 @@ fn severity_label(severity: Severity, screen: Screen) -> String {
 }
 
 /// Describes the spacing and length of a policy's windows, or says that it is invalid, suspended or always open.
-fn describe_schedule(judged: &CheckedPolicy) -> String {
-    let schedule = &judged.schedule;
+fn describe_schedule(checked: &CheckedPolicy) -> String {
+    let schedule = &checked.schedule;
     let show = |span: Option<_>| span.map_or("-".into(), format_duration);
-    if !judged.policy.is_valid() {
+    if !checked.policy.is_valid() {
         return "invalid, so it starts no rotations".into();
     }
-    if judged.policy.settings.suspend {
+    if checked.policy.settings.suspend {
         return "suspended, so no rotation starts until spec.suspend is false".into();
     }
     if schedule.always_open {
@@ -89,8 +89,8 @@ fn describe_schedule(judged: &CheckedPolicy) -> String {
 
 /// Returns the open and next windows of a policy, minus blackouts. Returns none if the policy is invalid, suspended or
 /// always open.
-pub fn upcoming_windows(judged: &CheckedPolicy, now: Time) -> impl Iterator<Item = Occurrence> + '_ {
-    let (policy, schedule) = (&judged.policy, &judged.schedule);
+pub fn upcoming_windows(checked: &CheckedPolicy, now: Time) -> impl Iterator<Item = Occurrence> + '_ {
+    let (policy, schedule) = (&checked.policy, &checked.schedule);
     let is_shown = policy.is_valid() && !policy.settings.suspend && !schedule.always_open;
     let occurrences = if is_shown { schedule.occurrences.as_slice() } else { &[] };
     let open = occurrences.iter().flat_map(|occurrence| schedule.blackouts.left_of(*occurrence));
@@ -98,8 +98,8 @@ pub fn upcoming_windows(judged: &CheckedPolicy, now: Time) -> impl Iterator<Item
 }
 
 /// Formats the start and end of a window in the policy's time zone.
-fn format_window(judged: &CheckedPolicy, occurrence: Occurrence) -> String {
-    let zone = judged.policy.settings.zone();
+fn format_window(checked: &CheckedPolicy, occurrence: Occurrence) -> String {
+    let zone = checked.policy.settings.zone();
     let (start, end) = (zone.local(occurrence.start), zone.local(occurrence.end));
     let end = if start.date_naive() == end.date_naive() { end.format("%H:%M") } else { end.format("%a %H:%M") };
     format!("{} to {end} {zone}", format_minute(zone, occurrence.start))
@@ -120,23 +120,23 @@ fn format_figures(on: &PolicyOnPool) -> String {
 
 /// Renders `-o json`: the policies, NodePools and diagnostics, as described in `docs/commands.md`.
 pub fn json(verdict: &CheckResult, terms: &CheckOptions) -> String {
-    let policies: Vec<Value> = verdict.policies.iter().map(|judged| policy_json(judged, terms.now)).collect();
+    let policies: Vec<Value> = verdict.policies.iter().map(|checked| policy_json(checked, terms.now)).collect();
     let pools: Vec<Value> = verdict.pools.iter().map(pool_json).collect();
     let whole = json!({"policies": policies, "pools": pools, "diagnostics": verdict.diagnostics});
     format!("{whole:#}\n")
 }
 
-fn policy_json(judged: &CheckedPolicy, now: Time) -> Value {
-    let schedule = &judged.schedule;
+fn policy_json(checked: &CheckedPolicy, now: Time) -> Value {
+    let schedule = &checked.schedule;
     json!({
-        "name": judged.policy.name,
-        "valid": judged.policy.is_valid(),
-        "suspended": judged.policy.settings.suspend,
+        "name": checked.policy.name,
+        "valid": checked.policy.is_valid(),
+        "suspended": checked.policy.settings.suspend,
         "alwaysOpen": schedule.always_open,
         "period": schedule.period.map(format_duration),
         "shortestWindow": schedule.shortest.map(format_duration),
         "gap": schedule.gap.map(format_duration),
-        "nextWindows": Vec::from_iter(upcoming_windows(judged, now)),
+        "nextWindows": Vec::from_iter(upcoming_windows(checked, now)),
     })
 }
 

@@ -23,15 +23,15 @@ const NAMED: usize = 3;
 /// Renders the diagnostics, then each policy's windows and when the nodes of its NodePools are replaced.
 pub fn text(verdict: &CheckResult, terms: &CheckOptions, screen: Screen) -> String {
     let mut text = details::headline(verdict, screen);
-    for judged in &verdict.policies {
+    for checked in &verdict.policies {
         text += "\n";
-        text += &screen.lines(&[Styled::plain(format!("{}: {}", judged.policy.name, describe_windows(judged, terms)))]);
-        let pools = verdict.pools.iter().filter(|on| on.policy == judged.policy.name);
+        text += &screen.lines(&[Styled::plain(format!("{}: {}", checked.policy.name, describe_windows(checked, terms)))]);
+        let pools = verdict.pools.iter().filter(|on| on.policy == checked.policy.name);
         for on in pools {
             let name = on.pool.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
             // Without a pool or a lifetime, only maxAge can be judged.
             let is_known = on.pool.is_some() || terms.pool.is_some();
-            let life = is_known.then(|| lifetime::describe(&on.derivation, judged.schedule.always_open));
+            let life = is_known.then(|| lifetime::describe(&on.derivation, checked.schedule.always_open));
             let sentences: Vec<String> = life.into_iter().chain(describe_max_age(on)).collect();
             text.extend((!sentences.is_empty()).then(|| format!("  {}\n", screen.wrap(&(name + &sentences.join(" ")), 4))));
         }
@@ -40,8 +40,8 @@ pub fn text(verdict: &CheckResult, terms: &CheckOptions, screen: Screen) -> Stri
 }
 
 /// Describes a policy's windows, its next window and its coming blackouts, or says that it is invalid or suspended.
-fn describe_windows(judged: &CheckedPolicy, terms: &CheckOptions) -> String {
-    let CheckedPolicy { policy, schedule, .. } = judged;
+fn describe_windows(checked: &CheckedPolicy, terms: &CheckOptions) -> String {
+    let CheckedPolicy { policy, schedule, .. } = checked;
     if !policy.is_valid() {
         return "invalid, so it starts no rotations".into();
     }
@@ -52,7 +52,7 @@ fn describe_windows(judged: &CheckedPolicy, terms: &CheckOptions) -> String {
     let mut entries: Vec<String> = policy.settings.windows.iter().map(describe_window).collect();
     entries.dedup();
     let mut text = if schedule.always_open { "always open".into() } else { first_of(entries, NAMED, ["; "; 2]) };
-    text += &match details::upcoming_windows(judged, terms.now).next() {
+    text += &match details::upcoming_windows(checked, terms.now).next() {
         Some(next) if next.start <= terms.now => format!(". Open until {}.", calendar.date_time(next.end)),
         Some(next) => format!(". Next window: {}.", calendar.date_time(next.start)),
         None => ".".into(),

@@ -72,7 +72,12 @@ pub struct PolicyOnPool {
 impl CheckResult {
     /// Returns 0 without errors, 2 if policies are missing, in conflict or of an unknown kind, and otherwise 1.
     pub fn exit_code(&self) -> ExitCode {
-        let errors: Vec<&str> = self.diagnostics.iter().filter(|told| told.severity == Severity::Error).map(|told| told.code).collect();
+        let errors: Vec<&str> = self
+            .diagnostics
+            .iter()
+            .filter(|diagnostics| diagnostics.severity == Severity::Error)
+            .map(|diagnostics| diagnostics.code)
+            .collect();
         match errors.as_slice() {
             [] => ExitCode::Done,
             errors if errors.iter().any(|code| ["NoPolicy", "PolicyConflict", "UnknownKind"].contains(code)) => ExitCode::Usage,
@@ -83,45 +88,45 @@ impl CheckResult {
 
 /// Validates each policy on its own and on the NodePools that it selects, and collects all diagnostics.
 pub fn validate_all(input: Input, terms: &CheckOptions) -> CheckResult {
-    let Input { first_file, policies, pools, errors: mut told, flaws, .. } = input;
-    let judged = |(policy, object): (Policy, FileObject)| CheckedPolicy {
+    let Input { first_file, policies, pools, errors: mut text, flaws, .. } = input;
+    let checked = |(policy, object): (Policy, FileObject)| CheckedPolicy {
         schedule: Schedule::from_settings(&policy.settings, terms.now),
         policy,
         object,
     };
-    let policies: Vec<CheckedPolicy> = policies.into_iter().map(judged).collect();
-    if policies.is_empty() && told.is_empty() {
+    let policies: Vec<CheckedPolicy> = policies.into_iter().map(checked).collect();
+    if policies.is_empty() && text.is_empty() {
         let file = first_file.as_deref().unwrap_or("-");
         let message = "no RotationPolicy found, so no node would be rotated. `noderotation init` generates one";
-        told.push(Diagnostic::file_error("NoPolicy", file, Position::START, message));
+        text.push(Diagnostic::file_error("NoPolicy", file, Position::START, message));
     }
-    told.extend(flaws);
-    told.extend(duplicate_names(&policies));
-    told.extend(policies.iter().filter_map(unevaluated_query_note));
-    let valid = policies.iter().filter(|judged| judged.policy.is_valid());
-    let mut judged: Vec<PolicyOnPool> = valid.map(|judged| check_policy(judged, terms, !pools.is_empty(), &mut told)).collect();
-    judged.retain(|on| terms.pool.is_some() || (pools.is_empty() && on.derivation.max_age.is_some()));
-    judged.extend(check_pools(&policies, &pools, terms, &mut told));
-    told.sort();
-    told.dedup();
-    CheckResult { diagnostics: told, policies, pools: judged }
+    text.extend(flaws);
+    text.extend(duplicate_names(&policies));
+    text.extend(policies.iter().filter_map(unevaluated_query_note));
+    let valid = policies.iter().filter(|checked| checked.policy.is_valid());
+    let mut checked: Vec<PolicyOnPool> = valid.map(|checked| check_policy(checked, terms, !pools.is_empty(), &mut text)).collect();
+    checked.retain(|on| terms.pool.is_some() || (pools.is_empty() && on.derivation.max_age.is_some()));
+    checked.extend(check_pools(&policies, &pools, terms, &mut text));
+    text.sort();
+    text.dedup();
+    CheckResult { diagnostics: text, policies, pools: checked }
 }
 
 /// Returns an error for each policy that has the name of an earlier one, which it would overwrite.
 fn duplicate_names(policies: &[CheckedPolicy]) -> impl Iterator<Item = Diagnostic> + '_ {
-    policies.iter().enumerate().filter_map(|(index, judged)| {
-        let CheckedPolicy { object, .. } = policies[..index].iter().find(|earlier| earlier.policy.name == judged.policy.name)?;
+    policies.iter().enumerate().filter_map(|(index, checked)| {
+        let CheckedPolicy { object, .. } = policies[..index].iter().find(|earlier| earlier.policy.name == checked.policy.name)?;
         let at = format!("{}:{}", object.file, object.position_of("metadata.name").line);
         let message = format!("a policy with this name is already defined at {at}, and this one would overwrite it: rename or remove one");
-        Some(Diagnostic::error("DuplicateName", &judged.object, "metadata.name", &message))
+        Some(Diagnostic::error("DuplicateName", &checked.object, "metadata.name", &message))
     })
 }
 
 /// Returns a note if the policy has a `pauseWhile` query, which `check` can't evaluate.
-fn unevaluated_query_note(judged: &CheckedPolicy) -> Option<Diagnostic> {
-    judged.policy.settings.pause_while.as_ref()?;
+fn unevaluated_query_note(checked: &CheckedPolicy) -> Option<Diagnostic> {
+    checked.policy.settings.pause_while.as_ref()?;
     let message = "check doesn't evaluate the query: test it in Prometheus, and set --prometheus on the CronJob";
-    Some(Diagnostic::new(Severity::Note, "QueryNotEvaluated", &judged.object, "spec.pauseWhile", message))
+    Some(Diagnostic::new(Severity::Note, "QueryNotEvaluated", &checked.object, "spec.pauseWhile", message))
 }
 
 impl PolicyOnPool {
@@ -138,16 +143,16 @@ impl PolicyOnPool {
 
 /// Checks a policy against the NodePool from the flags, and appends its findings as diagnostics. Without that NodePool,
 /// it only reports findings that don't depend on one.
-fn check_policy(judged: &CheckedPolicy, terms: &CheckOptions, has_pools: bool, told: &mut Vec<Diagnostic>) -> PolicyOnPool {
+fn check_policy(checked: &CheckedPolicy, terms: &CheckOptions, has_pools: bool, diagnostics: &mut Vec<Diagnostic>) -> PolicyOnPool {
     let mut on = match &terms.pool {
-        Some(pool) => PolicyOnPool::new(judged, pool, &[], terms),
-        None => PolicyOnPool::new(judged, &NodePool::default(), &[], terms),
+        Some(pool) => PolicyOnPool::new(checked, pool, &[], terms),
+        None => PolicyOnPool::new(checked, &NodePool::default(), &[], terms),
     };
     on.findings
         .retain(|finding| terms.pool.is_some() || needs_no_pool(finding.code) || (finding.code == Code::MaxAgeNotKept && !has_pools));
     // The flags can't describe disruption budgets.
     on.findings.retain(|finding| finding.code != Code::DriftBudgetMissing);
-    told.extend(on.findings.iter().map(|finding| finding_to_diagnostic(judged, None, finding)));
+    diagnostics.extend(on.findings.iter().map(|finding| finding_to_diagnostic(checked, None, finding)));
     on
 }
 
@@ -170,9 +175,9 @@ fn check_pools(
     policies: &[CheckedPolicy],
     pools: &[(NodePool, FileObject)],
     terms: &CheckOptions,
-    told: &mut Vec<Diagnostic>,
+    diagnostics: &mut Vec<Diagnostic>,
 ) -> Vec<PolicyOnPool> {
-    let by_name: BTreeMap<String, Policy> = policies.iter().map(|judged| (judged.policy.name.clone(), judged.policy.clone())).collect();
+    let by_name: BTreeMap<String, Policy> = policies.iter().map(|checked| (checked.policy.name.clone(), checked.policy.clone())).collect();
     let (mut governed, mut tied_names) = (Vec::new(), BTreeSet::new());
     let all = Vec::from_iter(pools.iter().map(|(pool, _)| pool));
     for (pool, object) in pools {
@@ -182,17 +187,19 @@ fn check_pools(
             ..Diagnostic::new(severity, code, object, "metadata.name", message)
         };
         match &governing(&by_name, &pool.metadata.labels)[..] {
-            [] => {
-                told.push(of_labels(Severity::Note, "Ungoverned", "no policy in these files selects this NodePool, so it is not rotated"))
-            }
+            [] => diagnostics.push(of_labels(
+                Severity::Note,
+                "Ungoverned",
+                "no policy in these files selects this NodePool, so it is not rotated",
+            )),
             [policy] => {
-                let Some(judged) = policies.iter().find(|judged| judged.policy.name == policy.name) else { continue };
-                let on = PolicyOnPool::new(judged, pool, &all, terms);
+                let Some(checked) = policies.iter().find(|checked| checked.policy.name == policy.name) else { continue };
+                let on = PolicyOnPool::new(checked, pool, &all, terms);
                 // An unreadable budget was already reported when the file was parsed.
                 let new = on.findings.iter().filter(|finding| finding.code != Code::BudgetUnreadable);
-                told.extend(new.map(|finding| finding_to_diagnostic(judged, Some(object), finding)));
-                told.extend(drift_not_held_warning(judged, pool, object, terms.now));
-                told.extend(limits_diagnostic(judged, pool, &all, object, terms.nodes));
+                diagnostics.extend(new.map(|finding| finding_to_diagnostic(checked, Some(object), finding)));
+                diagnostics.extend(drift_not_held_warning(checked, pool, object, terms.now));
+                diagnostics.extend(limits_diagnostic(checked, pool, &all, object, terms.nodes));
                 governed.push(PolicyOnPool { pool: Some(pool.metadata.name.clone()), ..on });
             }
             tied => {
@@ -200,23 +207,24 @@ fn check_pools(
                 let names = tied.iter().map(|policy| policy.name.as_str()).collect::<Vec<_>>().join(", ");
                 let advice = "add a constraint to the nodePoolSelector of one of them";
                 let message = format!("the policies {names} match with equal specificity, so this NodePool is not rotated: {advice}");
-                told.push(of_labels(Severity::Error, "PolicyConflict", &message));
+                diagnostics.push(of_labels(Severity::Error, "PolicyConflict", &message));
             }
         }
     }
-    told.extend(identical_selectors(policies, &tied_names));
-    let is_busy = |judged: &&CheckedPolicy| {
-        tied_names.contains(judged.policy.name.as_str()) || governed.iter().any(|on: &PolicyOnPool| on.policy == judged.policy.name)
+    diagnostics.extend(identical_selectors(policies, &tied_names));
+    let is_busy = |checked: &&CheckedPolicy| {
+        tied_names.contains(checked.policy.name.as_str()) || governed.iter().any(|on: &PolicyOnPool| on.policy == checked.policy.name)
     };
-    let idle = policies.iter().filter(|judged| !pools.is_empty() && !is_busy(judged));
+    let idle = policies.iter().filter(|checked| !pools.is_empty() && !is_busy(checked));
     let message = "this policy applies to none of the NodePools in these files";
-    told.extend(idle.map(|judged| Diagnostic::new(Severity::Note, "GovernsNothing", &judged.object, "spec.nodePoolSelector", message)));
+    diagnostics
+        .extend(idle.map(|checked| Diagnostic::new(Severity::Note, "GovernsNothing", &checked.object, "spec.nodePoolSelector", message)));
     governed
 }
 
 /// Returns a diagnostic if `spec.limits` leaves no room for a replacement node, now or once the NodePool is full.
 fn limits_diagnostic(
-    judged: &CheckedPolicy,
+    checked: &CheckedPolicy,
     pool: &NodePool,
     pools: &[&NodePool],
     object: &FileObject,
@@ -224,7 +232,7 @@ fn limits_diagnostic(
 ) -> Option<Diagnostic> {
     let remedy = headroom::remedy(pool, pools);
     let (severity, code, message) = match (headroom::full(pool, nodes), headroom::overflow(pool, pools)) {
-        (_, Some(_)) if judged.policy.settings.by != ReplacementMethod::Placeholder => return None,
+        (_, Some(_)) if checked.policy.settings.by != ReplacementMethod::Placeholder => return None,
         (Some(short), _) => (
             Severity::Warning,
             "InsufficientHeadroom",
@@ -253,25 +261,25 @@ fn drift_not_held_warning(
 
 /// Returns an error for each policy whose selector equals that of an earlier one, so that neither applies. Policies in
 /// the given set are skipped, because their conflict is already reported.
-fn identical_selectors(policies: &[CheckedPolicy], told: &BTreeSet<&str>) -> Vec<Diagnostic> {
+fn identical_selectors(policies: &[CheckedPolicy], diagnostics: &BTreeSet<&str>) -> Vec<Diagnostic> {
     let (path, mut alike) = ("spec.nodePoolSelector", Vec::new());
     let mut seen: BTreeMap<Vec<Constraint>, &CheckedPolicy> = BTreeMap::new();
-    for judged in policies.iter().filter(|judged| !told.contains(judged.policy.name.as_str())) {
-        let Some(selector) = &judged.policy.selector else { continue };
-        let CheckedPolicy { policy, object, .. } = *seen.entry(constraints(selector)).or_insert(judged);
+    for checked in policies.iter().filter(|checked| !diagnostics.contains(checked.policy.name.as_str())) {
+        let Some(selector) = &checked.policy.selector else { continue };
+        let CheckedPolicy { policy, object, .. } = *seen.entry(constraints(selector)).or_insert(checked);
         // Policies with the same name don't conflict: the later one overwrites the earlier one.
-        if policy.name != judged.policy.name {
+        if policy.name != checked.policy.name {
             let (other, at) = (&policy.name, format!("{}:{}", object.file, object.position_of(path).line));
             let advice = "add a constraint to one of the two selectors";
             let message = format!("the policy {other} ({at}) selects the same NodePools, so they are not rotated: {advice}");
-            alike.push(Diagnostic::error("PolicyConflict", &judged.object, path, &message));
+            alike.push(Diagnostic::error("PolicyConflict", &checked.object, path, &message));
         }
     }
     alike
 }
 
 /// Converts a finding to a diagnostic that points at the policy or NodePool field that causes it.
-fn finding_to_diagnostic(judged: &CheckedPolicy, pool: Option<&FileObject>, finding: &Finding) -> Diagnostic {
+fn finding_to_diagnostic(checked: &CheckedPolicy, pool: Option<&FileObject>, finding: &Finding) -> Diagnostic {
     // EKS rejects a NodePool over its lifetime cap, and a maximum age that is only usually met is not met.
     let is_error = finding.code.level() == Level::Fatal || matches!(finding.code, Code::HardCapExceeded | Code::MaxAgeNotKept);
     let severity = if is_error { Severity::Error } else { Severity::Warning };
@@ -281,7 +289,7 @@ fn finding_to_diagnostic(judged: &CheckedPolicy, pool: Option<&FileObject>, find
         pool => {
             let path = if of_pool { "spec" } else { path };
             let on = pool.map(|pool| format!("on {pool}: ")).unwrap_or_default();
-            Diagnostic::new(severity, code, &judged.object, path, &format!("{on}{}", finding.message))
+            Diagnostic::new(severity, code, &checked.object, path, &format!("{on}{}", finding.message))
         }
     }
 }

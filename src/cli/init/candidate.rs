@@ -99,10 +99,10 @@ pub fn play_with_progress(scenario: &Scenario, progress: SearchProgress<'_>) -> 
 pub fn evaluate(
     fleet: &Scenario,
     chosen: &[Chosen],
-    wish: &PolicyInput,
+    input: &PolicyInput,
     progress: SearchProgress<'_>,
 ) -> Result<EvaluatedCandidate, String> {
-    let policies = policies::generate(&Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool)), chosen, wish);
+    let policies = policies::generate(&Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool)), chosen, input);
     let mut scenario = Scenario { policies: policies.iter().map(parse_policy).collect::<Result<_, _>>()?, ..fleet.clone() };
     let resume = |policy: &mut Policy| std::mem::take(&mut policy.settings.suspend).then(|| policy.name.clone());
     let suspended = Vec::from_iter(scenario.policies.values_mut().filter_map(resume));

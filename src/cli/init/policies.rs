@@ -46,7 +46,7 @@ pub struct GeneratedPolicy {
 ///
 /// The least disruptive placeholder policy selects all NodePools, so it also covers future ones. If there is no such
 /// policy, the one with the most NodePools does.
-pub fn generate(pools: &[&NodePool], chosen: &[Chosen], wish: &PolicyInput) -> Vec<GeneratedPolicy> {
+pub fn generate(pools: &[&NodePool], chosen: &[Chosen], input: &PolicyInput) -> Vec<GeneratedPolicy> {
     // No selector can tell the built-in NodePools apart, so they share the fastest setting among them.
     let built_in = chosen.iter().map(|chosen| chosen.choice).filter(|choice| choice.drift == Setting::None).max();
     let mut groups: BTreeMap<MethodChoice, Vec<(&NodePool, &Chosen)>> = BTreeMap::new();
@@ -66,10 +66,10 @@ pub fn generate(pools: &[&NodePool], chosen: &[Chosen], wish: &PolicyInput) -> V
         };
         let reasons = group.iter().filter_map(|(_, chosen)| chosen.why).collect();
         let chances = shared_chances(&Vec::from_iter(group.iter().filter_map(|(_, chosen)| chosen.chances)));
-        let earlier = preserved_fields::replaced_policy(&wish.existing, &name, &members);
+        let earlier = preserved_fields::replaced_policy(&input.existing, &name, &members);
         let kept = earlier.map(|policy| PreservedFields::from_settings(&policy.settings, choice.method())).unwrap_or_default();
         let yaml = [
-            head_yaml(&name, &names, &selector, wish, &kept),
+            head_yaml(&name, &names, &selector, input, &kept),
             chances_yaml(chances.filter(|_| choice.method() == ReplacementMethod::Placeholder), &kept),
             drift_yaml(choice.drift).into(),
             surge_yaml(*choice, &reasons, &kept),
@@ -99,19 +99,19 @@ fn selector_yaml(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
 }
 
 /// Renders the start of a policy: its metadata, selector, windows, `maxAge` and the preserved `spec` fields.
-fn head_yaml(name: &str, pools: &[String], selector: &str, wish: &PolicyInput, kept: &PreservedFields) -> String {
+fn head_yaml(name: &str, pools: &[String], selector: &str, input: &PolicyInput, kept: &PreservedFields) -> String {
     let pools = pools.iter().map(|pool| if is_subdomain(pool) { pool } else { "a NodePool without a valid name" });
     let pools = first_of(pools, NAMED, [", "; 2]);
     let mut text = format!(
         "# For {pools}.\napiVersion: noderotation.io/v1alpha1\nkind: RotationPolicy\nmetadata:\n  name: {name}\nspec:\n  \
          nodePoolSelector: {selector}\n  maintenanceWindows:\n"
     );
-    for window in &wish.windows {
+    for window in &input.windows {
         let days = window["days"].as_array().into_iter().flatten().filter_map(Value::as_str).collect::<Vec<_>>().join(", ");
         let zone = window["timezone"].as_str().unwrap_or_default();
         text += &format!("    - {{timezone: {zone}, days: [{days}], start: {}, end: {}}}\n", window["start"], window["end"]);
     }
-    let max_age = wish.max_age.or(kept.max_age);
+    let max_age = input.max_age.or(kept.max_age);
     text.extend(max_age.map(|age| format!("  # Nodes are replaced before they reach this age.\n  maxAge: {}\n", format_days(age))));
     text + &kept_lines(&kept.spec, "  ")
 }

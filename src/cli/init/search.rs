@@ -43,9 +43,9 @@ struct CandidateCache<'a> {
 }
 
 /// Raises each NodePool's concurrency until that no longer helps, and returns the best policies with their forecast.
-pub fn find_best(fleet: &Scenario, wish: &PolicyInput, progress: SearchProgress<'_>) -> Result<EvaluatedCandidate, String> {
-    let mut tries = CandidateCache { fleet, input: wish, progress, evaluated: Vec::new() };
-    let mut searches = initial_searches(fleet, wish)?;
+pub fn find_best(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchProgress<'_>) -> Result<EvaluatedCandidate, String> {
+    let mut tries = CandidateCache { fleet, input: policy_input, progress, evaluated: Vec::new() };
+    let mut searches = initial_searches(fleet, policy_input)?;
     loop {
         let scores = tries.scores(searches.iter().map(|search| search.current).collect())?;
         try_fastest(&mut searches, &scores, &mut tries)?;
@@ -62,9 +62,9 @@ pub fn find_best(fleet: &Scenario, wish: &PolicyInput, progress: SearchProgress<
 
 /// Returns whether the fleet is safe under the initial settings or the fastest ones. It evaluates at most two
 /// candidates.
-pub fn is_any_safe(fleet: &Scenario, wish: &PolicyInput, progress: SearchProgress<'_>) -> Result<bool, String> {
-    let mut tries = CandidateCache { fleet, input: wish, progress, evaluated: Vec::new() };
-    let mut searches = initial_searches(fleet, wish)?;
+pub fn is_any_safe(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchProgress<'_>) -> Result<bool, String> {
+    let mut tries = CandidateCache { fleet, input: policy_input, progress, evaluated: Vec::new() };
+    let mut searches = initial_searches(fleet, policy_input)?;
     let scores = tries.scores(searches.iter().map(|search| search.current).collect())?;
     if searches.iter().zip(&scores).any(|(search, score)| score.unsafe_nodes > 0 && search.untried_fastest(score).is_none()) {
         return Ok(false);
@@ -74,9 +74,9 @@ pub fn is_any_safe(fleet: &Scenario, wish: &PolicyInput, progress: SearchProgres
 }
 
 /// Returns the initial search state of each NodePool, starting at the setting that the findings recommend.
-fn initial_searches(fleet: &Scenario, wish: &PolicyInput) -> Result<Vec<PoolSearch>, String> {
-    let mut plain = whatif::policy_with_windows(wish.windows.clone())?;
-    plain.settings.max_age = wish.max_age;
+fn initial_searches(fleet: &Scenario, input: &PolicyInput) -> Result<Vec<PoolSearch>, String> {
+    let mut plain = whatif::policy_with_windows(input.windows.clone())?;
+    plain.settings.max_age = input.max_age;
     let fleet = Scenario { policies: [(plain.name.clone(), plain)].into(), ..fleet.clone() };
     let pools = Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool));
     let search = |rule: &Rule<'_>| {

@@ -14,13 +14,13 @@ use crate::{
 const HOURS: [i64; 3] = [6, 8, 12];
 
 /// Returns the longer or more frequent windows with the least open time under which the fleet is safe, if any.
-pub fn find_safe_windows(fleet: &Scenario, wish: &PolicyInput, progress: SearchProgress<'_>) -> Option<Vec<Value>> {
-    let given = whatif::policy_with_windows(wish.windows.clone()).ok()?.settings.windows;
+pub fn find_safe_windows(fleet: &Scenario, input: &PolicyInput, progress: SearchProgress<'_>) -> Option<Vec<Value>> {
+    let given = whatif::policy_with_windows(input.windows.clone()).ok()?.settings.windows;
     let mut tries = alternatives(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(to_json)));
     tries.find(|windows| {
         let typed = Vec::from_iter(windows.iter().map(format_as_flag)).join(" and ");
         let progress = |line: &str| progress(&format!("for {typed} {line}"));
-        is_any_safe(fleet, &PolicyInput { windows: windows.clone(), ..wish.clone() }, &progress).unwrap_or(false)
+        is_any_safe(fleet, &PolicyInput { windows: windows.clone(), ..input.clone() }, &progress).unwrap_or(false)
     })
 }
 

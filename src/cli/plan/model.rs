@@ -281,12 +281,12 @@ impl PlannedWrite {
 /// Returns the step's Events, without those that repeat a finding, a gate or a rotation in flight.
 fn other_events(step: &Step) -> Vec<PlanEvent> {
     let seen = &step.assessment;
-    let is_told = |notice: &Notice| {
+    let is_shown = |notice: &Notice| {
         seen.findings.iter().any(|finding| finding.code.name() == notice.reason)
             || seen.gates.iter().any(|gate| notice.explains == Some(gate.code))
             || seen.flights().any(|flight| flight.waiting_for == notice.message)
     };
-    let others = step.events().filter(|notice| !is_told(notice));
+    let others = step.events().filter(|notice| !is_shown(notice));
     others.map(|notice| PlanEvent { reason: notice.reason, message: notice.message.clone() }).collect()
 }
 

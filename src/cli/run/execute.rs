@@ -74,8 +74,8 @@ impl PassResult {
     /// Logs why the pass couldn't start, and returns the corresponding result.
     fn from_startup_failure(failure: &Failure, server: &Uri) -> Self {
         match failure {
-            Failure::Preflight(words) | Failure::NotInstalled(words) => {
-                tracing::error!(%server, "preflight failed: {words}");
+            Failure::Preflight(message) | Failure::NotInstalled(message) => {
+                tracing::error!(%server, "preflight failed: {message}");
                 Self::failed_early(ExitCode::NotConnected, Stage::Preflight)
             }
             Failure::ClocksApart(_) => {

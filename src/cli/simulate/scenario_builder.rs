@@ -185,9 +185,9 @@ fn build_fleet(
     }
     let instead = LifetimeOverrides { expire_after: args.cluster.fleet.expire_after.clone(), grace: args.cluster.fleet.tgp.clone() };
     let known: BTreeSet<String> = objects.pools.keys().cloned().collect();
-    let Fleet { mut pools, given, assumed: told } = objects.fleet(&numbers, &instead, from);
+    let Fleet { mut pools, given, assumed: text } = objects.fleet(&numbers, &instead, from);
     // The fleet's assumptions come first, because they may limit the validity of the whole forecast.
-    assumed.splice(..0, told);
+    assumed.splice(..0, text);
     let is_unknown = |pool: &NodePool| !known.contains(&pool.metadata.name) && governing(policies, &pool.metadata.labels).is_empty();
     let unknown = pools.iter_mut().filter(|pool| is_unknown(&pool.pool));
     assumed.extend(labelled(invent::put_under(policies, unknown)));
@@ -210,26 +210,26 @@ fn first_opening(scenario: &Scenario) -> Option<Time> {
 fn describe_what_ifs(args: &ScenarioArgs<'_>, scenario: &Scenario) -> Vec<String> {
     let calendar = Calendar { now: scenario.from, zone: scenario.zone() };
     let show = |&(from, to): &(Time, Time)| calendar.time_range(from, to);
-    let mut told = Vec::new();
+    let mut text = Vec::new();
     match scenario.model.no_capacity.as_slice() {
         [] => {}
-        [only] => told.push(format!("what if no instances are available {}", show(only))),
+        [only] => text.push(format!("what if no instances are available {}", show(only))),
         [first, .., last] => {
             let count = scenario.model.no_capacity.len();
-            told.push(format!("what if no instances are available {count} times, first {}, last {}", show(first), show(last)));
+            text.push(format!("what if no instances are available {count} times, first {}, last {}", show(first), show(last)));
         }
     }
-    told.extend(args.what_if.drift_at.map(|at| format!("what if the templates of all NodePools change on {}", calendar.date_time(at))));
+    text.extend(args.what_if.drift_at.map(|at| format!("what if the templates of all NodePools change on {}", calendar.date_time(at))));
     let bad_image = |at| format!("what if no Pod becomes Ready on nodes that are launched in the 24 hours from {}", calendar.date_time(at));
-    told.extend(args.what_if.bad_image_at.map(bad_image));
+    text.extend(args.what_if.bad_image_at.map(bad_image));
     if let Some(drain) = args.what_if.drain {
-        told.push(format!("what if every drain takes {} or longer", crate::api::time::format_duration(drain)));
+        text.push(format!("what if every drain takes {} or longer", crate::api::time::format_duration(drain)));
     }
     if let Some(max) = scenario.limit() {
-        told.push(format!("what if no more than {} in progress in the cluster", counted(max, "rotation is", "rotations are")));
+        text.push(format!("what if no more than {} in progress in the cluster", counted(max, "rotation is", "rotations are")));
     }
-    told.extend(scenario.outages.iter().map(|outage| format!("what if no pass runs {}", show(outage))));
-    told
+    text.extend(scenario.outages.iter().map(|outage| format!("what if no pass runs {}", show(outage))));
+    text
 }
 
 /// Returns the next midnight in UTC.

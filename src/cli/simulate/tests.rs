@@ -388,12 +388,12 @@ fn a_change_of_the_templates_is_shown_in_windows_and_at_any_hour() {
 fn a_finding_that_the_forecast_has_disproved_is_left_out() {
     let policy = r#"{apiVersion: noderotation.io/v1alpha1, kind: RotationPolicy, metadata: {name: nights}, spec: {nodePoolSelector: {},
         replaceDrifted: true, maintenanceWindows: [{timezone: UTC, days: [Mon-Sun], start: "00:00", end: "01:00"}]}}"#;
-    let is_told = |days| {
+    let is_shown = |days| {
         let flags = format!("--nodes 13 --pools 1 --expire-after 168h --pods-per-node 1 --drift-at 2026-12-01T12:00:00Z --days {days}");
         let forecast = of_yaml(policy, &flags).unwrap();
         text::wide(&report(&forecast), PIPE).contains("Throughput")
     };
-    assert_eq!([2, 8].map(is_told), [true, false]);
+    assert_eq!([2, 8].map(is_shown), [true, false]);
 }
 
 #[test]

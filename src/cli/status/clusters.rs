@@ -58,14 +58,14 @@ impl ClusterState {
 
     /// Returns the colored table cell for this state.
     fn cell(self) -> Styled {
-        let (words, tone) = match self {
+        let (message, tone) = match self {
             Self::Fine => ("OK", Tone::Good),
             Self::Frozen => ("frozen", Tone::Warning),
             Self::NeedsYou => ("action needed", Tone::Bad),
             Self::NotInstalled => ("not installed", Tone::Bad),
             Self::NoAnswer => ("no response", Tone::Bad),
         };
-        Styled(words.into(), tone)
+        Styled(message.into(), tone)
     }
 }
 

@@ -265,13 +265,13 @@ impl Status {
     pub fn localize_message(&self, message: &str) -> String {
         let message = self.calendar.localize_timestamps(message).replace(NODE_OF_CLAIM, "NodeClaim");
         let mut parts = message.split("NodeClaim ");
-        let mut told = parts.next().unwrap_or_default().to_owned();
+        let mut text = parts.next().unwrap_or_default().to_owned();
         for part in parts {
             let claim = part.split([' ', ',', ':', ';']).next().unwrap_or_default().trim_end_matches('.');
-            told +=
+            text +=
                 &self.nodes.get(claim).map_or_else(|| format!("NodeClaim {part}"), |node| format!("Node {node}{}", &part[claim.len()..]));
         }
-        told
+        text
     }
 }
 

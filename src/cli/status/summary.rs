@@ -194,9 +194,9 @@ fn describe_history(status: &Status) -> Vec<Styled> {
 /// Returns a line with `lead` and the NodePools' outcomes, highlighted if a node expired. Returns `None` if nothing
 /// happened.
 fn describe_outcomes(lead: &str, pools: &[PoolOutcomes<'_>], calendar: Calendar) -> Option<Styled> {
-    let words = outcomes::summarize(pools)?;
+    let message = outcomes::summarize(pools)?;
     Some(match pools.iter().flat_map(|of| outcomes::expired_nodes(of.tally)).filter_map(|nodes| nodes.last).max() {
-        Some(at) => Styled(format!("{lead}: {words}. The last expiration was on {}.", calendar.date_time(at)), Tone::Bad),
-        None => Styled::plain(format!("{lead}: {words}.")),
+        Some(at) => Styled(format!("{lead}: {message}. The last expiration was on {}.", calendar.date_time(at)), Tone::Bad),
+        None => Styled::plain(format!("{lead}: {message}.")),
     })
 }

@@ -43,8 +43,8 @@ pub fn render(status: &Status, screen: Screen, reader: TimeFormatter) -> String 
     let due =
         due.map(|of| (&of.pool, of.due.iter().map(|(reason, count)| format!("{count} due by {reason}")).collect::<Vec<_>>().join(", ")));
     let held = status.held.iter().map(|held| (&held.pool, held.why.clone()));
-    for (index, (pool, words)) in due.chain(held).chain(status.notes.iter().map(|note| (&note.pool, note.message.clone()))).enumerate() {
-        let line = format!("{}: {}", screen.paint(pool, Tone::Strong), status.calendar.localize_timestamps(&words));
+    for (index, (pool, message)) in due.chain(held).chain(status.notes.iter().map(|note| (&note.pool, note.message.clone()))).enumerate() {
+        let line = format!("{}: {}", screen.paint(pool, Tone::Strong), status.calendar.localize_timestamps(&message));
         let _ = writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, screen.wrap(&line, 2));
     }
     text.push_str(&render_freezes(status, screen));
@@ -67,11 +67,11 @@ pub fn render_freezes(status: &Status, screen: Screen) -> String {
             if freeze.all { "All NodePools".into() } else { pools.join(", ") },
             status.calendar.localize_timestamps(&to_annotation(freeze.until)),
         );
-        let words = match freeze.removed_at.map(|removed| relative_to(removed, status.now)) {
+        let message = match freeze.removed_at.map(|removed| relative_to(removed, status.now)) {
             Some(ago) => screen.paint(&format!("the freeze until {until} was removed early, {ago}."), Tone::Bad),
             None => format!("frozen until {until}."),
         };
-        format!("\n{}\n", screen.wrap(&format!("{}: {words}", screen.paint(&pools, Tone::Strong)), 2))
+        format!("\n{}\n", screen.wrap(&format!("{}: {message}", screen.paint(&pools, Tone::Strong)), 2))
     };
     pools.into_iter().map(paragraph).collect()
 }

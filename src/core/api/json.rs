@@ -55,21 +55,21 @@ mod tests {
     #[test]
     fn what_is_wrong_comes_with_its_path() {
         let pod = json!({"metadata": {"name": "a"}, "spec": {"containers": [{"name": "app"}, {"name": 7}]}});
-        let words = "spec.containers[1].name: invalid type: integer `7`, expected a string";
-        assert_eq!(from_value::<Pod>(&pod).unwrap_err().to_string(), words);
-        assert_eq!(from_slice::<Pod>(pod.to_string().as_bytes()).unwrap_err().to_string(), words);
+        let message = "spec.containers[1].name: invalid type: integer `7`, expected a string";
+        assert_eq!(from_value::<Pod>(&pod).unwrap_err().to_string(), message);
+        assert_eq!(from_slice::<Pod>(pod.to_string().as_bytes()).unwrap_err().to_string(), message);
         let claim = direct::<NodeClaim>(br#"{"spec": {"expireAfter": 3}}"#).unwrap_err().to_string();
         assert_eq!(claim, "spec.expireAfter: invalid type: integer `3`, expected a string");
     }
 
     #[test]
     fn nothing_may_follow_an_object_nor_be_missing_of_it() {
-        for (text, words) in [
+        for (text, message) in [
             (r#"{"metadata":{}} x"#, ".: trailing characters at line 1 column 17"),
             (r#"{"metadata":{"name":"a""#, ".: EOF while parsing an object at line 1 column 23"),
         ] {
-            assert_eq!(from_slice::<Pod>(text.as_bytes()).unwrap_err().to_string(), words);
-            assert_eq!(direct::<NodeClaim>(text.as_bytes()).unwrap_err().to_string(), words);
+            assert_eq!(from_slice::<Pod>(text.as_bytes()).unwrap_err().to_string(), message);
+            assert_eq!(direct::<NodeClaim>(text.as_bytes()).unwrap_err().to_string(), message);
         }
     }
 }

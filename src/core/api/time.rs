@@ -195,8 +195,8 @@ mod tests {
 
     #[test]
     fn a_sentence_has_the_two_largest_units() {
-        for (text, told) in [("504h", "21 days"), ("284h36m", "11 days 20 hours"), ("24h5m", "1 day"), ("61m", "1 hour 1 minute")] {
-            assert_eq!(duration_in_words(parse_duration(text).unwrap()).to_string(), told);
+        for (text, message) in [("504h", "21 days"), ("284h36m", "11 days 20 hours"), ("24h5m", "1 day"), ("61m", "1 hour 1 minute")] {
+            assert_eq!(duration_in_words(parse_duration(text).unwrap()).to_string(), message);
         }
         assert_eq!(
             [0, -90].map(|seconds| duration_in_words(TimeDelta::seconds(seconds)).to_string()),

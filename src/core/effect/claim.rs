@@ -81,7 +81,7 @@ pub enum ClaimWrite {
 impl ClaimWrite {
     /// Returns the descriptions of the write and of its precondition.
     pub(super) fn describe(&self, claim: &str) -> (String, String) {
-        let words = match self {
+        let message = match self {
             Self::BeginAttempt { .. } => "set the state to pending, and record the start time",
             Self::NoteSurgeClaim { induced } => &format!("record {induced} as its replacement"),
             Self::NoteShortage => "record the capacity shortage",
@@ -99,7 +99,7 @@ impl ClaimWrite {
             Self::Mark { .. } => "mark, so that Karpenter replaces it",
             Self::Unmark { .. } => "remove the mark",
         };
-        (format!("NodeClaim {claim}: {words}"), guard::describe_all(&self.guards()))
+        (format!("NodeClaim {claim}: {message}"), guard::describe_all(&self.guards()))
     }
 
     /// Returns the preconditions of the write.

@@ -17,11 +17,11 @@ pub enum DeploymentWrite {
 impl DeploymentWrite {
     /// Returns the descriptions of the write and of its precondition.
     pub(super) fn describe(&self, namespace: &str, name: &str) -> (String, String) {
-        let (words, condition) = match self {
+        let (message, condition) = match self {
             Self::RollOut { .. } => ("start a rollout", "it has opted in, and a rollout keeps a Ready Pod"),
             Self::Restore { .. } => ("revert the rollout", "its template has not changed since"),
         };
-        (format!("Deployment {namespace}/{name}: {words}"), condition.into())
+        (format!("Deployment {namespace}/{name}: {message}"), condition.into())
     }
 
     /// Checks the preconditions against the Deployment, and returns the request to send.

@@ -37,14 +37,14 @@ const MARKS: [&str; 4] = [keys::SURGE_FOR, keys::DO_NOT_DISRUPT_OWNED, keys::DO_
 impl NodeWrite {
     /// Returns the descriptions of the write and of its precondition.
     pub(super) fn describe(&self, node: &str) -> (String, String) {
-        let (words, condition) = match self {
+        let (message, condition) = match self {
             Self::Protect { claim } => ("protect from voluntary disruption", format!("only the rotation of {claim} uses it")),
             Self::Cordon { claim } => ("protect from voluntary disruption, and cordon", format!("only the rotation of {claim} uses it")),
             Self::Taint { is_due: true } => ("taint, so that evicted Pods avoid it", "it exists".into()),
             Self::Taint { is_due: false } => ("remove noderotation's taint", "it exists".into()),
             Self::Restore { .. } => ("remove noderotation's annotations, cordon and protection", "they belong to this rotation".into()),
         };
-        (format!("Node {node}: {words}"), condition)
+        (format!("Node {node}: {message}"), condition)
     }
 
     /// Checks the preconditions against the Node, and returns the request to send.

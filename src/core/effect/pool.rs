@@ -172,7 +172,7 @@ impl End {
 impl PoolWrite {
     /// Returns the descriptions of the write and of its precondition.
     pub(super) fn describe(&self, pool: &str) -> (String, String) {
-        let words = match self {
+        let message = match self {
             Self::Anchor { claim, is_fallback, beside, .. } => {
                 let kind = if *is_fallback { "forceful fallback" } else { "rotation" };
                 match beside.len() {
@@ -195,7 +195,7 @@ impl PoolWrite {
             Self::History { expired, .. } => format!("add to the history, and count {expired} expired nodes"),
             Self::Note { key, to, .. } => format!("{} {key}", if to.is_some() { "write" } else { "remove" }),
         };
-        (format!("NodePool {pool}: {words}"), guard::describe_all(&self.guards()))
+        (format!("NodePool {pool}: {message}"), guard::describe_all(&self.guards()))
     }
 
     /// Returns the preconditions of the write.

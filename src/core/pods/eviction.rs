@@ -119,8 +119,8 @@ pub enum Cause {
 }
 
 impl Hold {
-    pub fn new(cause: Cause, words: String) -> Self {
-        Self { cause, words }
+    pub fn new(cause: Cause, message: String) -> Self {
+        Self { cause, words: message }
     }
 }
 
@@ -147,7 +147,7 @@ pub fn holding<'a>(
     let mut held = Vec::new();
     for (pod, volume) in pods.filter(|(pod, _)| is_waited_for(pod, now)) {
         let mut holds = if is_leaving(pod) { Vec::new() } else { holds(pod, in_namespace_of(pod, budgets), now) };
-        holds.extend(volume.map(|words| Hold::new(Cause::LocalVolume, words)));
+        holds.extend(volume.map(|message| Hold::new(Cause::LocalVolume, message)));
         held.extend((!holds.is_empty()).then_some(HeldPod { pod, holds }));
     }
     held.sort_by_cached_key(|held| pod_name(held.pod));
@@ -244,8 +244,8 @@ fn pdb_hold(pod: &Pod, budgets: &Budgets) -> Option<Hold> {
     }
     let mut names: Vec<&str> = budgets.selecting(pod).map(budget_name).collect();
     names.sort_unstable();
-    let words = format!("{} PodDisruptionBudgets ({}) select it, and the Eviction API allows only one", names.len(), names.join(", "));
-    Some(Hold::new(Cause::SeveralBudgets, words))
+    let message = format!("{} PodDisruptionBudgets ({}) select it, and the Eviction API allows only one", names.len(), names.join(", "));
+    Some(Hold::new(Cause::SeveralBudgets, message))
 }
 
 /// Returns the disruption controller's error message if it can't compute the PDB's status.
@@ -273,8 +273,8 @@ pub fn refusal(pod: &Pod, budget: &PodDisruptionBudget) -> Option<Hold> {
     let name = budget_name(budget);
     // The controller sets no `observedGeneration` when it fails.
     if let Some(message) = has_failed_to_sync(budget).filter(|_| status.disruptions_allowed <= 0) {
-        let words = format!("PodDisruptionBudget {name} allows no disruption because it failed to sync: {}", one_line(message));
-        return Some(Hold::new(Cause::BudgetUnjudged, words));
+        let text = format!("PodDisruptionBudget {name} allows no disruption because it failed to sync: {}", one_line(message));
+        return Some(Hold::new(Cause::BudgetUnjudged, text));
     }
     if status.observed_generation.unwrap_or_default() < budget.metadata.generation.unwrap_or_default() {
         return Some(Hold::new(Cause::BudgetUnjudged, format!("PodDisruptionBudget {name} has an outdated status")));
@@ -312,11 +312,11 @@ fn claim_waits(claim: &NodeClaim, pods: &[Pod], now: Time) -> Vec<String> {
 /// Formats a NodeClaim's condition with its status, time, reason and message.
 fn describe_condition(claim: &NodeClaim, condition: &Condition) -> String {
     let since = condition.last_transition_time.map(|since| format!(" since {}", to_annotation(since))).unwrap_or_default();
-    let mut words: Vec<&str> =
+    let mut message: Vec<&str> =
         [condition.reason.as_str(), condition.message.as_str()].into_iter().filter(|word| !word.is_empty()).collect();
-    words.dedup();
-    let words = if words.is_empty() { String::new() } else { format!(": {}", words.join(": ")) };
-    format!("NodeClaim {}: {} is {}{since}{words}", claim.metadata.name, condition.kind, condition.status)
+    message.dedup();
+    let message = if message.is_empty() { String::new() } else { format!(": {}", message.join(": ")) };
+    format!("NodeClaim {}: {} is {}{since}{message}", claim.metadata.name, condition.kind, condition.status)
 }
 
 #[cfg(test)]

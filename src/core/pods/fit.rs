@@ -32,7 +32,7 @@ pub fn misfit(moving: &[&Pod], host: &Node, there: &[Pod], namespace: &str) -> O
 
 /// Returns why a Pod can't run on `host`: a taint, a label, or a conflict with a Pod that is already `there`.
 fn refusal(pod: &Pod, host: &Node, taints: &[Taint], there: &[&Pod]) -> Option<String> {
-    let on_node = placement_obstacle(pod, taints, |wish| wish.admits(host.metadata.labels.get(wish.key)));
+    let on_node = placement_obstacle(pod, taints, |requirement| requirement.admits(host.metadata.labels.get(requirement.key)));
     on_node.or_else(|| there.iter().find_map(|other| conflict(pod, other)))
 }
 
@@ -72,13 +72,18 @@ pub fn placement_obstacle(pod: &Pod, taints: &[Taint], is_met: impl Fn(&LabelReq
     if let Some(taint) = untolerated(taints, Some(pod)) {
         return Some(format!("doesn't tolerate the taint {}:{}", taint.key, taint.effect));
     }
-    let unmet = |wish: LabelRequirement<'_>| (!is_met(&wish)).then(|| format!("requires a different value of {}", wish.key));
+    let unmet =
+        |requirement: LabelRequirement<'_>| (!is_met(&requirement)).then(|| format!("requires a different value of {}", requirement.key));
     let mut selector = pod.spec.as_ref()?.node_selector.iter().flat_map(|selector| selector.iter());
     let selected = selector.find_map(|(key, value)| unmet(LabelRequirement { key, operator: "In", values: std::slice::from_ref(value) }));
     let of_term = |term: &NodeSelectorTerm| {
-        let mut wishes = term.match_expressions.iter().flatten();
-        wishes.find_map(|wish| {
-            unmet(LabelRequirement { key: &wish.key, operator: &wish.operator, values: wish.values.as_deref().unwrap_or_default() })
+        let mut requirements = term.match_expressions.iter().flatten();
+        requirements.find_map(|requirement| {
+            unmet(LabelRequirement {
+                key: &requirement.key,
+                operator: &requirement.operator,
+                values: requirement.values.as_deref().unwrap_or_default(),
+            })
         })
     };
     // One of the terms suffices.
@@ -134,13 +139,14 @@ pub fn anti_affinity(pod: &Pod) -> &[PodAffinityTerm] {
 pub fn depends_on_zone(pod: &Pod) -> bool {
     let Some(spec) = &pod.spec else { return false };
     let selector = spec.node_selector.iter().flat_map(|selector| selector.keys());
-    let wishes = required_terms(pod).iter().flat_map(|term| term.match_expressions.iter().flatten()).map(|wish| &wish.key);
+    let requirements =
+        required_terms(pod).iter().flat_map(|term| term.match_expressions.iter().flatten()).map(|requirement| &requirement.key);
     let strict = spec.topology_spread_constraints.iter().flatten().filter(|constraint| constraint.when_unsatisfiable != "ScheduleAnyway");
     let spread = strict.map(|constraint| &constraint.topology_key);
     let together = spec.affinity.as_ref().and_then(|affinity| affinity.pod_affinity.as_ref());
     let together = together.into_iter().flat_map(|together| together.required_during_scheduling_ignored_during_execution.iter().flatten());
     let neighbours = together.chain(anti_affinity(pod)).map(|term| &term.topology_key);
-    selector.chain(wishes).chain(spread).chain(neighbours).any(|key| is_zone(key))
+    selector.chain(requirements).chain(spread).chain(neighbours).any(|key| is_zone(key))
 }
 
 /// Returns whether a Pod requires or prefers to be spread over zones.
@@ -192,8 +198,8 @@ fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
 }
 
 /// Returns whether a node with these labels meets the requirement.
-pub fn holds(wish: &NodeSelectorRequirement, labels: &StringMap) -> bool {
-    admits(&wish.operator, wish.values.as_deref().unwrap_or_default(), labels.get(wish.key.as_str()))
+pub fn holds(requirement: &NodeSelectorRequirement, labels: &StringMap) -> bool {
+    admits(&requirement.operator, requirement.values.as_deref().unwrap_or_default(), labels.get(requirement.key.as_str()))
 }
 
 /// Returns whether a label's value satisfies an operator with these values. An unknown operator accepts every value: a

@@ -52,7 +52,8 @@ fn terms(pod: &Pod) -> usize {
 /// Counts a Pod's entries for [`ENTRIES_OF_A_NODE`].
 fn entries(pod: &Pod) -> usize {
     let Some(spec) = &pod.spec else { return 0 };
-    let values = required_terms(pod).iter().flat_map(|term| term.match_expressions.iter().flatten()).map(|wish| length(&wish.values));
+    let values =
+        required_terms(pod).iter().flat_map(|term| term.match_expressions.iter().flatten()).map(|requirement| length(&requirement.values));
     let apart = anti_affinity(pod).iter().map(|term| term.label_selector.as_ref().map_or(0, size) + length(&term.namespaces));
     let spread = spec.topology_spread_constraints.iter().flatten().filter_map(|spread| spread.label_selector.as_ref()).map(size);
     let tolerations = spec.tolerations.as_ref().map_or(0, |tolerations| tolerations.len());

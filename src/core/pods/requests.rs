@@ -132,9 +132,9 @@ fn is_empty(term: &NodeSelectorTerm) -> bool {
 /// Returns whether every term of a node affinity requires specific nodes by name. Storage drivers use their own keys,
 /// so a requirement whose only value is `node` counts too.
 pub fn pins_to_nodes(terms: &[NodeSelectorTerm], node: Option<&str>) -> bool {
-    let names = |wish: &NodeSelectorRequirement| {
-        let is_this_node = node.is_some_and(|node| wish.values.as_deref().unwrap_or_default() == [node]);
-        wish.operator == "In" && (is_this_node || [keys::HOSTNAME_LABEL, "metadata.name"].contains(&wish.key.as_str()))
+    let names = |requirement: &NodeSelectorRequirement| {
+        let is_this_node = node.is_some_and(|node| requirement.values.as_deref().unwrap_or_default() == [node]);
+        requirement.operator == "In" && (is_this_node || [keys::HOSTNAME_LABEL, "metadata.name"].contains(&requirement.key.as_str()))
     };
     // A term without any requirement matches no node at all.
     let mut terms = terms.iter().filter(|term| !is_empty(term)).peekable();

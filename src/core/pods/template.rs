@@ -23,15 +23,15 @@ pub fn normalized_label(key: &str) -> &str {
 
 /// Returns why no new node of the NodePool could take the Pod, or `None` if one could. `old` is its current NodeClaim.
 pub fn refusal(pod: &Pod, pool: &NodePool, old: Option<&NodeClaim>) -> Option<String> {
-    placement_obstacle(pod, &pool.spec.template.spec.taints, |wish| {
-        if wish.key == keys::NODEPOOL_LABEL {
-            return wish.admits(Some(&pool.metadata.name));
+    placement_obstacle(pod, &pool.spec.template.spec.taints, |requirement| {
+        if requirement.key == keys::NODEPOOL_LABEL {
+            return requirement.admits(Some(&pool.metadata.name));
         }
-        let rules = Rules::of(pool, normalized_label(wish.key));
-        if rules.label.is_none() && rules.requirements.is_empty() && old.is_some_and(|old| is_of_old_template(wish.key, old)) {
-            wish.admits(None)
+        let rules = Rules::of(pool, normalized_label(requirement.key));
+        if rules.label.is_none() && rules.requirements.is_empty() && old.is_some_and(|old| is_of_old_template(requirement.key, old)) {
+            requirement.admits(None)
         } else {
-            rules.may_meet(wish)
+            rules.may_meet(requirement)
         }
     })
 }
@@ -75,10 +75,10 @@ impl<'a> Rules<'a> {
 
     /// Returns whether a new node could meet the requirement. A label without constraints is assumed to come from the
     /// cloud provider, and may have any value.
-    fn may_meet(&self, wish: &LabelRequirement<'_>) -> bool {
+    fn may_meet(&self, requirement: &LabelRequirement<'_>) -> bool {
         let listed = self.requirements.iter().find(|rule| rule.operator == "In").map(|rule| rule.values.as_slice());
-        let choice = self.label.map(std::slice::from_ref).or(listed).or((wish.operator == "In").then_some(wish.values));
-        choice.is_none_or(|values| values.iter().any(|value| self.allow(value) && wish.admits(Some(value))))
+        let choice = self.label.map(std::slice::from_ref).or(listed).or((requirement.operator == "In").then_some(requirement.values));
+        choice.is_none_or(|values| values.iter().any(|value| self.allow(value) && requirement.admits(Some(value))))
     }
 }
 

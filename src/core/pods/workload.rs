@@ -230,20 +230,20 @@ fn ready_since(pod: &Pod) -> Option<Time> {
 /// Returns why a Pod isn't Ready: the reason of a waiting container, or else of the condition `PodScheduled` or
 /// `Ready`.
 fn reason(pod: &Pod) -> String {
-    let words = |reason: &Option<String>, message: &Option<String>| {
+    let text = |reason: &Option<String>, message: &Option<String>| {
         with_colons(&[reason.as_deref().unwrap_or_default(), message.as_deref().unwrap_or_default()])
     };
     let status = pod.status.as_ref();
     let containers = status.iter().flat_map(|status| [&status.init_container_statuses, &status.container_statuses]).flatten().flatten();
     let waiting = containers.filter_map(|container| container.state.as_ref()?.waiting.as_ref());
-    let of_containers = waiting.map(|waiting| words(&waiting.reason, &waiting.message));
+    let of_containers = waiting.map(|waiting| text(&waiting.reason, &waiting.message));
     let of_conditions = ["PodScheduled", "Ready"].into_iter().filter_map(|kind| {
         let mut conditions = status?.conditions.iter().flatten();
         let failed = conditions.find(|condition| condition.type_ == kind && condition.status != "True")?;
-        Some(words(&failed.reason, &failed.message))
+        Some(text(&failed.reason, &failed.message))
     });
-    let said = of_containers.chain(of_conditions).find(|words| !words.is_empty());
-    said.unwrap_or_else(|| format!("{}, and not Ready", phase(pod)))
+    let event_message = of_containers.chain(of_conditions).find(|text| !text.is_empty());
+    event_message.unwrap_or_else(|| format!("{}, and not Ready", phase(pod)))
 }
 
 #[cfg(test)]

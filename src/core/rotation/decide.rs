@@ -124,8 +124,8 @@ mod tests {
 
     #[test]
     fn the_words_of_a_panic_are_told() {
-        let told = |panics: fn()| panic_message(std::panic::catch_unwind(panics).unwrap_err().as_ref()).to_owned();
-        assert_eq!(told(|| panic!("it is broken")), "it is broken");
-        assert_eq!(told(|| panic!("it is broken {} times", 7)), "it is broken 7 times");
+        let text = |panics: fn()| panic_message(std::panic::catch_unwind(panics).unwrap_err().as_ref()).to_owned();
+        assert_eq!(text(|| panic!("it is broken")), "it is broken");
+        assert_eq!(text(|| panic!("it is broken {} times", 7)), "it is broken 7 times");
     }
 }

@@ -165,8 +165,8 @@ fn find_obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'
         return abandoned(&abandonment.describe());
     }
     match context.config.rehearse.then(|| context.view.dry_run(opted.roll_out(context.now))).transpose()? {
-        Some(Answer::Refused { status, words }) => {
-            let why = format!("the API server rejected a dry run of the update ({status}): {words}");
+        Some(Answer::Refused { status, words: message }) => {
+            let why = format!("the API server rejected a dry run of the update ({status}): {message}");
             if may_abandon { abandoned(&why) } else { passing(&why) }
         }
         Some(Answer::Agreed { .. } | Answer::Unknown(_)) | None => Ok(None),
@@ -337,8 +337,8 @@ fn first_failed<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Opti
 
 /// Returns why the rollout that would move this Pod past its PodDisruptionBudget was abandoned.
 pub fn why_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Option<String> {
-    let mut judged = opted_in_with_obstacles(context, claim).unwrap_or_default().into_iter();
-    match judged.find(|(opted, _)| Workload::of(pod).as_ref() == Some(&opted.workload))? {
+    let mut evaluated = opted_in_with_obstacles(context, claim).unwrap_or_default().into_iter();
+    match evaluated.find(|(opted, _)| Workload::of(pod).as_ref() == Some(&opted.workload))? {
         (opted, Some(Obstacle::Abandoned(why))) => Some(format!("{} can't move by a rollout, because {why}", opted.workload)),
         _ => None,
     }

@@ -133,8 +133,8 @@ mod tests {
 
     #[test]
     fn a_first_install_an_edited_policy_and_a_broken_stamp_are_stamped_anew_without_a_word() {
-        let anew = silent(NOW);
-        assert_eq!(settled(NOW, BEFORE, &[], |pool| pool.stamp = None), anew);
+        let again = silent(NOW);
+        assert_eq!(settled(NOW, BEFORE, &[], |pool| pool.stamp = None), again);
         for broken in [
             "2026-11-25T06:00:00Z 1b4e/2",
             "2026-11-25T06:00:00Z 77aa/3",
@@ -146,7 +146,7 @@ mod tests {
             "",
             " / ",
         ] {
-            assert_eq!(settled(NOW, broken, &[], unchanged), anew, "{broken:?}");
+            assert_eq!(settled(NOW, broken, &[], unchanged), again, "{broken:?}");
         }
         // Lenient in form.
         assert_eq!(settled(NOW, " 2026-12-02T06:59:00+01:00  1b4e/3\n", &[], unchanged), missed(NOW, &["2026-12-02"]));

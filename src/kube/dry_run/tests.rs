@@ -53,10 +53,10 @@ fn assert_unknown(answer: Answer, words: &str) {
 /// The answer of a session that does not hold the Lease.
 async fn answer(fake: &ApiServer, effect: Effect, mut view: View) -> Answer {
     let session = crate::kube::session::Session::begin(fake.client(), terms());
-    let rehearsal = DryRun(effect);
-    session.read(&mut view, &BTreeSet::from([Need::Rehearsal(rehearsal.clone())])).await;
+    let dry_run = DryRun(effect);
+    session.read(&mut view, &BTreeSet::from([Need::Rehearsal(dry_run.clone())])).await;
     assert_eq!(view.facts.failed, std::collections::BTreeMap::new(), "a rehearsal never fails a pool");
-    view.facts.rehearsals.remove(&rehearsal).unwrap()
+    view.facts.rehearsals.remove(&dry_run).unwrap()
 }
 
 const AGREED: Answer = Answer::Agreed { after: None };

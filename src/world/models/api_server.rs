@@ -148,13 +148,13 @@ impl World {
             }
             Need::EventsAbout(pod) => {
                 let answer = self.placeholders.get(pod).and_then(|id| self.pods.get(id)?.answer.clone());
-                let said = answer.map(|said| ("karpenter".into(), *said));
-                facts.events.insert(pod.clone(), said.into_iter().collect());
+                let event_message = answer.map(|event_message| ("karpenter".into(), *event_message));
+                facts.events.insert(pod.clone(), event_message.into_iter().collect());
             }
             Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, self.claim_events(reason).into_iter().collect())),
             Need::Query(query) => drop(facts.queries.insert(query.clone(), QueryResult::Empty)),
-            Need::Rehearsal(rehearsal) => {
-                facts.rehearsals.insert(rehearsal.clone(), Answer::Agreed { after: None });
+            Need::Rehearsal(dry_run) => {
+                facts.rehearsals.insert(dry_run.clone(), Answer::Agreed { after: None });
             }
         }
     }

@@ -67,16 +67,16 @@ impl PodTemplate {
     /// Returns whether the Pod and its volumes can run on a node with these labels and taints.
     pub(super) fn can_run_on(&self, labels: &Labels, taints: &[Taint]) -> bool {
         let is_met = |term: &NodeSelectorTerm| {
-            let mut wishes = term.match_expressions.iter().flatten();
-            term.match_fields.is_none() && wishes.all(|wish| holds(wish, labels))
+            let mut requirements = term.match_expressions.iter().flatten();
+            term.match_fields.is_none() && requirements.all(|requirement| holds(requirement, labels))
         };
-        placement_obstacle(&self.object, taints, |wish| wish.admits(labels.get(wish.key))).is_none()
+        placement_obstacle(&self.object, taints, |requirement| requirement.admits(labels.get(requirement.key))).is_none()
             && self.volumes.iter().all(|terms| terms.iter().any(is_met))
     }
 
     /// Returns whether the Pod requires or prefers certain zones.
     pub(super) fn has_zone_constraint(&self) -> bool {
-        required(&self.object).chain(preferred(&self.object)).any(|wish| wish.key == keys::ZONE_LABEL)
+        required(&self.object).chain(preferred(&self.object)).any(|requirement| requirement.key == keys::ZONE_LABEL)
     }
 
     /// Returns whether two Pods have the same requests and constraints, so that any node that rejects one rejects the

@@ -118,7 +118,8 @@ impl World {
     pub fn origin(&self, object: Shared<Object>, habits: PodBehavior) -> Arc<PodTemplate> {
         let admits = |pool: &usize| {
             let name = &self.pools[*pool].name;
-            placement_obstacle(&object, &[], |wish| wish.key != keys::NODEPOOL_LABEL || wish.admits(Some(name))).is_none()
+            placement_obstacle(&object, &[], |requirement| requirement.key != keys::NODEPOOL_LABEL || requirement.admits(Some(name)))
+                .is_none()
         };
         let mut pools: Vec<usize> = (0..self.pools.len()).filter(admits).collect();
         pools.sort_by(|one, other| self.pools[*one].spec.pool.cmp_by_weight(&self.pools[*other].spec.pool));

@@ -123,8 +123,8 @@ impl World {
             return false;
         }
         let likes = |pod: &Pod, shape: &Shape| {
-            let mut zones = preferred(&pod.object).filter(|wish| wish.key == keys::ZONE_LABEL);
-            self.suits(pod, new.pool, shape) && zones.all(|wish| wish.admits(shape.zone()))
+            let mut zones = preferred(&pod.object).filter(|requirement| requirement.key == keys::ZONE_LABEL);
+            self.suits(pod, new.pool, shape) && zones.all(|requirement| requirement.admits(shape.zone()))
         };
         if !likes(pod, &new.shape) {
             match self.shape_for(pod, new.pool).filter(|own| self.planned_pods(new).all(|other| likes(other, own))) {
@@ -167,8 +167,8 @@ impl World {
             pod.zone.iter().map(|zone| LabelRequirement { key: keys::ZONE_LABEL, operator: "In", values: std::slice::from_ref(zone) });
         let terms = pod.origin.volumes.iter().filter_map(|terms| terms.first());
         let of_volumes = terms.flat_map(|term| term.match_expressions.iter().flatten()).map(label_requirement);
-        for wish in preferred(&pod.object).chain(required(&pod.object)).chain(of_volumes).chain(zone) {
-            shape.satisfy(&wish, &pool.spec.pool);
+        for requirement in preferred(&pod.object).chain(required(&pod.object)).chain(of_volumes).chain(zone) {
+            shape.satisfy(&requirement, &pool.spec.pool);
         }
         self.suits(pod, index, &shape).then_some(shape)
     }
@@ -207,7 +207,8 @@ impl World {
     pub(super) fn launch(&mut self, new: &PlannedNode, capacity: Size) -> u32 {
         let mut shape = new.shape.clone();
         let is_free = self.planned_pods(new).all(|pod| pod.zone.is_none() && !pod.origin.has_zone_constraint());
-        let is_for_placeholder = self.planned_pods(new).any(|pod| required(&pod.object).any(|wish| wish.key == keys::SURGE_FOR));
+        let is_for_placeholder =
+            self.planned_pods(new).any(|pod| required(&pod.object).any(|requirement| requirement.key == keys::SURGE_FOR));
         let pool = &mut self.pools[new.pool];
         if is_free && !pool.spec.zones.is_empty() {
             let zone = pool.draw(&(0..=i64::try_from(pool.spec.zones.len()).unwrap_or(1) - 1));
@@ -236,9 +237,13 @@ impl World {
         let instance_for = |new: &PlannedNode| {
             let (used, count) = &mut staying[new.pool];
             let name = |size: &Size| self.pools[new.pool].instance_types.get(size).map(|known| &known.name);
-            let admits = |wish: LabelRequirement<'_>, size: &Size| wish.key != keys::INSTANCE_TYPE_LABEL || wish.admits(name(size));
-            let is_wanted = |size: &Size| self.planned_pods(new).flat_map(|pod| required(&pod.object)).all(|wish| admits(wish, size));
-            let is_liked = |size: &Size| self.planned_pods(new).flat_map(|pod| preferred(&pod.object)).all(|wish| admits(wish, size));
+            let admits = |requirement: LabelRequirement<'_>, size: &Size| {
+                requirement.key != keys::INSTANCE_TYPE_LABEL || requirement.admits(name(size))
+            };
+            let is_wanted =
+                |size: &Size| self.planned_pods(new).flat_map(|pod| required(&pod.object)).all(|requirement| admits(requirement, size));
+            let is_liked =
+                |size: &Size| self.planned_pods(new).flat_map(|pod| preferred(&pod.object)).all(|requirement| admits(requirement, size));
             let allowed = self
                 .fitting_instances(new.pool, &new.shape, new.sum)
                 .filter(|size| self.is_within_limits(new.pool, *used + *size, *count + 1));

@@ -97,17 +97,17 @@ impl Shape {
 
     /// Changes a label to satisfy a Pod's requirement, if Karpenter controls that label and the NodePool allows a
     /// matching value.
-    pub fn satisfy(&mut self, wish: &LabelRequirement<'_>, pool: &NodePool) {
-        let key = normalized_label(wish.key);
-        if wish.admits(self.of_node.get(wish.key)) || key == keys::NODEPOOL_LABEL {
+    pub fn satisfy(&mut self, wanted: &LabelRequirement<'_>, pool: &NodePool) {
+        let key = normalized_label(wanted.key);
+        if wanted.admits(self.of_node.get(wanted.key)) || key == keys::NODEPOOL_LABEL {
             return;
         }
         let rules = Rules::of(pool, key);
         let is_required = pool.spec.template.spec.requirements.iter().any(|requirement| requirement.key == key);
         let is_chosen = is_required || WELL_KNOWN.contains(&key) || self.of_claim.contains_key(key);
-        let value = wish.values.iter().chain(rules.choices()).find(|value| rules.allow(value) && wish.admits(Some(value)));
+        let value = wanted.values.iter().chain(rules.choices()).find(|value| rules.allow(value) && wanted.admits(Some(value)));
         if let Some(value) = value.filter(|_| is_chosen) {
-            self.set(wish.key, value);
+            self.set(wanted.key, value);
         }
     }
 }

@@ -145,7 +145,7 @@ impl Objects {
 
     /// Returns the assumption that lists the expired NodeClaims whose drain is stuck; `None` if there are none.
     fn stuck_drain_assumption(&self, from: Time) -> Option<String> {
-        let words = |claim: &Shared<NodeClaim>| {
+        let message = |claim: &Shared<NodeClaim>| {
             let on_node = self.pods.iter().filter(|pod| node_of(pod).is_some() && node_of(pod) == claim.node());
             match on_node.filter(|pod| is_waited_for(pod, from)).map(|pod| pod_name(pod)).min() {
                 Some(pod) => format!("{} with Pod {pod}", claim.metadata.name),
@@ -153,7 +153,7 @@ impl Objects {
             }
         };
         let hanging = self.claims.values().filter(|claim| claim.pool().is_some() && is_stuck_after_expiration(claim, from));
-        assumption_about("expired NodeClaims whose drain is stuck remain stuck", hanging.map(words).collect())
+        assumption_about("expired NodeClaims whose drain is stuck remain stuck", hanging.map(message).collect())
     }
 
     fn all_pools(&self) -> Vec<&NodePool> {

@@ -212,15 +212,15 @@ async fn decision(cluster: &impl Cluster) -> (String, Holds) {
 
 #[test]
 fn the_first_decision_of_a_forecast_is_that_on_the_objects_as_they_were_given() {
-    let mut told = String::new();
+    let mut text = String::new();
     for seed in 0..SEEDS {
         let (step, holds) = decision(&AsGiven(cluster(seed))).now_or_never().unwrap();
         let (simulated_step, simulated_holds) = decision(&FakeClient(&RefCell::new(world(cluster(seed))))).now_or_never().unwrap();
         assert_eq!(format!("{simulated_holds:?}"), format!("{holds:?}"), "seed {seed}");
         simulated_step.lines().zip(step.lines()).for_each(|(simulated, given)| assert_eq!(simulated, given, "seed {seed}"));
-        told += &format!("{step}{holds:?}");
+        text += &format!("{step}{holds:?}");
     }
-    for words in [
+    for message in [
         "is local to the node",
         "failed to sync",
         "allows no disruption (",
@@ -228,7 +228,7 @@ fn the_first_decision_of_a_forecast_is_that_on_the_objects_as_they_were_given() 
         "Drained",
         "DearerCapacityKept",
     ] {
-        assert!(told.contains(words), "no seed has {words:?}");
+        assert!(text.contains(message), "no seed has {message:?}");
     }
 }
 

@@ -85,8 +85,8 @@ impl Verdict {
     /// Merges in the verdict of another forecast for the same NodePool. Existing entries take precedence.
     pub fn add(&mut self, other: &Self) {
         self.trouble = self.trouble.or(other.trouble);
-        for (kind, words) in &other.exceptions {
-            self.exceptions.entry(*kind).or_insert_with(|| words.clone());
+        for (kind, message) in &other.exceptions {
+            self.exceptions.entry(*kind).or_insert_with(|| message.clone());
         }
     }
 }
@@ -171,7 +171,7 @@ impl VerdictInput<'_> {
     fn exceptions(&self, trouble: Option<Trouble>) -> BTreeMap<Exception, String> {
         let pool = &self.rule.pool.pool;
         let mut found = BTreeMap::new();
-        let mut add = |kind, words: &str| drop(found.insert(kind, words.to_owned()));
+        let mut add = |kind, message: &str| drop(found.insert(kind, message.to_owned()));
         if is_built_in(pool) {
             add(
                 Exception::BuiltInDrift,
@@ -189,8 +189,8 @@ impl VerdictInput<'_> {
             );
         }
         if pool.spec.replicas.is_some() {
-            let words = "It is a static NodePool, so Karpenter launches no replacement node in advance, and its nodes expire. Only AMI updates wait for the windows.";
-            add(Exception::StaticPool, words);
+            let message = "It is a static NodePool, so Karpenter launches no replacement node in advance, and its nodes expire. Only AMI updates wait for the windows.";
+            add(Exception::StaticPool, message);
             return found;
         }
         if !self.held.is_empty() {
@@ -206,9 +206,9 @@ impl VerdictInput<'_> {
             add(Exception::HeldNodes, &format!("These nodes are held, so they may expire or be forcibly drained: {claims}. {example}"));
         }
         if let early @ 1.. = self.events(Event::Expired).filter(|entry| self.is_before_first_window_closes(entry)).count() {
-            let words =
+            let message =
                 format!("Karpenter expires {early} of its nodes before the first window closes. `noderotation open` opens a window now.");
-            add(Exception::BeforeFirstWindow, &words);
+            add(Exception::BeforeFirstWindow, &message);
         }
         if let old @ 1.. = self.too_old().filter(|created| self.is_due_at_first(*created)).count() {
             add(Exception::OldAlready, &format!("{old} of its nodes are already so old that they exceed maxAge before they are replaced."));

@@ -47,10 +47,10 @@ pub fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -
         gates.push(Blocker::new(BlockerCode::Deleting, "the NodePool is being deleted"));
     }
     if let Some(ready) = context.pool.status.conditions.iter().find(|condition| condition.kind == "Ready" && condition.status != "True") {
-        let words = with_colons(&[&ready.reason, &ready.message]);
+        let message = with_colons(&[&ready.reason, &ready.message]);
         gates.push(Blocker::new(
             BlockerCode::PoolNotReady,
-            format!("the NodePool is not Ready, so Karpenter can't launch nodes for it ({words})"),
+            format!("the NodePool is not Ready, so Karpenter can't launch nodes for it ({message})"),
         ));
     }
     if let Some(replicas) = context.pool.spec.replicas {

@@ -53,14 +53,14 @@ fn most_severe(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<Evaluate
         false => (false, is_brief(context, claim, hold), hold.code.overridden_by().len()),
         true => (true, false, 0),
     });
-    gravest.map(|judged| judged.hold)
+    gravest.map(|evaluated| evaluated.hold)
 }
 
 /// Returns the hold for which a waiting mark must be removed. Later checks take precedence, because Karpenter doesn't
 /// know about their holds.
 pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let gives_way = |EvaluatedHold { hold, yields }: &EvaluatedHold| *yields && hold.code.override_effect() == Some(Then::GoesLast);
-    Ok(evaluated_holds(context, claim, Act::KeepMark)?.into_iter().rfind(|judged| !gives_way(judged)).map(|judged| judged.hold))
+    Ok(evaluated_holds(context, claim, Act::KeepMark)?.into_iter().rfind(|evaluated| !gives_way(evaluated)).map(|evaluated| evaluated.hold))
 }
 
 /// Returns the drifted nodes that Karpenter must not replace now, each with its hold.
@@ -82,10 +82,10 @@ pub fn against_drift<'a>(
 /// Returns the holds against this action, each with whether it is overridden. Holds that an override lifts entirely are
 /// left out.
 fn evaluated_holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<EvaluatedHold>, Missing> {
-    let judged =
+    let evaluated =
         all_holds(context, claim, act)?.into_iter().map(|hold| Ok(EvaluatedHold { yields: is_overridden(context, claim, &hold)?, hold }));
     let is_lifted = |EvaluatedHold { hold, yields }: &EvaluatedHold| *yields && hold.code.override_effect() == Some(Then::Lifted);
-    Ok(Missing::all(judged)?.into_iter().filter(|judged| !is_lifted(judged)).collect())
+    Ok(Missing::all(evaluated)?.into_iter().filter(|evaluated| !is_lifted(evaluated)).collect())
 }
 
 /// Returns all holds of the node against this action, including overridden ones.

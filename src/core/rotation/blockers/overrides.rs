@@ -75,7 +75,7 @@ pub fn override_event_because(context: &PoolContext<'_>, claim: &NodeClaim, safe
 
 /// Extracts the NodeClaim and the safeguard from an Event about an override. Returns `None` for other Events.
 pub fn parse_override_event(event: &Notice) -> Option<Yield> {
-    let is_of_a_yield = event.is(Reason::PauseOverridden) || event.is(Reason::SafeguardYielded);
-    let (claim, safeguard) = event.subject.split_once(": ").filter(|_| is_of_a_yield)?;
+    let is_override = event.is(Reason::PauseOverridden) || event.is(Reason::SafeguardYielded);
+    let (claim, safeguard) = event.subject.split_once(": ").filter(|_| is_override)?;
     Some(Yield { claim: claim.into(), safeguard: safeguard.into() })
 }

@@ -61,8 +61,8 @@ fn missing_permission(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod
         |other: &&Pod| other.metadata.namespace == pod.metadata.namespace && has_opted_in(other) && is_protected(other, context.now);
     let first = held.iter().map(|held| held.pod).find(is_alike).unwrap_or(pod);
     Ok(match context.view.dry_run(Effect::unprotect(first))? {
-        Answer::Refused { status, words } => Some(format!(
-            "The Pod has opted in, but the API server rejects the removal of its {} ({status}): {words}",
+        Answer::Refused { status, words: message } => Some(format!(
+            "The Pod has opted in, but the API server rejects the removal of its {} ({status}): {message}",
             keys::DO_NOT_DISRUPT
         )),
         Answer::Agreed { .. } | Answer::Unknown(_) => None,

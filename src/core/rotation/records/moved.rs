@@ -114,7 +114,7 @@ impl Moved {
         let Some(text) = pool.annotation(keys::MOVED) else { return Some(Self::default()) };
         // Messages quote these strings, and anyone who can annotate the NodePool can set them.
         let moved: Self = serde_json::from_str(text).ok()?;
-        let mut quoted = moved.drains.keys().chain(moved.trial.iter().flat_map(|trial| &trial.failure));
+        let mut quoted = moved.drains.keys().chain(moved.trial.iter().flat_map(|legacy| &legacy.failure));
         quoted.all(|text| one_line(text) == *text).then_some(moved)
     }
 

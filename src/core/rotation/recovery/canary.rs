@@ -52,11 +52,11 @@ struct Observation<'a> {
 pub fn stored(context: &PoolContext<'_>) -> Canary {
     let moved = &context.stored.moved;
     let mut canary = moved.canary.clone();
-    if let Some(trial) = &moved.trial
-        && let Some(why) = trial.failure.clone()
+    if let Some(legacy) = &moved.trial
+        && let Some(why) = legacy.failure.clone()
     {
-        let at = past_timestamp(context, keys::LAST_ROTATION_AT).into_iter().fold(trial.since, Time::max);
-        let cause = Cause::DaemonSet(NewNodes { since: trial.since, daemon_sets: trial.daemon_sets.clone() });
+        let at = past_timestamp(context, keys::LAST_ROTATION_AT).into_iter().fold(legacy.since, Time::max);
+        let cause = Cause::DaemonSet(NewNodes { since: legacy.since, daemon_sets: legacy.daemon_sets.clone() });
         canary = canary.after(Event::Failed(Halt { at, why, cause }));
     }
     // A time from a wrong clock would prevent every retry.

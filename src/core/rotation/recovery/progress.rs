@@ -36,9 +36,9 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     let mut recovery = Recovery { canary: canary::stored(context), ..Recovery::default() };
     recovery.moved = record_with_new_counts(context, marks, transitions, !recovery.canary.verdict.covers(Scope::Workloads))?;
     let drains = std::mem::take(&mut recovery.moved.drains);
-    let judged = drains.into_iter().map(|(claim, drained)| Ok((absences(context, &claim, &drained)?, claim, drained)));
+    let evaluated = drains.into_iter().map(|(claim, drained)| Ok((absences(context, &claim, &drained)?, claim, drained)));
     let mut finished = Vec::new();
-    for (absent, claim, before) in Missing::all(judged)? {
+    for (absent, claim, before) in Missing::all(evaluated)? {
         let after = update_drain(context, &claim, before.clone(), absent, &mut recovery);
         recheck::remember_recovered(context, &mut recovery.moved, &before, after.as_ref());
         if before.overdue.is_none() && after.as_ref().is_none_or(|after| after.overdue.is_some()) {

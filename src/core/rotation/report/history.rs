@@ -35,13 +35,13 @@ pub mod rollouts;
 const HELD_BYTES: usize = 6 * 1024;
 
 /// Returns the history after this pass and its write, or `None` if no history is kept. `skipped` are the blockers of the
-/// skipped candidates, `commands` the next steps of the rotations, and `told` their Events.
+/// skipped candidates, `commands` the next steps of the rotations, and `notices` their Events.
 pub fn update<'a>(
     context: &PoolContext<'_>,
     state: &PoolState,
     skipped: &[Blocker],
     commands: &[&Command],
-    told: impl Iterator<Item = &'a Notice>,
+    notices: impl Iterator<Item = &'a Notice>,
 ) -> Result<Option<Box<Entry>>, Missing> {
     let Some((Recording { last_look }, policy)) = context.config.history.zip(context.policy) else { return Ok(None) };
     let policy = policy.version();
@@ -53,19 +53,19 @@ pub fn update<'a>(
         history.policy = policy;
         history.since = now;
     }
-    let is_gap = |last: &Time| now - *last > context.config.longest_pause();
-    if let Some(from) = last_look.filter(is_gap).filter(|_| before.is_some()) {
+    let were_passes_missed = |last: &Time| now - *last > context.config.longest_pause();
+    if let Some(from) = last_look.filter(were_passes_missed).filter(|_| before.is_some()) {
         history.gaps.retain(|gap| gap.from != from);
         history.gaps.push(Gap { from, to: now });
     }
     history.nodes_since.get_or_insert(now);
-    let mut events = expiries::count_expirations(context, &mut history, last_look.filter(|last| !is_gap(last)));
+    let mut events = expiries::count_expirations(context, &mut history, last_look.filter(|last| !were_passes_missed(last)));
     let expired = stored(events.len());
     let of_force = force::count(context, &mut history.forced)?;
     let forced = stored(of_force.len());
     of_force.iter().for_each(|event| history.current.forced.add(&event.subject, now));
     events.extend(of_force);
-    told.filter_map(overrides::parse_override_event).for_each(|new| history.current.add_yield(new));
+    notices.filter_map(overrides::parse_override_event).for_each(|new| history.current.add_yield(new));
     history.held = held_claims(context, &history, skipped);
     rollouts::follow(context, &mut history);
     let closed = close_windows(context, state, &mut history);

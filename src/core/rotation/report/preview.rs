@@ -53,11 +53,11 @@ pub fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
     if !is_requested(context) {
         return Ok(preview);
     }
-    let judged = next_candidates_with_holds(context)?.into_iter().map(|(claim, hold)| match hold {
+    let evaluated = next_candidates_with_holds(context)?.into_iter().map(|(claim, hold)| match hold {
         Some(hold) => Ok((claim, Some(node::for_report(context, claim, hold)))),
         None => Ok((claim, pods::unschedulable_pod_blocker(context, claim)?)),
     });
-    for (claim, skip) in Missing::all(judged)? {
+    for (claim, skip) in Missing::all(evaluated)? {
         match skip {
             Some(skip) => preview.skipped.push(skip),
             None => preview.events.extend(drain_warnings::notices(context, claim)),

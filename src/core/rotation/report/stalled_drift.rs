@@ -150,9 +150,9 @@ fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String,
     }
     // With `replaceDrifted`, Karpenter's Event is only about the budget that is meant to block it.
     if !context.settings().replace_drifted {
-        let said = context.view.claim_events(BLOCKED).map(|said| said.get(&claim.metadata.uid));
-        if let Some(said) = context.view.or_default(said)? {
-            return Ok(format!("Karpenter reports: {said}"));
+        let event_message = context.view.claim_events(BLOCKED).map(|event_message| event_message.get(&claim.metadata.uid));
+        if let Some(event_message) = context.view.or_default(event_message)? {
+            return Ok(format!("Karpenter reports: {event_message}"));
         }
     }
     Ok(guess_cause(context, claim))

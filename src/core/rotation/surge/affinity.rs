@@ -118,13 +118,13 @@ fn preferences(ranked: Vec<NodeSelectorRequirement>, of_policy: Vec<NodeSelector
         combinations.push(of_policy.clone());
     }
     let without_ours = combinations.len();
-    for wish in ranked.iter().rev() {
-        let with_it: Vec<_> = combinations.iter().map(|others| [std::slice::from_ref(wish), others].concat()).collect();
+    for requirement in ranked.iter().rev() {
+        let with_it: Vec<_> = combinations.iter().map(|others| [std::slice::from_ref(requirement), others].concat()).collect();
         combinations.extend(with_it);
     }
-    let single = of_policy.into_iter().map(|wish| (1, vec![wish]));
+    let single = of_policy.into_iter().map(|requirement| (1, vec![requirement]));
     let terms = single.chain((2..).zip(combinations.split_off(without_ours)));
-    terms.map(|(weight, wishes)| PreferredSchedulingTerm { weight, preference: selector_term(wishes) }).collect()
+    terms.map(|(weight, requirements)| PreferredSchedulingTerm { weight, preference: selector_term(requirements) }).collect()
 }
 
 fn expression(key: &str, operator: &str, values: Vec<String>) -> NodeSelectorRequirement {
@@ -233,33 +233,39 @@ impl OldNode<'_> {
     /// that can't be requested are added to `dropped`.
     fn add_pod_requirements(&self, pods: &[&Pod], terms: &mut Vec<NodeSelectorRequirement>, dropped: &mut Vec<Dropped>) {
         let mut seen = BTreeSet::new();
-        let wishes = pods.chunk_by(|one, other| select_alike(one, other)).flat_map(|alike| self.requirements_of_pod(alike[0]));
-        for wish in wishes.filter(|wish| seen.insert((wish.key.clone(), wish.operator.clone(), wish.values.clone()))).take(MAX_REQUIREMENTS)
+        let requirements = pods.chunk_by(|one, other| select_alike(one, other)).flat_map(|alike| self.requirements_of_pod(alike[0]));
+        for requirement in requirements
+            .filter(|requirement| seen.insert((requirement.key.clone(), requirement.operator.clone(), requirement.values.clone())))
+            .take(MAX_REQUIREMENTS)
         {
             let is_pinned = |term: &NodeSelectorRequirement| {
-                term.key == wish.key && term.operator == "In" && term.values.as_ref().is_some_and(|values| values.len() == 1)
+                term.key == requirement.key && term.operator == "In" && term.values.as_ref().is_some_and(|values| values.len() == 1)
             };
-            if terms.contains(&wish) || terms.iter().any(is_pinned) || dropped.iter().any(|drop| drop.key == wish.key) {
+            if terms.contains(&requirement) || terms.iter().any(is_pinned) || dropped.iter().any(|drop| drop.key == requirement.key) {
                 continue;
             }
-            let is_absence = matches!(wish.operator.as_str(), "NotIn" | "DoesNotExist");
-            let rules = Rules::of(self.pool, &wish.key);
-            let values = wish.values.as_deref().unwrap_or_default();
-            let why = if let Some(why) = self.why_label_is_unknown(&wish.key) {
+            let is_absence = matches!(requirement.operator.as_str(), "NotIn" | "DoesNotExist");
+            let rules = Rules::of(self.pool, &requirement.key);
+            let values = requirement.values.as_deref().unwrap_or_default();
+            let why = if let Some(why) = self.why_label_is_unknown(&requirement.key) {
                 // Karpenter gives no new node a label that it doesn't know.
                 if is_absence {
                     continue;
                 }
                 why
-            } else if wish.operator == "In" && !values.iter().any(|value| rules.allow(value)) {
+            } else if requirement.operator == "In" && !values.iter().any(|value| rules.allow(value)) {
                 format!("NodePool {} allows only: {rules}", self.pool.metadata.name)
-            } else if wish.operator == "In" && values.len() < self.pool.min_values(&wish.key) {
-                format!("NodePool {} requires at least {} values (minValues)", self.pool.metadata.name, self.pool.min_values(&wish.key))
+            } else if requirement.operator == "In" && values.len() < self.pool.min_values(&requirement.key) {
+                format!(
+                    "NodePool {} requires at least {} values (minValues)",
+                    self.pool.metadata.name,
+                    self.pool.min_values(&requirement.key)
+                )
             } else {
-                terms.push(wish);
+                terms.push(requirement);
                 continue;
             };
-            dropped.push(Dropped { values: self.values(&wish.key), key: wish.key, why });
+            dropped.push(Dropped { values: self.values(&requirement.key), key: requirement.key, why });
         }
     }
 
@@ -270,18 +276,20 @@ impl OldNode<'_> {
         let selector = spec.node_selector.iter().flat_map(|selector| selector.iter());
         let selector = selector.map(|(key, value)| expression(key, "In", vec![value.clone()]));
         let terms = required_terms(pod);
-        let is_met = |term: &&NodeSelectorTerm| term.match_expressions.iter().flatten().all(|wish| holds(wish, &self.node.metadata.labels));
+        let is_met = |term: &&NodeSelectorTerm| {
+            term.match_expressions.iter().flatten().all(|requirement| holds(requirement, &self.node.metadata.labels))
+        };
         let term = terms.iter().find(is_met).or(terms.first());
-        let wishes = term.into_iter().flat_map(|term| term.match_expressions.iter().flatten());
-        selector.chain(wishes.map(|wish| self.with_value(wish))).collect()
+        let requirements = term.into_iter().flat_map(|term| term.match_expressions.iter().flatten());
+        selector.chain(requirements.map(|requirement| self.with_value(requirement))).collect()
     }
 
     /// Returns the requirement with `Exists` replaced by the old node's value. Otherwise Karpenter would invent a
     /// value.
-    fn with_value(&self, wish: &NodeSelectorRequirement) -> NodeSelectorRequirement {
-        match self.node.metadata.label(&wish.key) {
-            Some(value) if wish.operator == "Exists" => expression(&wish.key, "In", vec![value.into()]),
-            _ => wish.clone(),
+    fn with_value(&self, requirement: &NodeSelectorRequirement) -> NodeSelectorRequirement {
+        match self.node.metadata.label(&requirement.key) {
+            Some(value) if requirement.operator == "Exists" => expression(&requirement.key, "In", vec![value.into()]),
+            _ => requirement.clone(),
         }
     }
 
@@ -314,8 +322,10 @@ impl OldNode<'_> {
 
 /// Returns whether a placeholder can only run on reserved capacity.
 pub fn is_reserved(placeholder: &Pod) -> bool {
-    let mut wishes = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
-    wishes.any(|wish| wish.key == keys::CAPACITY_TYPE_LABEL && wish.values.as_ref().is_some_and(|values| values[..] == [keys::RESERVED]))
+    let mut requirements = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
+    requirements.any(|requirement| {
+        requirement.key == keys::CAPACITY_TYPE_LABEL && requirement.values.as_ref().is_some_and(|values| values[..] == [keys::RESERVED])
+    })
 }
 
 #[cfg(test)]

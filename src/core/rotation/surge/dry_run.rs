@@ -28,8 +28,8 @@ pub fn check_rotation<'a>(
     let answers = Missing::all(writes.map(|write| Ok((context.view.dry_run(write.clone())?, write))))?;
     let refused = |event| Ok(Err(Blocker::of_event(BlockerCode::Refused, event)));
     for (answer, write) in answers {
-        if let Answer::Refused { status, words } = answer {
-            return refused(rejection_event(context, name, &write, *status, words));
+        if let Answer::Refused { status, words: text } = answer {
+            return refused(rejection_event(context, name, &write, *status, text));
         }
         if let (Effect::Placeholder(PlaceholderWrite::Create { pod, .. }), Answer::Agreed { after: Some(after) }) = (&write, answer)
             && let Fresh::Pod(created) = after.as_ref()
@@ -60,9 +60,9 @@ fn lost_identity_event(context: &PoolContext<'_>, claim: &NodeClaim, lost: &str)
 /// Returns an Event if a dry run of the NodeClaim's deletion is rejected. It is repeated when the replacement is Ready,
 /// because the placeholder is deleted first.
 pub fn check_deletion(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
-    Ok(deletion_rejection(context, claim)?.map(|(status, words)| {
+    Ok(deletion_rejection(context, claim)?.map(|(status, text)| {
         let message = format!(
-            "NodeClaim {} can't be drained, because the API server rejected a dry run of its deletion ({status}): {words}",
+            "NodeClaim {} can't be drained, because the API server rejected a dry run of its deletion ({status}): {text}",
             claim.metadata.name
         );
         context.notice(Reason::DeleteRefused, message).on(claim.metadata.name.clone())
@@ -75,7 +75,7 @@ fn deletion_rejection<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Resul
         return Ok(None);
     }
     match context.view.dry_run(delete(claim))? {
-        Answer::Refused { status, words } => Ok(Some((*status, words))),
+        Answer::Refused { status, words: message } => Ok(Some((*status, message))),
         Answer::Agreed { .. } | Answer::Unknown(_) => Ok(None),
     }
 }
@@ -86,9 +86,9 @@ fn delete(claim: &NodeClaim) -> Effect {
 }
 
 /// Returns the Event that a rotation can't start because the dry run of `write` was rejected.
-fn rejection_event(context: &PoolContext<'_>, claim: &str, write: &Effect, status: u16, words: &str) -> Notice {
+fn rejection_event(context: &PoolContext<'_>, claim: &str, write: &Effect, status: u16, text: &str) -> Notice {
     let reason = if matches!(write, Effect::Claim(_, ClaimWrite::Delete { .. })) { Reason::DeleteRefused } else { Reason::SurgeRefused };
     let message =
-        format!("The rotation of NodeClaim {claim} can't start, because the API server rejected a dry run ({status}): {write}: {words}");
+        format!("The rotation of NodeClaim {claim} can't start, because the API server rejected a dry run ({status}): {write}: {text}");
     context.notice(reason, message).on(claim)
 }

@@ -76,17 +76,17 @@ mod tests {
     #[test]
     fn a_sidecar_a_default_and_an_overhead_are_told_with_both_numbers() {
         let sent = pod(json!({"containers": [pause(json!({"cpu": "1500m"}))]}));
-        let told = |spec| mutated(&sent, &pod(spec));
+        let text = |spec| mutated(&sent, &pod(spec));
         let sidecar = json!({"name": "proxy", "resources": {"requests": {"cpu": "100m", "memory": "64Mi"}}});
         let both = Some("cpu: 1500m sent, 1600m returned; memory: 0 sent, 64Mi returned".to_owned());
-        assert_eq!(told(json!({"containers": [pause(json!({"cpu": "1500m"})), sidecar]})), both);
+        assert_eq!(text(json!({"containers": [pause(json!({"cpu": "1500m"})), sidecar]})), both);
         let init = json!({"name": "proxy", "restartPolicy": "Always", "resources": {"requests": {"cpu": "100m", "memory": "64Mi"}}});
-        assert_eq!(told(json!({"initContainers": [init], "containers": [pause(json!({"cpu": "1500m"}))]})), both);
+        assert_eq!(text(json!({"initContainers": [init], "containers": [pause(json!({"cpu": "1500m"}))]})), both);
         let lowered = Some("cpu: 1500m sent, 1 returned".to_owned());
-        assert_eq!(told(json!({"containers": [pause(json!({"cpu": "1"}))]})), lowered);
+        assert_eq!(text(json!({"containers": [pause(json!({"cpu": "1"}))]})), lowered);
         let overhead = Some("memory: 0 sent, 120Mi returned".to_owned());
-        assert_eq!(told(json!({"overhead": {"memory": "120Mi"}, "containers": [pause(json!({"cpu": "1500m"}))]})), overhead);
+        assert_eq!(text(json!({"overhead": {"memory": "120Mi"}, "containers": [pause(json!({"cpu": "1500m"}))]})), overhead);
         let unreadable = r#"Pod rotation/surge: spec.overhead.cpu: "?" is not a valid quantity"#.to_owned();
-        assert_eq!(told(json!({"overhead": {"cpu": "?"}, "containers": []})), Some(unreadable));
+        assert_eq!(text(json!({"overhead": {"cpu": "?"}, "containers": []})), Some(unreadable));
     }
 }

@@ -97,13 +97,13 @@ fn the_next_rotation_tries_the_original_capacity_type_first() {
 
 #[test]
 fn a_finding_reports_where_the_default_keeps_nodes_on_demand() {
-    let is_told = |fleet: Fleet| check(&fleet).contains("DearerCapacityKept");
+    let is_shown = |fleet: Fleet| check(&fleet).contains("DearerCapacityKept");
     let kept = || allowing(paid(due(), "a", "on-demand"), &["spot", "on-demand"]);
-    assert!(is_told(kept()));
-    assert!(!is_told(paid(kept(), "a", "spot")));
-    assert!(!is_told(allowing(kept(), &["on-demand"])));
-    assert!(!is_told(kept().old_claim(|claim| claim.note(keys::ORIGINAL_CAPACITY_TYPE, "spot"))));
+    assert!(is_shown(kept()));
+    assert!(!is_shown(paid(kept(), "a", "spot")));
+    assert!(!is_shown(allowing(kept(), &["on-demand"])));
+    assert!(!is_shown(kept().old_claim(|claim| claim.note(keys::ORIGINAL_CAPACITY_TYPE, "spot"))));
     let advised = kept().surge("matchNodeRequirements", json!({"required": ["kubernetes.io/arch"], "preferred": [keys::ZONE_LABEL]}));
     assert_snapshot!(asked(&advised), @"arch arm64; then zone a");
-    assert!(!is_told(advised));
+    assert!(!is_shown(advised));
 }

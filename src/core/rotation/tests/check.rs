@@ -103,7 +103,7 @@ fn asks(need: &Need) -> String {
         Need::Volume(_, claim) => format!("volume of {claim}"),
         Need::ClaimEvents(_) | Need::Query(_) => need.to_string(),
         Need::EventsAbout(pod) => format!("events about {pod}"),
-        Need::Rehearsal(rehearsal) => format!("rehearsal: {}", words(&rehearsal.0)),
+        Need::Rehearsal(dry_run) => format!("rehearsal: {}", words(&dry_run.0)),
     }
 }
 

@@ -188,7 +188,7 @@ impl PoolCheck<'_> {
     /// Returns a message if `minValues` prevents a placeholder from requiring the old node's value of a label.
     pub(super) fn requirement_dropped(&self) -> Option<String> {
         let required = self.settings.required.iter().map(String::as_str).filter(|key| *key != keys::ZONE_LABEL);
-        let told = required.chain([keys::ZONE_LABEL]).filter_map(|key| {
+        let conflicts = required.chain([keys::ZONE_LABEL]).filter_map(|key| {
             let choice = self.pool.min_values(key);
             let volumes = if key == keys::ZONE_LABEL { ", and nodes with PersistentVolumes are not replaced" } else { "" };
             (choice > 1 && self.settings.by == ReplacementMethod::Placeholder).then(|| {
@@ -198,8 +198,8 @@ impl PoolCheck<'_> {
                 )
             })
         });
-        let told: Vec<String> = told.collect();
-        (!told.is_empty()).then(|| told.join("; "))
+        let conflicts: Vec<String> = conflicts.collect();
+        (!conflicts.is_empty()).then(|| conflicts.join("; "))
     }
 
     /// Returns a message if the NodePool is static (`spec.replicas`).

@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn a_life_too_short_for_the_blackout_is_told_by_the_worst_birth() {
-        let told = |now: &str, days| {
+        let text = |now: &str, days| {
             let (schedule, settings) = (schedule(at(now)), read::policy(&json!({})).settings);
             let lifetime = Lifetime { expire_after: Some(TimeDelta::days(days)), grace: Some(TimeDelta::hours(1)) };
             let derivation = Derivation::of(&settings, &schedule, lifetime, TimeDelta::minutes(1));
@@ -223,18 +223,18 @@ mod tests {
         let outlasted = "All nodes expire between 19 December and 4 January: they live 14 days, and no window opens for 21 days. \
                          expireAfter: 600h avoids it.";
         let outlasted = format!("{outlasted} {}.", template_warning(&NodePool::default(), &Settings::default()));
-        assert_eq!(told("2026-10-01T00:00:00Z", 14).unwrap(), outlasted);
-        assert_eq!(told("2026-12-17T00:00:00Z", 14).unwrap(), outlasted);
+        assert_eq!(text("2026-10-01T00:00:00Z", 14).unwrap(), outlasted);
+        assert_eq!(text("2026-12-17T00:00:00Z", 14).unwrap(), outlasted);
         // Of Dec 12 one needs the windows of Dec 16 and Jan 6, which is 24 days and 20 hours later.
         assert_eq!(
-            told("2026-10-01T00:00:00Z", 24).unwrap(),
+            text("2026-10-01T00:00:00Z", 24).unwrap(),
             "a blackout leaves nodes fewer than 2 windows: a node created at 2026-12-12T06:00:00Z has 1 of 6 windows until its latest \
              start at 2027-01-05T04:41:00Z; end the blackout sooner, or exclude a day that has a window"
         );
         // 600h, as advised.
-        assert_eq!(told("2026-10-01T00:00:00Z", 25), None);
+        assert_eq!(text("2026-10-01T00:00:00Z", 25), None);
         // A node that comes after it has all its windows.
-        assert_eq!(told("2027-01-05T00:00:00Z", 14), None);
+        assert_eq!(text("2027-01-05T00:00:00Z", 14), None);
     }
 
     #[test]

@@ -86,15 +86,15 @@ impl PoolCheck<'_> {
 /// Returns the message that explains why `driftInWindows` has no effect on this NodePool, and how to fix that.
 pub fn drift_not_held(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time, obstacle: &Obstacle) -> String {
     let remedy = remedy(pool, settings).unwrap_or_default();
-    let told = format!("driftInWindows has no effect, because {obstacle}");
+    let text = format!("driftInWindows has no effect, because {obstacle}");
     if can_replace(pool, settings) || !matches!(obstacle, Obstacle::Owned(_)) {
-        return format!("{told}: {remedy}");
+        return format!("{text}: {remedy}");
     }
     let entries = weekly(schedule, now, DRIFTED);
     if entries.iter().all(|entry| budget::all(pool).contains(entry)) {
-        return format!("{told}. Its entries already match the windows: set driftInWindows to false if they are enough, or {remedy}");
+        return format!("{text}. Its entries already match the windows: set driftInWindows to false if they are enough, or {remedy}");
     }
-    format!("{told}: {remedy}. Or add these entries, which ignore blackouts, freezes and daylight saving time: {}", Value::from(entries))
+    format!("{text}: {remedy}. Or add these entries, which ignore blackouts, freezes and daylight saving time: {}", Value::from(entries))
 }
 
 /// Returns NodePool disruption budgets that block disruptions for `reason` between the windows, for use in a manifest.

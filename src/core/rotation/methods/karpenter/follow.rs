@@ -204,11 +204,11 @@ fn is_blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> bool
 /// Returns the Event that Karpenter has not started on a marked NodeClaim, with Karpenter's own reason if there is one.
 fn blocked_event(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Result<Notice, Missing> {
     let name = &claim.metadata.name;
-    let said = context.view.or_default(context.view.claim_events(BLOCKED).map(|said| said.get(&mark.uid)))?;
+    let event_message = context.view.or_default(context.view.claim_events(BLOCKED).map(|event_message| event_message.get(&mark.uid)))?;
     let message = format!(
         "Karpenter has not started to replace NodeClaim {name}: {}. Check that its Pods fit on a new node within the NodePool's \
          spec.limits. After readyTimeout, other nodes are replaced first.",
-        said.map_or("no reason was reported", String::as_str)
+        event_message.map_or("no reason was reported", String::as_str)
     );
     Ok(context.notice(Reason::DisruptionBlocked, message).on(name))
 }

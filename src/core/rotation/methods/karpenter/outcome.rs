@@ -49,11 +49,11 @@ pub fn determine(context: &PoolContext<'_>, mark: &Mark) -> Result<MarkOutcome, 
         reason => context.view.or_default(reason)?,
     };
     let last_look = context.config.history.and_then(|recording| recording.last_look);
-    let is_after_gap = last_look.is_some_and(|last| context.now - last > context.config.longest_pause());
+    let is_after_missed_passes = last_look.is_some_and(|last| context.now - last > context.config.longest_pause());
     // Events can be lost, so an expiration is only counted if a pass saw the NodeClaim just before its deadline.
     let unwatched = mark.deadline.filter(|deadline| *deadline <= context.now).zip(last_look).map(|(deadline, last)| deadline - last);
     let may_have_gone_earlier = unwatched.is_some_and(|unwatched| unwatched > context.config.cadence + POD_START);
-    if (is_after_gap || may_have_gone_earlier) && reason.is_none() && matches!(mark.phase, Phase::Marked | Phase::Launching(_)) {
+    if (is_after_missed_passes || may_have_gone_earlier) && reason.is_none() && matches!(mark.phase, Phase::Marked | Phase::Launching(_)) {
         return Ok(MarkOutcome::Final(Ended::Unseen));
     }
     let is_past_deadline = |at| mark.deadline.is_some_and(|deadline| deadline <= at);

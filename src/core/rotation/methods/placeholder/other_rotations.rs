@@ -45,6 +45,6 @@ pub fn may_fit(came: &NodeClaim, placeholder: &Pod) -> bool {
 
 /// Returns whether a NodeClaim has the labels that this placeholder requires.
 pub fn has_labels(claim: &NodeClaim, placeholder: &Pod) -> bool {
-    let mut wishes = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
-    wishes.all(|wish| holds(wish, &claim.metadata.labels))
+    let mut requirements = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
+    requirements.all(|requirement| holds(requirement, &claim.metadata.labels))
 }

@@ -73,9 +73,9 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
         return await_rollouts(context, claim, &record, next);
     }
     if let Some(node) = state.node()
-        && let Some(anew) = reason_to_recreate(context, claim, size, node, host)?
+        && let Some(again) = reason_to_recreate(context, claim, size, node, host)?
     {
-        return add_placeholder(context, claim, Some(anew), next);
+        return add_placeholder(context, claim, Some(again), next);
     }
     match state {
         PlaceholderState::Missing => match node::veto(context, claim, Act::Drain)? {
@@ -107,7 +107,7 @@ fn await_replacement(
     size: Reservation,
     next: Command,
 ) -> Result<Command, Missing> {
-    let (node, yielded) = match replacement::find_state(context, claim)? {
+    let (node, overridden) = match replacement::find_state(context, claim)? {
         Replacement::Ready(node) => (node, None),
         Replacement::AwaitingDaemonSets(node, hold) => {
             let attempt = (node.as_str(), attempt_start(context.now, &claim.metadata));
@@ -136,7 +136,7 @@ fn await_replacement(
     }
     let mut next = move_pods(context, claim, &node, context.now, next)?;
     if veto.is_none() {
-        next.events.extend(yielded.into_iter().chain(spread::override_event(context, claim, &node)?));
+        next.events.extend(overridden.into_iter().chain(spread::override_event(context, claim, &node)?));
     }
     Ok(next)
 }
@@ -263,16 +263,16 @@ fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Mi
     Ok(context.view.node(claim.node().unwrap_or_default())?.is_some_and(Node::is_disrupted))
 }
 
-/// Adds the creation of the placeholder to `next`. With `anew`, a reason and a size, it replaces a useless placeholder
+/// Adds the creation of the placeholder to `next`. With `again`, a reason and a size, it replaces a useless placeholder
 /// within the same attempt and its timeout.
 fn add_placeholder(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
-    anew: Option<(String, Reservation)>,
+    again: Option<(String, Reservation)>,
     mut next: Command,
 ) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
-    let reservation = anew.as_ref().map_or_else(|| size::reservation(context), |(_, reservation)| *reservation);
+    let reservation = again.as_ref().map_or_else(|| size::reservation(context), |(_, reservation)| *reservation);
     let surge = match size::surge_with_size(reservation, context, claim)? {
         Sizing::Done(surge) => surge,
         Sizing::Failed(error) => {
@@ -280,10 +280,10 @@ fn add_placeholder(
             return Ok(next.waiting(error));
         }
     };
-    if anew.is_some() {
+    if again.is_some() {
         next.effects.push(surge::delete(context, &placeholder_name(name), name));
     }
-    if anew.is_some() && reservation != next_reservation(context, placeholder_of(context.view, name)) {
+    if again.is_some() && reservation != next_reservation(context, placeholder_of(context.view, name)) {
         let is_outgrown = |came: &&NodeClaim| !launches::is_of_same_type(came, claim);
         next.effects.extend(
             launches::unused(context, claim)?.into_iter().filter(is_outgrown).map(|came| launches::delete_unused(context, claim, came)),
@@ -291,7 +291,7 @@ fn add_placeholder(
     }
     next.effects.push(attempt::create_placeholder(context, claim, &surge));
     next.events.extend(surge.notices);
-    Ok(next.waiting(match anew {
+    Ok(next.waiting(match again {
         None => "creating its placeholder".into(),
         Some((why, Reservation::Pods)) => format!("{why}, so the placeholder is recreated"),
         Some((why, Reservation::WholeNode)) => format!("{why}, so the placeholder is recreated with the size of a whole node"),

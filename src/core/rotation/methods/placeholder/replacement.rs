@@ -46,7 +46,7 @@ pub fn find_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replac
     };
     let node = match ready::ready(placeholder, host, claim.node().unwrap_or_default(), context.name()) {
         Ok(node) => node,
-        Err(words) => return Ok(Replacement::Awaited(words)),
+        Err(message) => return Ok(Replacement::Awaited(message)),
     };
     let Some(host) = host else { return Ok(Replacement::Ready(node)) };
     Ok(match Missing::both(reason_pods_do_not_fit(context, claim, host), daemon_sets::hold(context, claim, &node)) {

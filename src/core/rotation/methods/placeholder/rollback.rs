@@ -155,7 +155,7 @@ fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Rollba
     let waits_only_for_gate = is_rolling_out || pod.is_none() || matches!(replacement, Replacement::Ready(_));
     let missing = match replacement {
         _ if is_rolling_out => "its rollouts had started, but its drain had not".into(),
-        _ if let Some(words) = unscheduled::unregistered_node_message(context, claim) => words,
+        _ if let Some(message) = unscheduled::unregistered_node_message(context, claim) => message,
         Replacement::Misfit(why) | Replacement::Awaited(why) => why,
         Replacement::AwaitingDaemonSets(_, hold) => hold.detail,
         Replacement::Ready(_) => node::veto(context, claim, Act::Drain)?
@@ -207,7 +207,7 @@ fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &Place
 /// Karpenter's Event nominates it.
 fn is_own_and_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim, state: &PlaceholderState) -> Result<bool, Missing> {
     let Some(node) = came.node() else { return Ok(false) };
-    let nominates = |said: &PodEvent| said.reason == NOMINATED && unscheduled::nominates_claim(said, came);
+    let nominates = |event_message: &PodEvent| event_message.reason == NOMINATED && unscheduled::nominates_claim(event_message, came);
     let is_own = claim.metadata.annotation(keys::SURGE_CLAIM) == Some(&came.metadata.name)
         || state.node() == Some(node)
         || (*state == PlaceholderState::Unbound

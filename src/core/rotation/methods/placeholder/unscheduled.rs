@@ -32,42 +32,45 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
         // Karpenter's own message is about the next node, which may exceed the limits.
         return Ok(next.waiting_on(unlisted));
     }
-    if let Some(words) = unregistered_node_message(context, claim) {
+    if let Some(text) = unregistered_node_message(context, claim) {
         return Ok(next.waiting_on(context.notice_on(
             claim,
             Reason::SurgeUnschedulable,
-            format!("The placeholder {pod} is not scheduled yet: {words}."),
+            format!("The placeholder {pod} is not scheduled yet: {text}."),
         )));
     }
-    let said = context.view.events_about(pod)?;
-    if let Some(planned) = said.values().find(|said| said.reason == NOMINATED) {
+    let event_message = context.view.events_about(pod)?;
+    if let Some(planned) = event_message.values().find(|event_message| event_message.reason == NOMINATED) {
         return Ok(next.waiting(format!("Karpenter is launching a node for the placeholder {pod}: {}", planned.message)));
     }
     // In the next two cases, Karpenter's last Event is outdated.
-    if let Some(assigned) = said.get(SCHEDULER).filter(|said| said.reason == "Scheduled") {
+    if let Some(assigned) = event_message.get(SCHEDULER).filter(|event_message| event_message.reason == "Scheduled") {
         return Ok(next.waiting(assigned.message.clone()));
     }
     if let Some(came) = launches::launched_after(context, claim, started).find(|came| launches::is_on_its_way(context, came)) {
         return Ok(next.waiting(format!("Karpenter is launching a node for the placeholder {pod}: NodeClaim {}", came.metadata.name)));
     }
     // The scheduler's message is long and the least useful, so it comes last.
-    let (scheduler, others): (Vec<_>, Vec<_>) = said.iter().partition(|(reporter, _)| *reporter == SCHEDULER);
-    let has_failed = others.iter().any(|(_, said)| [FAILED_SCHEDULING, NO_CAPACITY].contains(&said.reason.as_str()));
-    let words = others.iter().chain(&scheduler).map(|(reporter, said)| format!("{reporter}: {}", message_for_pool(context.name(), said)));
-    let words = words.collect::<Vec<_>>().join("; ");
+    let (scheduler, others): (Vec<_>, Vec<_>) = event_message.iter().partition(|(reporter, _)| *reporter == SCHEDULER);
+    let has_failed = others.iter().any(|(_, event_message)| [FAILED_SCHEDULING, NO_CAPACITY].contains(&event_message.reason.as_str()));
+    let text = others
+        .iter()
+        .chain(&scheduler)
+        .map(|(reporter, event_message)| format!("{reporter}: {}", message_for_pool(context.name(), event_message)));
+    let text = text.collect::<Vec<_>>().join("; ");
     // Karpenter drops Events when it has many, so a new NodeClaim also counts as a reaction.
     let is_silent = placeholder
         .metadata
         .creation_timestamp
         .is_some_and(|created| context.now - created >= SILENCE && !context.claims.iter().any(|came| ready::came_after(came, created)));
     let (reason, message) = if has_failed {
-        (Reason::SurgeUnschedulable, format!("The placeholder {pod} is not scheduled yet. {words}"))
+        (Reason::SurgeUnschedulable, format!("The placeholder {pod} is not scheduled yet. {text}"))
     } else if is_silent {
         let silence = format_duration(SILENCE);
         let message = format!(
             "Karpenter has not reacted to the placeholder {pod} for {silence}. Check that Karpenter is running. Its log lists the \
              Pods that it ignores, for example because an admission controller added a node selector. It also reports nothing if a \
-             capacity reservation is full. {words}"
+             capacity reservation is full. {text}"
         );
         (Reason::SurgeIgnored, message)
     } else {
@@ -93,10 +96,12 @@ pub fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder:
     if launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).any(|came| came.is("Launched")) {
         return Ok(false);
     }
-    let tells_it = |said: &PodEvent| match said.reason.as_str() {
+    let tells_it = |event_message: &PodEvent| match event_message.reason.as_str() {
         NO_CAPACITY => true,
-        NOMINATED => !context.claims.iter().any(|came| came.is("Launched") && nominates_claim(said, came)),
-        FAILED_SCHEDULING => ["offering", "filtered out all"].iter().any(|words| message_for_pool(context.name(), said).contains(words)),
+        NOMINATED => !context.claims.iter().any(|came| came.is("Launched") && nominates_claim(event_message, came)),
+        FAILED_SCHEDULING => {
+            ["offering", "filtered out all"].iter().any(|message| message_for_pool(context.name(), event_message).contains(message))
+        }
         _ => false,
     };
     Ok(affinity::is_reserved(placeholder) || context.view.events_about(&placeholder.metadata.name)?.values().any(tells_it))
@@ -109,25 +114,25 @@ pub fn is_declined(context: &PoolContext<'_>, placeholder: &Pod) -> Result<bool,
 
 /// Returns the reason why Karpenter can't schedule this placeholder, from its latest Event.
 pub fn karpenters_error(context: &PoolContext<'_>, placeholder: &Pod) -> Result<Option<String>, Missing> {
-    let mut said = context.view.events_about(&placeholder.metadata.name)?.iter();
-    let error = said.find(|(reporter, said)| *reporter != SCHEDULER && said.reason == FAILED_SCHEDULING);
-    Ok(error.map(|(_, said)| message_for_pool(context.name(), said)))
+    let mut event_message = context.view.events_about(&placeholder.metadata.name)?.iter();
+    let error = event_message.find(|(reporter, event_message)| *reporter != SCHEDULER && event_message.reason == FAILED_SCHEDULING);
+    Ok(error.map(|(_, event_message)| message_for_pool(context.name(), event_message)))
 }
 
 /// Returns whether a nomination Event names this NodeClaim or its Node.
-pub fn nominates_claim(said: &PodEvent, came: &NodeClaim) -> bool {
+pub fn nominates_claim(event_message: &PodEvent, came: &NodeClaim) -> bool {
     let names_it = |word: &str| match word.split_once('/') {
         Some(("nodeclaim", name)) => name == came.metadata.name,
         Some(("node", name)) => came.node() == Some(name),
         _ => false,
     };
-    said.message.split([' ', ',']).any(names_it)
+    event_message.message.split([' ', ',']).any(names_it)
 }
 
 /// Returns an Event's message. If Karpenter lists why each NodePool can't run the Pod, only the reasons of `pool` are
 /// kept.
-fn message_for_pool(pool: &str, said: &PodEvent) -> String {
-    let Some(reasons) = said.message.strip_prefix("Failed to schedule pod, ") else { return said.message.clone() };
+fn message_for_pool(pool: &str, event_message: &PodEvent) -> String {
+    let Some(reasons) = event_message.message.strip_prefix("Failed to schedule pod, ") else { return event_message.message.clone() };
     let parts: Vec<&str> = reasons.split("; ").collect();
     // One NodePool may have several mismatches. All but the first begin with their key or label.
     let by_pool = parts.chunk_by(|_, next| next.starts_with("key ") || next.starts_with("label "));

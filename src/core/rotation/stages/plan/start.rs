@@ -150,8 +150,8 @@ fn wait_behind_gates(context: &PoolContext<'_>, state: &PoolState) -> Wait {
         return Wait { on: Awaited::Slot, ..state.wait() };
     }
     // A node can run out of time without any change in the cluster.
-    let may_yield = state.window.is_some() && state.blockers.gates().any(|gate| gate.code.is_safeguard());
-    if may_yield { Wait::until(context.horizon()) } else { state.wait() }
+    let may_override = state.window.is_some() && state.blockers.gates().any(|gate| gate.code.is_safeguard());
+    if may_override { Wait::until(context.horizon()) } else { state.wait() }
 }
 
 /// The progress of the search through one NodePool's candidates.

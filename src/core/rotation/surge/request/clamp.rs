@@ -49,11 +49,11 @@ impl SurgeRequest {
     /// Fills `beyond_band` with the resources that were lowered by more than the Node's allocatable exceeds its
     /// NodeClaim's. Resources that the Node doesn't report are left out.
     pub fn check_band(mut self, node: &Resources, allocatable: &Resources) -> Self {
-        let judged = self.clamped.iter().filter_map(|limited| {
+        let evaluated = self.clamped.iter().filter_map(|limited| {
             let band = node.0.get(&limited.resource)?.saturating_sub(allocatable.get(&limited.resource));
             (limited.shortfall() > band).then(|| BeyondBand { limited: limited.clone(), band })
         });
-        self.beyond_band = judged.collect();
+        self.beyond_band = evaluated.collect();
         self
     }
 
@@ -123,15 +123,15 @@ mod tests {
         let wanted = resources(&[("memory", "2950Mi"), ("cpu", "2"), ("example.com/gpu", "3")]);
         let allocatable = resources(&[("cpu", "1930m"), ("memory", "3033Mi"), ("example.com/gpu", "2")]);
         let daemonsets = resources(&[("memory", "100Mi")]);
-        let judged = |memory| {
+        let evaluated = |memory| {
             let node = resources(&[("memory", memory), ("cpu", "2")]);
             clamp(wanted.clone(), &allocatable, &daemonsets).check_band(&node, &allocatable).beyond_band
         };
         // 17Mi are missing: of 17Mi all is explained, of 16Mi not; the Node says nothing of the GPU.
-        assert_eq!(judged("3050Mi"), []);
+        assert_eq!(evaluated("3050Mi"), []);
         let band = |text| Quantity::parse(text).unwrap();
-        assert_eq!(judged("3049Mi"), [BeyondBand { limited: limited("memory", "2950Mi", "2933Mi"), band: band("16Mi") }]);
-        assert_eq!(judged("3000Mi"), [BeyondBand { limited: limited("memory", "2950Mi", "2933Mi"), band: band("-33Mi") }]);
+        assert_eq!(evaluated("3049Mi"), [BeyondBand { limited: limited("memory", "2950Mi", "2933Mi"), band: band("16Mi") }]);
+        assert_eq!(evaluated("3000Mi"), [BeyondBand { limited: limited("memory", "2950Mi", "2933Mi"), band: band("-33Mi") }]);
     }
 
     #[test]

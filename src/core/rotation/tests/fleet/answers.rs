@@ -101,16 +101,16 @@ impl Fleet {
                 Need::EventsAbout(pod) => {
                     facts.events.insert(pod.clone(), self.said.clone());
                 }
-                Need::Rehearsal(rehearsal) => {
-                    let kind = match &rehearsal.0 {
+                Need::Rehearsal(dry_run) => {
+                    let kind = match &dry_run.0 {
                         Effect::Claim(_, ClaimWrite::Delete { .. }) => "delete",
                         Effect::Claim(..) => "stamp",
                         Effect::Node(..) => "hold",
                         Effect::Pool(..) | Effect::Placeholder(_) => "create",
                         Effect::Deployment { .. } | Effect::Unprotect { .. } => "patch",
                     };
-                    let refusal = self.answers.get(&(kind, rehearsal.0.target().name)).cloned();
-                    facts.rehearsals.insert(rehearsal.clone(), refusal.unwrap_or(Answer::Agreed { after: None }));
+                    let refusal = self.answers.get(&(kind, dry_run.0.target().name)).cloned();
+                    facts.rehearsals.insert(dry_run.clone(), refusal.unwrap_or(Answer::Agreed { after: None }));
                 }
             }
         }

@@ -161,6 +161,7 @@ impl Cli {
 
 #[cfg(feature = "cluster")]
 impl OnCluster {
+    /// Runs a command that needs a cluster, and returns its exit code.
     fn execute(self) -> ExitCode {
         match self {
             Self::Run(args) => run::run(*args),

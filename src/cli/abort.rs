@@ -98,15 +98,15 @@ async fn roll_back(session: &Session, config: &Config, pool: &str, shown: &Rollb
     Ok(success_message(&now, &now.step))
 }
 
-/// Returns whether the rollback is complete: the NodeClaim is not being deleted, has no anchor, and its NodePool has no
-/// marks left.
+/// Returns whether the NodeClaim's rotation is fully rolled back: it still exists, the NodePool's annotations no longer
+/// record its rotation, and no NodeClaim of the NodePool is marked for Karpenter to replace.
 fn is_rolled_back(view: &View, pool: &str, claim: &str) -> bool {
     let staying = || view.claims_of(pool).filter(|claim| !claim.metadata.is_deleting());
     let has_anchor = view.pools.get(pool).is_some_and(|pool| Anchor::of(&pool.metadata, claim).is_some());
     staying().any(|staying| staying.metadata.name == claim) && !has_anchor && !staying().any(NodeClaim::is_marked)
 }
 
-/// Returns the message for a completed rollback, including what continues in spite of it.
+/// Returns the message for a completed rollback, including the drains and replacements that still continue.
 fn success_message(shown: &Rollback, step: &Step) -> String {
     let pool = &shown.pool.name;
     if shown.is_anchored() {
@@ -128,12 +128,13 @@ struct Rollback {
 }
 
 impl Rollback {
-    /// Returns whether these are rotations by placeholder, which have an anchor on the NodePool, rather than marks.
+    /// Returns whether these are rotations by placeholder, which are recorded in the NodePool's annotations (their
+    /// anchors), rather than NodeClaims that are marked for Karpenter to replace.
     fn is_anchored(&self) -> bool {
         self.claims.iter().any(|claim| Anchor::of(&self.pool, claim).is_some())
     }
 
-    /// Describes the drains and rollouts that continue, with a space before each sentence.
+    /// Returns sentences about the drains and Deployment rollouts that the abort can't stop, each with a leading space.
     fn remainder(&self) -> String {
         let drains = match Anchor::all(&self.pool).iter().filter(|anchor| anchor.is_draining()).count() {
             0 => String::new(),
@@ -172,7 +173,7 @@ fn nothing_changed_error(why: &str) -> CommandError {
 
 /// Returns the NodeClaims whose rotations can still be aborted. The error says why there are none.
 ///
-/// If the NodePool has marks, one marked NodeClaim stands for all of them.
+/// If NodeClaims are marked for Karpenter to replace, one of them stands for all.
 fn abortable_claims(view: &View, pool: &str) -> Result<Vec<String>, String> {
     let meta = &view.pools.get(pool).ok_or_else(|| format!("there is no NodePool {pool}"))?.metadata;
     let marks = Marks::of(meta).unwrap_or_default();
@@ -197,7 +198,8 @@ fn abortable_claims(view: &View, pool: &str) -> Result<Vec<String>, String> {
     abortable_claim(view, oldest).map(|claim| vec![claim])
 }
 
-/// Returns the name of the anchor's NodeClaim if its rotation can still be aborted. The error says why it can't.
+/// Returns the NodeClaim name of the rotation that `anchor` records, if that rotation can still be aborted. The error
+/// says why it can't.
 fn abortable_claim(view: &View, anchor: &Anchor) -> Result<String, String> {
     let name = &anchor.claim;
     if anchor.mode.is_some() {

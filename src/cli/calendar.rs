@@ -28,7 +28,7 @@ pub struct Calendar {
 }
 
 impl Calendar {
-    /// Returns a calendar in the time zone of the NodePool's windows, or in UTC if it has no policy.
+    /// Returns a date formatter for the time zone of the NodePool's windows, or for UTC if it has no policy.
     pub fn for_pool(view: &View, pool: &str, now: Time) -> Self {
         let policy = view.pools.get(pool).and_then(|pool| governing(&view.policies, &pool.metadata.labels).first().copied());
         Self { now, zone: policy.map(|policy| policy.settings.zone()).unwrap_or_default() }
@@ -61,7 +61,8 @@ impl Calendar {
         format!("{} to {end}", self.date_time(from))
     }
 
-    /// Rewrites the RFC 3339 timestamps in a message as local dates, or as `further notice` for an indefinite freeze.
+    /// Rewrites the RFC 3339 timestamps in a message as local dates. The end of an indefinite freeze becomes `further
+    /// notice`.
     pub fn localize_timestamps(self, message: &str) -> String {
         let mut text = String::new();
         let mut rest = message;

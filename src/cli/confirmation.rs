@@ -75,7 +75,7 @@ impl ConfirmArgs {
     }
 }
 
-/// Sets or removes an annotation on a NodePool or NodeClaim, and returns the session that wrote it.
+/// Sets or removes an annotation on a NodePool or NodeClaim, and returns the API session that wrote it.
 ///
 /// A conflict is retried only while the object's UID, deletion timestamp and this annotation are still as in `shown`.
 pub async fn annotate(

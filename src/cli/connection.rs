@@ -129,7 +129,7 @@ impl ClusterAccessArgs {
         })
     }
 
-    /// Returns the session settings that the flags select, with the given time limit and stop signal.
+    /// Returns the namespace and timeouts for an API session, from the flags and the given time limit and stop signal.
     pub fn terms(&self, deadline: Duration, stop: &Stop) -> SessionSettings {
         let request_timeout = self.connection.request_timeout;
         SessionSettings { namespace: self.setup.namespace.clone(), deadline, request_timeout, apart: TRUSTED, stop: stop.clone() }
@@ -148,14 +148,14 @@ impl Connection {
         Session::open(self.client.clone(), self.terms.clone()).await.map_err(|error| self.preflight_error(&error))
     }
 
-    /// Returns the settings that scheduled passes recorded on the Lease, overridden by this command's flags. If the
+    /// Returns the pass settings that the CronJob recorded on the Lease, overridden by this command's flags. If the
     /// Lease is missing or unreadable, only the flags apply.
     pub async fn config(&self, session: &Session) -> Config {
         self.setup.config_over(session.lease().await.ok().flatten().and_then(|record| record.setup()))
     }
 
-    /// Reads the cluster and decides as a pass would, without writing. Returns the decision for the selected NodePools,
-    /// the result of reading the Lease, and the settings after `adjust` has changed them.
+    /// Reads the cluster and computes the next step of each selected NodePool as a pass would, without writing. Returns
+    /// the objects and steps, the result of reading the Lease, and the pass settings after `adjust` has changed them.
     ///
     /// The preflight check runs in parallel with the first reads, which saves one round trip.
     pub async fn look(&self, only: &PoolFilterArgs, adjust: impl FnOnce(Config) -> Config) -> Result<(Look, Lease, Config), CommandError> {
@@ -170,7 +170,7 @@ impl Connection {
         Ok((only.select(look)?, session.lease().await, config))
     }
 
-    /// Returns a new session without running the preflight check.
+    /// Returns a new API session without the preflight check that the required APIs are readable.
     pub fn unchecked_session(&self) -> Session {
         Session::begin(self.client.clone(), self.terms.clone()).with_clock(Arc::clone(&self.clock))
     }

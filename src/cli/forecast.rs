@@ -37,7 +37,8 @@ pub enum Depth<'a> {
     None,
 }
 
-/// Returns the forecast of each NodePool, after reading the Nodes and Pods that `depth` selects to find held nodes.
+/// Returns each NodePool's forecast of when its nodes are replaced. It first reads the Nodes and Pods that `depth`
+/// selects, to find the nodes that can't be drained (held nodes).
 pub async fn read<'a>(reached: &Connection, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Forecasts {
     let Look { view, decision, now } = look;
     let schedules = schedules(view, *now);
@@ -90,13 +91,14 @@ fn selected_claims<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth
     staying.into_iter().map(|claim| claim.metadata.name.clone()).collect()
 }
 
-/// Computes the forecast of each NodePool from the decision and the known holds, without reading the cluster.
+/// Estimates when each node of each NodePool is replaced, without reading the cluster. `holds` has the results of
+/// checking whether nodes can be drained.
 fn compute(Look { view, decision, now }: &Look, config: &Config, holds: &Holds) -> Forecasts {
     let basis = Basis { view, now: *now, config, schedules: &schedules(view, *now) };
     decision.steps.iter().map(|(pool, step)| (pool.clone(), basis.forecast(&step.assessment, holds))).collect()
 }
 
-/// Returns a calendar in the time zone of the first NodePool that has a policy, or in UTC if none has.
+/// Returns a date formatter for the time zone of the first NodePool that has a policy, or for UTC if none has.
 pub fn calendar(Look { view, decision, now }: &Look) -> Calendar {
     let policy = decision.steps.values().find_map(|step| view.policies.get(step.assessment.policy.as_ref()?));
     Calendar { now: *now, zone: policy.map(|policy| policy.settings.zone()).unwrap_or_default() }

@@ -173,7 +173,8 @@ async fn unfreeze_all(args: &UnfreezeArgs, reached: &Connection) -> Result<&'sta
     Ok("The freeze of all NodePools was removed. Freezes of individual NodePools remain.")
 }
 
-/// Removes the matching freezes from the Lease's record, so that the next pass doesn't warn that they ended early.
+/// Removes the freezes that match `is_ended` from those remembered on the Lease, so that the next pass doesn't warn
+/// that they were removed early.
 async fn forget_freezes(session: &Session, is_ended: impl Fn(&str, &Freeze) -> bool) {
     let Ok(Some(Record { freezes_seen: mut seen, .. })) = session.lease().await else { return };
     if seen.0.extract_if(.., |pool, freeze| is_ended(pool, freeze)).count() > 0 {

@@ -130,8 +130,8 @@ fn read_cluster(_: &InitArgs) -> Result<FleetInput, ExitCode> {
     Ok(FleetInput::default())
 }
 
-/// Searches for the least disruptive safe policies, and forecasts them. If none is safe, it also searches for better
-/// windows. The error describes invalid input.
+/// Searches for the least disruptive policies that keep every node safe, and returns them with their forecast. If there
+/// are none, it also searches for better windows. The error describes invalid input.
 fn generate(args: &InitArgs, found: FleetInput, progress: candidate::SearchProgress<'_>) -> Result<InitResult, String> {
     progress("Reading the objects");
     let found = files::read_or(&args.cluster.fleet.files, found)?;

@@ -80,10 +80,13 @@ Examples:
   noderotation nodes ip-10-0-1-17.eu-central-1.compute.internal
   noderotation nodes --max-age 21d -o csv > nodes.csv";
 
+/// Connects to the cluster, prints the list of nodes, and returns the exit code.
 pub fn run(args: NodesArgs) -> ExitCode {
     args.reach.run(async |reached| nodes(&args, reached).await)
 }
 
+/// Prints the selected nodes with their age and expected replacement. Returns the failure code if a NodeClaim can't be
+/// read, or if a node is older than `--max-age`.
 async fn nodes(args: &NodesArgs, reached: &Connection) -> Result<ExitCode, CommandError> {
     let session = reached.unchecked_session();
     let (view, lease) = futures::join!(fleet(&session), session.lease());
@@ -118,6 +121,7 @@ async fn nodes(args: &NodesArgs, reached: &Connection) -> Result<ExitCode, Comma
     })
 }
 
+/// Renders the list of nodes in the requested output format.
 fn render(nodes: &NodeList, format: Format, screen: Screen) -> String {
     match format {
         Format::Table => show::table(nodes, false, screen),
@@ -145,10 +149,12 @@ impl NodeFilter {
         }
     }
 
+    /// Returns whether the filter selects nodes of this NodePool. `None` stands for NodeClaims without a NodePool.
     fn has_pool(&self, pool: Option<&str>) -> bool {
         self.pool.is_none() || self.pool.as_deref() == pool
     }
 
+    /// Returns whether the filter selects this NodeClaim.
     fn has(&self, claim: &NodeClaim) -> bool {
         self.has_pool(claim.pool()) && self.claim.as_ref().is_none_or(|name| *name == claim.metadata.name)
     }

@@ -221,6 +221,7 @@ fn copied_budgets_warning(pool: &NodePool, object: &FileObject) -> Option<Diagno
     is_copied.then(|| Diagnostic::new(Severity::Warning, "DriftNotHeld", object, "spec.disruption.budgets", message))
 }
 
+/// Returns a list with one validation problem, at the field `path`.
 fn problem(path: &str, message: impl Into<String>) -> Problems {
     vec![Problem { path: path.into(), message: message.into() }]
 }

@@ -40,8 +40,8 @@ pub fn summarize(pools: &[PoolOutcomes<'_>]) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// Lists the NodeClaims for which a safeguard was overridden, each NodePool's latest first. Returns `None` if there are
-/// none.
+/// Returns a phrase that lists the NodeClaims for which a safeguard was overridden, each NodePool's latest first.
+/// Returns `None` if there are none.
 fn describe_overrides(pools: &[PoolOutcomes<'_>]) -> Option<String> {
     let all = pools.iter().flat_map(|pool| pool.tally.yielded.iter().rev());
     let named = Vec::from_iter(all.map(|Yield { claim, safeguard }| format!("{claim} ({safeguard})")));

@@ -88,7 +88,7 @@ pub fn run(args: PlanArgs) -> ExitCode {
     args.reach.run(async |reached| print_plan(reached, adjust, &args.only, args.output).await)
 }
 
-/// Prints the plan of a pass with these settings.
+/// Prints what a pass with these settings would do, for `run --dry-run`, and returns the exit code.
 pub fn dry_run(reach: &ClusterAccessArgs, config: &Config) -> ExitCode {
     reach.run(async |reached| print_plan(reached, |_| config.clone(), &PoolFilterArgs::default(), OutputArgs::default()).await)
 }

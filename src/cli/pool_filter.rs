@@ -27,7 +27,7 @@ pub struct PoolFilterArgs {
 }
 
 impl PoolFilterArgs {
-    /// Removes the steps and errors of unselected NodePools from `look`. Fails if the named NodePool or policy doesn't
+    /// Restricts a pass's decision (`look`) to the selected NodePools. Fails if the named NodePool or policy doesn't
     /// exist.
     pub fn select(&self, mut look: Look) -> Result<Look, String> {
         let Look { view, decision, .. } = &mut look;

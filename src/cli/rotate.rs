@@ -175,7 +175,8 @@ fn describe_fate(node: &Node, calendar: Calendar) -> String {
     }
 }
 
-/// Returns a sentence that says whether a request overrides the node's hold, and what then happens to its Pods.
+/// Returns a sentence that says whether a request drains the node although it is held (its Pods block the drain), and
+/// what then happens to those Pods.
 fn describe_override(last_resort: LastResort) -> String {
     match last_resort {
         LastResort::Forced(grace) => format!(

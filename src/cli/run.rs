@@ -194,7 +194,8 @@ fn expand_variables(text: &str) -> String {
 }
 
 impl RunArgs {
-    /// Returns the settings to record on the Lease: this pass's own if it is a scheduled pass, and `before` otherwise.
+    /// Returns the settings to record on the Lease: this pass's own if the CronJob runs it, and otherwise the
+    /// previously recorded ones (`before`).
     fn setup_to_record(&self, before: Option<Setup>) -> Option<Setup> {
         let is_scheduled = self.scheduled || of_own_pod(&self.reach.target()).is_some();
         if is_scheduled { Setup::of(&self.config()) } else { before }

@@ -132,8 +132,9 @@ impl Screen {
         format!("{}\n", table.trim_fmt())
     }
 
-    /// Renders a table like [`Self::table_with_optional_columns`]. If it would still have to break a word, such as a long node name,
-    /// renders a list instead: each row's first cell, and below it an indented line for each other cell.
+    /// Renders a table like [`Self::table_with_optional_columns`]. If it would still have to break a word, such as a
+    /// long node name, renders a list instead: each row's first cell, and below it an indented line for each other
+    /// cell.
     pub fn table_or_list(self, headers: &[&str], rows: Vec<Vec<Styled>>, spare: &[&str]) -> String {
         let required = headers.iter().zip(min_column_widths(headers, &rows)).filter(|(header, _)| !spare.contains(header));
         let needed: usize = required.map(|(_, width)| usize::from(width)).sum();
@@ -238,10 +239,10 @@ pub fn printable(text: &str) -> String {
 /// too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tone {
-    /// Less important.
+    /// Text that is less important than its surroundings.
     Faint,
     Plain,
-    /// For headings and names.
+    /// A heading or a name.
     Strong,
     Good,
     /// A warning that a user should look at.
@@ -255,6 +256,7 @@ pub enum Tone {
 pub struct Styled(pub String, pub Tone);
 
 impl Styled {
+    /// Returns the text without any color or emphasis.
     pub fn plain(text: impl ToString) -> Self {
         Self(text.to_string(), Tone::Plain)
     }
@@ -264,6 +266,7 @@ impl Styled {
         Self(count.to_string(), if count > 0 { tone } else { Tone::Plain })
     }
 
+    /// Converts the text to a table cell with the color or emphasis of its tone.
     fn cell(self) -> Cell {
         let cell = Cell::new(self.0);
         match self.1 {

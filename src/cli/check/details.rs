@@ -126,6 +126,7 @@ pub fn json(verdict: &CheckResult, terms: &CheckOptions) -> String {
     format!("{whole:#}\n")
 }
 
+/// Returns a policy's entry in `-o json`: whether it is valid, the spacing of its windows, and its next windows.
 fn policy_json(checked: &CheckedPolicy, now: Time) -> Value {
     let schedule = &checked.schedule;
     json!({
@@ -140,6 +141,7 @@ fn policy_json(checked: &CheckedPolicy, now: Time) -> Value {
     })
 }
 
+/// Returns a NodePool's entry in `-o json`: its policy, derived figures such as the age threshold, and findings.
 fn pool_json(on: &PolicyOnPool) -> Value {
     let derivation = &on.derivation;
     let findings: Vec<Value> = on.findings.iter().map(|finding| json!({"code": finding.code.name(), "message": finding.message})).collect();

@@ -130,7 +130,8 @@ fn unevaluated_query_note(checked: &CheckedPolicy) -> Option<Diagnostic> {
 }
 
 impl PolicyOnPool {
-    /// Derives the figures and findings of a policy on `pool`. `pools` are all NodePools, which some findings compare.
+    /// Computes the age threshold, capacity and findings (configuration problems) of a policy on `pool`. `pools` are
+    /// all NodePools, which some findings compare.
     fn new(CheckedPolicy { policy, schedule, .. }: &CheckedPolicy, pool: &NodePool, pools: &[&NodePool], terms: &CheckOptions) -> Self {
         let nodes = terms.nodes;
         let derivation = Derivation::of_pool(&policy.settings, schedule, pool, nodes, terms.cadence);
@@ -141,8 +142,8 @@ impl PolicyOnPool {
     }
 }
 
-/// Checks a policy against the NodePool from the flags, and appends its findings as diagnostics. Without that NodePool,
-/// it only reports findings that don't depend on one.
+/// Checks a policy against the NodePool that `--expire-after` describes, and appends its findings to `diagnostics`.
+/// Without that flag, it only reports findings that don't depend on a NodePool.
 fn check_policy(checked: &CheckedPolicy, terms: &CheckOptions, has_pools: bool, diagnostics: &mut Vec<Diagnostic>) -> PolicyOnPool {
     let mut on = match &terms.pool {
         Some(pool) => PolicyOnPool::new(checked, pool, &[], terms),
@@ -156,7 +157,7 @@ fn check_policy(checked: &CheckedPolicy, terms: &CheckOptions, has_pools: bool, 
     on
 }
 
-/// Returns whether a finding depends on the policy alone.
+/// Returns whether a finding depends only on the policy, so that it can be reported without a NodePool.
 fn needs_no_pool(code: Code) -> bool {
     matches!(
         code,

@@ -42,7 +42,7 @@ pub fn replacement_time(node: &Node, calendar: Calendar) -> Styled {
     }
 }
 
-/// Returns whether the node is held, and its drain would end with Karpenter deleting the remaining Pods.
+/// Returns whether Pods block the node's drain, and Karpenter would end that drain by deleting them.
 pub fn is_forced(node: &Node) -> bool {
     matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::Forced(_), .. })))
 }
@@ -138,7 +138,8 @@ pub fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Forecas
     Styled(answer, if forced + lost > 0 { tone.max(Tone::Warning) } else { tone })
 }
 
-/// Returns the number of nodes that have a replacement time although their Pods weren't read, so that they may be held.
+/// Counts the nodes that are forecast to be replaced although their Pods weren't read, and so may still block the
+/// drain.
 pub fn count_unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> usize {
     let nodes = forecasts.into_iter().flat_map(|forecast| &forecast.nodes);
     nodes.filter(|node| matches!(node.fate, Fate::Replaced(_)) && !node.is_checked).count()

@@ -98,6 +98,7 @@ pub enum Interference {
 }
 
 impl InitResult {
+    /// Returns success if the generated policies keep every node safe, and failure otherwise.
     pub fn exit_code(&self) -> ExitCode {
         if self.is_safe { ExitCode::Done } else { ExitCode::Failed }
     }
@@ -136,6 +137,7 @@ impl InitResult {
     }
 }
 
+/// Returns the NodePool's problems that no policy can solve, such as Pods that block a drain.
 fn exceptions(pool: &PoolForecast) -> impl Iterator<Item = PoolException> {
     pool.verdict.exceptions.iter().map(|(kind, message)| PoolException { pool: pool.name.clone(), kind: *kind, message: message.clone() })
 }

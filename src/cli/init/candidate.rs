@@ -57,6 +57,7 @@ pub struct Score {
 }
 
 impl EvaluatedCandidate {
+    /// Returns whether no NodePool has a problem that other settings or windows could solve, such as expiring nodes.
     pub fn is_safe(&self) -> bool {
         self.scores.iter().all(|score| score.verdict.trouble.is_none())
     }
@@ -133,7 +134,8 @@ pub fn evaluate(
     Ok(EvaluatedCandidate { policies, changes, scores: scores.collect(), scenario: shown.scenario, played: shown.played })
 }
 
-/// Merges a NodePool's verdicts from two forecasts, and adds an exception if its policy is suspended.
+/// Merges a NodePool's safety verdicts from the forecasts with and without a new node image, and adds an exception if
+/// its policy is suspended.
 fn joint_verdict(pool: &PoolForecast, other: &PoolForecast, suspended_policies: &[String]) -> Verdict {
     let mut verdict = pool.verdict.clone();
     verdict.add(&other.verdict);
@@ -192,8 +194,8 @@ fn apply_pool_changes(scenario: &mut Scenario, policies: &[GeneratedPolicy]) -> 
     all
 }
 
-/// Returns the worst day of the forecast for a new node image: just before the median node of the largest NodePool is
-/// due.
+/// Returns the day of the forecast on which a new node image would be hardest to handle: just before the median node of
+/// the largest NodePool is due.
 ///
 /// Karpenter replaces drifted nodes in the order in which they drifted, not oldest first (Karpenter's
 /// `pkg/controllers/disruption/drift.go`).

@@ -59,12 +59,13 @@ pub enum Purpose {
 }
 
 impl PoolChange {
+    /// Returns a change that consists of these manifest lines and this merge patch. `cost` explains its consequences.
     fn new(pool: &NodePool, purpose: Purpose, manifest: String, patch: Value, cost: String) -> Self {
         Self { pool: pool.metadata.name.clone(), manifest, patch, patch_afterwards: None, cost, loosens: false, addition: None, purpose }
     }
 
-    /// Returns a change that moves the budgets out of the manifest and appends noderotation's own drift budget. Passes
-    /// manage a list that has such an entry, whoever wrote it.
+    /// Returns a change that moves the disruption budgets (`others`) out of the manifest, and appends noderotation's
+    /// own drift budget. Passes manage any list of budgets that has such an entry.
     fn with_managed_budgets(pool: &NodePool, purpose: Purpose, others: Vec<Value>, cost: String) -> Self {
         let budgets = Value::from_iter(others.into_iter().chain([budget::for_drift(Nodes::Count(0))]));
         let afterwards = json!([{"op": "replace", "path": "/spec/disruption/budgets", "value": budgets}]);
@@ -72,8 +73,8 @@ impl PoolChange {
     }
 }
 
-/// Marks the NodePool's budgets as written by another tool, for a dump that lacks `managedFields`. Any list other than
-/// the default has an owner.
+/// Records that another tool owns the NodePool's disruption budgets, for an exported NodePool without `managedFields`.
+/// Any list other than the default has an owner.
 pub fn assume_owner(pool: &mut NodePool) {
     pool.budget_managers = vec![("a tool".into(), false)];
 }
@@ -131,8 +132,8 @@ fn forbid_drift(pool: &mut NodePool) -> PoolChange {
     PoolChange { addition: Some(addition), ..change }
 }
 
-/// Hands the NodePool's budgets over to noderotation for `driftInWindows`, and returns that change. The `too_strict`
-/// entries stop applying to drift, but still limit other disruptions.
+/// Makes noderotation the manager of the NodePool's disruption budgets, as `driftInWindows` requires, and returns that
+/// change. The `too_strict` entries stop applying to drift, but still limit other disruptions.
 fn hand_over_budgets(pool: &mut NodePool, too_strict: &[Value], at_once: Nodes) -> PoolChange {
     let kept = |entry: Value| if too_strict.contains(&entry) { without_drift_reason(entry) } else { Some(entry) };
     let mut others = Vec::from_iter(budget::of_others(pool).into_iter().filter_map(kept));
@@ -194,6 +195,7 @@ fn budgets_yaml(budgets: &[Value]) -> String {
     format!("spec:\n  disruption:\n    budgets:{lines}")
 }
 
+/// Returns the JSON merge patch that sets a NodePool's `spec.disruption.budgets`.
 fn merge_patch(budgets: &Value) -> Value {
     json!({"spec": {"disruption": {"budgets": budgets}}})
 }

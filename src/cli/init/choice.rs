@@ -102,7 +102,7 @@ pub fn general_budget(pool: &NodePool, nodes: usize) -> usize {
     budget::allowed(&entries, nodes, Time::UNIX_EPOCH).max(1)
 }
 
-/// Returns why Karpenter should replace the NodePool's nodes, or `None` if placeholders can.
+/// Returns why placeholder Pods can't launch this NodePool's replacement nodes, or `None` if they can.
 fn why_no_placeholder(pool: &NodePool, nodes: usize, settings: &Settings, pools: &[&NodePool]) -> Option<NoPlaceholderReason> {
     if headroom::full(pool, nodes).is_some() || headroom::overflow(pool, pools).is_some() {
         return Some(NoPlaceholderReason::Full);

@@ -123,7 +123,8 @@ fn shared_chances(pools: &[Chances]) -> Option<i64> {
     (needed > Settings::default().min_rotation_chances && pools.iter().all(|pool| needed <= pool.bearable)).then_some(needed)
 }
 
-/// Renders the `minRotationChances` field, or nothing for the default. An existing policy's value takes precedence.
+/// Renders the `minRotationChances` field as YAML, or an empty string for the default. An existing policy's value takes
+/// precedence.
 fn chances_yaml(chosen: Option<i64>, kept: &PreservedFields) -> String {
     match (kept.chances, chosen) {
         (Some(chances), _) => format!("  # Kept from your existing policy.\n  minRotationChances: {chances}\n"),
@@ -134,7 +135,7 @@ fn chances_yaml(chosen: Option<i64>, kept: &PreservedFields) -> String {
     }
 }
 
-/// Indents the preserved YAML lines, below a comment that says where they come from.
+/// Renders YAML lines that are kept from an existing policy, indented and below a comment that says so.
 fn kept_lines(lines: &[String], indent: &str) -> String {
     let comment = lines.first().map(|_| "# Kept from your existing policy.");
     comment.into_iter().chain(lines.iter().map(String::as_str)).map(|line| format!("{indent}{line}\n")).collect()

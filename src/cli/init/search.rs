@@ -26,7 +26,8 @@ struct PoolSearch {
     current: Chosen,
     /// The remaining settings, fastest last.
     faster: VecDeque<Chosen>,
-    /// The nodes that the NodePool's disruption budget allows at a time. Only an unsafe NodePool may exceed it.
+    /// The number of nodes that the NodePool's disruption budget allows at a time. Only an unsafe NodePool may exceed
+    /// it.
     budget: usize,
     /// The least disruptive setting with the best grade so far. A faster one with the same grade gains nothing.
     best: (Grade, Chosen),
@@ -60,8 +61,8 @@ pub fn find_best(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchP
     }
 }
 
-/// Returns whether the fleet is safe under the initial settings or the fastest ones. It evaluates at most two
-/// candidates.
+/// Returns whether the forecast keeps every node safe under the recommended concurrency settings or the fastest ones.
+/// It evaluates at most two candidates.
 pub fn is_any_safe(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchProgress<'_>) -> Result<bool, String> {
     let mut tries = CandidateCache { fleet, input: policy_input, progress, evaluated: Vec::new() };
     let mut searches = initial_searches(fleet, policy_input)?;
@@ -88,7 +89,8 @@ fn initial_searches(fleet: &Scenario, input: &PolicyInput) -> Result<Vec<PoolSea
     Ok(fleet.rules().iter().filter_map(search).collect())
 }
 
-/// Evaluates the fastest setting of each unsafe NodePool once, to learn whether more concurrency can help.
+/// Forecasts each unsafe NodePool once with its highest concurrency, and records in `searches` how many nodes remain
+/// unsafe. This shows whether more concurrency can help.
 fn try_fastest(searches: &mut [PoolSearch], scores: &[Score], tries: &mut CandidateCache<'_>) -> Result<(), String> {
     let fastest = Vec::from_iter(searches.iter().zip(scores).map(|(search, score)| search.untried_fastest(score)));
     // If no NodePool has one, these are the current settings, whose result is cached.
@@ -100,13 +102,15 @@ fn try_fastest(searches: &mut [PoolSearch], scores: &[Score], tries: &mut Candid
 }
 
 impl PoolSearch {
-    /// Returns the fastest setting if the NodePool is unsafe, and that setting is untested and might help.
+    /// Returns the setting with the highest concurrency if the NodePool is unsafe, and that setting is untested and
+    /// might help.
     fn untried_fastest(&self, score: &Score) -> Option<Chosen> {
         let may_help = score.unsafe_nodes > 0 && !score.has_fatal_finding && self.unsafe_at_fastest.is_none();
         self.faster.back().copied().filter(|_| may_help)
     }
 
-    /// Grades the current setting, and moves on to the next faster one if that can help. Returns whether it did.
+    /// Grades the current setting by its `score`, and moves on to the next higher concurrency if that can help. Returns
+    /// whether it moved on.
     fn advance(&mut self, score: &Score) -> bool {
         let grade = match score.verdict.trouble {
             Some(_) => Grade::Unsafe,

@@ -38,7 +38,8 @@ pub fn report<'a>(answer: &'a InitResult, command: &CommandLine) -> ForecastRepo
     ForecastReport::new(&answer.forecast, parts)
 }
 
-/// Returns the assumptions that `init` adds: the new node image, the NodePool changes and unread Deployments.
+/// Returns the lines that `init` adds to the report's assumptions: about the simulated new node image, the NodePool
+/// changes, and Deployments that were not read.
 fn assumptions(InitResult { forecast, image_at, rollouts, .. }: &InitResult) -> Vec<String> {
     let image = match image_at {
         Some(at) => format!("a new node image (AMI) makes all nodes drift on {}", calendar(forecast).date_time(*at)),

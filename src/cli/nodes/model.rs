@@ -66,6 +66,7 @@ pub struct NodeRow {
 }
 
 impl NodeList {
+    /// Builds a row for each selected NodeClaim from the forecasts. `max_age` overrides the `maxAge` of the policies.
     pub(super) fn new(look: &Look, forecasts: Forecasts, only: &NodeFilter, max_age: Option<TimeDelta>) -> Self {
         let Look { view, decision, .. } = look;
         let calendar = Calendar { now: look.now.trunc_subsecs(0), ..forecast::calendar(look) };
@@ -89,7 +90,8 @@ impl NodeList {
     }
 }
 
-/// Returns the estimate for a NodeClaim whose NodePool is missing or can't be evaluated, so that its age is still shown.
+/// Returns the estimate for a NodeClaim whose NodePool is missing or can't be evaluated, so that its age is still
+/// shown.
 fn estimate_without_pool(claim: &NodeClaim, error: Option<&String>, now: Time) -> Node {
     let gate = |error| Obstacle::Gate(Blocker::new(BlockerCode::Refused, format!("its NodePool can't be evaluated: {error}")));
     Node {
@@ -105,6 +107,8 @@ fn estimate_without_pool(claim: &NodeClaim, error: Option<&String>, now: Time) -
 }
 
 impl NodeRow {
+    /// Builds a NodeClaim's row from its forecast (`node`), and compares its age with `max_age`. `rotation` is the
+    /// expected length of one rotation.
     fn new(claim: &NodeClaim, node: Node, rotation: TimeDelta, max_age: Option<TimeDelta>, calendar: Calendar) -> Self {
         let age = calendar.now - node.created;
         let end = match node.fate {

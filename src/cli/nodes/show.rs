@@ -36,6 +36,7 @@ const COLUMNS: [&str; 15] = [
 /// The width of the image column without `-o wide`, which is the length of an AMI ID.
 const IMAGE: usize = 21;
 
+/// Renders the table of nodes, below a summary. `wide` adds each NodeClaim and its expiration time.
 pub fn table(nodes: &NodeList, wide: bool, screen: Screen) -> String {
     let calendar = nodes.calendar;
     let row = |row: &NodeRow| {
@@ -72,7 +73,7 @@ fn shorten_image(image: &str) -> String {
     if skipped == 0 { image.into() } else { std::iter::once('…').chain(image.chars().skip(skipped + 1)).collect() }
 }
 
-/// Returns the lines above the table: errors, replaced nodes, and whether a node exceeds its maximum age.
+/// Returns the lines above the table: errors, whether a node exceeds its maximum age, and missing passes.
 fn summary_lines(nodes: &NodeList) -> Vec<Styled> {
     let mut lines: Vec<Styled> = nodes.errors.iter().map(|(name, why)| Styled(format!("{name} can't be read: {why}"), Tone::Bad)).collect();
     lines.extend(nodes.replaced.iter().map(|node| Styled::plain(node.describe(nodes.calendar))));
@@ -102,6 +103,7 @@ fn summary_lines(nodes: &NodeList) -> Vec<Styled> {
     lines
 }
 
+/// Renders one CSV record for each node, after a header row if `headers` is set.
 pub fn csv(nodes: &NodeList, headers: bool) -> String {
     let rows = nodes.nodes.iter().map(|row| {
         let row = json!(row);

@@ -105,7 +105,8 @@ struct Tokens<'a, 'b> {
 }
 
 impl Tokens<'_, '_> {
-    /// Calls the builder with the current position. If that fails, it stores the error and aborts the deserializer.
+    /// Calls `token` with the tree builder and the current token's position. If that fails, it stores the error and
+    /// aborts the deserializer.
     fn forward<E: Error>(&mut self, token: impl FnOnce(&mut TreeBuilder<'_>, Position) -> Result<(), ParseError>) -> Result<(), E> {
         token(self.builder, self.token.get()).map_err(|stop| {
             self.stop = Some(stop);

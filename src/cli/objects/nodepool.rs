@@ -58,8 +58,8 @@ const KNOWN_FIELDS: [(&str, &[&str]); 6] = [
     ("spec.template.spec.nodeClassRef", &["group"]),
 ];
 
-/// Returns the invalid and unknown fields of a NodePool, except those that [`lifetime_problems`] validates. `nodeClassRef` and
-/// `requirements` may be omitted, because no result then depends on them.
+/// Returns the invalid and unknown fields of a NodePool, except those that [`lifetime_problems`] validates.
+/// `nodeClassRef` and `requirements` may be omitted, because no result then depends on them.
 pub fn problems(pool: &Value) -> Vec<Problem> {
     envelope::problems(pool, &VERSION, |pool| {
         pool.require(&["spec"]);
@@ -148,7 +148,8 @@ fn check_requirement(fields: &mut Reader<'_>) -> Option<()> {
     Some(())
 }
 
-/// Infers who owns the disruption budgets of a NodePool that has no `managedFields`.
+/// Infers who owns the disruption budgets of a NodePool that has no `managedFields`. Returns each owner's name, and
+/// whether it uses server-side apply.
 ///
 /// The tool that applies a manifest owns the budgets in it. It is reported as a server-side apply, unless the object
 /// comes from `kubectl get`, which also prints the API server's default budget.

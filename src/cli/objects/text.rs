@@ -35,6 +35,7 @@ impl<'a> FileContents<'a> {
         if head.contains(&0) { Err(io::ErrorKind::InvalidData.into()) } else { Ok(Self { head, rest }) }
     }
 
+    /// Returns the file's first whitespace-separated word, or `None` if its beginning is blank.
     pub fn first_word(&self) -> Option<&[u8]> {
         self.head.split(u8::is_ascii_whitespace).find(|word| !word.is_empty())
     }
@@ -68,6 +69,7 @@ struct LimitedReader<'a, R> {
 }
 
 impl<R: Read> Read for LimitedReader<'_, R> {
+    /// Reads from the inner reader, and fails once the file or the current object exceeds its size limit.
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = self.bytes.read(into)?;
         self.total += count as u64;

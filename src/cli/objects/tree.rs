@@ -75,10 +75,11 @@ pub struct TreeBuilder<'a> {
     open: Vec<OpenCollection>,
     /// Anchored values and their sizes, by anchor number. 0 means no anchor.
     anchors: BTreeMap<usize, (ParsedValue, usize)>,
-    /// The bytes in `open`. The next field counts those in `anchors`.
+    /// The number of bytes that the values in `open` take.
     held: usize,
+    /// The number of bytes that the values in `anchors` take.
     anchored: usize,
-    /// Bytes that aliases may still copy.
+    /// The number of bytes that aliases may still copy.
     credit: usize,
 }
 
@@ -94,14 +95,14 @@ impl<'a> TreeBuilder<'a> {
         matches!(&self.open[..], [.., outer, inner] if inner.is_at("managedFields") && outer.is_at("metadata"))
     }
 
-    /// Adds a scalar as the next key or value.
+    /// Adds a scalar as the next key or value. `anchor` is the number of its YAML anchor, or 0 for none.
     pub fn scalar(&mut self, at: Position, value: Value, anchor: usize) -> Result<(), ParseError> {
         let held_before = self.reserve(at, size_of::<ParsedValue>() + value.as_str().map_or(0, str::len))?;
         self.credit = self.credit.saturating_add(100 * (self.held - held_before));
         self.add_complete(ParsedValue { at, content: Content::Scalar(value) }, anchor, held_before)
     }
 
-    /// Starts a nested object or list.
+    /// Starts a nested object or list. `anchor` is the number of its YAML anchor, or 0 for none.
     pub fn begin(&mut self, at: Position, content: Content, anchor: usize) -> Result<(), ParseError> {
         self.check_depth(at, 1)?;
         let held_before = self.reserve(at, size_of::<ParsedValue>())?;
@@ -119,7 +120,8 @@ impl<'a> TreeBuilder<'a> {
         self.add_complete(node, anchor, held_before)
     }
 
-    /// Adds a copy of an anchored value. Fails if the alias is recursive or exceeds a limit.
+    /// Resolves a YAML alias by adding a copy of the anchored value. Fails if the alias is recursive or exceeds a
+    /// limit.
     pub fn alias(&mut self, at: Position, anchor: usize) -> Result<(), ParseError> {
         let (node, size) =
             self.anchors.get(&anchor).ok_or_else(|| at.syntax_error("recursive alias: it is used inside the value that it refers to"))?;
@@ -266,6 +268,7 @@ impl ParsedValue {
         self.json_with(true)
     }
 
+    /// Converts the value to JSON, keeping null fields only if `nulls` is set.
     fn json_with(&self, nulls: bool) -> Value {
         match &self.content {
             Content::Scalar(value) => value.clone(),

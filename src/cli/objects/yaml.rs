@@ -57,7 +57,8 @@ struct Lines<'a> {
 }
 
 impl Lines<'_> {
-    /// Reads the next line into the empty `line`. If it starts an unread list, the list's lines follow as blank ones.
+    /// Reads the next line into the empty `line`. If it starts a list that no rule needs ([`UNREAD`]), that list's
+    /// lines are appended as blank ones.
     fn next(&mut self, line: &mut String) -> io::Result<()> {
         if self.ahead.is_empty() {
             self.text.read_line(&mut self.ahead)?;

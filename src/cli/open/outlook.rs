@@ -32,7 +32,7 @@ pub struct Outlook {
     pub obstacles: Vec<String>,
 }
 
-/// Forecasts the NodePools as if their one-off `windows` were already open. Nothing is written.
+/// Predicts how many nodes the one-off `windows` would replace, and what would block the others. Nothing is written.
 pub async fn predict(reached: &Connection, session: &Session, mut view: View, windows: &[(&NodePool, Occurrence)]) -> Outlook {
     let window_of = |name: &str| windows.iter().find(|(pool, _)| pool.metadata.name == name).map(|(_, window)| *window);
     // Apply the annotations to the local copy only.

@@ -18,9 +18,9 @@ pub struct WindowForecast {
     pub window: Occurrence,
     /// The NodeClaims that are expected to be rotated in this window, in order.
     pub claims: Vec<String>,
-    /// NodeClaims that are due in this window and must wait for a later one.
+    /// The number of NodeClaims that are due in this window and must wait for a later one.
     pub left: usize,
-    /// Of those, how many expire before the next window opens.
+    /// The number of waiting NodeClaims that expire before the next window opens.
     pub lost: usize,
 }
 

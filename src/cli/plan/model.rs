@@ -89,7 +89,7 @@ pub struct PoolPlan {
     pub findings: Vec<Finding>,
     /// The conditions that the next pass reports as Events, other than findings and gates.
     pub events: Vec<PlanEvent>,
-    /// Room under `spec.limits`, by resource.
+    /// The room that is left under `spec.limits`, by resource.
     pub headroom: BTreeMap<String, ResourceHeadroom>,
     pub step: NextStep,
     pub forecast: Vec<WindowForecast>,
@@ -266,6 +266,7 @@ impl WindowState {
 }
 
 impl DueClaim {
+    /// Converts a node that could be rotated now to its entry in the plan, with its age at `now`.
     fn from_candidate(candidate: &Candidate, now: Time) -> Self {
         let Candidate { claim, node, created, deadline, triggered_at, due } = candidate.clone();
         Self { claim, node, age: now - created, triggered_at, deadline, asked_for: due == state::Due::Asked, reason: due }
@@ -273,12 +274,14 @@ impl DueClaim {
 }
 
 impl PlannedWrite {
+    /// Describes a write that the pass would make, and its precondition, as text.
     fn from_planned(planned: &Planned) -> Self {
         Self { what: planned.effect.to_string(), only_if: planned.effect.condition() }
     }
 }
 
-/// Returns the step's Events, without those that repeat a finding, a gate or a rotation in flight.
+/// Returns the Events that the NodePool's next step would emit, except those that the plan already shows as a finding,
+/// a gate (what blocks the NodePool) or a rotation in flight.
 fn other_events(step: &Step) -> Vec<PlanEvent> {
     let seen = &step.assessment;
     let is_shown = |notice: &Notice| {

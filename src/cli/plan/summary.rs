@@ -137,8 +137,8 @@ fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
     next
 }
 
-/// Returns a phrase that points to the NodePool's findings, or `None` if it has none. A limit on the pace is quoted in
-/// full.
+/// Returns a phrase that names the NodePool's findings (configuration problems) and the command that explains them, or
+/// `None` if it has none. `PaceLimited` is quoted in full.
 fn describe_findings(pool: &PoolPlan) -> Option<Styled> {
     if let Some(limit) = pool.findings.iter().find(|finding| finding.code == Code::PaceLimited) {
         return Some(Styled(format!("{} (run `noderotation plan {}` for all findings)", limit.message, pool.name), Tone::Warning));

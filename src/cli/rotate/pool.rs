@@ -28,7 +28,8 @@ use crate::{
 /// The maximum number of days that the prompt lists.
 const LISTED: usize = 7;
 
-/// Requests or cancels the restart of a NodePool, after confirmation. Returns the message to print.
+/// Requests the replacement of all current nodes of a NodePool, or cancels that request, after confirmation. Returns
+/// the message to print.
 pub async fn restart(args: &RotateArgs, reached: &Connection, name: &str) -> Result<String, CommandError> {
     let session = reached.session().await?;
     let config = &reached.config(&session).await;
@@ -97,7 +98,7 @@ fn describe_restart(look: &Look, forecasts: &Forecasts, name: &str) -> Result<St
     Ok(lines.join("\n"))
 }
 
-/// Returns a sentence for each gate that currently blocks the NodePool.
+/// Returns a sentence for each condition (gate) that keeps rotations from starting in the NodePool now.
 pub fn describe_gates(seen: &Assessment, calendar: Calendar) -> impl Iterator<Item = String> {
     seen.gates.iter().map(move |gate| match gate.code {
         BlockerCode::WindowClosed => {

@@ -71,7 +71,7 @@ impl PassResult {
         Self { code, extent: Extent::NoView, report: PassReport { errors, ..PassReport::default() } }
     }
 
-    /// Logs why the pass couldn't start, and returns the corresponding result.
+    /// Logs why the pass couldn't start, and returns a failed result with the exit code for that cause.
     fn from_startup_failure(failure: &Failure, server: &Uri) -> Self {
         match failure {
             Failure::Preflight(message) | Failure::NotInstalled(message) => {
@@ -89,7 +89,7 @@ impl PassResult {
         }
     }
 
-    /// Derives the exit code and the extent of the metrics from a pass's report.
+    /// Returns the result of a pass that ran, deriving from its report the exit code and how complete the metrics are.
     fn from_report(report: PassReport) -> Self {
         let (code, extent) = match &report.aborted {
             Some(Failure::LeaseLost(_)) => (ExitCode::LeaseLost, Extent::NoView),

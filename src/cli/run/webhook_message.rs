@@ -16,7 +16,8 @@ use crate::{
 /// The maximum number of workloads that a message lists.
 const NAMED: usize = 3;
 
-/// Posts one message per digest to the webhook. A failure is only logged, because the history keeps the same facts.
+/// Posts each summary of a maintenance window (digest) to the webhook. A failure is only logged, because the NodePool's
+/// history keeps the same information.
 pub async fn send(address: &str, args: &ReportingArgs, digests: &[Digest]) {
     let cluster = args.cluster_name.as_deref().map(str::trim).or_else(|| grouping::cluster(&args.grouping));
     let messages = digests.iter().map(|digest| build_message(digest, cluster));

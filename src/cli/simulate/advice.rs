@@ -29,14 +29,14 @@ const NAMED: usize = 6;
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum PoolFix<'a> {
     SelectByOnePolicy,
-    /// Contains the description of the changes to make.
+    /// Restrict drift to the windows, by the changes that the text describes.
     KeepDriftInWindows(&'a str),
-    /// Contains the finding's message, which ends with advice.
+    /// Fix the cause of a finding. The text is the finding's message, which ends with advice.
     FixFinding(&'a str),
     EndException(Exception),
 }
 
-/// Returns the next steps that follow from the forecast, except the one that enables rollouts.
+/// Returns the actions that the report recommends to the user for this forecast, except enabling rollouts.
 pub fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<NextStep> {
     let mut actions: BTreeMap<PoolFix<'_>, Vec<&str>> = BTreeMap::new();
     for pool in &forecast.pools {
@@ -57,7 +57,8 @@ pub fn list_pools(pools: &[&str]) -> String {
     first_of(pools, NAMED, [", "; 2])
 }
 
-/// Returns whether a finding makes its NodePool unsafe, so that it is reported as a step rather than a warning.
+/// Returns whether a finding makes its NodePool unsafe, so that the report lists it under "Next steps" rather than as a
+/// warning.
 pub fn is_step(pool: &PoolForecast, finding: &Finding) -> bool {
     let is_about_capacity = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall, Code::MaxAgeNotKept].contains(&finding.code);
     pool.verdict.trouble.is_some() && (is_about_capacity || finding.code.level() == Level::Fatal)
@@ -188,8 +189,8 @@ fn prevent_other_outages(forecast: &Forecast) -> Option<NextStep> {
     (!changes.is_empty()).then(|| NextStep::optional(format!("To prevent outages, {changes}. Add `-o wide` to list them.")))
 }
 
-/// Returns the ratio of `drained` to the drains without noderotation, in rounded tenths. Returns `None` if there are no
-/// such drains.
+/// Returns the ratio of `drained` to the number of drains without noderotation, in rounded tenths: 15 means 1.5 times
+/// as many. Returns `None` if there are no such drains.
 pub fn drain_ratio_in_tenths(forecast: &Forecast, drained: usize) -> Option<usize> {
     let without = forecast.sum(|pool| pool.without.ended);
     (drained * 10 + without / 2).checked_div(without)

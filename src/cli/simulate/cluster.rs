@@ -67,6 +67,7 @@ struct FleetReader<'a> {
 }
 
 impl FleetReader<'_> {
+    /// Reads all Nodes, their Pods, and the Pods that are not scheduled yet, and adds them to the fleet.
     async fn read_nodes_and_pods(&mut self) -> Result<(), CommandError> {
         let pools = self.objects.pools.keys().cloned().chain([NO_POOL.into()]);
         self.read_each(pools.map(Need::NodesOfPool).collect()).await?;
@@ -155,6 +156,7 @@ impl FleetReader<'_> {
     }
 }
 
+/// Returns the namespaces in which at least one of these Pods belongs to a Deployment.
 fn namespaces_with_deployments(pods: &[Shared<Pod>]) -> BTreeSet<String> {
     let deployments = pods.iter().filter_map(|pod| Workload::of(pod)).filter(|workload| workload.kind() == "Deployment");
     deployments.map(|workload| workload.namespace().to_owned()).collect()

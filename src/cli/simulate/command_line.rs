@@ -11,6 +11,7 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
+    /// Returns the arguments with which this process was started.
     pub fn of_this_process() -> Self {
         Self { arguments: std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect(), redirect: None }
     }

@@ -99,7 +99,7 @@ enum Harm {
 impl Harm {
     const ALL: [Self; 4] = [Self::None, Self::Outside, Self::Outage, Self::Forced];
 
-    /// Returns the ID of its marker shape in the template.
+    /// Returns the ID of the SVG shape that marks a drain with this impact.
     fn shape(self) -> &'static str {
         match self {
             Self::None => "calm",
@@ -109,7 +109,7 @@ impl Harm {
         }
     }
 
-    /// Returns its label in the legend.
+    /// Returns the label of this impact in the chart's legend.
     fn describe(self) -> &'static str {
         match self {
             Self::None => "in a window",
@@ -152,16 +152,18 @@ struct Plot<'a> {
 }
 
 impl<'a> Plot<'a> {
+    /// Returns the chart's coordinate system, with one column for each day of the forecast.
     fn new(forecast: &'a Forecast) -> Self {
         let [first, last] = [forecast.from, forecast.to].map(|at| forecast.zone.local(at).date_naive());
         Self { forecast, days: first.iter_days().take_while(|day| *day <= last).collect() }
     }
 
-    /// Returns the width of one day.
+    /// Returns the width of one day's column, in SVG units.
     fn day_width(&self) -> f64 {
         WIDTH / self.days.len() as f64
     }
 
+    /// Returns the index of the forecast's day that contains `at`, in the time zone of the windows.
     fn day_index(&self, at: Time) -> usize {
         let date = self.forecast.zone.local(at).date_naive();
         self.days.partition_point(|day| *day < date)

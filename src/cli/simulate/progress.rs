@@ -16,6 +16,7 @@ pub fn show(line: &str) {
     }
 }
 
+/// Erases the progress line from the terminal.
 pub fn clear() {
     show("");
 }

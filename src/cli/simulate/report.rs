@@ -93,6 +93,7 @@ impl<'a> ForecastReport<'a> {
         [self.verdict.0.clone(), verdict_text::describe_cost(self.forecast), if steps.is_empty() { "Nothing.".into() } else { steps }]
     }
 
+    /// Returns the full messages of all findings and of each reason's first Event, for `-o wide` and the HTML page.
     pub fn all_findings(&self) -> Vec<String> {
         warnings::all_findings(self.forecast, calendar(self.forecast))
     }
@@ -127,7 +128,7 @@ fn consolidation_assumption(forecast: &Forecast) -> String {
     format!("consolidation isn't simulated. It doesn't use rollouts, so its drains add outages to every column{outside}")
 }
 
-/// Returns a calendar in the forecast's time zone, for which the start of the forecast is now.
+/// Returns a date formatter for the forecast's time zone, which treats the start of the forecast as now.
 pub fn calendar(forecast: &Forecast) -> Calendar {
     Calendar { now: forecast.from, zone: forecast.zone }
 }

@@ -29,10 +29,12 @@ pub enum Detail {
 }
 
 impl NextStep {
+    /// Returns a next step that the user must take, without details.
     pub fn required(text: impl Into<String>) -> Self {
         Self { priority: Priority::Required, text: text.into(), details: Vec::new() }
     }
 
+    /// Returns a next step that the user may skip, without details.
     pub fn optional(text: impl Into<String>) -> Self {
         Self { priority: Priority::Optional, ..Self::required(text) }
     }

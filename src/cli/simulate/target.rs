@@ -10,6 +10,7 @@ pub struct ForecastTarget {
 }
 
 impl FromArgMatches for ForecastTarget {
+    /// Records whether `--context`, `--kubeconfig` or `--as` was given on the command line.
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         let is_typed = |flag| matches.value_source(flag) == Some(ValueSource::CommandLine);
         Ok(Self { is_named: ["context", "kubeconfig", "impersonate"].into_iter().any(is_typed) })
@@ -21,10 +22,12 @@ impl FromArgMatches for ForecastTarget {
 }
 
 impl Args for ForecastTarget {
+    /// Returns the command unchanged, because this type adds no flag.
     fn augment_args(command: Command) -> Command {
         command
     }
 
+    /// Returns the command unchanged, because this type adds no flag.
     fn augment_args_for_update(command: Command) -> Command {
         command
     }

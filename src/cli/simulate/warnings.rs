@@ -95,6 +95,7 @@ fn events(pool: &PoolForecast) -> impl Iterator<Item = &Condition> {
     pool.conditions.iter().filter(move |event| !is_finding(event.reason) && event.reason != Reason::PolicyConflict.about().name)
 }
 
+/// Formats a simulated Event with its reason, the time of its first occurrence, and its message.
 fn event_text(event: &Condition, calendar: Calendar) -> String {
     format!("{}, first at {}: {}", event.reason, calendar.date_time(event.first), event.message)
 }

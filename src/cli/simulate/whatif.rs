@@ -23,11 +23,11 @@ pub const DAILY: &str = "Mon-Sun";
 /// The period during which a what-if applies.
 #[derive(Debug, Clone, PartialEq)]
 pub enum WhatIfPeriod {
-    /// This long after the first window opens.
+    /// A period of this length that starts when the first window opens.
     For(TimeDelta),
-    /// From the first time up to, but not including, the second.
+    /// The period from the first time up to, but not including, the second.
     Between(Time, Time),
-    /// The same hours every day. If the flag is false, they are in the time zone of the maintenance windows.
+    /// Fixed hours of every day. If the flag is false, they are in the time zone of the maintenance windows.
     Daily(Box<Window>, bool),
 }
 

@@ -129,17 +129,17 @@ pub struct RotationStatus {
     pub until: Option<Time>,
     /// When Karpenter expires the NodeClaim.
     pub deadline: Option<Time>,
-    /// The drain takes longer than estimated.
+    /// Whether the drain is taking longer than estimated.
     pub blocked: bool,
-    /// The drain takes longer than its bound.
+    /// Whether the drain is taking longer than its upper bound.
     pub stuck: bool,
-    /// The NodeClaim is being deleted, so its drain has begun.
+    /// Whether the NodeClaim is being deleted, so that its drain has begun.
     #[serde(skip)]
     pub is_deleting: bool,
     pub by: ReplacementMethod,
     /// Why the node is due.
     pub reason: Option<Due>,
-    /// The drain has finished, and the next pass records the success.
+    /// Whether the drain has finished, so that the next pass records the success.
     pub replaced: bool,
 }
 
@@ -163,7 +163,7 @@ pub struct FailedClaim {
 pub struct HeldClaim {
     pub pool: String,
     pub claim: String,
-    /// The Pods that hold it, and the remedy.
+    /// A message that names the Pods that block the drain, and the remedy.
     pub why: String,
 }
 
@@ -289,7 +289,8 @@ impl Passes {
         has_failed || self.overdue_since.is_some() || (self.trouble.is_some() && self.renewed.is_none())
     }
 
-    /// Derives the state of passes from the result of reading the Lease.
+    /// Derives whether a pass is running, how the last one ended, and whether the next is overdue, from the result of
+    /// reading the Lease.
     fn from_lease(lease: Result<Option<Record>, String>, now: Time, cadence: TimeDelta) -> Self {
         let whole = |time: Time| time.trunc_subsecs(0);
         let trouble = |trouble| Self { trouble: Some(trouble), ..Self::default() };

@@ -111,7 +111,8 @@ fn activity_rows(status: &Status) -> Vec<(&str, Styled)> {
     rows
 }
 
-/// Describes why the NodePool's last attempt failed. Returns `None` once that failure no longer appears on the screen.
+/// Describes why the NodePool's last attempt failed. Returns `None` if the NodeClaim is no longer listed as failed, and
+/// the failure is from before the last window.
 fn describe_last_failure(status: &Status, pool: &str, failure: &LastFailure) -> Option<Styled> {
     let past = status.history.iter().find(|past| past.pool == pool);
     let tallies = past.into_iter().flat_map(|past| past.windows.last().map(|window| &window.tally).into_iter().chain([&past.current]));

@@ -1,4 +1,4 @@
-//! Determines which NodeClaims of a NodePool are due, and orders them as candidates for rotation.
+//! Decides which NodeClaims of a NodePool are due for replacement, and in which order they are replaced.
 
 use std::fmt;
 
@@ -28,11 +28,11 @@ pub use backlog::{Backlog, Excess, beyond_time_left};
 pub use census::{Around, Census, is_opted_out};
 pub use findings::Population;
 
-/// The classification of a NodeClaim. Each NodeClaim is in the first bucket that fits, in this order.
+/// The state in which a census counts a NodeClaim. The first variant that applies is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Bucket {
-    /// It has a rotation in flight, by placeholder or by a mark.
+    /// It is being rotated with a placeholder, or replaced by Karpenter under a mark.
     InFlight,
     Deleting,
     /// Its rotation state is `expired`.
@@ -41,15 +41,15 @@ pub enum Bucket {
     Disrupting,
     /// A user has set `do-not-disrupt` on its Node. Nodes are only read if a NodeClaim of the NodePool is due.
     OptedOut,
-    /// Its Node is missing, or it is not Ready.
+    /// It has no Node, or is not Ready.
     NotReady,
     /// It is not due yet.
     NotTriggered,
-    /// A failed attempt is too recent, or this pass's sweep fails it.
+    /// Its last attempt failed too recently, or this pass fails an attempt that the NodePool no longer records.
     InBackoff,
-    /// A dry run in this pass showed that the API server rejects a write that its rotation needs.
+    /// The API server rejects a write that its rotation needs.
     Unwritable,
-    /// This pass found that its node can't be drained now.
+    /// Its node can't be drained now. This is only known if the pass looked for a node to start.
     Held,
     /// It can be rotated now.
     Eligible,
@@ -61,21 +61,22 @@ impl fmt::Display for Bucket {
     }
 }
 
-/// A NodeClaim that is due, or will be.
+/// A NodeClaim that is or will be due for replacement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
     pub claim: String,
     pub node: String,
     pub created: Time,
-    /// The time at which Karpenter expires it, or `None` for never.
+    /// When Karpenter expires it, or `None` if it never expires.
     pub deadline: Option<Time>,
     /// The time from which it is due.
     pub triggered_at: Time,
+    /// Why it is due.
     pub due: Due,
 }
 
 impl Candidate {
-    /// Formats the candidate's names, age and deadline for messages.
+    /// Describes the candidate for a message: its NodeClaim, Node, age and deadline.
     pub fn describe(&self, now: Time) -> String {
         let age = format_duration(now - self.created);
         let deadline = self.deadline.map_or("no deadline".into(), |deadline| format!("deadline {}", to_annotation(deadline)));
@@ -83,13 +84,14 @@ impl Candidate {
     }
 }
 
-/// The inputs that decide when the NodeClaims of one NodePool are due.
+/// The inputs that decide when the NodeClaims of one NodePool are due, and when they can be retried.
 pub struct Rules<'a> {
     pub settings: &'a Settings,
     pub schedule: &'a Schedule,
     pub cadence: TimeDelta,
     pub now: Time,
     pool: &'a NodePool,
+    /// When a user requested the replacement of all nodes.
     restart: Option<Time>,
 }
 
@@ -98,7 +100,8 @@ impl<'a> Rules<'a> {
         Self { settings, schedule, cadence, now, pool, restart: pool.metadata.stamp(keys::RESTART_REQUESTED).time() }
     }
 
-    /// Derives the age threshold and rotation times for one NodeClaim, from its own lifetime.
+    /// Derives the age threshold, lead time and rotation length from this NodeClaim's own `expireAfter` and
+    /// `terminationGracePeriod`.
     pub fn derivation(&self, claim: &NodeClaim) -> Derivation {
         let lifetime = Lifetime { expire_after: claim.spec.expire_after(), grace: claim.spec.grace() };
         Derivation::of(self.settings, self.schedule, lifetime, self.cadence)
@@ -117,35 +120,36 @@ impl<'a> Rules<'a> {
         Some(later(self.latest_start(claim)?, grace))
     }
 
-    /// Returns when a failed NodeClaim can be retried, or `None` if it is not in backoff.
+    /// Returns when a failed NodeClaim can be retried: after its backoff, or when the next window opens if that is
+    /// sooner. Returns `None` if it is not in backoff.
     pub fn backoff_until(&self, claim: &NodeClaim) -> Option<Time> {
         let failed_at = claim.metadata.stamp(keys::FAILED_AT).time()?;
-        // A stamp from a wrong clock must not hold the claim for good.
+        // A timestamp from a wrong clock must not block the NodeClaim forever.
         if failed_at > later(self.now, self.cadence) {
             return None;
         }
         Some(self.end_of_backoff(failed_at, retry_count(&claim.metadata))).filter(|until| self.now < *until)
     }
 
-    /// Returns when a NodeClaim could be retried if its next attempt failed at `failed_at`, including `failurePause`.
+    /// Returns when the NodeClaim could be retried if its next attempt failed at `failed_at`.
     pub fn retry_after_failure(&self, claim: &NodeClaim, failed_at: Time) -> Time {
         self.end_of_backoff(failed_at, retry_count(&claim.metadata).saturating_add(1)).max(later(failed_at, self.settings.failure_pause))
     }
 
-    /// Returns the end of the exponential backoff after a failure, or the next window opening if that is earlier.
+    /// Returns when the backoff after a failure ends. It ends early when the next window opens.
     fn end_of_backoff(&self, failed_at: Time, retries: u32) -> Time {
         let until = later(failed_at, escalated(self.settings.retry_backoff, retries));
         self.schedule.next_start(failed_at).map_or(until, |opens| opens.min(until))
     }
 }
 
-/// Returns the sort key of a candidate: requested nodes first, then the earliest deadline, then the oldest. It also
-/// orders NodePools that compete for a slot.
+/// Returns the sort key of candidates, and of NodePools that compete for a slot: requested nodes come first, then the
+/// earliest deadline, then the oldest node.
 pub fn urgency(candidate: &Candidate) -> (bool, bool, Option<Time>, Time) {
     (candidate.due != Due::Asked, candidate.deadline.is_none(), candidate.deadline, candidate.created)
 }
 
-/// Returns the backoff doubled for each failure after the first, up to 8 times its value.
+/// Returns the exponential backoff: `backoff` doubled for each failure after the first, up to eight times as long.
 fn escalated(backoff: TimeDelta, retries: u32) -> TimeDelta {
     let factor = 1 << retries.saturating_sub(1).min(3);
     backoff.checked_mul(factor).unwrap_or(TimeDelta::MAX)

@@ -1,4 +1,4 @@
-//! Counts the due nodes that the remaining windows can't replace in time.
+//! Counts the due nodes that the remaining window time can't replace before their deadlines.
 
 use chrono::TimeDelta;
 
@@ -15,29 +15,30 @@ use crate::{
     },
 };
 
-/// The length assumed for the current window if the windows never close.
+/// The assumed remaining length of the current window, if the schedule is always open.
 const PRESENT: TimeDelta = TimeDelta::hours(1);
 
-/// The due nodes that are short of time. Nodes in flight count until they drain, so that the numbers stay the same
-/// throughout a rotation.
+/// The due nodes of a NodePool that are running out of window time. Nodes in flight count until they drain, so that the
+/// numbers are stable during a rotation.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Backlog {
-    /// The number of due nodes whose drains could end after their deadlines if the NodePool waited one more round.
+    /// The number of due nodes whose longest drains would end after their deadlines, if the NodePool waited for one
+    /// more round of rotations.
     pub nodes: usize,
     /// The number of nodes in their last window that placeholders alone couldn't replace in the rest of it.
     pub beyond_placeholder: usize,
 }
 
-/// The rotations that wouldn't fit into the windows in time if the NodePool waited one more round.
+/// The rotations that could not start in time if the NodePool waited for one more round of rotations.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Excess {
     pub nodes: usize,
-    /// The latest start that is at risk. Nodes that must start by then compete for the window time.
+    /// The last start deadline that would be missed. All nodes that must start by then compete for the window time.
     pub until: Option<Time>,
 }
 
 impl Backlog {
-    /// Computes the backlog of a NodePool from its due NodeClaims that aren't draining yet.
+    /// Counts the due NodeClaims that the remaining window time can't replace before their deadlines.
     pub fn of(rules: &Rules<'_>, derivation: &Derivation, census: &Census, claims: &[&NodeClaim]) -> Self {
         let waiting = claims.iter().filter(|claim| census.is_waiting(claim));
         let mut latest_starts: Vec<Time> = waiting.filter_map(|claim| rules.latest_start(claim)).collect();
@@ -52,8 +53,8 @@ impl Backlog {
     }
 }
 
-/// Returns how many nodes couldn't start by their `latest_starts` in the worst case. These times must be sorted. One
-/// round is kept spare for waiting on drains in flight, in any NodePool.
+/// Returns how many rotations would miss their start deadlines, `latest_starts`, which must be sorted. It assumes that
+/// the NodePool first waits for one round of rotations, to allow for drains in flight in any NodePool.
 pub fn beyond_time_left(rules: &Rules<'_>, derivation: &Derivation, latest_starts: &[Time]) -> Excess {
     let starts_in = |open| starts_in(rules, derivation, rules.settings.by, open);
     let round = derivation.throughput(rules.settings, rules.settings.by).round(Case::Worst);
@@ -74,7 +75,8 @@ pub fn beyond_time_left(rules: &Rules<'_>, derivation: &Derivation, latest_start
     backlog
 }
 
-/// Returns how many of the nodes that must start before the next window don't fit into this one by placeholder.
+/// Counts the nodes that must start before the next window opens, and that placeholders can't replace in the rest of
+/// the current one.
 fn beyond_placeholder(rules: &Rules<'_>, derivation: &Derivation, latest_starts: &[Time]) -> usize {
     let next = later_windows(rules).next().map(|window| window.start);
     let queued = latest_starts.iter().filter(|latest| next.is_none_or(|next| **latest < next)).count();
@@ -82,7 +84,7 @@ fn beyond_placeholder(rules: &Rules<'_>, derivation: &Derivation, latest_starts:
     queued.saturating_sub(starts_in(rules, derivation, ReplacementMethod::Placeholder, open))
 }
 
-/// Returns the open periods after the current window.
+/// Returns the future windows, without the one that is open now.
 fn later_windows<'a>(rules: &Rules<'a>) -> impl Iterator<Item = Occurrence> + 'a {
     let schedule = rules.schedule;
     let from = match schedule.open_at(rules.now) {
@@ -93,7 +95,7 @@ fn later_windows<'a>(rules: &Rules<'a>) -> impl Iterator<Item = Occurrence> + 'a
     schedule.open_from(from)
 }
 
-/// Returns the number of rotations that this method can start in `open` time, in the worst case.
+/// Returns how many rotations this method can start within `open` of window time, in the worst case.
 fn starts_in(rules: &Rules<'_>, derivation: &Derivation, way: ReplacementMethod, open: TimeDelta) -> usize {
     usize::try_from(derivation.throughput(rules.settings, way).starts_in(open, Case::Worst)).unwrap_or_default()
 }

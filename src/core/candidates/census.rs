@@ -1,4 +1,4 @@
-//! Classifies and counts the NodeClaims of one NodePool, and sorts its candidates.
+//! Takes the census of a NodePool: counts its NodeClaims by state, and lists those that can be rotated now.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use crate::api::{
 
 const WEEK: TimeDelta = TimeDelta::days(7);
 
-/// The Nodes and rotations in flight that are needed to classify a NodePool's NodeClaims.
+/// What a census needs besides the NodeClaims: the NodePool's Nodes, and its replacements in flight.
 #[derive(Clone, Copy)]
 pub struct Around<'a> {
     /// The metadata of the NodePool's Nodes, if it was read. It is used only if a NodeClaim is due.
@@ -27,13 +27,13 @@ pub struct Around<'a> {
 }
 
 impl Around<'_> {
-    /// Returns whether the NodeClaim has a rotation by placeholder in flight.
+    /// Whether this NodeClaim is being rotated with a placeholder.
     fn is_anchored(&self, claim: &str) -> bool {
         self.anchors.iter().any(|anchor| anchor.claim == claim)
     }
 }
 
-/// The NodeClaims of one NodePool, classified and counted.
+/// The NodeClaims of one NodePool, counted by state, with the candidates for rotation.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Census {
     pub claims: usize,
@@ -42,31 +42,31 @@ pub struct Census {
     pub candidates: Vec<Candidate>,
     /// The names of the NodeClaims whose lifetime is no longer than their lead time, except those being deleted.
     pub short_lead: BTreeSet<String>,
-    /// The names of the NodeClaims that are due, even if they are blocked.
+    /// The names of the due NodeClaims, even if they are blocked.
     pub triggered: BTreeSet<String>,
-    /// The number of those that can still be rotated: not being deleted, `expired` or disrupted by Karpenter.
+    /// The number of due NodeClaims, except those in the buckets `Deleting`, `Terminal` and `Disrupting`.
     pub due: usize,
-    /// The number of due NodeClaims that are not being deleted, by reason.
+    /// The number of due NodeClaims for each reason, except those being deleted.
     pub reasons: BTreeMap<Due, usize>,
-    /// The reason why each NodeClaim with a rotation by placeholder is due, by name.
+    /// Why each NodeClaim with a rotation by placeholder is due, by name.
     pub anchored: BTreeMap<String, Due>,
-    /// The names of the due NodeClaims whose Node has a user's `do-not-disrupt`.
+    /// The names of the due NodeClaims whose Nodes a user has protected with `do-not-disrupt`.
     pub opted_out: BTreeSet<String>,
-    /// The times at which the NodeClaims that are eligible or in backoff became due, sorted. They tell whether a window
-    /// was missed.
+    /// The sorted times at which the NodeClaims that are eligible or in backoff became due. They decide whether a
+    /// window was missed.
     pub outstanding: Vec<Time>,
-    /// The earliest expiration of a NodeClaim that isn't being deleted.
+    /// The earliest deadline of a NodeClaim that isn't being deleted.
     pub next_deadline: Option<Time>,
-    /// The next moment at which time alone changes a claim's bucket.
+    /// The next time at which a NodeClaim becomes due or leaves its backoff.
     pub next_change: Option<Time>,
-    /// The highest number of failed attempts of any NodeClaim.
+    /// The highest retry count of any NodeClaim.
     pub retry_count: u32,
     /// The creation time of the oldest NodeClaim, even if it is draining.
     pub oldest: Option<Time>,
 }
 
 impl Census {
-    /// Returns whether a NodeClaim is due, is not draining yet, and is not opted out.
+    /// Whether the NodeClaim is due, isn't draining yet, and is not protected by `do-not-disrupt`.
     pub fn is_waiting(&self, claim: &NodeClaim) -> bool {
         let name = &claim.metadata.name;
         self.triggered.contains(name) && !self.opted_out.contains(name) && !claim.metadata.is_deleting()
@@ -74,7 +74,7 @@ impl Census {
 }
 
 impl Rules<'_> {
-    /// Classifies and counts a NodePool's NodeClaims, and lists the eligible ones by urgency.
+    /// Counts the NodePool's NodeClaims by state, and lists those that can be rotated now, most urgent first.
     pub fn census(&self, claims: &[&NodeClaim], mut around: Around<'_>) -> Census {
         let lives = self.lives(claims);
         if !lives.iter().any(Life::is_due) {
@@ -90,8 +90,10 @@ impl Rules<'_> {
         census
     }
 
-    /// Limits the candidates to this window's portion, before a blackout that nodes can't outlive. Otherwise all nodes
-    /// would be created in the last windows, and would expire in a single night of the blackout.
+    /// Postpones candidates before a blackout that is longer than a node's lifetime, so that each window replaces an
+    /// equal part of the NodePool. Returns `None` if no such blackout is near, or no window is open.
+    ///
+    /// Otherwise all nodes would be created in the last windows, and expire in the same night of the blackout.
     fn spread(&self, census: &mut Census, claims: &[&NodeClaim]) -> Option<()> {
         if self.schedule.blackouts.is_empty() || self.schedule.always_open || census.candidates.is_empty() {
             return None;
@@ -100,7 +102,8 @@ impl Rules<'_> {
         let life = longest.expire_after? - longest.t_rot;
         let gap = self.schedule.outlasting_gap(self.now, life)?;
         let window = self.schedule.open_at(self.now).filter(|_| gap.from < later(self.now, life))?;
-        // The windows of a week stand for those of a life: the schedule reaches back no further.
+        // The number of windows in a node's lifetime is extrapolated from one week: the schedule reaches back no
+        // further.
         let in_week = self.schedule.chances(later(gap.from, -WEEK), gap.from, self.cadence)?.max(1);
         let windows = (in_week * life.num_seconds() / WEEK.num_seconds()).max(1);
         let share = claims.len().div_ceil(usize::try_from(windows).unwrap_or(usize::MAX));
@@ -124,12 +127,12 @@ impl Rules<'_> {
         Some(())
     }
 
-    /// Returns whether replacing the candidate now avoids one expiration before `until`, and few windows are left to do
-    /// so.
+    /// Whether replacing this node now saves one expiration before `until`, and at most `minRotationChances` windows
+    /// are left to do so.
     fn avoids_an_expiration(&self, candidate: &Candidate, t_rot: TimeDelta, until: Time) -> bool {
         let Some(deadline) = candidate.deadline else { return false };
         let chances = self.schedule.chances(self.now, later(deadline, -t_rot), self.cadence);
-        // Without noderotation a node of this life ends every so many seconds, until then.
+        // Without rotations, this node and its successors expire at this interval.
         let life = (deadline - candidate.created).num_seconds().max(1);
         chances.is_none_or(|chances| chances <= self.settings.min_rotation_chances)
             && (deadline - self.now).num_seconds() <= (until - self.now).num_seconds() % life
@@ -162,7 +165,7 @@ impl Rules<'_> {
         census.next_deadline = soonest(census.next_deadline, life.deadline);
         census.short_lead.extend(life.is_short_lead.then(|| name.clone()));
         let change = match bucket {
-            // A claim is triggered past that instant, not at it.
+            // A NodeClaim is due after that instant, not at it.
             Bucket::NotTriggered => trigger.map(|at| later(at, TimeDelta::seconds(1))),
             Bucket::InBackoff => self.backoff_until(claim),
             _ => None,
@@ -176,7 +179,7 @@ impl Rules<'_> {
         }
     }
 
-    /// Returns the first [`Bucket`] that fits the NodeClaim.
+    /// Classifies a NodeClaim by its state, for example as in flight, not Ready or eligible for rotation.
     fn bucket(&self, claim: &NodeClaim, is_triggered: bool, around: Around<'_>) -> Bucket {
         let meta = &claim.metadata;
         let state = State::of(meta);
@@ -204,7 +207,7 @@ impl Rules<'_> {
             return Bucket::NotTriggered;
         }
         let in_backoff = state == State::Failed && self.backoff_until(claim).is_some();
-        // The sweep fails a claim that is `pending` or `draining` without the anchor.
+        // The sweep fails a NodeClaim that is `pending` or `draining` without an anchor on the NodePool.
         if in_backoff || matches!(state, State::Pending | State::Draining) {
             return Bucket::InBackoff;
         }
@@ -212,7 +215,7 @@ impl Rules<'_> {
     }
 }
 
-/// Returns whether a user, and not noderotation, has set `karpenter.sh/do-not-disrupt: "true"` on this Node.
+/// Whether a user, rather than noderotation, has set `do-not-disrupt` on this Node. The value must be exactly `true`.
 pub fn is_opted_out(node: &Node) -> bool {
     node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true") && node.metadata.annotation(keys::DO_NOT_DISRUPT_OWNED) != Some("true")
 }

@@ -1,4 +1,4 @@
-//! Determines why a NodeClaim is due, and from when. The census decides whether it can be replaced then.
+//! Computes why and from when each NodeClaim is due. The census decides whether it can be replaced then.
 
 use chrono::TimeDelta;
 
@@ -14,58 +14,61 @@ use crate::{
     schedule::derive::Derivation,
 };
 
-/// Returns the time from which a reason applies, or `None` for never.
+/// A function that returns the time from which a reason makes a NodeClaim due, or `None` if it never does.
 type Since = fn(&Rules<'_>, &Life<'_>) -> Option<Time>;
 
-/// A claim is due for the first reason that holds.
+/// The reasons for being due, in order of precedence.
 const REASONS: [(Due, Since); 5] = [
-    // First, because such a claim goes before all others, whatever its age.
+    // This is first, because a requested NodeClaim is replaced before all others, whatever its age.
     (Due::Asked, |_, life| requested_at(life.claim)),
     (Due::Restart, |rules, life| rules.restart.filter(|at| life.claim.metadata.creation_timestamp < Some(*at))),
     (Due::Age, |_, life| soonest(life.old_at(), life.turn_by_age)),
-    // A blackout only brings forward what age would do.
+    // A blackout only brings a replacement for age forward.
     (Due::Blackout, before_blackout),
-    // Last, because with `driftInWindows` only the other reasons let this program start.
+    // This is last, because with `driftInWindows` a pass starts rotations only for the other reasons.
     (Due::Drift, |rules, life| rules.settings.holds_drift().then(|| life.claim.drifted_at())?),
 ];
 
-/// The time and reason for which a NodeClaim becomes due.
+/// When and why a NodeClaim becomes due.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Trigger {
-    /// The earliest time of any reason.
+    /// The earliest time at which any reason applies.
     pub at: Time,
-    /// The first reason that holds now, else the one that will hold first.
+    /// The first reason that applies now, or else the one that will apply soonest.
     pub due: Due,
+    /// Whether the NodeClaim is already due.
     pub is_past: bool,
 }
 
 impl Trigger {
-    /// Combines two triggers. The result has the earlier time, and keeps this reason if it already applies or is
-    /// earlier.
+    /// Merges two triggers into one with the earlier time. It keeps this trigger's reason, unless that doesn't apply
+    /// yet and `next` is earlier.
     fn or(self, next: Self) -> Self {
         if self.is_past || self.at <= next.at { Self { at: self.at.min(next.at), ..self } } else { next }
     }
 }
 
-/// The limit before which a NodeClaim must be replaced. Both make it due by the same rules.
+/// The limit before which a NodeClaim must be replaced. The same rules apply to both.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
     Expiry,
     MaxAge,
 }
 
-/// A NodeClaim with the times at which it becomes due and expires. `None` means never.
+/// A NodeClaim with its deadline, and the times that decide when it is due. `None` means never.
 pub(super) struct Life<'c> {
     pub claim: &'c NodeClaim,
     pub deadline: Option<Time>,
+    /// Whether its lifetime is no longer than its lead time.
     pub is_short_lead: bool,
     pub trigger: Option<Trigger>,
     age_threshold: Option<TimeDelta>,
     cautious_age: Option<TimeDelta>,
+    /// The maximum length of its rotation.
     t_rot: TimeDelta,
-    /// The time at which it must start so that later NodeClaims also fit into the windows before a blackout.
+    /// When its rotation must start so that the NodeClaims queued behind it are also in time, despite a blackout.
     turn: Option<Time>,
-    /// The time at which it must start so that many NodeClaims of the same age all fit into their windows.
+    /// When its rotation must start so that many NodeClaims of the same age all get their windows.
     turn_by_age: Option<Time>,
 }
 
@@ -74,12 +77,13 @@ impl Life<'_> {
         self.trigger.is_some_and(|trigger| trigger.is_past)
     }
 
-    /// Returns the NodeClaim as a candidate, if it has a Node and ever becomes due.
+    /// Returns the NodeClaim as a rotation candidate, or `None` if it has no Node or never becomes due.
     pub fn candidate(&self, now: Time) -> Option<Candidate> {
         self.claim.node().and(self.upcoming(now))
     }
 
-    /// Returns the NodeClaim as a candidate if it ever becomes due, even if it has no Node yet.
+    /// Returns the NodeClaim as a current or future rotation candidate, or `None` if it never becomes due. It needs no
+    /// Node yet, because a launching NodeClaim will have one by then.
     fn upcoming(&self, now: Time) -> Option<Candidate> {
         let Trigger { at, due, .. } = self.trigger?;
         Some(Candidate {
@@ -92,29 +96,30 @@ impl Life<'_> {
         })
     }
 
-    /// Returns the time at which the NodeClaim reaches its age threshold.
+    /// Returns when the NodeClaim reaches its age threshold.
     fn old_at(&self) -> Option<Time> {
         Some(later(self.claim.metadata.creation_timestamp?, self.age_threshold?))
     }
 
-    /// Returns the latest start of a rotation that still finishes before the deadline.
+    /// Returns the latest time at which a rotation can start and still finish before the deadline.
     fn latest_start(&self) -> Option<Time> {
         Some(later(self.deadline?, -self.t_rot))
     }
 }
 
 impl Rules<'_> {
-    /// Returns a candidate for each NodeClaim that is due now or will be later.
+    /// Returns a candidate for each of a NodePool's NodeClaims that is due now or will be later.
     pub fn upcoming(&self, claims: &[&NodeClaim]) -> Vec<Candidate> {
         self.lives(claims).iter().filter_map(|life| life.upcoming(self.now)).collect()
     }
 
-    /// Returns whether a user has requested this NodeClaim's rotation, for now or an earlier time.
+    /// Whether a user has requested this NodeClaim's replacement, for a time that is not in the future.
     pub fn is_asked_for(&self, claim: &NodeClaim) -> bool {
         requested_at(claim).is_some_and(|from| from <= self.now)
     }
 
-    /// Computes when each NodeClaim becomes due, by expiration or `maxAge`. The result has the order of `claims`.
+    /// Computes the deadline of each of a NodePool's NodeClaims, and when and why it is due, considering both
+    /// expiration and `maxAge`. The order is kept.
     pub(super) fn lives<'c>(&self, claims: &[&'c NodeClaim]) -> Vec<Life<'c>> {
         let mut lives = self.lives_until(claims, End::Expiry);
         if self.settings.max_age.is_some() {
@@ -125,7 +130,7 @@ impl Rules<'_> {
         lives
     }
 
-    /// Returns the NodeClaim's derivation, with `maxAge` in place of `expireAfter` if `end` says so.
+    /// Returns the NodeClaim's derived timing values, with `expireAfter` or `maxAge` as its lifetime, as `end` selects.
     fn derivation_until(&self, claim: &NodeClaim, end: End) -> Derivation {
         let derivation = self.derivation(claim);
         match end {
@@ -134,17 +139,17 @@ impl Rules<'_> {
         }
     }
 
-    /// Computes when each NodeClaim becomes due with respect to one limit, expiration or `maxAge`.
+    /// Computes the deadline of each NodeClaim, and when and why it is due, for one limit: expiration or `maxAge`.
     fn lives_until<'c>(&self, claims: &[&'c NodeClaim], end: End) -> Vec<Life<'c>> {
         let is_same = |one: &NodeClaimSpec, other: &NodeClaimSpec| {
             one.expire_after == other.expire_after && one.termination_grace_period == other.termination_grace_period
         };
         let mut lives = Vec::with_capacity(claims.len());
-        // Most claims have the same lifetime.
+        // Most NodeClaims have the same lifetime, so they share one derivation.
         for alike in claims.chunk_by(|one, other| is_same(&one.spec, &other.spec)) {
             let derivation @ Derivation { expire_after, age_threshold, cautious_age, t_rot, .. } = self.derivation_until(alike[0], end);
             let is_short_lead = derivation.is_short_lead();
-            // No window replaces its own new nodes.
+            // A window must not replace the nodes that it has just launched.
             let cautious_age = cautious_age.zip(expire_after).map(|(age, life)| age.max(self.schedule.youngest_due(life) * 2));
             lives.extend(alike.iter().map(|claim| {
                 let at = |age: Option<TimeDelta>| Some(later(claim.metadata.creation_timestamp?, age?));
@@ -169,24 +174,27 @@ impl Rules<'_> {
         lives
     }
 
-    /// Evaluates all [`REASONS`] for a NodeClaim, and returns when and why it is due.
+    /// Returns when and why the NodeClaim becomes due, or `None` if it never does.
     fn trigger(&self, life: &Life<'_>) -> Option<Trigger> {
         let triggers = REASONS.iter().filter_map(|(due, since)| {
             let at = since(self, life)?;
-            // An age counts past its instant, an event at it.
+            // A time that follows from age applies after its instant. A request or drift applies at it.
             Some(Trigger { at, due: *due, is_past: at < self.now || (at == self.now && !matches!(due, Due::Age | Due::Blackout)) })
         });
         triggers.reduce(Trigger::or)
     }
 
-    /// Assigns each NodeClaim a start time (`turn`) if a blackout lies ahead. All NodeClaims that would expire during
-    /// it need the windows before it, so the times are counted back from the one with the last deadline.
+    /// Sets each NodeClaim's `turn`, the time at which it must start if a blackout is ahead. Returns `None` if no turns
+    /// are assigned.
+    ///
+    /// All nodes that would expire in the blackout need the windows before it, one rotation after another. So start
+    /// times are counted back from the NodeClaim with the last deadline.
     fn assign_blackout_turns(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
         let blackout = self.schedule.blackouts.ahead(self.now).next()?;
         let queue = by_latest_start(lives);
         let (last, youngest) = queue.last().filter(|(latest, _)| blackout.start < *latest)?;
         let derivation = self.derivation_until(youngest.claim, end).in_pool(self.settings, self.schedule, self.pool, queue.len());
-        // No turn saves a node from a blackout that is longer than its life.
+        // An earlier start can't save a node from a blackout that is longer than its lifetime.
         if self.schedule.outlasting_gap(self.now, derivation.expire_after? - derivation.t_rot).is_some_and(|gap| gap.from < *last) {
             return None;
         }
@@ -198,11 +206,12 @@ impl Rules<'_> {
         Some(())
     }
 
-    /// Assigns each NodeClaim a start time (`turn_by_age`), so that the last of many with the same age still gets all
-    /// its windows.
+    /// Sets each NodeClaim's `turn_by_age`, a start time early enough that the last of many nodes of the same age still
+    /// gets all its windows. Returns `None` if no turns are assigned.
     ///
-    /// This applies in three cases: if drift is limited to the windows, because a new AMI gives all nodes the same age;
-    /// under uneven windows, where a long wait follows the last one; and for `maxAge`, which no expiration enforces.
+    /// This is needed if drift is restricted to windows, because a new AMI gives all nodes the same age. It is also
+    /// needed for uneven windows, where a long wait follows the last one, and for `maxAge`, because a late node doesn't
+    /// expire then.
     fn assign_age_turns(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
         let Self { settings, schedule, cadence, .. } = *self;
         let is_uneven = schedule.rhythm.is_uneven();
@@ -220,7 +229,7 @@ impl Rules<'_> {
         for (latest, life) in queue.into_iter().rev() {
             with_spare = schedule.open_time_before(with_spare.min(schedule.windows_before(latest, spare, cadence)), pace);
             life.turn_by_age = self.not_too_young(life, with_spare, life.age_threshold);
-            // A younger node goes only if it would otherwise be too late.
+            // A younger node is replaced only if it would otherwise be too late.
             if is_uneven {
                 without_spare = schedule.open_time_before(without_spare.min(latest), pace);
                 life.turn_by_age = soonest(life.turn_by_age, self.not_too_young(life, without_spare, life.cautious_age));
@@ -229,14 +238,16 @@ impl Rules<'_> {
         Some(())
     }
 
-    /// Delays `turn` until the NodeClaim has the lowest age at which it may be replaced early.
+    /// Returns the start time `turn`, postponed if necessary until the node has the minimum age for a rotation. Returns
+    /// `None` if there is no age threshold.
     fn not_too_young(&self, life: &Life<'_>, turn: Time, age_threshold: Option<TimeDelta>) -> Option<Time> {
         let youngest = self.schedule.earliest_turn(age_threshold?, self.settings.max_age);
         Some(turn.max(later(life.claim.metadata.creation_timestamp?, youngest)))
     }
 }
 
-/// Returns the NodeClaims that have a deadline and aren't being deleted, each with its latest start, earliest first.
+/// Returns the NodeClaims that have a deadline and aren't being deleted, each with the latest time at which its
+/// rotation can start, sorted by that time.
 fn by_latest_start<'l, 'c>(lives: &'l mut [Life<'c>]) -> Vec<(Time, &'l mut Life<'c>)> {
     let staying = lives.iter_mut().filter(|life| !life.claim.metadata.is_deleting());
     let mut queue: Vec<_> = staying.filter_map(|life| Some((life.latest_start()?, life))).collect();
@@ -244,15 +255,16 @@ fn by_latest_start<'l, 'c>(lives: &'l mut [Life<'c>]) -> Vec<(Time, &'l mut Life
     queue
 }
 
-/// Returns the time from which a user has requested this NodeClaim's rotation.
+/// Returns the time from which a user has requested this NodeClaim's replacement, if any.
 fn requested_at(claim: &NodeClaim) -> Option<Time> {
     claim.metadata.stamp(keys::ROTATE_REQUESTED).time()
 }
 
-/// Returns the time from which a blackout makes the NodeClaim due: when only `minRotationChances` windows are left, or
-/// at its turn if that is earlier.
+/// Returns when a blackout makes the NodeClaim due: once at most `minRotationChances` windows are left for it, or at
+/// its `turn` if that is earlier. Returns `None` if no blackout affects it.
 ///
-/// It is never due before its replacement would gain a window. Otherwise new nodes would be replaced again and again.
+/// It is not due until its replacement would live to a window that the NodeClaim itself doesn't reach. Otherwise new
+/// nodes would be replaced again and again.
 fn before_blackout(rules: &Rules<'_>, life: &Life<'_>) -> Option<Time> {
     let Rules { settings, schedule, cadence, now, .. } = rules;
     if schedule.blackouts.is_empty() {

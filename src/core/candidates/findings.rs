@@ -1,4 +1,4 @@
-//! Assembles all findings for a policy and a NodePool, for passes, `check` and `simulate`.
+//! Collects all findings about a policy and a NodePool, for passes, `check` and `simulate`.
 
 use super::{Census, Rules};
 use crate::{
@@ -13,11 +13,11 @@ use crate::{
     },
 };
 
-/// The nodes of a NodePool: either only their number, or their NodeClaims.
+/// What is known about the nodes of a NodePool: only their number, or the NodeClaims.
 #[derive(Clone, Copy)]
 pub enum Population<'a> {
     Count(usize),
-    /// `size` counts a node and its replacement as one.
+    /// The actual NodeClaims. `size` counts a node and its replacement as one.
     Claims {
         claims: &'a [&'a NodeClaim],
         census: &'a Census,
@@ -26,16 +26,16 @@ pub enum Population<'a> {
 }
 
 impl Rules<'_> {
-    /// Returns all findings for the policy and this NodePool. `derivation` is that of the NodePool's template, and
-    /// `pools` are all NodePools of the cluster.
+    /// Returns all findings (configuration errors, warnings and notes) about this policy and NodePool. `derivation` is
+    /// computed from the NodePool's template, and `pools` are all NodePools.
     pub fn findings(&self, policy: &Policy, derivation: &Derivation, population: Population<'_>, pools: &[&NodePool]) -> Vec<Finding> {
         let Self { pool, settings, schedule, now, cadence, .. } = *self;
         let (nodes, staying) = match population {
             Population::Count(nodes) => (nodes, nodes),
             Population::Claims { census, size, .. } => {
-                // Counting many parallel replacements as nodes would cause findings that vanish when they finish.
+                // Concurrent replacements would otherwise cause findings that disappear when they finish.
                 let nodes = if settings.uses_drift() || settings.allows_several() { size } else { census.claims };
-                // A replacement is Ready before the old node goes.
+                // A replacement node is Ready before the old node is deleted.
                 (nodes, size.saturating_sub(Anchor::all(&pool.metadata).len()))
             }
         };
@@ -57,7 +57,7 @@ impl Rules<'_> {
         found
     }
 
-    /// Returns `BlackoutCutsChances` if a blackout outlasts all nodes, or leaves some NodeClaims too few windows.
+    /// Returns a finding if a blackout is longer than a node's lifetime, or leaves NodeClaims too few windows.
     fn blackouts(&self, derivation: &Derivation, claims: &[&NodeClaim]) -> Option<Finding> {
         let Self { pool, settings, schedule, now, cadence, .. } = *self;
         if schedule.blackouts.is_empty() || claims.is_empty() {

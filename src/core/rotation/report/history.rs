@@ -101,8 +101,8 @@ pub fn count_held(context: &PoolContext<'_>, history: &History) -> usize {
     history.held.len() + protected.filter(|name| !history.held.contains(*name)).count()
 }
 
-/// Moves the outcomes to the windows that have closed, and returns the last of these. A window waits for the
-/// rotations that it has begun.
+/// Adds each newly closed window to the history with its outcomes, and returns the last one added. A window is not
+/// added while its rotations may still finish.
 fn close_windows(context: &PoolContext<'_>, state: &PoolState, history: &mut History) -> Option<Occurrence> {
     let is_rotating = !context.anchors.is_empty() || context.marks.in_flight() > 0;
     let mut last = None;
@@ -139,6 +139,7 @@ fn closed_since(context: &PoolContext<'_>, since: Time) -> Vec<Occurrence> {
     days
 }
 
+/// Removes all but the last `KEPT` entries.
 fn keep_last<T>(entries: &mut Vec<T>) {
     entries.drain(..entries.len().saturating_sub(KEPT));
 }
@@ -151,6 +152,7 @@ fn write(context: &PoolContext<'_>, history: &History, expired: u32, forced: u32
     Some(context.dispensable(Effect::Pool(context.name().into(), write)).gone_is_fine())
 }
 
+/// Builds the Event which reports that the history annotation can't be parsed and is reset.
 fn unreadable_event(context: &PoolContext<'_>) -> Notice {
     let message = format!("{}: {} can't be parsed, so the history is reset", context.name(), keys::HISTORY);
     context.notice(Reason::StateUnreadable, message).on(format!("{}/{}", context.name(), keys::HISTORY))

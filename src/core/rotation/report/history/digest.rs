@@ -15,6 +15,7 @@ use crate::{
     view::View,
 };
 
+/// The summary of one closed window across all NodePools of a policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Digest {
     pub policy: String,
@@ -29,7 +30,7 @@ pub struct Digest {
     pub not_back: BTreeSet<String>,
 }
 
-/// The histories in which this pass has closed a window, by pool, each with the last such window.
+/// The last window that this pass has closed in each NodePool, with the updated history, by NodePool name.
 pub type Closed = BTreeMap<String, (Occurrence, History)>;
 
 /// Returns a summary for each policy whose window this pass has completed. `outages` are

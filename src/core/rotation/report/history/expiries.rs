@@ -27,14 +27,18 @@ const AHEAD: TimeDelta = TimeDelta::days(2);
 const BYTES: usize = 12 * 1024;
 /// The size of an entry without its name.
 const ENTRY: usize = r#""":"2030-01-01T00:00:00Z","#.len();
-/// A NodeClaim may outlive its deadline by a moment, and the outcome of its rotation takes a pass.
+/// How many passes after its deadline a NodeClaim can still be recorded. It may outlive its deadline by a moment, and
+/// the outcome of its rotation takes a pass.
 const PASSES_LATE: i32 = 2;
 
+/// What has happened to a NodeClaim whose deadline was recorded.
 enum DeadlineOutcome {
-    /// A later pass will know.
+    /// The outcome is not known yet.
     Open,
     Expired,
+    /// It disappeared while no pass ran, and its deadline is over.
     Unseen,
+    /// It was removed for a reason other than expiration.
     WentEarlier,
 }
 
@@ -74,7 +78,7 @@ fn deadline_outcome(context: &PoolContext<'_>, name: &str, deadline: Time, last_
     if context.now < deadline {
         return DeadlineOutcome::WentEarlier;
     }
-    // If it was a success, the write that counts it removes the name.
+    // If the rotation succeeded, the write that counts it removes the name.
     if context.is_in_flight(name) {
         return DeadlineOutcome::Open;
     }
@@ -82,7 +86,7 @@ fn deadline_outcome(context: &PoolContext<'_>, name: &str, deadline: Time, last_
     match last_look {
         None => DeadlineOutcome::Unseen,
         Some(last) if last <= just_after => DeadlineOutcome::Expired,
-        // The last pass would have judged it, so the record is an old one, as from a backup.
+        // The previous pass would have handled it, so the record is outdated, for example restored from a backup.
         Some(_) => DeadlineOutcome::WentEarlier,
     }
 }

@@ -12,7 +12,7 @@ use crate::{
     rotation::context::PoolContext,
 };
 
-/// Whether a rollout has yet to replace this NodeClaim.
+/// Whether this restart or drift rollout has yet to replace the NodeClaim.
 pub fn is_left(rollout: &Rollout, claim: &NodeClaim) -> bool {
     match rollout.kind {
         RolloutKind::Restart => claim.metadata.creation_timestamp < Some(rollout.since),
@@ -49,6 +49,6 @@ pub(super) fn follow(context: &PoolContext<'_>, history: &mut History) {
             rollout.left = left;
         }
     }
-    // The oldest entries are dropped, and those must not be the ones that go on.
+    // Unfinished rollouts are sorted last, because the first entries are dropped.
     history.rollouts.sort_by_key(|rollout| (rollout.ended_at.is_none(), rollout.ended_at));
 }

@@ -26,7 +26,7 @@ pub struct Records {
     pub pools: BTreeMap<String, OfPool>,
     /// The baselines of all drains that have begun, sorted by workload, each with the name of its NodePool.
     pub(super) baselines: Vec<(Arc<str>, Baseline)>,
-    /// See [`Moved::in_doubt`].
+    /// The workloads that were healthy before a drain, and have not been confirmed healthy since.
     pub(super) in_doubt: BTreeSet<Workload>,
     /// The Pod counts and recovery times from [`Moved::earlier`], by workload.
     pub(super) earlier: BTreeMap<Workload, Vec<(usize, Time)>>,
@@ -99,6 +99,7 @@ impl OfPool {
         self.anchors.iter().any(|anchor| anchor.claim == claim)
     }
 
+    /// Parses the rotation state from a NodePool's annotations.
     fn read(pool: &Meta) -> Self {
         Self {
             anchors: Anchor::all(pool),
@@ -110,7 +111,7 @@ impl OfPool {
 }
 
 impl Baseline {
-    /// Returns one baseline for each workload of this drain.
+    /// Returns one baseline (the Ready Pod count before the drain) for each workload of this drain.
     pub fn all_of<'a>(claim: &str, drained: &'a Drained) -> impl Iterator<Item = Self> + use<'a> {
         let claim = Arc::from(claim);
         drained.workloads.iter().map(move |(workload, ready)| Self {

@@ -16,7 +16,7 @@ fn delay(context: &PoolContext<'_>, workload: &Workload) -> Result<TimeDelta, Mi
     Ok(TimeDelta::seconds(context.view.min_ready(workload)?.into()).min(context.settings().settle_timeout))
 }
 
-/// Returns a hold for the Node `own` while another Pod of this workload is being moved, or has not been Ready for
+/// Returns a hold for the Node named `own` while another Pod of this workload is being moved, or has not been Ready for
 /// `minReadySeconds` since its move.
 pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result<Option<Blocker>, Missing> {
     let delay = delay(context, workload)?;
@@ -54,7 +54,8 @@ pub fn holds_by_node<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a str, Bloc
     Ok(Missing::all(holds)?.into_iter().flatten().collect())
 }
 
-/// Whether this drain is neither stuck nor has overdue workloads. Other rules handle those cases.
+/// Whether the drain of this baseline is proceeding normally: it isn't stuck, and no workload is overdue to recover.
+/// Other rules handle those cases.
 fn is_on_time(context: &PoolContext<'_>, baseline: &Baseline) -> bool {
     let deleted = context.view.claims.get(&*baseline.claim).and_then(|claim| claim.metadata.deletion_timestamp);
     !baseline.is_overdue && !drain::is_hanging(context, deleted)

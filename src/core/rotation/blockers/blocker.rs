@@ -69,7 +69,8 @@ impl Blocker {
         !self.code.overridden_by().contains(&Urgency::Requested)
     }
 
-    /// Whether the blocker has no known end time, and doesn't end with a rotation in flight.
+    /// Whether it is unknown when the blocker ends: it has no end time, and doesn't end when a rotation in flight
+    /// progresses.
     pub fn is_open_ended(&self) -> bool {
         self.until.is_none() && self.code.row().ends != Ends::Soon
     }
@@ -118,7 +119,8 @@ impl Blockers {
         self.stopping(Act::Start).filter(|blocker| blocker.closes_pool())
     }
 
-    /// Returns the blocker for which waiting marks are removed, preferring one that rules out marks altogether.
+    /// Returns the blocker that requires removing the marks that Karpenter hasn't acted on, preferring one that rules
+    /// out marks altogether.
     pub fn against_marks(&self) -> Option<&Blocker> {
         self.stopping(Act::KeepMark).min_by_key(|blocker| !blocker.stops(Act::GoByMarks))
     }

@@ -12,13 +12,14 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the gate of a halted NodePool.
+/// Returns the gate that blocks a NodePool if its new nodes were found unhealthy, and otherwise `None`.
 pub fn halt_gate(recovery: &Recovery) -> Option<Blocker> {
     let Verdict::Halted(halt) = &recovery.canary.verdict else { return None };
     Some(Blocker::new(BlockerCode::NewNodesBad, &halt.why))
 }
 
-/// Returns the reason why this rotation in flight can't drain yet, although the NodePool has no gate against it.
+/// Returns a blocker if this rotation must not drain yet, because another node is the canary or the rotation began
+/// before the NodePool halted.
 pub fn against_drain(context: &PoolContext<'_>, recovery: &Recovery, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let started = claim.metadata.stamp(keys::STARTED_AT).time();
     let is_own_run = recovery.canary.run.as_ref().is_some_and(|run| run.claim == claim.metadata.name);
@@ -32,7 +33,7 @@ pub fn against_drain(context: &PoolContext<'_>, recovery: &Recovery, claim: &Nod
     }
 }
 
-/// Whether the result of a canary is still to come. Drains whose workloads are recovering count, too.
+/// Whether a canary is in progress, or the workloads of a finished drain are still recovering.
 pub fn is_running(recovery: &Recovery) -> bool {
     recovery.canary.run.is_some() || recovery.settling > 0
 }

@@ -28,8 +28,8 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &str) -> Result<O
         .map(|daemon_set| Blocker::new(BlockerCode::DaemonSetNotReady, message(daemon_set))))
 }
 
-/// Returns the urgency that overrides the wait for DaemonSets on the Node `new`, in an attempt that began at `started`.
-/// A slow DaemonSet first gets as much time as the attempt can spare.
+/// Returns the urgency that lets the drain begin without waiting for DaemonSets on the Node `new`, or `None` if it must
+/// wait. A slow DaemonSet first gets as much time as the attempt, which began at `started`, can spare.
 pub fn override_reason(
     context: &PoolContext<'_>,
     verdict: &Verdict,

@@ -24,7 +24,7 @@ use crate::{
 /// The maximum number of NodeClaims that a gate lists.
 const NAMED: usize = 5;
 
-/// Returns all such gates that currently block the NodePool, not just the first.
+/// Returns all gates (blockers of the whole NodePool) that currently follow from the NodePool, its policy and the time.
 pub fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> Vec<Blocker> {
     let mut gates = Vec::new();
     if !context.tied.is_empty() {
@@ -108,8 +108,9 @@ fn timed_gates(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) 
     gates
 }
 
-/// Returns the gate for a drain that has lost its anchor, because the NodePool lost its policy or a user removed the
-/// anchor. A drain can't be undone, so nothing starts next to it. Once it is stuck, it occupies only one slot.
+/// Returns a gate if a node is still draining from a rotation that the NodePool's annotations no longer record, because
+/// it lost its policy or a user removed them. A drain can't be undone, so nothing starts next to it. Once it is stuck,
+/// it occupies only one slot.
 fn orphaned_drain(context: &PoolContext<'_>) -> Option<Blocker> {
     if !context.anchors.is_empty() && !context.has_several() {
         return None;
@@ -132,7 +133,7 @@ fn stuck_drains(context: &PoolContext<'_>) -> Option<Blocker> {
     Some(Blocker::new(BlockerCode::StuckDrains, detail))
 }
 
-/// Returns the failure pause after an abort or a failure that is not yet recorded on the NodePool.
+/// Returns a `FailurePause` gate after an abort or a failure that is not yet recorded on the NodePool.
 fn fresh_failure(context: &PoolContext<'_>, transitions: &[Transition]) -> Option<Blocker> {
     let detail = if context.marks.claims.keys().any(|name| context.is_aborted(name)) {
         "a user aborted the rotation"

@@ -17,7 +17,8 @@ use crate::{
 /// The maximum number of competing nodes whose Pods are read. The others are assumed to be replaceable.
 const MAX_NODES_CHECKED: usize = 100;
 
-/// Whether this node is at its last moment.
+/// Whether this node can't wait any longer: the remaining windows are only just enough to replace it and the competing
+/// nodes before they expire.
 pub fn has_come(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let Some(start) = context.rules().start_before_expiry(claim) else { return Ok(false) };
     Ok(Some(start) <= excess_nodes(context)?.until)
@@ -47,7 +48,7 @@ fn compute_excess(context: &PoolContext<'_>) -> Result<Excess, Missing> {
     Ok(excess(&queue))
 }
 
-/// Whether the node has a hold that even its last moment would not override.
+/// Whether the node has a hold that prevents its replacement even when it is about to expire.
 fn stays_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let of_pods = Missing::both(pods::unschedulable_pod_blocker(context, claim), pods::hold(context, claim, Drainer::Pass));
     let ((irreplaceable, hold), of_replicas) = Missing::both(of_pods, ready_replicas::holds(context, claim))?;

@@ -32,7 +32,7 @@ pub fn pools_without_launches(view: &View, now: Time) -> Option<usize> {
     Some(failures.filter(|at| last_launch < Some(*at)).count()).filter(|pools| *pools >= POOLS)
 }
 
-/// Returns the name of the first NodePool that has an unscheduled placeholder.
+/// Returns the name of the first NodePool whose placeholder Pod is not scheduled yet.
 pub fn pool_that_waits_for_a_node(view: &View) -> Option<&String> {
     let is_unbound = |claim: &str| placeholder_of(view, claim).is_some_and(|pod| node_of(pod).is_none());
     let waiting = view.pools.iter().find(|(_, pool)| Anchor::all(&pool.metadata).iter().any(|anchor| is_unbound(&anchor.claim)));

@@ -20,7 +20,8 @@ pub const PLACEHOLDER_FALLBACK_PERIOD: TimeDelta = TimeDelta::hours(1);
 /// The maximum number of nodes that one Event lists.
 const NAMED: usize = 5;
 
-/// Returns a blocker if Karpenter has ignored a mark within the last hour.
+/// Returns a blocker if Karpenter has failed to replace a marked node within the last hour. It should treat such a node
+/// as drifted.
 pub fn ignored(context: &PoolContext<'_>, marks: &Marks) -> Option<Blocker> {
     let recently = later(context.now, -PLACEHOLDER_FALLBACK_PERIOD)..=context.horizon();
     let is_ignored = marks.ignored_at.is_some_and(|at| recently.contains(&at));

@@ -21,7 +21,7 @@ use crate::{
     view::Missing,
 };
 
-/// The number of candidates whose facts are read in one round.
+/// The number of candidates whose Pods and PDBs are read in one round.
 pub const BATCH_SIZE: usize = 20;
 
 const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Services];
@@ -38,8 +38,8 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
     Ok(most_severe(context, claim, evaluated_holds(context, claim, Act::Start)?))
 }
 
-/// Returns the hold that forbids a retry or a drain now, ignoring those that are overridden if the drain would still
-/// finish. Every deletion of an old NodeClaim checks this.
+/// Returns the hold that forbids this retry or drain now, if any. An overridden hold is ignored if the drain would
+/// finish despite it. Every deletion of an old NodeClaim checks this.
 pub fn veto(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Option<Blocker>, Missing> {
     let mut holds = evaluated_holds(context, claim, act)?;
     holds.retain(|EvaluatedHold { hold, yields }| !(*yields && drain_ends(claim, hold)));
@@ -56,8 +56,8 @@ fn most_severe(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<Evaluate
     gravest.map(|evaluated| evaluated.hold)
 }
 
-/// Returns the hold for which a waiting mark must be removed. Later checks take precedence, because Karpenter doesn't
-/// know about their holds.
+/// Returns the hold that requires unmarking this node before Karpenter replaces it, if any. Later checks take
+/// precedence, because Karpenter doesn't know about their holds.
 pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let gives_way = |EvaluatedHold { hold, yields }: &EvaluatedHold| *yields && hold.code.override_effect() == Some(Then::GoesLast);
     Ok(evaluated_holds(context, claim, Act::KeepMark)?.into_iter().rfind(|evaluated| !gives_way(evaluated)).map(|evaluated| evaluated.hold))
@@ -124,8 +124,8 @@ pub fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) ->
     hold.code.row().shown == Shown::Quiet || pods::is_held_by_moved_pods(context, claim, hold)
 }
 
-/// Returns the blocker code whose overrides decide how long a start waits for this hold. For a brief hold this can be a
-/// stricter code than its own.
+/// Returns the blocker code whose overrides decide how long the node's rotation waits for this hold. For a brief hold
+/// this can be a stricter code than its own.
 pub fn code_for_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
     match context.settings().by {
         _ if !is_brief(context, claim, hold) => hold.code,

@@ -36,7 +36,7 @@ pub fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgenc
     })
 }
 
-/// Whether any node of the NodePool is at its last moment, and can therefore override safeguards.
+/// Whether any node of the NodePool would expire if it waited longer, and can therefore override safeguards.
 pub fn is_any_out_of_time(context: &PoolContext<'_>) -> Result<bool, Missing> {
     Ok(!is_in_one_off_window(context) && last_moment::excess_nodes(context)?.nodes > 0)
 }

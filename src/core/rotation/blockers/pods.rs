@@ -33,7 +33,8 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> R
     eviction_hold(context, claim, drainer).or_else(|missing| hold_for_unreadable_fact(context, claim, missing).map(Some))
 }
 
-/// Whether only a pass can drain the node: it is held for Karpenter, and has a Pod with `noderotation.io/move: drain`.
+/// Whether the node needs a Pod's `noderotation.io/move: drain` opt-in to be drained. Karpenter ignores that
+/// annotation, so only a pass can start the drain.
 pub fn needs_waiver(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
     Ok(pods.iter().any(eviction::has_opted_in) && hold(context, claim, Drainer::Karpenter)?.is_some())
@@ -54,8 +55,8 @@ pub fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -
     }))
 }
 
-/// Converts a fact that failed to load, or exceeds a size limit, into a hold. Returns `Err` if the fact can still be
-/// read.
+/// Converts cluster data that failed to load, or exceeds a size limit, into a hold for the node. Returns `Err` if the
+/// data can still be read.
 pub(super) fn hold_for_unreadable_fact(context: &PoolContext<'_>, claim: &NodeClaim, missing: Missing) -> Result<Blocker, Missing> {
     let (need, unread) = context.view.unread(missing)?;
     let code = match unread {
@@ -65,7 +66,8 @@ pub(super) fn hold_for_unreadable_fact(context: &PoolContext<'_>, claim: &NodeCl
     Ok(unchecked_node_hold(context, claim, code, &format!("{need}: {unread}")))
 }
 
-/// Returns the hold caused by the Pods that this drainer would have to evict, with a remedy.
+/// Returns a hold, with a remedy, if `do-not-disrupt`, a PDB or a local volume blocks the eviction of one of the node's
+/// Pods.
 fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
     let not_evicted = match drainer {
         Drainer::Karpenter => Vec::new(),

@@ -13,8 +13,8 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the state with the NodePool's blockers filled in. While any node is at its last moment, a `pauseWhile`
-/// result or a halt applies to each node individually instead of being a gate.
+/// Returns the state with the NodePool's blockers filled in. While any node is about to run out of window time, a
+/// `pauseWhile` result or a halt applies to each node individually instead of being a gate.
 pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState, Missing> {
     let mut all = Blockers::default();
     let mut paused = None;
@@ -73,7 +73,7 @@ fn waits_for_drift(context: &PoolContext<'_>) -> bool {
     context.settings().drift_in_windows && is_ours && context.drifted().any(|claim| !claim.is_leaving())
 }
 
-/// Returns the blocker that rules out marks, unless the policy has `surge.by: Karpenter`.
+/// Returns a blocker against marking nodes, unless the policy has `surge.by: Karpenter`.
 fn not_by_karpenter(context: &PoolContext<'_>) -> Option<Blocker> {
     let is_off = context.settings().by != ReplacementMethod::Karpenter;
     is_off.then(|| Blocker::new(BlockerCode::NotByKarpenter, "the NodePool has no policy with surge.by: Karpenter"))

@@ -54,6 +54,7 @@ struct DrainImpact<'a> {
     here: usize,
     /// The number of Ready Pods on other nodes that are not being replaced.
     left: usize,
+    /// The workload's missing Pods, by cause.
     gaps: Vec<MissingPods<'a>>,
 }
 
@@ -184,13 +185,13 @@ fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Wor
     sight
 }
 
-/// Whether a rotation moves the Pods of `node` before those of the node `own`.
+/// Whether a rotation moves the Pods of `node` before those of `own`, the Node that is being checked.
 pub fn is_being_rotated(context: &PoolContext<'_>, node: &str, own: &str) -> bool {
     departure_cause(context, node, own) == Some(MissingCause::OwnDrain)
 }
 
-/// Returns why the Pods on `node` count as missing for a drain of `own`, or `None` if they stay. If both nodes are only
-/// planned for replacement, the earlier one ignores the later one.
+/// Returns why the Pods on `node` count as missing when the Node `own` is drained, or `None` if they keep running. If
+/// both nodes are only planned for replacement, the earlier one ignores the later one.
 fn departure_cause(context: &PoolContext<'_>, node: &str, own: &str) -> Option<MissingCause> {
     let flight = |node: &str| context.records.nodes.get(node).copied().flatten();
     let Flight { stage, by } = flight(node)?;
@@ -203,6 +204,7 @@ fn departure_cause(context: &PoolContext<'_>, node: &str, own: &str) -> Option<M
 }
 
 impl ExamplePod<'_> {
+    /// Describes the Pod and why it counts as missing, for a message.
     fn describe(&self) -> String {
         match self {
             Self::Unready(pod) => pod.to_string(),

@@ -24,20 +24,22 @@ pub fn to_stored(context: &PoolContext<'_>, claim: &NodeClaim, blocker: &Blocker
     Some(Rejection { kind, why: Some(blocker.detail.clone()), remedy: blocker.remedy.clone() })
 }
 
-/// Returns the stored hold of a node, unless this decision does its own dry runs.
+/// Returns the hold for a rollout or an eviction whose dry run was rejected in an earlier pass. Returns `None` if the
+/// current run does its own dry runs.
 pub fn stored_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     stored(context, claim).filter(|blocker| blocker.code != BlockerCode::Refused)
 }
 
-/// Returns the stored rejection of a node's rotation, unless this decision does its own dry runs.
+/// Returns the blocker and Event for a rotation whose dry run was rejected in an earlier pass. Returns `None` if the
+/// current run does its own dry runs.
 pub fn stored_refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     let refusal = stored(context, claim).filter(|blocker| blocker.code == BlockerCode::Refused)?;
     let event = context.notice(Reason::SurgeRefused, refusal.detail.clone()).on(&claim.metadata.name);
     Some(refusal.with_event(event.explaining(BlockerCode::Refused)))
 }
 
-/// Returns the blocker for the rejection that an earlier pass stored for this node. Returns `None` if the node is in
-/// flight, or this decision does its own dry runs.
+/// Returns the blocker for the rejected dry run that an earlier pass stored for this node. Returns `None` if the node
+/// is in flight, or the current run does its own dry runs.
 fn stored(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     if context.config.rehearse || context.is_in_flight(&claim.metadata.name) {
         return None;

@@ -11,7 +11,8 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the placeholder for a start or a retry, or the blocker that explains why it would not get a node.
+/// Sizes the placeholder Pod for this node's rotation, or returns the blocker that explains why it would not get a
+/// replacement node.
 pub fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surge, Blocker>, Missing> {
     if let Some(blocker) = unschedulable_pod_blocker(context, claim)? {
         return Ok(Err(blocker));

@@ -59,24 +59,25 @@ pub enum Then {
     /// The node is replaced last, and with a placeholder, because Karpenter would drain it without a replacement. The
     /// drain waits for its Pods, which end by themselves.
     AwaitsPods,
-    /// Like `AwaitsPods`, but only a `terminationGracePeriod` ends the drain. Without one, the node is only cordoned.
+    /// The node is replaced last and with a placeholder, but only a `terminationGracePeriod` ends the drain. Without
+    /// one, the node is only cordoned.
     NeedsGrace,
 }
 
 /// How a blocker ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ends {
-    /// At a known time, as part of every window.
+    /// It ends at a known time, as part of every window.
     Routinely,
-    /// At a known time. If the blocker has none, it needs a fix.
+    /// It ends at a known time. If the blocker has none, it needs a fix.
     AtItsTime,
-    /// When a rotation in flight makes progress.
+    /// It ends when a rotation in flight makes progress.
     Soon,
-    /// At an unknown time, possibly without intervention.
+    /// It ends at an unknown time, possibly without intervention.
     ByItself,
-    /// When a user reverts a deliberate setting.
+    /// It ends when a user reverts a deliberate setting.
     ByChoice,
-    /// When a user fixes the cause.
+    /// It ends when a user fixes the cause.
     ByRepair,
 }
 
@@ -88,13 +89,13 @@ pub enum Shown {
     Error,
     /// The pass fails, and the node counts as held.
     Unread,
-    /// As a gate, with the blocker's name as its code.
+    /// It is reported as a gate, with the blocker's name as its code.
     Gate,
     /// The node counts as held.
     Held,
     /// The NodePool is waiting for Karpenter.
     Karpenter,
-    /// At most by an Event of its own.
+    /// It is reported only by its own Event, if it has one.
     Quiet,
 }
 
@@ -281,8 +282,8 @@ impl BlockerCode {
         }
     }
 
-    /// Whether this blocker is a safeguard against outages: it can be overridden, but not merely by a node's last
-    /// chance.
+    /// Whether this blocker is a safeguard against outages: it can be overridden, but not merely because a node's last
+    /// window has opened.
     pub fn is_safeguard(self) -> bool {
         self.override_effect().is_some() && !self.overridden_by().contains(&Urgency::LastChance)
     }

@@ -22,7 +22,8 @@ pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker
     Ok(absence.as_ref().map(hold_for_absence).into_iter().chain(unavailable.into_iter().flatten().take(1)).collect())
 }
 
-/// Returns the first such hold for each of these nodes, in the same order, without listing the Pods of each node.
+/// Returns, for each of these nodes in order, the first hold for a workload that has not recovered or isn't available
+/// yet. It doesn't list the Pods of each node.
 pub fn holds_of_all(context: &PoolContext<'_>, recovery: &Recovery, claims: &[&NodeClaim]) -> Result<Vec<Option<Blocker>>, Missing> {
     if context.settings().settle_timeout.is_zero() {
         return Ok(vec![None; claims.len()]);

@@ -17,8 +17,8 @@ enum Waiver {
     Ineffective(String),
 }
 
-/// Removes the holds of Pods that have opted in from `held`. Returns the first reason why a hold remains despite an
-/// opt-in.
+/// Removes from `held` the holds that a Pod waives with `noderotation.io/move: drain`. Returns the first reason why a
+/// hold remains despite that opt-in, if any.
 pub fn apply(context: &PoolContext<'_>, held: &mut Vec<HeldPod<'_>>) -> Result<Option<String>, Missing> {
     let waivers = held.iter().map(|one| Missing::all(one.holds.iter().map(|hold| evaluate_waiver(context, held, one.pod, hold.cause))));
     let mut waivers = Missing::all(waivers)?.into_iter().flatten();
@@ -37,7 +37,7 @@ pub fn apply(context: &PoolContext<'_>, held: &mut Vec<HeldPod<'_>>) -> Result<O
     Ok(obstacle)
 }
 
-/// Decides whether this Pod's opt-in waives its hold with this cause.
+/// Decides whether the Pod's `noderotation.io/move: drain` annotation waives its hold with this cause.
 fn evaluate_waiver(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod, cause: Cause) -> Result<Waiver, Missing> {
     let obstacle = match cause {
         Cause::Protected | Cause::ProtectedForAWhile if has_opted_in(pod) => missing_permission(context, held, pod)?,
@@ -69,8 +69,8 @@ fn missing_permission(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod
     })
 }
 
-/// Returns a message if any rotation's drain is overdue and still has a Pod that opted in. Possibly no Kubernetes
-/// operator reacts to the eviction, and then only one node should get stuck.
+/// Returns a message if any rotation's drain is overdue and still has a Pod with `noderotation.io/move: drain`.
+/// Possibly no Kubernetes operator reacts to the eviction, and then only one node should get stuck.
 fn hanging_drain(context: &PoolContext<'_>) -> Result<Option<String>, Missing> {
     let is_late =
         |claim: &&NodeClaim| claim.metadata.deletion_timestamp.is_some_and(|at| context.now - at > context.derivation.drain_estimate);

@@ -120,7 +120,7 @@ pub enum Event {
 }
 
 impl Canary {
-    /// Returns the state after this event.
+    /// Returns the canary's next state after this event.
     pub fn after(self, event: Event) -> Self {
         use Verdict::{Halted, Passed, Retrying, Untested};
         let (verdict, run) = match (event, self.verdict, self.run) {
@@ -165,7 +165,8 @@ impl Verdict {
         }
     }
 
-    /// Whether this run can change the verdict. One that began before a halt may have got a node with an older AMI.
+    /// Whether this canary run can change the verdict. One that began before a halt may have got a node with an older
+    /// AMI.
     fn is_tested_by(&self, run: &Run) -> bool {
         !self.covers(run.scope) && self.halt().is_none_or(|halt| halt.at <= run.nodes.since)
     }

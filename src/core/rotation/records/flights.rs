@@ -12,7 +12,7 @@ use crate::{
 /// The replacement state of each Node, by name. It is `None` for a Node that is not being replaced.
 pub type Nodes = BTreeMap<String, Option<Flight>>;
 
-/// The same data as [`Nodes`], optimized for lookups.
+/// The replacement state of each Node, in a form that is faster to search than [`Nodes`].
 ///
 /// Rules look up the node of each Pod of each moved workload. The entries are sorted by the hash of the name, because
 /// comparing names took a sixth of a large forecast.
@@ -53,7 +53,7 @@ pub struct Flight {
 /// How far the replacement of a node has progressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// The node has been anchored or marked since this time. A pass can still undo that.
+    /// The node has had a rotation or a mark since this time. A pass can still undo that.
     Planned(Time),
     /// Karpenter is launching its replacement.
     Disrupted,
@@ -69,7 +69,8 @@ pub enum By {
     Others,
 }
 
-/// Returns the replacement state of each Node. `records` returns the anchors and marks of a NodePool, by name.
+/// Returns the replacement state of each Node. `records` returns a NodePool's rotations by placeholder and its marks,
+/// by NodePool name.
 pub fn of<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>) -> Nodes {
     collect(view, records)
 }

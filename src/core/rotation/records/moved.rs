@@ -14,7 +14,7 @@ use crate::{
 /// The size limit for the workloads in a record. All annotations of an object are limited to 256 KiB, and marks take up
 /// to half.
 pub const BYTES: usize = 96 << 10;
-/// The part of that limit that recovered workloads can use.
+/// The part of `BYTES` that recovered workloads can use.
 const BYTES_OF_EARLIER: usize = 32 << 10;
 /// The size of a recovered workload's entry, without the workload's name.
 const EARLIER: usize = r#"{"workload":,"pods":,"at":"2030-01-01T00:00:00Z","inDoubt":true}"#.len();
@@ -108,8 +108,8 @@ pub struct Overdue {
 }
 
 impl Moved {
-    /// Parses the record from a NodePool's annotation. Returns an empty record if there is none, and `None` if it is
-    /// invalid.
+    /// Parses the record of moved workloads from a NodePool's annotation. Returns an empty record if there is none, and
+    /// `None` if it is invalid.
     pub fn of(pool: &Meta) -> Option<Self> {
         let Some(text) = pool.annotation(keys::MOVED) else { return Some(Self::default()) };
         // Messages quote these strings, and anyone who can annotate the NodePool can set them.
@@ -118,7 +118,7 @@ impl Moved {
         quoted.all(|text| one_line(text) == *text).then_some(moved)
     }
 
-    /// Returns how many bytes are left for more workloads.
+    /// Returns how many bytes are left for more workloads, under the annotation's size limit.
     pub fn room(&self) -> usize {
         BYTES.saturating_sub(self.bytes())
     }
@@ -150,14 +150,14 @@ impl Moved {
 }
 
 impl Overdue {
-    /// Whether this drain counts toward a halt.
+    /// Whether this drain counts toward halting the NodePool because of unhealthy new nodes.
     pub fn is_evidence(&self) -> bool {
         self.in_a_row || self.is_losing
     }
 }
 
 impl Drained {
-    /// Keeps only the workloads for which `stays` returns true.
+    /// Keeps only the workloads for which the predicate returns true.
     pub fn retain(&mut self, mut stays: impl FnMut(&Workload) -> bool) {
         self.workloads = Vec::from_iter(self.workloads.iter().filter(|(workload, _)| stays(workload)).cloned()).into();
         self.ill.retain(|ill| self.workloads.iter().any(|(workload, _)| workload == ill));

@@ -18,9 +18,9 @@ use crate::{
     view::{Missing, NO_NODE},
 };
 
-/// A drain that no pass saw coming is assumed to have begun at most this many passes ago.
+/// A drain that began between passes is assumed to have begun at most this many passes ago.
 const PASSES: i32 = 3;
-/// The maximum number of new nodes that are searched for the Pods of such a drain.
+/// The maximum number of new nodes that are searched for the Pods of a drain that began between passes.
 const NEW_NODES: usize = 20;
 
 /// The count for each workload, or `None` if its Pods exceed a size limit.
@@ -93,8 +93,8 @@ fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, s
     }))
 }
 
-/// Stores the counts of each NodeClaim in the record. Returns the workloads that have no count, or don't fit in the
-/// record.
+/// Stores each NodeClaim's Ready Pod counts in `moved`. Returns the workloads that have no count, or exceed the
+/// record's size limit.
 fn store_counts(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is_canary: bool) -> Vec<Workload> {
     let mut used = moved.bytes();
     let mut unwatched = Vec::new();

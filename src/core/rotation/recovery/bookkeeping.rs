@@ -22,12 +22,12 @@ use crate::{
 /// The maximum number of workloads that are reported in one pass. The gauge counts all of them.
 const MAX_REPORTED: usize = 10;
 
-/// Returns the write of the record, the Events about overdue workloads and a halt, and when to check again. `changed`
-/// is the new record, if it differs from the stored one.
+/// Returns the write of the record of moved workloads, the Events about overdue workloads and a halt, and when to check
+/// again. `changed` is the new record, if it differs from the stored one.
 pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Encoded<Moved>>) -> Bookkeeping {
     let mut bookkeeping = Bookkeeping::default();
     bookkeeping.writes.extend(changed.map(|moved| record_write(context, &context.stored.moved, moved)));
-    // No object of the pool changes when a Pod becomes Ready.
+    // No object of the NodePool changes when a Pod becomes Ready.
     let holds_nodes = recovery.overdue().next().is_some() && context.window().is_some();
     if recovery.settling > 0 || recovery.canary.run.is_some() || holds_nodes {
         bookkeeping.wait = Wait::until(context.horizon());
@@ -83,7 +83,8 @@ pub fn record_before_drain(
     Ok(())
 }
 
-/// If the record has changed, stores it in `moved` and makes its write the first effect of `command`.
+/// Replaces the record of moved workloads with `changed` if they differ, and makes that write the first effect of
+/// `command`.
 fn prepend_write(context: &PoolContext<'_>, moved: &mut Encoded<Moved>, changed: Moved, command: &mut Command) {
     if changed != **moved {
         let before = std::mem::replace(moved, changed.into());

@@ -79,7 +79,8 @@ pub fn without_checks(context: &PoolContext<'_>, transitions: &[Transition]) -> 
     Canary { verdict: if has_just_succeeded || has_succeeded { passed } else { Verdict::Untested }, run: None }
 }
 
-/// Finds this pass's events and applies them to the canary in `recovery`, whose drains must be up to date.
+/// Advances the canary's state machine in `recovery` by what this pass observes. The drains in `recovery` must be up to
+/// date.
 pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], recovery: &mut Recovery) -> Result<(), Missing> {
     let in_order = [drift_started, run_ended, recovered, attempt_failed, later_node_failed, workloads_lost, doubted, retry_due];
     for find in in_order {
@@ -94,7 +95,7 @@ pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     Ok(())
 }
 
-/// Makes one of these nodes the canary if one is needed. They are about to be marked or drained.
+/// Records one of these nodes as the canary in `moved`, if one is needed. They are about to be marked or drained.
 pub fn start(context: &PoolContext<'_>, moved: &mut Moved, claims: &[&NodeClaim]) -> Result<(), Missing> {
     for old in claims {
         let attempt = old.metadata.stamp(keys::STARTED_AT).time().filter(|_| context.is_anchored(&old.metadata.name));
@@ -116,8 +117,8 @@ fn past_timestamp(context: &PoolContext<'_>, key: &str) -> Option<Time> {
     context.pool.metadata.stamp(key).time().filter(|at| *at <= context.horizon())
 }
 
-/// Updates the drains after a canary has passed: earlier failures no longer count against the AMI, and moved Pods get
-/// their usual time to start.
+/// Resets the recorded drains after a canary has passed: earlier failures no longer count against the AMI, and moved
+/// Pods get their usual time to start.
 fn clear_evidence(moved: &mut Moved, run: &Run) {
     for drained in moved.drains.values_mut() {
         drained.is_canary = false;
@@ -233,7 +234,7 @@ fn later_node_failed(&Observation { context, recovery, .. }: &Observation<'_>) -
 }
 
 /// Returns `Failed` if enough consecutive drains have left workloads unrecovered. One drain is enough after a halt, or
-/// if nodes are at their last moment.
+/// if nodes are about to run out of window time.
 fn workloads_lost(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
     let row = || losses::consecutive_failures(&recovery.moved);
     let Some(at) = row().map(|(_, overdue)| overdue.at).max() else { return Ok(None) };

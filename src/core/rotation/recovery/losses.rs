@@ -15,7 +15,8 @@ use crate::{
 /// The number of consecutive failed drains that halts the NodePool.
 const FAILURES_TO_HALT: usize = 2;
 
-/// Returns the drains that count as evidence against new nodes.
+/// Returns the consecutive drains whose workloads did not recover, and that therefore count toward halting the
+/// NodePool.
 pub fn consecutive_failures(moved: &Moved) -> impl Iterator<Item = (&Drained, Overdue)> {
     moved.drains.values().filter_map(|drained| Some((drained, drained.overdue.filter(Overdue::is_evidence)?)))
 }

@@ -45,7 +45,8 @@ pub fn expectations_for(context: &PoolContext<'_>, old: &NodeClaim, since: Time)
     Ok(NewNodes { since, daemon_sets: in_turns.into_iter().take(DAEMON_SETS).map(|(_, name)| name.clone()).collect() })
 }
 
-/// Returns `Workloads` if this node runs a Ready Pod of a long-running workload, and otherwise `DaemonSets`.
+/// Returns what this node can test as a canary: `Workloads` if it runs a Ready Pod of a long-running workload, and
+/// otherwise `DaemonSets`.
 pub fn scope_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Scope, Missing> {
     let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
     Ok(if pods.ready_workloads().is_empty() { Scope::DaemonSets } else { Scope::Workloads })
@@ -88,7 +89,8 @@ pub fn daemon_set_halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: 
     }
 }
 
-/// Checks the new nodes, newest first, until one is healthy in the `wanted` scope or has a failed DaemonSet.
+/// Returns whether the expected DaemonSets are Ready on new nodes. It checks the newest first, until one is healthy in
+/// the `wanted` scope or has a failed DaemonSet.
 pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Result<DaemonSetHealth, Missing> {
     let new = created_since(context, nodes.since);
     let settled = new.iter().copied().find(|claim| is_past_settle_timeout(context, claim));

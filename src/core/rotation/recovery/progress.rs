@@ -56,8 +56,8 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     Ok(recovery)
 }
 
-/// Returns the stored record without the rotations that ended before their drain, and with counts for the replacements
-/// that Karpenter has just begun.
+/// Returns the record of moved workloads without the rotations that ended before their drain, and with Ready Pod counts
+/// for the replacements that Karpenter has just begun.
 fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], is_canary: bool) -> Result<Moved, Missing> {
     let mut moved = Moved::clone(&context.stored.moved);
     let is_in_flight = |name: &str| context.is_anchored(name) || marks.has_in_flight(name);

@@ -18,8 +18,8 @@ use crate::{
     view::Missing,
 };
 
-/// Remembers the workloads that have left a drain's entry between `before` and `after`, if they need another check or
-/// their count is still needed.
+/// Adds the workloads that have just recovered from a drain to `moved.earlier`, if they need another check or their Pod
+/// count is still needed. `before` and `after` are the drain's old and new entries.
 pub fn remember_recovered(context: &PoolContext<'_>, moved: &mut Moved, before: &Drained, after: Option<&Drained>) {
     let stays = |workload: &Workload| after.is_some_and(|after| after.workloads.iter().any(|(other, _)| other == workload));
     for (workload, pods) in before.workloads.iter().filter(|(workload, _)| !stays(workload)) {

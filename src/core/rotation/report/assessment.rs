@@ -13,7 +13,8 @@ use crate::{
     },
 };
 
-/// Builds the NodePool's [`Assessment`]. The caller fills in the counts of drifted and held nodes.
+/// Builds the NodePool's [`Assessment`], the report that commands and metrics show. The caller fills in the counts of
+/// drifted and held nodes.
 pub fn build(
     mut context: PoolContext<'_>,
     state: PoolState,

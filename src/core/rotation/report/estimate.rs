@@ -158,8 +158,8 @@ impl Node {
 }
 
 impl Basis<'_> {
-    /// Adds the holds of these NodeClaims to `holds`, as far as their facts are known. Returns the facts that must
-    /// still be read for the others.
+    /// Checks these NodeClaims for lasting holds, and stores the results in `holds`. Returns the cluster data that must
+    /// still be read to check the remaining ones.
     pub fn add_holds(self, pool: &str, claims: &[String], holds: &mut Holds) -> BTreeSet<Need> {
         let mut needs = BTreeSet::new();
         self.in_pool(pool, |context| {
@@ -175,7 +175,7 @@ impl Basis<'_> {
         needs
     }
 
-    /// Estimates what happens to each node of the NodePool that `seen` describes.
+    /// Estimates when and how each node of the assessed NodePool will be replaced.
     pub fn forecast(self, seen: &Assessment, holds: &Holds) -> Forecast {
         self.in_pool(&seen.pool, |context| forecast(context, seen, holds)).unwrap_or_default()
     }
@@ -290,7 +290,7 @@ fn open_ended_gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Block
     if context.settings().by == ReplacementMethod::Karpenter {
         return closed;
     }
-    // Passes find this one only while a window is open.
+    // Passes find this gate only while a window is open.
     let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| seen.in_flight.is_empty());
     closed.or_else(|| {
         Some(Blocker::new(BlockerCode::Headroom, format!("spec.limits has no headroom for a replacement node ({})", is_full()?)))
@@ -302,7 +302,7 @@ fn is_overridden_before_expiration(gate: &Blocker) -> bool {
     gate.code == BlockerCode::StuckDrains || (gate.is_lasting() && gate.code.overridden_by().contains(&Urgency::Backlog))
 }
 
-/// Returns the estimate for a node if no new rotation replaces it, including any obstacle to a rotation.
+/// Estimates what happens to a node if no new rotation replaces it, and finds any obstacle to a rotation.
 fn estimate_without_rotation(
     context: &PoolContext<'_>,
     seen: &Assessment,
@@ -373,7 +373,8 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
     }
 }
 
-/// Returns when all timed gates have opened and a slot is free. `slot_time` is how long a rotation occupies its slot.
+/// Returns the earliest time at which the NodePool can start a rotation: its timed gates have ended, and a slot is
+/// free. `slot_time` is how long a rotation occupies its slot.
 fn first_start(context: &PoolContext<'_>, seen: &Assessment, slot_time: TimeDelta) -> Time {
     let oldest = seen.in_flight.first().filter(|_| seen.in_flight.len() >= context.max_surge());
     let after_flight = oldest.map(|flight| later(flight.begun.unwrap_or(context.now), slot_time));

@@ -1,4 +1,4 @@
-//! Builds the Events of a step that don't depend on any write.
+//! Builds the Events about a NodePool that don't depend on any write.
 
 use crate::{
     api::{

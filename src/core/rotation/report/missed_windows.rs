@@ -48,7 +48,7 @@ pub fn plan_write(context: &PoolContext<'_>, state: &PoolState) -> Result<Option
     Ok(Some(Planned { on_landed, ..note.gone_is_fine() }))
 }
 
-/// Builds the `WindowMissed` Event.
+/// Builds the `WindowMissed` Event from the numbers of due nodes and missed windows, and the last missed window.
 fn missed_event(context: &PoolContext<'_>, due: usize, missed: usize, last: &Occurrence) -> Notice {
     let message = format!(
         "Maintenance windows that closed without a rotation although a node was due: {missed}, most recently from {} to {}. NodeClaims \

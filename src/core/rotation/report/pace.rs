@@ -16,8 +16,8 @@ use crate::{
 /// The findings whose figures or advice depend on the number of nodes at a time.
 const OF_PACE: [Code; 4] = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall, Code::DriftSpansWindows, Code::MaxAgeNotKept];
 
-/// Returns how many nodes can be replaced at a time if something other than the slots limits that, and recomputes the
-/// throughput findings for that number. It only does so for commands, not in passes.
+/// Recomputes the throughput findings if PDBs, workloads or limits allow fewer concurrent replacements than the slots
+/// do, and returns that number. Returns `None` if there is no such limit, and always in passes.
 pub fn correct_findings(
     context: &PoolContext<'_>,
     policy: &Policy,

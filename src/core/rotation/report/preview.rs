@@ -38,7 +38,7 @@ pub struct Preview {
     pub events: Vec<Notice>,
 }
 
-/// Whether the running command wants a preview of this NodePool.
+/// Whether the running command wants a preview of what blocks this NodePool's next candidates.
 pub fn is_requested(context: &PoolContext<'_>) -> bool {
     match &context.config.look_ahead {
         LookAhead::Nowhere | LookAhead::OnlyPace => false,

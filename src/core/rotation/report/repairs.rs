@@ -44,7 +44,8 @@ pub struct Repair {
     blocker: Option<BlockerCode>,
 }
 
-/// Returns the cause that earlier passes have stored: a rejected dry run, or repeated failures.
+/// Returns why this due node needs a user's action, from what earlier passes have stored: a rejected dry run, or
+/// repeated failures.
 pub fn from_stored_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Repair> {
     if claim.is_leaving() || !context.is_due(&claim.metadata.name) {
         return None;
@@ -71,7 +72,7 @@ fn repeated_failures(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Rep
 
 /// Returns why no placeholder can be created for a due node. Passes only find this while a window is open.
 pub fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    // The room that other rotations take comes back by itself.
+    // Headroom that other rotations use becomes free again by itself.
     let is_pool_busy = !context.anchors.is_empty() || context.claims.iter().any(|claim| claim.is_leaving());
     if context.settings().by == ReplacementMethod::Karpenter || is_pool_busy || !context.is_due(&claim.metadata.name) {
         return Ok(None);
@@ -99,7 +100,7 @@ pub fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
     Ok(events.chain(failed_rollouts_in_backoff(context)?).collect())
 }
 
-/// Pairs the blocker of a placeholder with its remedy.
+/// Converts a blocker that prevents a placeholder into a cause with a remedy for the user.
 fn repair_of(context: &PoolContext<'_>, blocker: Blocker) -> Repair {
     let remedy = match blocker.code {
         BlockerCode::Headroom => headroom::remedy(context.pool, &context.view.all_pools()),

@@ -110,7 +110,7 @@ impl DriftProgress {
     }
 }
 
-/// Returns the start of the last `windows` windows that have closed. If windows never close, a day counts as one.
+/// Returns the start of the earliest of the last `windows` closed windows. If windows never close, a day counts as one.
 fn start_of_last(context: &PoolContext<'_>, windows: u8) -> Time {
     let days_ago = later(context.now, -TimeDelta::days(windows.into()));
     let all = &context.schedule.occurrences;
@@ -158,7 +158,8 @@ fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String,
     Ok(guess_cause(context, claim))
 }
 
-/// Returns a cause other than a gate that keeps all drifted nodes of the NodePool from being replaced.
+/// Describes a cause other than a gate that keeps all drifted nodes of the NodePool from being replaced, if there is
+/// one.
 fn cause_in_pool(context: &PoolContext<'_>, state: &PoolState) -> Option<String> {
     let settings = context.settings();
     if state.drift_watch.is_endless {

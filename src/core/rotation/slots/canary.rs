@@ -37,8 +37,8 @@ pub fn placeholder_limit(context: &PoolContext<'_>, state: &PoolState) -> usize 
     usize::from(!is_taken)
 }
 
-/// Returns how many marks the canary allows: 1 if a canary is needed, 0 while one is in progress, and otherwise no
-/// limit.
+/// Returns how many nodes can be marked for Karpenter to replace: 1 if a canary is needed, 0 while one is in progress,
+/// and otherwise no limit.
 pub fn mark_limit(context: &PoolContext<'_>, state: &PoolState) -> usize {
     if !state.recovery.canary.verdict.needs_canary() {
         return ANY;
@@ -106,7 +106,8 @@ fn lacks_capacity(context: &PoolContext<'_>, state: &PoolState, claim: &str) -> 
     is_unbound && state.shortages.iter().any(|shortage| shortage.claim == claim)
 }
 
-/// Whether this mark counts as the canary: it began recently enough to test the current AMI, and its drain isn't stuck.
+/// Whether this marked node counts as the canary: its replacement began recently enough to test the current AMI, and
+/// its drain isn't stuck.
 fn counts_as_canary(context: &PoolContext<'_>, mark: &Mark, begun: Time) -> bool {
     begun >= canary::valid_since(context) && !drain::is_hanging(context, mark.phase.deleted())
 }

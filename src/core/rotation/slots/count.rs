@@ -19,7 +19,8 @@ const ANY: usize = usize::MAX;
 pub enum Method {
     Placeholder,
     Mark,
-    /// Its count includes the nodes that Karpenter is already replacing, because Karpenter subtracts those itself.
+    /// Karpenter replaces a drifted node. Slot counts for drift include the nodes that it is already replacing, because
+    /// Karpenter subtracts those itself.
     Drift,
 }
 
@@ -83,7 +84,7 @@ fn by_max_surge(context: &PoolContext<'_>, state: &PoolState, method: Method) ->
     }
 }
 
-/// Returns the slots that the canary allows.
+/// Returns how many replacements this method can start, given that a canary node must be replaced alone.
 fn by_canary(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Result<usize, Missing> {
     match method {
         // `surge::free_slots` already applies the canary's limit.
@@ -103,7 +104,7 @@ fn by_nodepool_budget(context: &PoolContext<'_>, state: &PoolState, method: Meth
     }
 }
 
-/// Returns 0 while a marked node is in the way of this method, and otherwise no limit.
+/// Returns 0 free slots while this method must wait for a marked node, and otherwise no limit.
 ///
 /// A placeholder and a mark would count on the same new node. If placeholders have taken over from marks, they also
 /// wait for the drains of marked nodes.
@@ -120,7 +121,8 @@ fn by_other_launches(context: &PoolContext<'_>, state: &PoolState, method: Metho
     }
 }
 
-/// Returns how many marks still fit in the NodePool's record, and in one pass.
+/// Returns how many more nodes can be marked, given the size limit of the NodePool's annotation and the limit for one
+/// pass. Other methods have no limit.
 fn by_record(state: &PoolState, method: Method) -> usize {
     match method {
         Method::Placeholder | Method::Drift => ANY,
@@ -137,7 +139,8 @@ fn by_cluster(context: &PoolContext<'_>, method: Method) -> usize {
     }
 }
 
-/// Whether `new` more marks would only queue behind Karpenter's current launch, without being enough for a prelaunch.
+/// Whether marking `new` more nodes would only queue them behind Karpenter's current launch, without being enough to
+/// launch their replacements in advance.
 ///
 /// A waiting mark is a risk, because its node can get a protected Pod between two passes.
 fn would_only_wait(marks: &Marks, new: usize) -> bool {

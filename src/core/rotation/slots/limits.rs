@@ -11,7 +11,7 @@ use crate::{
     rotation::{context::PoolContext, surge::pod::placeholder_of},
 };
 
-/// Returns the headroom that remains once each waiting mark has its replacement node.
+/// Returns the headroom in `spec.limits` that remains once each marked node has its replacement node.
 pub fn headroom_after_marks(context: &PoolContext<'_>, marks: &Marks) -> Spare {
     let mut spare = Spare::of(context.pool, context.claims);
     // A pass lists the NodeClaims before it sees an attempt begin, so the list may lack that replacement.
@@ -22,8 +22,8 @@ pub fn headroom_after_marks(context: &PoolContext<'_>, marks: &Marks) -> Spare {
     spare
 }
 
-/// Returns the headroom that remains once each placeholder and each waiting mark has its node. Karpenter alone would
-/// not enforce this, because it counts the nodes of one batch only once.
+/// Returns the headroom in `spec.limits` that remains once each placeholder and each marked node has its new node.
+/// Karpenter alone would not enforce this, because it counts the nodes of one batch only once.
 pub fn headroom_after_placeholders(context: &PoolContext<'_>) -> Spare {
     let has_host = |claim: &NodeClaim| {
         let is_bound = placeholder_of(context.view, &claim.metadata.name).and_then(node_of).is_some();

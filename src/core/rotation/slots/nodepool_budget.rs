@@ -22,7 +22,8 @@ pub fn allowed_for_first_mark(context: &PoolContext<'_>) -> usize {
     allowed_by_user_entries(context).min(ours)
 }
 
-/// Returns the NodeClaims that are being disrupted or deleted for a reason other than a recorded mark.
+/// Returns the NodeClaims that are being disrupted or deleted, except those that Karpenter replaces because a pass
+/// marked them.
 pub fn disrupted_by_others<'a>(context: &PoolContext<'a>, marks: &Marks) -> Vec<&'a NodeClaim> {
     let has_no_mark =
         |claim: &&NodeClaim| marks.claims.get(&claim.metadata.name).is_none_or(|mark| mark.due == Due::Drift || mark.is_by_placeholder());

@@ -23,7 +23,7 @@ const FIRST_DRIFTED: usize = 6;
 /// The PDB disruptions needed by the nodes in flight, and by those that this pass starts.
 #[derive(Default)]
 pub struct PdbUse {
-    /// This is computed only when a candidate has a PDB.
+    /// The disruptions needed by the nodes in flight. This is computed only when a candidate has a PDB.
     in_flight: Option<Shares>,
     pub started: Shares,
 }
@@ -47,7 +47,8 @@ impl PdbUse {
     }
 }
 
-/// Returns `at_once` if the PDBs allow any `at_once` drifted nodes to be drained together, and otherwise 1.
+/// Returns how many drifted nodes can drain together: `at_once` if the PDBs allow that for any choice of nodes, and
+/// otherwise 1.
 pub fn drift_limit(context: &PoolContext<'_>, at_once: usize) -> Result<usize, Missing> {
     let mut next: Vec<&NodeClaim> = context.drifted().collect();
     if at_once < 2 || next.iter().all(|claim| claim.spec.grace().is_none()) {

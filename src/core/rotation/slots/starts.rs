@@ -120,8 +120,8 @@ impl<'a> Slots<'a> {
         blockers::canary::pending_blocker(self.context, &self.state.recovery, claim)
     }
 
-    /// Reserves a slot for marking this node, or returns the blocker if its PDBs, its workloads or the record have no
-    /// room.
+    /// Reserves a slot for marking this node, or returns a blocker if its PDBs, its workloads or the record of moved
+    /// workloads have no room.
     pub fn reserve_mark(&mut self, claim: &NodeClaim) -> Result<Result<(), Blocker>, Missing> {
         let pods = self.context.view.pods_of_claim(claim)?;
         let bytes: usize = pods.ready_workloads().iter().map(Workload::bytes).sum();

@@ -30,7 +30,7 @@ pub fn free_slots(context: &PoolContext<'_>, state: &PoolState) -> usize {
     free.min(canary::placeholder_limit(context, state))
 }
 
-/// Returns the number of rotations by placeholder, without stuck drains.
+/// Counts the rotations by placeholder in flight, except those with a stuck drain.
 pub fn count_advancing(context: &PoolContext<'_>) -> usize {
     context.anchors.len() - context.anchored().filter(|claim| drain::is_stuck(context, claim)).count()
 }

@@ -16,8 +16,8 @@ use crate::{
 const READ: usize = 20;
 
 impl Basis<'_> {
-    /// Marks each node with a stuck drain as held in `forecast`, with the Pods that block it. Returns the facts that
-    /// must still be read to list those Pods.
+    /// Shows each node with a stuck drain as held in `forecast`, with the Pods that block it. Returns the cluster data
+    /// that must still be read to list those Pods.
     pub fn add_hanging(self, pool: &str, forecast: &mut Forecast) -> BTreeSet<Need> {
         let mut needs = BTreeSet::new();
         self.in_pool(pool, |context| {
@@ -40,14 +40,15 @@ impl Basis<'_> {
     }
 }
 
-/// Returns when the first of the stuck drains in the slots is released, or ended by force. Returns `None` if neither
-/// will happen.
+/// Returns when a stuck drain first frees its slot, because its grace period ends or other nodes would otherwise
+/// expire. Returns `None` if neither will happen.
 pub fn first_release(context: &PoolContext<'_>) -> Option<Time> {
     let forced = drain::in_slots(context).filter_map(|claim| Some(later(claim.metadata.deletion_timestamp?, claim.spec.grace()?)));
     forced.filter(|end| *end > context.now).chain(first_backlog(context)).min()
 }
 
-/// Returns, to the minute, the time from which other nodes would expire if they waited any longer.
+/// Returns, to the minute, the time from which waiting nodes no longer fit in the windows before their deadlines, or
+/// `None` if no node has a deadline.
 fn first_backlog(context: &PoolContext<'_>) -> Option<Time> {
     let staying = context.claims.iter().filter(|claim| !claim.metadata.is_deleting());
     let mut latest_starts = Vec::from_iter(staying.filter_map(|claim| context.rules().latest_start(claim)));

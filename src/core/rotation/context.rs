@@ -73,6 +73,7 @@ pub struct Recording {
     pub last_look: Option<Time>,
 }
 
+/// The settings with which placeholder Pods are created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlaceholderSettings {
     pub namespace: String,
@@ -86,7 +87,7 @@ pub struct PlaceholderSettings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LookAhead {
     Nowhere,
-    /// Like `Nowhere`, but the limit on each NodePool's pace is looked for. `In` and `Everywhere` include that.
+    /// No held nodes are looked for, only what limits each NodePool's pace. `In` and `Everywhere` look for both.
     OnlyPace,
     In(String),
     Everywhere,
@@ -104,17 +105,17 @@ pub struct PoolContext<'a> {
     pub tied: Vec<&'a Policy>,
     /// The policy that governs the NodePool. In a conflict it is the first by name, so that a drain is still tracked.
     pub policy: Option<&'a Policy>,
-    /// The schedule of this policy.
+    /// The windows and blackouts of the governing policy; empty without one.
     pub schedule: &'a Schedule,
     /// The one-off window, even if it has already ended.
     pub once: Option<Occurrence>,
-    /// The classification of the NodeClaims, if a policy governs the NodePool.
+    /// The NodeClaims sorted into buckets such as due or in flight; `None` if no policy governs the NodePool.
     pub census: Option<Census>,
     /// The number of rotations in flight in the whole cluster. They are only counted with `--max-in-flight`.
     pub in_flight: usize,
-    /// The rotations by placeholder, the oldest first.
+    /// The anchors, oldest first. Each is an entry in the NodePool's annotations for one rotation by placeholder.
     pub anchors: &'a [Anchor],
-    /// The stored record of marks; empty if it can't be read.
+    /// The stored record of NodeClaims that Karpenter is to replace as drifted; empty if it can't be read.
     pub marks: &'a Marks,
     /// The stored records of this NodePool.
     pub(super) stored: &'a OfPool,
@@ -188,7 +189,7 @@ impl<'a> PoolContext<'a> {
         by_workload.map(|alike| &alike[0].1.workload)
     }
 
-    /// Returns the stored baselines of a workload from all NodePools, those of this NodePool first.
+    /// Returns a workload's baselines (its state before a drain) from all NodePools, those of this NodePool first.
     pub fn baselines_of(&self, workload: &Workload) -> impl Iterator<Item = &'a Baseline> {
         let all = &self.records.baselines;
         let first = all.partition_point(|(_, baseline)| baseline.workload < *workload);
@@ -222,13 +223,13 @@ impl<'a> PoolContext<'a> {
         self.settings().allows_several() || self.anchors.len() > 1
     }
 
-    /// Returns the NodeClaims that are drifted for a reason other than a mark.
+    /// Returns the NodeClaims that have really drifted, as opposed to those that noderotation marked as drifted.
     pub fn drifted(&self) -> impl Iterator<Item = &'a NodeClaim> + use<'a> {
         self.claims.iter().copied().filter(|claim| claim.drifted_at().is_some())
     }
 
-    /// Returns the marked NodeClaims that wait for Karpenter but are missing from the record. Their marks are removed,
-    /// but Karpenter may start on them at the same moment.
+    /// Returns the NodeClaims that are marked as drifted and wait for Karpenter, but that the NodePool's record of
+    /// marks doesn't list. Their marks are removed, but Karpenter may start on them at the same moment.
     pub fn unrecorded_marks(&self) -> impl Iterator<Item = &'a NodeClaim> {
         let is_recorded =
             |claim: &NodeClaim| self.marks.claims.get(&claim.metadata.name).is_some_and(|mark| mark.uid == claim.metadata.uid);
@@ -257,7 +258,7 @@ impl<'a> PoolContext<'a> {
         self.stored.is_anchored(claim)
     }
 
-    /// Returns the NodeClaims that the anchors name and that exist in this NodePool.
+    /// Returns the old NodeClaims of this NodePool's rotations by placeholder, as far as they still exist.
     pub fn anchored(&self) -> impl Iterator<Item = &'a NodeClaim> {
         self.anchors.iter().filter_map(|anchor| self.claim(&anchor.claim))
     }
@@ -294,15 +295,15 @@ impl<'a> PoolContext<'a> {
         self.claims.iter().copied().find(|claim| claim.node() == Some(node))
     }
 
-    /// Returns the Nodes whose `surge-for` annotation names this NodeClaim. It also searches the NodePool's other known
-    /// Nodes, because an admission policy may forbid our label.
+    /// Returns the Nodes that are cordoned or reserved for this NodeClaim's rotation, by their `surge-for` annotation.
+    /// It also searches Nodes without noderotation's label, because an admission policy may forbid that.
     pub fn nodes_for(&self, claim: &str) -> BTreeSet<&'a str> {
         let of_pool = self.view.facts.nodes_of_pool.get(self.name()).into_iter().flat_map(|nodes| nodes.iter());
         let nodes = self.view.marked.iter().chain(of_pool);
         nodes.filter(|(_, node)| node.metadata.annotation(keys::SURGE_FOR) == Some(claim)).map(|(name, _)| name.as_str()).collect()
     }
 
-    /// Returns the NodeClaim that the `surge-for` annotation of this Node names.
+    /// Returns the NodeClaim for whose rotation this Node is cordoned or reserved, by its `surge-for` annotation.
     pub fn owner_of(&self, node: &str) -> Option<&'a str> {
         let of_pool = || self.view.facts.nodes_of_pool.get(self.name())?.get(node);
         self.view.marked.get(node).or_else(of_pool)?.metadata.annotation(keys::SURGE_FOR)
@@ -330,15 +331,16 @@ impl<'a> PoolContext<'a> {
         self.schedule.blackouts.left_of(self.window()?).into_iter().find(|part| (part.start..part.end).contains(&self.now))
     }
 
-    /// Returns the open periods from `from` on, without blackouts. The one-off window counts until the next regular one
-    /// opens.
+    /// Returns the periods from `from` on in which a window is open and no blackout applies. The one-off window counts
+    /// until the next regular one opens.
     pub fn open_from(&self, from: Time) -> impl Iterator<Item = Occurrence> {
         let next = self.schedule.open_from(from).next().map_or(Time::MAX_UTC, |next| next.start);
         let once = self.once.map(|once| Occurrence { start: once.start.max(from), end: once.end.min(next) });
         once.into_iter().flat_map(|once| self.schedule.blackouts.left_of(once)).chain(self.schedule.open_from(from))
     }
 
-    /// Returns the freeze that is in effect. An unreadable freeze lasts until a user fixes it.
+    /// Returns until when the NodePool is frozen; `Absent` if it isn't. An unreadable freeze lasts until a user fixes
+    /// it.
     pub fn freeze(&self) -> Stamp {
         match self.pool.metadata.stamp(keys::FREEZE) {
             Stamp::At(until) if until <= self.now => Stamp::Absent,
@@ -373,6 +375,7 @@ fn replacements(anchors: &[Anchor], claims: &[&NodeClaim]) -> usize {
     staying().filter(|claim| claim.is_for_placeholder() && claim.metadata.creation_timestamp >= Some(*first)).count().min(starts.len())
 }
 
+/// Returns the policy's settings, or the defaults without a policy.
 fn settings_of(policy: Option<&Policy>) -> &Settings {
     static UNSET: LazyLock<Settings> = LazyLock::new(Settings::default);
     policy.map_or(&UNSET, |policy| &policy.settings)

@@ -35,9 +35,9 @@ pub struct Decision {
     pub sweep: Vec<Planned>,
     /// One step per NodePool.
     pub steps: BTreeMap<String, Step>,
-    /// For each NodePool without a step, the object or fact that can't be read.
+    /// The error of each NodePool that has no step, usually about an object that can't be read.
     pub errors: BTreeMap<String, String>,
-    /// Facts that steps still need. Read them, then decide again.
+    /// The reads from the API server that steps still need. Perform them, then decide again.
     pub needs: BTreeSet<Need>,
 }
 
@@ -49,12 +49,12 @@ pub fn schedules(view: &View, now: Time) -> Schedules {
 /// The maximum number of rounds in which a pass reads missing facts and decides again.
 pub const ROUNDS: usize = 24;
 
-/// Decides the next step of every NodePool. A NodePool whose facts are missing gets an error instead of a step.
+/// Decides the next step of every NodePool. One that needs data which the View lacks gets an error instead.
 pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
     decide_with(&records::read(view), view, now, config, schedules)
 }
 
-/// Decides like [`decide`], with records that were already parsed from this View.
+/// Decides the next step of every NodePool like [`decide`], but reuses the stored state already parsed into `records`.
 pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
     let in_flight = cluster::in_flight(view, records, config);
     let claims = claims_by_pool(view);
@@ -94,7 +94,8 @@ fn claims_by_pool(view: &View) -> BTreeMap<&str, Vec<&NodeClaim>> {
 }
 
 impl Decision {
-    /// Records an error for a NodePool whose facts are missing, and requests those facts whose read has not failed yet.
+    /// Records an error for a NodePool that needs data which the View lacks, and requests each read that has not failed
+    /// yet.
     fn request_facts(&mut self, view: &View, pool: &str, Missing(missing): Missing) {
         let failed = &view.facts.failed;
         let why = |need: &Need| match failed.get(need) {
@@ -106,6 +107,7 @@ impl Decision {
         self.needs.extend(missing.into_iter().filter(|need| !failed.contains_key(need)));
     }
 
+    /// Records a panic as the NodePool's error.
     fn report_bug(&mut self, pool: &str, panic: &(dyn Any + Send)) {
         let error = format!("this is a bug in noderotation, please report it: {}", panic_message(panic));
         self.errors.insert(pool.into(), error);

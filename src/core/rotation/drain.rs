@@ -71,7 +71,7 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     Ok(next.waiting(drains.replace(blockers, &found.all())))
 }
 
-/// Returns the sentence that explains whether other nodes wait for this stuck drain.
+/// Returns a sentence for an Event that says whether other nodes wait for the stuck drain of this NodeClaim.
 fn effect_on_other_nodes(context: &PoolContext<'_>, stuck: &str) -> &'static str {
     match context.config.max_in_flight {
         _ if context.is_anchored(stuck) => "It keeps its rotation slot, unless other nodes would expire",
@@ -80,12 +80,12 @@ fn effect_on_other_nodes(context: &PoolContext<'_>, stuck: &str) -> &'static str
     }
 }
 
-/// Returns the wait for a drain that started at `since` and is within its estimate.
+/// Returns when to look again at a drain that started at `since`: when it ends, or exceeds its estimated duration.
 pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, since: Time) -> Wait {
     wait_by(context, &context.rules().derivation(claim), claim, since)
 }
 
-/// Returns the same wait as [`wait`], from timings that are already derived.
+/// Returns the wait until a drain that started at `since` ends, or exceeds the estimate in `derivation`.
 fn wait_by(context: &PoolContext<'_>, derivation: &Derivation, claim: &NodeClaim, since: Time) -> Wait {
     let on = Awaited::Drain {
         claim: claim.metadata.name.clone(),
@@ -122,7 +122,8 @@ pub fn should_release_slot(context: &PoolContext<'_>, claim: &NodeClaim) -> bool
     is_in_the_way && is_overlong(context, claim)
 }
 
-/// Returns the drains by placeholder that occupy a slot, including those that have lost their anchor.
+/// Returns the NodeClaims that are draining after a rotation by placeholder and still occupy a slot, even if the
+/// NodePool no longer lists their rotation.
 pub fn in_slots<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = &'a NodeClaim> {
     let is_draining = |claim: &&NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Draining;
     context.claims.iter().copied().filter(is_draining).filter(|claim| !has_released_slot(context, &claim.metadata.name))
@@ -158,7 +159,7 @@ pub fn unprotect(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Pla
     Ok(pods.filter(|pod| eviction::has_opted_in(pod)).filter(is_kept).map(write).collect())
 }
 
-/// Returns the first second after `span` has passed.
+/// Returns `since + span` plus one second, the first time at which `span` counts as exceeded.
 fn first_second_after(since: Time, span: TimeDelta) -> Time {
     later(since, span + TimeDelta::seconds(1))
 }

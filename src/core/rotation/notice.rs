@@ -25,6 +25,7 @@ pub struct Regarding {
 }
 
 impl Regarding {
+    /// Refers to the NodePool with this metadata.
     pub fn pool(meta: &Meta) -> Self {
         Self { kind: "NodePool", namespace: None, name: meta.name.clone(), uid: meta.uid.clone() }
     }
@@ -34,10 +35,12 @@ impl Regarding {
         Self { kind: "NodeClaim", namespace: None, name: claim.into(), uid: String::new() }
     }
 
+    /// Refers to the NodeClaim with this metadata.
     pub fn claim(meta: &Meta) -> Self {
         Self { kind: "NodeClaim", namespace: None, name: meta.name.clone(), uid: meta.uid.clone() }
     }
 
+    /// Refers to the Deployment with this metadata.
     pub fn deployment(meta: &Meta) -> Self {
         Self { kind: "Deployment", namespace: Some(meta.namespace.clone()), name: meta.name.clone(), uid: meta.uid.clone() }
     }
@@ -51,6 +54,7 @@ pub struct Notice {
     pub pool: String,
     pub reason: &'static str,
     pub kind: Kind,
+    /// Whether it reports something that happened once, or a condition that lasts.
     pub lasting: Lasting,
     /// Distinguishes Events with the same reason: the NodeClaim whose rotation starts or ends, or the part of the
     /// object that a condition is about, such as an annotation key. Often empty.
@@ -90,6 +94,7 @@ impl Notice {
         }
     }
 
+    /// Returns whether the Event has this reason.
     pub fn is(&self, reason: Reason) -> bool {
         self.reason == reason.about().name
     }
@@ -104,7 +109,7 @@ impl Notice {
         Self { explains: Some(code), ..self }
     }
 
-    /// Sets the subject of the Event.
+    /// Sets the subject, which distinguishes this Event from others with the same reason on the same object.
     pub fn on(mut self, subject: impl Into<String>) -> Self {
         self.subject = subject.into();
         self

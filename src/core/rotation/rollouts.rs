@@ -62,7 +62,7 @@ pub struct Record {
 }
 
 impl Record {
-    /// Reads the record from a `pending` NodeClaim; `None` if it has none, or an invalid one.
+    /// Reads the rollouts of the present attempt from a `pending` NodeClaim; `None` if it has no valid record.
     pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Self> {
         let text = claim.metadata.annotation(keys::ROLLOUTS).filter(|_| State::of(&claim.metadata) == State::Pending)?;
         // Anyone who may annotate the NodeClaim can write it, so it is validated.
@@ -112,12 +112,12 @@ pub fn not_evicted<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<V
 /// The reason why a Pod that has opted in can't move by a rollout.
 #[derive(PartialEq)]
 enum Obstacle {
-    /// The Pod is evicted.
+    /// Waiting doesn't help, so the Pod is evicted.
     Lasting(String),
     /// The Pod is evicted, and its Deployment is opted in by label. Its manifest doesn't show the reason, so an Event
     /// does.
     Abandoned(String),
-    /// Its node is held for as long as it has time.
+    /// The obstacle may pass, so the node is held for as long as it has time.
     Passing(String),
     /// Its node waits for the owner's deploy, without a warning.
     OwnerDeploys,
@@ -173,8 +173,8 @@ fn find_obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'
     }
 }
 
-/// Returns whether the Pods may be evicted if their rollout can't happen. After a rollout from this node has failed,
-/// their successors are known not to start.
+/// Returns whether a Deployment's Pods may be evicted if its rollout can't happen: it is opted in only by its
+/// Namespace's label, and no rollout of it from this node has failed. After a failure, new Pods are known not to start.
 pub(super) fn may_abandon(claim: &NodeClaim, opted: &OptedIn<'_>) -> bool {
     opted.opt_in() == OptIn::Label && !failed(claim).contains(opted.name().as_str())
 }
@@ -260,8 +260,8 @@ pub fn failed(claim: &NodeClaim) -> BTreeSet<&str> {
     claim.metadata.annotation(keys::ROLLOUTS_FAILED).into_iter().flat_map(|names| names.split(',')).collect()
 }
 
-/// Returns the failed rollouts that are not retried now. Each window tries once, and the node's last window as often as
-/// it can.
+/// Returns the Deployments, as `namespace/name`, whose rollouts from this node failed and are not retried now. Each
+/// window tries once, and the node's last window as often as it can.
 fn recently_failed<'a>(context: &PoolContext<'_>, claim: &'a NodeClaim) -> BTreeSet<&'a str> {
     let failed = failed(claim);
     if failed.is_empty() || !context.config.rollouts {
@@ -271,7 +271,7 @@ fn recently_failed<'a>(context: &PoolContext<'_>, claim: &'a NodeClaim) -> BTree
     if is_old || urgency::is_last_chance(context, claim) { BTreeSet::new() } else { failed }
 }
 
-/// Returns why an earlier attempt abandoned this rollout, unless it is time to try again.
+/// Returns why an earlier attempt gave up this Deployment's rollout; `None` if none did, or it is time to try again.
 fn recently_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -> Option<Abandonment> {
     let abandoned = Abandoned::read(context, claim).filter(|abandoned| !is_due_for_retry(context, abandoned.at))?;
     abandoned.deployments.get(&opted.name()).copied().filter(|abandonment| *abandonment != Abandonment::OptedOut)
@@ -283,7 +283,7 @@ fn is_due_for_retry(context: &PoolContext<'_>, tried_at: Time) -> bool {
     context.window().is_some_and(|window| tried_at < window.start.max(later(context.now, -TRIED_AGAIN)))
 }
 
-/// Returns the hold of a node whose Deployment can't move by a rollout now, but may later.
+/// Returns the blocker that holds a node because one of its Deployments can't move by a rollout now, but may later.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let no_rollout =
         |opted: &OptedIn<'_>, why: String| Blocker { remedy: remedy(context, opted), ..Blocker::new(BlockerCode::NoRollout, why) };
@@ -291,7 +291,7 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
         let why = format!("the rollout of {} produced no Ready Pod, so only the old Pod is serving", opted.workload);
         return Ok(Some(no_rollout(&opted, why)));
     }
-    // With a record, the rollouts in progress are our own.
+    // With a record, the rollouts in progress are noderotation's own.
     if Record::of(context, claim).is_some() {
         return Ok(None);
     }
@@ -319,7 +319,7 @@ fn is_rejected(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> bool {
     matches!(context.view.dry_run(opted.roll_out(context.now)), Ok(Answer::Refused { .. }))
 }
 
-/// Returns the message of the node's [`hold`], if it has one.
+/// Returns why a Deployment on this node can't move by a rollout now, but may later; `None` if there is none.
 pub fn passing_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
     Ok(hold(context, claim)?.map(|hold| hold.detail))
 }
@@ -335,7 +335,8 @@ fn first_failed<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Opti
     Ok(on_node.into_iter().zip(opted_out).find_map(|(opted, has_opted_out)| (!has_opted_out).then_some(opted)))
 }
 
-/// Returns why the rollout that would move this Pod past its PodDisruptionBudget was abandoned.
+/// Returns a message that says why the rollout of this Pod's Deployment was given up; `None` if it wasn't. The rollout
+/// would have moved the Pod despite its PodDisruptionBudget.
 pub fn why_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Option<String> {
     let mut evaluated = opted_in_with_obstacles(context, claim).unwrap_or_default().into_iter();
     match evaluated.find(|(opted, _)| Workload::of(pod).as_ref() == Some(&opted.workload))? {
@@ -344,8 +345,8 @@ pub fn why_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) ->
     }
 }
 
-/// Returns Events for the workloads whose Pods are evicted although they have opted in to rollouts. It uses the facts
-/// that were read for the node's hold.
+/// Returns Events for the workloads whose Pods are evicted although they have opted in to rollouts. It only uses data
+/// that [`hold`] has already requested.
 pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
     let notice = |(opted, obstacle): (OptedIn<'_>, Option<Obstacle>)| match obstacle? {
         Obstacle::Lasting(why) | Obstacle::Passing(why) => skipped(context, claim, &opted, &why),
@@ -410,8 +411,10 @@ fn exposed_pods(context: &PoolContext<'_>, workload: &Workload, pod: &Pod) -> Re
     Ok((replicas.ready.len() == 1 && !budgets.selecting(pod).any(keeps_a_pod)).then_some(count))
 }
 
+/// The advice for a workload whose replicas all run on the drained node.
 const SPREAD: &str =
     "Spread replicas across nodes with topologySpreadConstraints, add a PodDisruptionBudget, or enable rollouts for the Deployment";
+/// The advice for a workload with a single replica.
 const REMEDY: &str = "Add a replica, or enable rollouts for the Deployment (docs/workloads.md)";
 
 #[deprecated = "renamed to `expected_outages`"]

@@ -34,15 +34,16 @@ pub struct PoolState {
     pub blockers: Blockers,
     /// The NodePool's safeguards while some node is out of time. They are no gate then, but hold every other node.
     pub of_each_node: Blockers,
+    /// The Event of the blocker that pauses the NodePool, if it has one.
     pub pause_event: Option<Notice>,
     /// The window that is open now.
     pub window: Option<Occurrence>,
     pub next_window: Option<Time>,
     /// The next time at which a NodeClaim changes its bucket without any change in the cluster.
     pub next_change: Option<Time>,
-    /// The rotations by placeholder, in the order of their anchors.
+    /// The status of each rotation by placeholder, the oldest first.
     pub anchored: Vec<InFlight>,
-    /// The rotations by Karpenter, each in its present phase.
+    /// The record of the NodeClaims that Karpenter replaces as drifted, each in its present phase.
     pub marks: Marks,
     /// The differences between `marks` and the stored record that are counted or get an Event.
     pub transitions: Vec<Transition>,
@@ -74,11 +75,11 @@ impl Shortage {
 pub struct Recovery {
     /// The updated record of moved workloads.
     pub moved: Moved,
-    /// The workloads that have not recovered, once for each drain after which that is so.
+    /// The workloads that have not recovered. One is listed once for each drain that it has not recovered from.
     pub absent: Vec<Absence>,
     /// The number of finished drains whose Pods have not recovered but are still within `settleTimeout`.
     pub settling: usize,
-    /// When the first of these times out.
+    /// When the first of the `settling` drains reaches `settleTimeout`.
     pub settles_at: Option<Time>,
     /// The number of unfinished drains with Pods that are late.
     pub late: usize,
@@ -143,6 +144,7 @@ pub struct Transition {
     pub change: Change,
 }
 
+/// What has happened to a rotation by Karpenter since the last pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
     /// Karpenter has begun to replace a drifted node.
@@ -171,13 +173,14 @@ pub struct DriftWatch {
 }
 
 impl PoolState {
-    /// Returns the NodePool's blockers that may stop this act for a node, including safeguards that hold nodes
-    /// individually.
+    /// Returns the NodePool's blockers that may forbid `act`, such as a start or a drain, for a node. They include
+    /// safeguards that hold nodes individually.
     pub fn stopping(&self, act: Act) -> impl Iterator<Item = &Blocker> {
         self.blockers.stopping(act).chain(self.of_each_node.stopping(act))
     }
 
-    /// Returns the wait until a gate ends, a window opens or closes, or a NodeClaim changes its bucket.
+    /// Returns the wait until a gate ends, a window opens or closes, or time alone changes a NodeClaim's status, as
+    /// when it becomes due.
     pub fn wait(&self) -> Wait {
         let opening = self.blockers.gates().filter_map(|gate| gate.until).min();
         let closing = self.window.map(|window| window.end);

@@ -31,7 +31,8 @@ pub struct Step {
     pub running: Vec<Vec<Planned>>,
     /// The rotations that start in this pass.
     pub start: Option<Start>,
-    /// Writes that launch nodes in advance for marks. They and `opening` are skipped if an earlier write failed.
+    /// Writes that launch nodes in advance for marked NodeClaims. They and `opening` are skipped if an earlier write
+    /// failed.
     pub after: Vec<Planned>,
     /// The write that widens the NodePool disruption budget for drift.
     pub opening: Option<Opening>,

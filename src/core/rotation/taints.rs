@@ -22,6 +22,7 @@ use crate::{
 /// The maximum number of Nodes that one pass taints or untaints.
 const TAINTS_IN_A_PASS: usize = 100;
 
+/// The planned changes to the taints of a NodePool's due nodes.
 #[derive(Default)]
 pub struct Taints {
     pub writes: Vec<Planned>,
@@ -74,13 +75,13 @@ fn unclaimed<'a>(context: &PoolContext<'a>) -> Vec<&'a str> {
     staying.filter(|node| is_tainted_in(context, node)).map(|node| node.name.as_str()).collect()
 }
 
-/// Returns whether a Node belongs to this NodePool and has our taint.
+/// Returns whether a Node belongs to this NodePool and has noderotation's taint for due nodes.
 fn is_tainted_in(context: &PoolContext<'_>, node: &Meta) -> bool {
     is_tainted(node) && node.label(keys::NODEPOOL_LABEL) == Some(context.name())
 }
 
-/// Returns whether any Node of the NodePool may have the taint. It also checks the Nodes, because the NodePool may lose
-/// its annotations.
+/// Returns whether any Node of the NodePool may have the taint for due nodes. It checks the Nodes as well as the stored
+/// record, because the NodePool may lose its annotations.
 fn may_have_some(context: &PoolContext<'_>) -> bool {
     let mut nodes = context.view.marked.values().map(|node| &node.metadata);
     context.marks.tainted || nodes.any(|node| is_tainted_in(context, node))

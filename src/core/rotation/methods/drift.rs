@@ -36,15 +36,17 @@ use crate::{
 /// schedule would still be active.
 const AHEAD: TimeDelta = TimeDelta::days(30);
 
-/// The planned changes to our entries in the NodePool disruption budgets.
+/// The planned changes to noderotation's entries in the NodePool disruption budgets.
 #[derive(Default)]
 pub struct BudgetPlan {
     pub state: Drift,
     /// The writes that close, narrow or remove the entries.
     pub bookkeeping: Bookkeeping,
+    /// The write that lets Karpenter replace more drifted nodes.
     pub opening: Option<Opening>,
 }
 
+/// The state that noderotation's entries in the NodePool disruption budgets should have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WantedBudget {
     NoEntries,
@@ -52,7 +54,7 @@ enum WantedBudget {
     Open { until: Time },
 }
 
-/// Plans the writes that open, close or remove our NodePool disruption budget for drift.
+/// Plans the writes that open, close or remove noderotation's NodePool disruption budget for drift.
 pub fn plan_budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftBudget) -> BudgetPlan {
     let wanted = wanted_entries(context, state);
     let mut next = BudgetPlan { state: drift_state(context, state, wanted), ..BudgetPlan::default() };
@@ -77,7 +79,8 @@ pub fn plan_budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftB
     next
 }
 
-/// Returns whether our entries should be absent, closed, or open until the end of the window.
+/// Returns whether noderotation's NodePool disruption budgets should be absent, allow no drift, or allow it until the
+/// window ends.
 fn wanted_entries(context: &PoolContext<'_>, state: &PoolState) -> WantedBudget {
     let settings = context.settings();
     let has_ours = || budget::has_ours(context.pool);
@@ -107,14 +110,16 @@ fn drift_state(context: &PoolContext<'_>, state: &PoolState, wanted: WantedBudge
     }
 }
 
-/// Returns whether the NodePool still has budget entries of ours, our field ownership, or our annotations about them.
+/// Returns whether the NodePool still has noderotation's disruption budgets, its field ownership of them, or its
+/// annotations about them.
 fn has_traces(context: &PoolContext<'_>) -> bool {
     let pool = context.pool;
     let has_record = [keys::DRIFT_BUDGETS, keys::BUDGETS_PUT_BACK].iter().any(|key| pool.metadata.annotation(key).is_some());
     has_record || pool.shares_budgets() || budget::has_ours(pool)
 }
 
-/// Adds the writes that remove our entries and give up our ownership of the list.
+/// Adds the writes to `next` that remove noderotation's NodePool disruption budgets, and give up its field ownership of
+/// `spec.disruption.budgets`.
 fn remove(context: &PoolContext<'_>, next: &mut BudgetPlan) {
     next.bookkeeping.writes.extend(write_if_changed(context, Vec::new()));
     if budget::has_ours(context.pool) || context.pool.shares_budgets() {
@@ -122,12 +127,13 @@ fn remove(context: &PoolContext<'_>, next: &mut BudgetPlan) {
     }
 }
 
-/// Adds the write that replaces our entries with one that allows no drift.
+/// Adds the write to `next` that replaces noderotation's NodePool disruption budgets with one that allows no drift.
 fn close(context: &PoolContext<'_>, next: &mut BudgetPlan) {
     next.bookkeeping.writes.extend(write_if_changed(context, vec![budget::for_drift(Nodes::Count(0))]));
 }
 
-/// Adds the writes that allow drift until `end`. Narrowing is bookkeeping, while widening becomes the step's opening.
+/// Adds the writes to `next` that let Karpenter replace drifted nodes until `end`. A write that lowers the NodePool
+/// disruption budget goes into `bookkeeping`, and one that raises it into `opening`, which is sent last.
 fn open_until(context: &PoolContext<'_>, end: Time, numbers: DriftBudget, next: &mut BudgetPlan) {
     let entries = |nodes: usize| {
         // This entry closes the budget at the end of the window, even if passes stop running.
@@ -151,18 +157,18 @@ fn open_until(context: &PoolContext<'_>, end: Time, numbers: DriftBudget, next: 
     }
 }
 
-/// Returns the write that sets our budget entries; `None` if the NodePool already has them.
+/// Returns the write that sets noderotation's NodePool disruption budgets; `None` if the NodePool already has them.
 fn write_if_changed(context: &PoolContext<'_>, entries: Vec<Value>) -> Option<Planned> {
     PoolWrite::Budgets { entries: entries.clone() }.changes(context.pool).then(|| write_entries(context, entries))
 }
 
-/// Returns the write that sets our budget entries.
+/// Returns the write that sets noderotation's entries in the NodePool disruption budgets.
 fn write_entries(context: &PoolContext<'_>, entries: Vec<Value>) -> Planned {
     let refusal = context.notice(Reason::DriftNotHeld, "The API server rejected the update of spec.disruption.budgets".into());
     Planned::new(Effect::Pool(context.name().into(), PoolWrite::Budgets { entries })).refused(refusal, Vec::new())
 }
 
-/// Returns the Event that explains why our entries can't be written.
+/// Returns the `DriftNotHeld` Event, which explains why noderotation can't write the NodePool disruption budgets.
 fn not_held_event(context: &PoolContext<'_>, obstacle: &Obstacle) -> Notice {
     let message = if context.settings().drift_in_windows {
         drift_not_held(context.pool, context.settings(), context.schedule, context.now, obstacle)
@@ -177,7 +183,8 @@ fn not_held_event(context: &PoolContext<'_>, obstacle: &Obstacle) -> Notice {
     context.notice(Reason::DriftNotHeld, message)
 }
 
-/// Returns an Event about budget entries that look like ours but are kept, because no record lists them.
+/// Returns an Event about NodePool disruption budgets that look like noderotation's, but are kept because no record
+/// says that it wrote them.
 fn kept_entries_event(context: &PoolContext<'_>) -> Option<Notice> {
     let entries: Vec<Value> = budget::lookalikes(context.pool).into_iter().cloned().collect();
     let is_of_others = matches!(budget::obstacle(context.pool), Some(Obstacle::Owned(_)));

@@ -74,8 +74,8 @@ mod unscheduled;
 pub(in crate::rotation) use rolling_out::revert_rollouts as restore_rollouts;
 pub(in crate::rotation) use start::{must_queue, start};
 
-/// Returns the next command for each anchor of the NodePool. Only the oldest ready rotation starts its drain in a pass,
-/// so that each drain is checked against those that have already started.
+/// Returns the next command of each of the NodePool's rotations by placeholder. Only the oldest ready one starts its
+/// drain in a pass, so that each drain is checked against those that have already started.
 pub(in crate::rotation) fn next_commands(context: &PoolContext<'_>, state: &PoolState) -> Result<Vec<Command>, Missing> {
     let mut commands = Missing::all(context.anchors.iter().map(|anchor| next_command(context, state, anchor)))?;
     for later in commands.iter_mut().filter(|command| command.action.deletes()).skip(1) {
@@ -85,7 +85,8 @@ pub(in crate::rotation) fn next_commands(context: &PoolContext<'_>, state: &Pool
     Ok(commands)
 }
 
-/// Returns the next command of one rotation, according to the table in the module comment.
+/// Returns the next command of one rotation by placeholder, from its NodeClaim's state. The module comment has the
+/// table.
 fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result<Command, Missing> {
     let name = anchor.claim.as_str();
     // A drain without a surge is irreversible, so it continues without a policy.

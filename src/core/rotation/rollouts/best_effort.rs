@@ -63,7 +63,8 @@ impl Abandoned {
     }
 }
 
-/// Returns the error of a full ResourceQuota that has blocked our rollout, which began at `since`, for long enough.
+/// Returns the error of a full ResourceQuota once it has blocked the new Pod for long enough to give up the rollout
+/// that noderotation began at `since`.
 ///
 /// It is `None` while another new Pod is not Ready: the successor of an evicted Pod might not become Ready either.
 pub fn quota_error<'a>(
@@ -109,9 +110,9 @@ pub fn ways_to_opt_out(opted: &OptedIn<'_>) -> Option<String> {
 pub enum Deploy {
     /// The owner's deploy is healthy so far.
     Progressing,
-    /// The owner's deploy had exceeded its progress deadline before our attempt, so we are not the cause.
+    /// The owner's deploy had exceeded its progress deadline before the attempt, so noderotation is not the cause.
     FailedEarlier,
-    /// Our own rollout, or a deploy whose trouble we may have caused.
+    /// The rollout is noderotation's own, or a deploy whose trouble noderotation may have caused.
     Unfinished,
 }
 
@@ -139,7 +140,7 @@ pub fn classify_deploy(
     })
 }
 
-/// Returns the Event that tells the owner why the Pods are evicted.
+/// Returns the Event that a Deployment's Pods are evicted because its rollout was given up, for the reason `why`.
 pub fn abandoned_event(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>, why: &str) -> Notice {
     let (workload, node) = (&opted.workload, claim.node().unwrap_or_default());
     let message = format!("{workload} is evicted from Node {node} despite the label {} on its Namespace: {why}.", keys::MOVE);

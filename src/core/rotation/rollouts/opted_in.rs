@@ -24,12 +24,12 @@ use crate::{
     view::Missing,
 };
 
-/// A workload with Ready Pods on a node that has opted in to rollouts.
+/// A workload that has opted in to rollouts, with its Ready Pods on one node.
 pub struct OptedIn<'a> {
     pub workload: Workload,
     /// Its Ready Pods on the node, sorted by name.
     pub pods: Vec<&'a Pod>,
-    /// The first of them, which stands for all.
+    /// The first of `pods`, whose spec and annotations stand for all.
     pub pod: &'a Pod,
 }
 
@@ -73,7 +73,7 @@ impl OptedIn<'_> {
     }
 }
 
-/// Returns a message if Namespaces have the label that opts in to rollouts, but passes run without `--rollouts`.
+/// Returns a warning if the Namespaces in `labeled` opt in to rollouts, but passes run without `--rollouts`.
 pub fn label_without_effect(config: &Config, labeled: &BTreeSet<String>) -> Option<String> {
     if config.rollouts || labeled.is_empty() {
         return None;

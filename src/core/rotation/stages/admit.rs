@@ -16,6 +16,7 @@ use crate::{
     view::View,
 };
 
+/// The step of each NodePool, by name.
 type Steps = BTreeMap<String, Step>;
 
 /// Removes the starts and budget openings from `steps` that the limits of the whole cluster don't allow.

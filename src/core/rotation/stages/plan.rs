@@ -106,7 +106,8 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     })
 }
 
-/// Returns the Events about the NodePool as a whole: its conditions, capacity shortages, and the finding of the search.
+/// Returns the Events about the NodePool as a whole: its conditions, its capacity shortages, and what the search for a
+/// rotation to start has found.
 fn pool_events(context: &PoolContext<'_>, state: &PoolState, planning: &Planning) -> Vec<Notice> {
     let mut events = events::pool_events(context, state);
     events.extend(placeholder::shortage::events(context, &state.shortages));
@@ -174,8 +175,8 @@ fn wait_for_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planni
     state.wait().and(Wait::until(if is_free { Some(context.horizon()) } else { surge::next_cooldown_end(context) }))
 }
 
-/// Merges the commands of a NodePool into one, without writes. Its action is that of the first rotation that does more
-/// than wait.
+/// Merges the commands of a NodePool's rotations into one summary, without writes. Its action is that of the first
+/// rotation that does more than wait.
 fn merge_commands(context: &PoolContext<'_>, running: &[Command], planning: &mut Planning) -> Command {
     let Some(first) = running.first() else { return std::mem::take(&mut planning.command) };
     let start = planning.start.iter().map(|start| &start.command).filter(|_| context.has_several());

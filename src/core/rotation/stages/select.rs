@@ -69,6 +69,7 @@ pub struct Selected<'a> {
 /// The round of the search in which a candidate is considered.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Turn {
+    /// In the first round, in which held nodes and those in `Choice::Crowded` are set aside.
     Free,
     /// After all free nodes, in spite of its hold.
     Held,
@@ -202,6 +203,7 @@ fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> R
     Ok(Choice::Skip(node::for_report(context, claim, hold)))
 }
 
+/// Returns whether the NodeClaim has a hash of the same version as its NodePool's. Otherwise Karpenter ignores a mark.
 fn has_hash_of_same_version(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     claim.metadata.annotation(keys::HASH).is_some() && is_as_in_pool(context, claim, keys::HASH_VERSION)
 }
@@ -226,6 +228,7 @@ fn is_too_urgent_for_a_mark(context: &PoolContext<'_>, slots: &Slots<'_>, claim:
     urgency::is_last_chance(context, claim) && (mark_may_fail || slots.is_karpenter_behind())
 }
 
+/// Returns whether the NodeClaim is in the state `failed` after its last attempt.
 fn has_failed(claim: &NodeClaim) -> bool {
     State::of(&claim.metadata) == State::Failed
 }

@@ -37,8 +37,8 @@ pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
     effects
 }
 
-/// Returns the writes that revert the rollouts of attempts that have lost their anchor, as by `kubectl replace` of the
-/// NodePool. They are sent first, because [`sweep`] ends such attempts and removes their records.
+/// Returns the writes that revert the rollouts of attempts that the NodePool's annotations no longer list, as after
+/// `kubectl replace`. They are sent first, because [`sweep`] ends such attempts and removes their records.
 pub fn revert_orphaned_rollouts(context: &PoolContext<'_>) -> Result<Vec<Planned>, Missing> {
     let annotated = context.claims.iter().filter(|claim| claim.metadata.is_annotated());
     let unanchored = annotated.filter(|claim| !context.is_anchored(&claim.metadata.name) && !claim.metadata.is_deleting());
@@ -77,8 +77,8 @@ fn is_of_unreadable_pool(view: &View, meta: &Meta) -> bool {
 /// Adds the writes that restore Nodes whose rotation is not in flight. A Node belongs to the rotation that its
 /// `surge-for` annotation names, or else to that of its own NodeClaim.
 fn sweep_nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Planned>) {
-    // Our Nodes are listed by a label. If someone removed it, the metadata that was read for a step still shows our
-    // annotations.
+    // These Nodes are listed by a label. If someone removed it, the metadata that was read for a step still shows
+    // noderotation's annotations.
     let known = view.facts.nodes_of_pool.values().flat_map(|nodes| nodes.values().map(Deref::deref));
     let stripped =
         known.filter(|node| node.metadata.is_annotated() && is_marked(&node.metadata) && !view.marked.contains_key(&node.metadata.name));
@@ -100,8 +100,8 @@ fn sweep_nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Plann
     }
 }
 
-/// Adds the writes that put NodeClaims into backoff whose attempts have lost their anchor, and that clear leftover
-/// annotations.
+/// Adds the writes that put NodeClaims into backoff whose attempts their NodePool no longer lists, and that clear
+/// leftover annotations.
 fn sweep_claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec<Planned>) {
     for claim in view.claims.values().filter(|claim| claim.metadata.is_annotated()) {
         let name = &claim.metadata.name;
@@ -124,7 +124,7 @@ fn sweep_claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &m
     }
 }
 
-/// Plans a write of the sweep. If it is rejected, the NodePool gets an Event and continues without it.
+/// Plans an optional write that removes a leftover. If it is rejected, the NodePool gets an Event and continues.
 fn sweep_write(view: &View, effect: Effect, pool: Option<&str>) -> Planned {
     let target = effect.target();
     let message = format!("{target} was not cleaned up after a rotation, because the API server rejected the write");
@@ -141,7 +141,7 @@ fn is_stateless_leftover(claim: &NodeClaim) -> bool {
     claim.metadata.annotation(keys::STATE).is_none() && keys.iter().any(|key| claim.metadata.annotation(key).is_some())
 }
 
-/// Adds the writes that remove a rotation's annotations from NodePools without an anchor.
+/// Adds the writes that remove leftover annotations from NodePools that have no rotation by placeholder.
 fn sweep_pools(view: &View, records: &Records, effects: &mut Vec<Planned>) {
     for pool in view.pools.values().filter(|pool| anchor(&pool.metadata).is_none()) {
         let is_marked = |claim| records.pools[pool.metadata.name.as_str()].marks.claims.contains_key(claim);

@@ -30,7 +30,7 @@ pub struct Assessment {
     /// Whether the NodePool could not be evaluated. Its counters are still pushed, because the Pushgateway would
     /// otherwise drop them.
     pub unjudged: bool,
-    /// The number of NodeClaims in each bucket.
+    /// The number of NodeClaims in each bucket, such as held or in flight.
     pub census: BTreeMap<Bucket, usize>,
     /// The NodeClaims that are eligible for replacement, the most urgent first.
     pub candidates: Vec<Candidate>,
@@ -47,17 +47,19 @@ pub struct Assessment {
     pub short_lead: usize,
     /// The earliest expiration time of a NodeClaim that is not being deleted.
     pub next_deadline: Option<Time>,
+    /// The highest retry count of the NodePool's NodeClaims.
     pub retry_count: u32,
     /// The next time at which a NodeClaim changes its bucket without any change in the cluster.
     pub next_change: Option<Time>,
-    /// The rotations by placeholder, the oldest first.
+    /// The status of each rotation by placeholder, the oldest first.
     pub in_flight: Vec<InFlight>,
-    /// The rotations by Karpenter.
+    /// The status of each rotation in which Karpenter replaces a NodeClaim as drifted.
     pub marked: Vec<InFlight>,
     /// The worst state of all drains in the NodePool.
     pub drain: Drain,
     /// The number of NodeClaims that are due and not being deleted, by reason.
     pub due: BTreeMap<Due, usize>,
+    /// Whether Karpenter has ignored a mark, so that placeholders are used instead.
     pub is_mark_ignored: bool,
     /// The number of workloads that have not recovered within `settleTimeout`.
     pub not_back: usize,
@@ -84,7 +86,7 @@ pub struct InFlight {
     pub claim: String,
     pub node: Option<String>,
     pub state: State,
-    /// When it entered that state.
+    /// When the rotation entered `state`.
     pub since: Option<Time>,
     /// When the rotation started; `None` in the pass that starts it.
     #[serde(skip)]

@@ -19,25 +19,26 @@ pub struct Share {
 }
 
 impl Share {
-    /// Combines two shares of one PDB or workload: the Pods add up, and the stricter allowance applies.
+    /// Adds up what two sets of nodes need from one PDB or workload: the Pods add up, and the stricter allowance
+    /// applies.
     pub fn and(self, other: Self) -> Self {
         Self { pods: self.pods + other.pods, allowed: self.allowed.min(other.allowed), is_strict: self.is_strict || other.is_strict }
     }
 
-    /// Returns whether the share is strict and has more Pods than allowed. A single node may do that, as it would when
-    /// it expires, but several nodes together may not.
+    /// Returns whether the nodes have more Pods than the PDB or workload allows to be disrupted, and that does harm. A
+    /// single node may, as it would when it expires, but several nodes together may not.
     pub fn is_overdrawn(self) -> bool {
         self.is_strict && self.pods > self.allowed
     }
 }
 
 impl Shares {
-    /// Adds a share, and combines it with any existing share of the same PDB or workload.
+    /// Adds what more nodes need from the PDB or workload `budget` to what is already counted for it.
     pub fn add(&mut self, budget: String, share: Share) {
         self.0.entry(budget).and_modify(|known| *known = known.and(share)).or_insert(share);
     }
 
-    /// Adds all shares of `other`.
+    /// Adds what the nodes of `other` need from each PDB and workload.
     pub fn extend(&mut self, other: Self) {
         other.0.into_iter().for_each(|(budget, share)| self.add(budget, share));
     }
@@ -53,7 +54,8 @@ impl Shares {
         self.conflict(other).is_none()
     }
 
-    /// Returns these shares with their allowances reduced by what the nodes in flight use; `None` if the two conflict.
+    /// Returns these needs with each allowance reduced by what the nodes in flight use; `None` if both sets of nodes
+    /// together would exceed one.
     pub fn beside(mut self, in_flight: &Self) -> Option<Self> {
         if !in_flight.admit(&self) {
             return None;

@@ -95,8 +95,8 @@ pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted
     Affinity { node_affinity, dropped, obstacle }
 }
 
-/// Returns a label of the old node that the moving Pods prefer or spread over, that a new node could have, and that
-/// `host` lacks.
+/// Returns a label of the old node, as `key=value`, that the moving Pods prefer or spread over, that a new node could
+/// have, and that `host` lacks.
 pub fn unmet_preference(pool: &NodePool, claim: &NodeClaim, node: &Node, moving: &[&Pod], host: &Node) -> Option<String> {
     let preferences = OldNode { pool, claim, node }.preferences_of(moving);
     let unmet = preferences.into_iter().find(|term| !holds(term, &host.metadata.labels))?;
@@ -127,6 +127,7 @@ fn preferences(ranked: Vec<NodeSelectorRequirement>, of_policy: Vec<NodeSelector
     terms.map(|(weight, requirements)| PreferredSchedulingTerm { weight, preference: selector_term(requirements) }).collect()
 }
 
+/// Builds a node selector requirement.
 fn expression(key: &str, operator: &str, values: Vec<String>) -> NodeSelectorRequirement {
     NodeSelectorRequirement { key: key.into(), operator: operator.into(), values: Some(values) }
 }
@@ -188,8 +189,8 @@ impl OldNode<'_> {
         Ok(self.term(key, values))
     }
 
-    /// Returns the preferred requirement for a ranked key: the original capacity type if one is stored, otherwise the
-    /// old node's value.
+    /// Returns the requirement that prefers the old node's value of a label. For the capacity type, a stored original
+    /// type takes precedence.
     fn first_choice(&self, key: &str) -> Option<NodeSelectorRequirement> {
         match self.claim.original_capacity_type().filter(|_| key == keys::CAPACITY_TYPE_LABEL).map(str::to_owned) {
             Some(original) if Rules::of(self.pool, key).allow(&original) => self.term(key, vec![original]),

@@ -69,7 +69,8 @@ pub fn check_deletion(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
     }))
 }
 
-/// Returns the status and error with which the API server rejects a dry run of the NodeClaim's deletion.
+/// Returns the HTTP status and error with which the API server rejects a dry run of the NodeClaim's deletion, if it
+/// does.
 fn deletion_rejection<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Option<(u16, &'a String)>, Missing> {
     if !context.config.rehearse {
         return Ok(None);

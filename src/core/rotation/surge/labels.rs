@@ -25,7 +25,7 @@ const SCARCE: [&str; 2] = [ZONE_LABEL, CAPACITY_TYPE_LABEL];
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WantedLabels<'a> {
     pub required: Vec<&'a str>,
-    /// Our own preferences, the most important first.
+    /// noderotation's own preferences, the most important first.
     pub ranked: Vec<&'a str>,
     /// The policy's preferences.
     pub preferred: Vec<&'a str>,
@@ -96,8 +96,8 @@ pub fn relaxed_event(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: 
     (!free.is_empty()).then(|| context.notice_on(claim, Reason::RequirementRelaxed, message))
 }
 
-/// Returns the original capacity type if the replacement got a different one. Its own rotation must try that type
-/// first, or the policy would keep the new type forever.
+/// Returns the old node's original capacity type, such as spot, if its replacement got a different one. The
+/// replacement's own rotation must try that type first, or the policy would keep the new type forever.
 pub fn original_capacity_type<'a>(settings: &Settings, old: &'a NodeClaim, new: &NodeClaim) -> Option<&'a str> {
     let original = old.original_capacity_type().or(old.metadata.label(CAPACITY_TYPE_LABEL))?;
     let is_kept = settings.required.iter().any(|key| key == CAPACITY_TYPE_LABEL);
@@ -106,7 +106,8 @@ pub fn original_capacity_type<'a>(settings: &Settings, old: &'a NodeClaim, new: 
     (is_kept && has_changed && original != keys::RESERVED).then_some(original)
 }
 
-/// Returns whether the default requirements are relaxed, because an attempt on this NodeClaim found no capacity.
+/// Returns whether the replacement may have another zone or capacity type: the policy has the default requirements, and
+/// an attempt on this NodeClaim found no capacity.
 fn is_relaxed(settings: &Settings, claim: &NodeClaim) -> bool {
     settings.requires_default && claim.metadata.annotation(keys::SHORTAGE).is_some()
 }

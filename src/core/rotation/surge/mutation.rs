@@ -40,7 +40,7 @@ fn placement_changes(sent: &Pod, returned: &Pod) -> Vec<String> {
     changed
 }
 
-/// Returns which of the label and the annotation that identify the placeholder the API server has changed, if any.
+/// Returns the name of the placeholder's `surge-for` label or annotation if admission has changed or removed it.
 pub fn disowned(sent: &Pod, returned: &Pod) -> Option<&'static str> {
     let (sent, returned) = (&sent.metadata, &returned.metadata);
     if sent.label(keys::SURGE_FOR) != returned.label(keys::SURGE_FOR) {

@@ -27,7 +27,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq)]
 pub struct Surge {
     pub pod: Shared<Pod>,
-    /// A message about the room that `spec.limits` lacks for it.
+    /// A message about the room that `spec.limits` lacks for the placeholder; `None` if it fits.
     pub shortfall: Option<String>,
     /// The reason why no new node could run the Pods.
     pub obstacle: Option<String>,
@@ -47,7 +47,7 @@ pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Mis
     surge_with_size(reservation(context), context, claim)
 }
 
-/// Returns the size of placeholders that the policy asks for.
+/// Returns whether the policy sizes placeholders by the old node's Pods or as a whole node.
 pub fn reservation(context: &PoolContext<'_>) -> Reservation {
     if context.settings().whole_node_reservation { Reservation::WholeNode } else { Reservation::Pods }
 }

@@ -41,10 +41,12 @@ struct Watch {
     since: Time,
     /// The latest events in which new nodes drifted, each as its first node's creation time, name and drift time.
     drifted: Vec<(Time, String, Time)>,
+    /// When the drift was found to be endless; `None` while it isn't.
     stopped_at: Option<Time>,
 }
 
-/// Returns whether the NodePool's drift is endless, with the Event about it and the write that updates the record.
+/// Checks whether drift is endless because new nodes drift too. Returns the answer, with the Event about it and the
+/// write that updates the record on the NodePool.
 pub fn watch(context: &PoolContext<'_>) -> DriftWatch {
     let from = context.pool.metadata.annotation(keys::DRIFT_WATCH);
     // Dropping the record during a policy conflict would open the NodePool disruption budget afterwards.

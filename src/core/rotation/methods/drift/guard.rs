@@ -1,5 +1,5 @@
-//! Keeps Karpenter from replacing drifted nodes that are held. Karpenter knows nothing of our holds, so a pass
-//! annotates those nodes with `do-not-disrupt`, or closes our NodePool disruption budget.
+//! Keeps Karpenter from replacing drifted nodes that are held. Karpenter knows nothing of holds, so a pass annotates
+//! those nodes with `do-not-disrupt`, or closes noderotation's NodePool disruption budget.
 
 use std::collections::BTreeSet;
 
@@ -28,6 +28,7 @@ const MOST: usize = 500;
 /// The measures that keep held drifted nodes from Karpenter.
 #[derive(Default)]
 pub struct DriftGuard {
+    /// Whether the NodePool disruption budget must allow no drift in this pass.
     pub closes_budget: bool,
     /// The NodeClaims whose Nodes are protected from Karpenter. The sweep unprotects all others.
     pub protected: BTreeSet<String>,

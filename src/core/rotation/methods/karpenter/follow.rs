@@ -35,10 +35,11 @@ use crate::{
     view::{BLOCKED, Missing},
 };
 
-/// The rotations by Karpenter in one pass, and the writes that track them.
+/// The status of the rotations by Karpenter in one pass, and the writes that track them.
 pub struct Followed {
-    /// The record after the writes.
+    /// The NodePool's record of marks as it is after the writes.
     pub marks: Encoded<Marks>,
+    /// The status of each rotation that is in progress.
     pub flights: Vec<InFlight>,
     pub bookkeeping: Bookkeeping,
     /// The writes that create placeholders for queued marks. The record must be stored first, or each pass would sweep
@@ -46,6 +47,8 @@ pub struct Followed {
     pub prelaunch: Vec<Planned>,
 }
 
+/// Tracks the NodeClaims that Karpenter replaces as drifted. Returns their status, and the writes that remove failed or
+/// unwanted marks and update the record on the NodePool.
 pub fn follow(context: &PoolContext<'_>, state: &PoolState, has_tainted_nodes: bool) -> Result<Followed, Missing> {
     let Prelaunch { marks, creations, bookkeeping: of_placeholders } = prelaunch::plan(context, state)?;
     let mut marks = Marks { tainted: has_tainted_nodes, ..marks };
@@ -104,7 +107,8 @@ fn is_karpenter_busy(context: &PoolContext<'_>, marks: &Marks) -> bool {
     })
 }
 
-/// Returns the write that removes a mark and reports why, together with that Event's message.
+/// Returns the write that removes a NodeClaim's mark and records an Event with `why`, together with that Event's
+/// message. With `retries`, the NodeClaim also gets that retry count and backs off.
 fn unmark_with_event(context: &PoolContext<'_>, claim: &NodeClaim, retries: Option<u32>, why: &str) -> (Planned, String) {
     let name = &claim.metadata.name;
     let message = format!("Removed the mark from NodeClaim {name}: {why}");
@@ -112,7 +116,8 @@ fn unmark_with_event(context: &PoolContext<'_>, claim: &NodeClaim, retries: Opti
     (unmark(context, claim, retries).on_landed(event), message)
 }
 
-/// Returns the status of one recorded rotation, with the writes and Events for its phase, such as removing its mark.
+/// Returns the status of one rotation by Karpenter, with the writes and Events for its phase, such as removing its
+/// mark. `is_busy` says that Karpenter is working on a replacement, so that waiting marks aren't late.
 fn track_rotation(
     context: &PoolContext<'_>,
     state: &PoolState,
@@ -185,7 +190,7 @@ fn reason_to_unmark(context: &PoolContext<'_>, state: &PoolState, claim: &NodeCl
     Ok(hold.map(|hold| format!("its node is held: {}", hold.detail)))
 }
 
-/// Returns the blocker of the NodePool that forbids keeping this mark.
+/// Returns the NodePool's blocker that forbids keeping this NodeClaim marked as drifted; `None` if the mark can stay.
 fn blocker_of_mark<'a>(context: &PoolContext<'_>, state: &'a PoolState, claim: &NodeClaim) -> Result<Option<&'a Blocker>, Missing> {
     Ok(state.blockers.against_marks().or(pool::first_blocking(context, state, claim, state.of_each_node.stopping(Act::KeepMark))?))
 }
@@ -227,14 +232,14 @@ fn unmark_after_failure(context: &PoolContext<'_>, transition: &Transition) -> O
     Some(unmark(context, claim, Some(retry_count_with_failure(claim, &transition.mark))))
 }
 
-/// Returns the NodeClaim's retry count including this failure. An interrupted pass may already have stored it there,
-/// without updating the record.
+/// Returns the NodeClaim's retry count including the failure of `mark`. An interrupted pass may already have stored
+/// that count on the NodeClaim, without updating the record of marks.
 fn retry_count_with_failure(claim: &NodeClaim, mark: &Mark) -> u32 {
     let is_noted = claim.metadata.stamp(keys::FAILED_AT).time().is_some_and(|failed| failed > mark.since());
     if is_noted { retry_count(&claim.metadata) } else { next_retry_count(&claim.metadata) }
 }
 
-/// Returns the single write that stores the record of marks and counts the outcomes.
+/// Returns the single write that stores the record of marks on the NodePool, and counts the rotations that have ended.
 fn store_record(context: &PoolContext<'_>, state: &PoolState, to: Encoded<Marks>) -> Planned {
     let outcome = |transition: &Transition| match transition.change {
         Change::Started => None,
@@ -247,7 +252,7 @@ fn store_record(context: &PoolContext<'_>, state: &PoolState, to: Encoded<Marks>
     Planned::on_pool(context.pool, PoolWrite::Record(record.into())).on_landed(OnLanded::Events(events))
 }
 
-/// Returns the Event that reports a transition.
+/// Returns the Event that a rotation by Karpenter has started, failed or ended.
 fn transition_event(context: &PoolContext<'_>, Transition { claim: name, mark, change }: &Transition) -> Option<Notice> {
     Some(match change {
         Change::Started => {

@@ -19,7 +19,8 @@ use crate::{
     },
 };
 
-/// Returns the start that adds the selected NodeClaims to the record and then marks them; `None` if none is selected.
+/// Returns the writes that start rotations by Karpenter: they add the selected NodeClaims to the NodePool's record
+/// `from`, and then mark them as drifted. It is `None` if none is selected.
 pub fn start<'a>(
     context: &PoolContext<'_>,
     from: &Encoded<Marks>,
@@ -49,7 +50,8 @@ fn store_record(context: &PoolContext<'_>, from: Encoded<Marks>, to: Encoded<Mar
     Planned::on_pool(context.pool, PoolWrite::Record(record.into()))
 }
 
-/// Returns the write that marks a NodeClaim. `if_refused` is sent instead of the remaining marks if it is rejected.
+/// Returns the write that changes a NodeClaim's hash, so that Karpenter treats it as drifted. If it is rejected,
+/// `if_refused` is sent instead of the remaining marks.
 fn mark(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, if_refused: Planned) -> Planned {
     let name = &candidate.claim;
     let hash = claim.metadata.annotation(keys::HASH).unwrap_or_default().to_owned();

@@ -12,11 +12,11 @@ use crate::{
     view::{Missing, TERMINATING},
 };
 
-/// The API server keeps Events for this long.
+/// How long the API server keeps Events.
 const KEPT: TimeDelta = TimeDelta::hours(1);
-/// A busy Karpenter writes an Event up to this much later.
+/// How late a busy Karpenter may write an Event.
 const EVENT_DELAY: TimeDelta = TimeDelta::minutes(2);
-/// A pass may start this much later than scheduled.
+/// How much later than scheduled a pass may start.
 const POD_START: TimeDelta = TimeDelta::seconds(30);
 
 /// Returns Karpenter's reason for deleting the NodeClaim, from the record or from an Event such as `Disrupting
@@ -41,7 +41,8 @@ pub enum MarkOutcome {
     EventsUnreadable,
 }
 
-/// Determines how a recorded NodeClaim that is gone has ended, from its entry and Karpenter's Events.
+/// Determines whether a NodeClaim that is gone was replaced by Karpenter or has expired, from its entry in the record
+/// of marks and from Karpenter's Events.
 pub fn determine(context: &PoolContext<'_>, mark: &Mark) -> Result<MarkOutcome, Missing> {
     let are_events_kept = (context.now - mark.since()).abs() < KEPT;
     let reason = match deletion_reason(context, mark) {

@@ -70,7 +70,8 @@ enum ObservedClaim<'a> {
 /// The next entry of a NodeClaim, and the change to report. Without an entry it leaves the record.
 struct Next(Option<Mark>, Option<Change>);
 
-/// Returns the record with each NodeClaim in its present phase, and the transitions from the stored record.
+/// Returns the NodePool's record of marks with each NodeClaim in its present phase, and the starts, failures and ends
+/// since the record was stored.
 pub fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Missing> {
     let stored = context.marks;
     let ignored_at = stored.ignored_at.filter(|_| context.settings().by == ReplacementMethod::Karpenter);
@@ -98,7 +99,7 @@ pub fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Mi
     Ok((marks, transitions))
 }
 
-/// Returns the next entry of one NodeClaim, according to the table in the module comment.
+/// Returns a NodeClaim's next entry in the record of marks, and the change to report. The module comment has the table.
 fn next_entry(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next, Missing> {
     let stay = || Next(Some(mark.clone()), None);
     let enter = |phase: Phase| Next(Some(mark.entering(phase)), None);
@@ -141,7 +142,7 @@ fn next_entry(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next
     })
 }
 
-/// Classifies a recorded NodeClaim by its present state in the cluster.
+/// Classifies a NodeClaim in the record of marks by its present state, such as gone or being disrupted by Karpenter.
 fn observe_claim<'a>(context: &PoolContext<'a>, name: &str, mark: &Mark) -> Result<ObservedClaim<'a>, Missing> {
     let gives_up_turn = mark.is_by_placeholder() && context.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
     if context.is_anchored(name) && !gives_up_turn {
@@ -185,8 +186,8 @@ fn is_failed_launch(context: &PoolContext<'_>, mark: &Mark, lasted: TimeDelta) -
     lasted < REPLACEMENT_TIMEOUT && mark.launch_failed.is_none_or(is_in_time)
 }
 
-/// Returns whether a waiting entry stays in the record: its NodeClaim is still marked, or still drifted under
-/// `driftInWindows`.
+/// Returns whether a NodeClaim that waits for Karpenter stays in the record of marks: it is still marked, or still
+/// drifted under `driftInWindows`.
 fn is_still_wanted(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> bool {
     if mark.due != Due::Drift {
         return claim.is_marked();
@@ -200,8 +201,8 @@ fn is_ignored(context: &PoolContext<'_>, name: &str, mark: &Mark) -> bool {
     is_late && context.claim(name).is_some_and(|claim| claim.is_marked() && !claim.is(DRIFTED))
 }
 
-/// Returns entries for marked NodeClaims that the record lacks and that Karpenter is already replacing. It is too late
-/// to remove their marks.
+/// Returns new entries for the record of marks, for marked NodeClaims that it lacks and that Karpenter is already
+/// replacing. It is too late to remove their marks.
 fn adopted_entries<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Encoded<Mark>)> {
     let recorded = &context.marks.claims;
     let begun = context.claims.iter().copied().filter(|claim| claim.is_marked() && claim.is_leaving());
@@ -210,7 +211,7 @@ fn adopted_entries<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Encoded<Ma
     entries.take(marks::MOST.saturating_sub(recorded.len())).collect()
 }
 
-/// Builds the entry of a marked NodeClaim that the record lacks.
+/// Builds a new entry for the record of marks, for a NodeClaim that is marked as drifted but not listed there.
 pub fn lost_entry(context: &PoolContext<'_>, claim: &NodeClaim) -> Encoded<Mark> {
     let marked_at = claim.condition(DRIFTED).and_then(|drifted| drifted.last_transition_time);
     Mark::new(claim, due_reason(context, claim), marked_at.unwrap_or(context.now)).into()
@@ -221,8 +222,8 @@ fn due_reason(context: &PoolContext<'_>, claim: &NodeClaim) -> Due {
     context.rules().upcoming(&[claim]).first().map_or(Due::Age, |candidate| candidate.due)
 }
 
-/// Returns entries for the overlong drains by placeholder that release their slots now. The record tracks them from
-/// then on.
+/// Returns new entries for the record of marks, for overlong drains by placeholder that release their slots now.
+/// `places_taken` is the number of entries that the record already has.
 fn overlong_drain_entries<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Encoded<Mark>)> {
     let entry = |claim: &&'a NodeClaim| {
         let (name, deleted) = (&claim.metadata.name, claim.metadata.deletion_timestamp?);
@@ -233,8 +234,8 @@ fn overlong_drain_entries<'a>(context: &PoolContext<'a>, places_taken: usize) ->
     context.claims.iter().filter_map(entry).take(marks::MOST.saturating_sub(places_taken)).collect()
 }
 
-/// Returns entries for drifted NodeClaims that the record lacks, in Karpenter's order. Those that are still waiting
-/// fill at most half of the record.
+/// Returns new entries for the record of marks, for drifted NodeClaims that it lacks, in Karpenter's order. Those that
+/// are still waiting fill at most half of the record, which already has `places_taken` entries.
 fn newly_drifted_entries<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Encoded<Mark>)> {
     if !context.settings().drift_in_windows {
         return Vec::new();

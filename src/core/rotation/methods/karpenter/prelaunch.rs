@@ -34,14 +34,16 @@ use crate::{
 /// The time after which Karpenter has considered a marked node at least once.
 const LOOKED: TimeDelta = TimeDelta::seconds(15);
 
+/// The planned changes to the placeholders that launch nodes in advance for marked NodeClaims.
 pub struct Prelaunch {
-    /// The record with the new placeholders.
+    /// The record of marks, updated with the NodeClaims that get a placeholder.
     pub marks: Marks,
     pub creations: Vec<Planned>,
     pub bookkeeping: Bookkeeping,
 }
 
-/// Plans the placeholders for marks that queue, and the deletion of those that have got a node.
+/// Plans placeholders that launch nodes in advance for marked NodeClaims that wait for Karpenter, and deletes those
+/// that have been scheduled.
 pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Prelaunch, Missing> {
     let queue = queued_claims(context, state);
     let mut marks = state.marks.clone();
@@ -77,7 +79,7 @@ fn queued_claims<'a>(context: &PoolContext<'a>, state: &PoolState) -> Vec<&'a No
     queue
 }
 
-/// Returns the writes that create these placeholders, or an Event instead if their dry run fails.
+/// Returns the writes that create a placeholder for each NodeClaim in `queue`, or only an Event if their dry run fails.
 fn create(context: &PoolContext<'_>, queue: &[&NodeClaim]) -> Result<(Vec<Planned>, Option<Notice>), Missing> {
     let mut creations = Vec::new();
     let sized = Missing::all(queue.iter().map(|claim| Ok((claim, size::surge(context, claim)?))))?;
@@ -97,14 +99,15 @@ fn create(context: &PoolContext<'_>, queue: &[&NodeClaim]) -> Result<(Vec<Planne
     Ok((creations, None))
 }
 
-/// Returns the writes that delete the scheduled placeholders of marks, and protect their nodes from consolidation.
+/// Returns the writes that delete the scheduled placeholders of marked NodeClaims, and protect the nodes that they ran
+/// on from consolidation.
 fn delete_scheduled_placeholders(context: &PoolContext<'_>, marks: &Marks) -> Vec<Planned> {
     let mut writes = Vec::new();
     for name in marks.prelaunched() {
         let Some(pod) = placeholder_of(context.view, name) else { continue };
         let Some(node) = node_of(pod) else { continue };
         let stays = context.claim_on(node).is_some_and(|host| !context.is_due(&host.metadata.name));
-        // The sweep finds Nodes by our label. If none has it, an admission policy may forbid it.
+        // The sweep finds Nodes by noderotation's label. If none has it, an admission policy may forbid it.
         let can_label = !context.view.marked.is_empty();
         if stays && can_label && context.policy.is_some() {
             // Karpenter removes empty nodes before it considers drifted ones

@@ -28,8 +28,8 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the command that abandons the impossible rollouts among `staying` and leaves their Pods to the drain; `None`
-/// if there are none.
+/// Returns the command that gives up the impossible rollouts and leaves their Pods to the drain; `None` if there are
+/// none. `staying` are the Deployments that still have Ready Pods on the old node.
 pub fn abandon_impossible_rollouts(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
@@ -64,8 +64,8 @@ pub fn abandon_impossible_rollouts(
     ))
 }
 
-/// Returns the command for an attempt whose rollouts have timed out although none has failed; `None` if the attempt
-/// must be rolled back.
+/// Returns the command for an attempt whose rollouts have timed out although none has failed: give up the impossible
+/// ones, or cancel the rotation. It is `None` if the attempt must be rolled back.
 pub fn step_at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     let staying = context.view.or_default(record.staying(context, claim))?;
     if staying.is_empty() {
@@ -83,16 +83,16 @@ pub fn step_at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Re
     Ok(Some(next))
 }
 
-/// Returns the command that cancels the rotation if Pods hold the node now that their rollout was abandoned. Without
-/// the Namespace label, the attempt would not have started.
+/// Returns the command that cancels the rotation if a rollout was given up as impossible, and Pods that can't be
+/// evicted now hold the node. Without the Namespace label, the attempt would not have started.
 pub fn cancel_if_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Command>, Missing> {
     cancel_if(context, claim, |hold| {
         hold.code.row().check == Some(Check::Pods) && !hold.fails_pass() && !node::is_brief(context, claim, hold)
     })
 }
 
-/// Returns the command that cancels the rotation if it has abandoned a rollout, and the node has a hold that
-/// `ends_attempt` accepts.
+/// Returns the command that cancels the rotation if this attempt has given up a rollout as impossible, and the drain
+/// has a blocker that `ends_attempt` accepts.
 fn cancel_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl Fn(&Blocker) -> bool) -> Result<Option<Command>, Missing> {
     if abandoned_in_this_attempt(context, claim).is_none() {
         return Ok(None);
@@ -103,7 +103,7 @@ fn cancel_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl Fn
     Ok(Some(next))
 }
 
-/// Returns the stored abandoned rollouts, unless they belong to an earlier attempt.
+/// Returns the rollouts that the present attempt has given up as impossible, as stored on the NodeClaim.
 fn abandoned_in_this_attempt(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Abandoned> {
     Abandoned::read(context, claim).filter(|abandoned| abandoned.at >= attempt_start(context.now, &claim.metadata))
 }

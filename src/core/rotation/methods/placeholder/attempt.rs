@@ -26,8 +26,8 @@ use crate::{
     },
 };
 
-/// Returns the write that sets the NodeClaim to `pending`, if it is in one of the states `from`. If it is rejected,
-/// only the anchor is released.
+/// Returns the write that sets the NodeClaim to `pending`, if it is in one of the states `from`. If it is rejected, the
+/// rotation is only removed from the NodePool's annotations.
 pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Planned {
     let begin = ClaimWrite::BeginAttempt { from, at: context.now };
     let if_rejected = release_anchor_as_canceled(context, claim, Cancellation::WriteRejected);
@@ -68,7 +68,8 @@ pub fn annotate(context: &PoolContext<'_>, claim: &NodeClaim, key: &'static str,
     context.dispensable(Effect::Claim(claim.metadata.name.clone(), write))
 }
 
-/// Adds all writes, the Events and the wait of a new attempt to `next`.
+/// Adds a new attempt to `next`: the writes that set the NodeClaim to `pending`, cordon its Node and create the
+/// placeholder, with their Events and wait.
 pub fn add_attempt(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State], surge: Surge, next: &mut Command) {
     next.effects.extend(cordon(context, claim, from));
     next.effects.push(create_placeholder(context, claim, &surge));

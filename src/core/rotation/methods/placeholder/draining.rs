@@ -52,14 +52,14 @@ fn postpone_deletion(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) ->
     next.waiting(format!("not deleting NodeClaim {} yet: {why}", claim.metadata.name))
 }
 
-/// Returns the write that copies the state `draining` to the anchor. Once the NodeClaim is gone, only that
-/// distinguishes a completed rotation from an expiration.
+/// Returns the write that copies the state `draining` to the anchor (the rotation's annotations on the NodePool). Once
+/// the NodeClaim is gone, only that distinguishes a completed rotation from an expiration.
 pub fn mirror_draining(context: &PoolContext<'_>, claim: &str) -> Planned {
     Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: claim.into(), at: context.now, surge: None })
 }
 
-/// Returns the command that monitors a drain and deletes leftover placeholders. It releases the anchor once the drain
-/// has released its slot.
+/// Returns the command that monitors a drain and deletes leftover placeholders. Once an overlong drain has released its
+/// slot, the command removes the rotation from the NodePool's annotations.
 pub fn watch_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
     let (mut next, unprotect) = Missing::both(watch(context, claim), drain::unprotect(context, claim))?;

@@ -67,8 +67,8 @@ pub enum Cancellation<'a> {
     GateClosed(&'a Blocker),
     /// Karpenter has started to disrupt the node, and launches its own replacement.
     DisruptedByKarpenter,
-    /// At the timeout the replacement is Ready, and only this wait for other Pods blocks the drain. The new node is
-    /// kept.
+    /// The attempt has timed out with a Ready replacement, and only a wait for other Pods blocks the drain. The new
+    /// node is kept.
     WaitingForWorkload(&'a Blocker),
     /// At the timeout of the rollouts, only a deploy by a workload's owner blocks the drain. The caller reverts the
     /// rollouts.
@@ -94,6 +94,7 @@ impl Cancellation<'_> {
         }
     }
 
+    /// Returns the cause as a phrase for the Event and the log.
     fn reason(self) -> String {
         match self {
             Self::Aborted => "aborted by a user".into(),
@@ -116,7 +117,8 @@ pub fn cancel(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<
     Command { effects: cancellation_writes(context, claim, cause), ..Command::new(action, detail) }
 }
 
-/// Returns the writes that cancel a rotation: the cleanup, the NodeClaim's new state, and the removal of the anchor.
+/// Returns the writes that cancel a rotation: they delete its placeholder, restore its Nodes, reset its NodeClaim or
+/// make it back off, and remove the rotation from the NodePool's annotations.
 pub fn cancellation_writes(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
     let name = &claim.metadata.name;
     let from = &[State::None, State::Pending, State::Draining, State::Failed];
@@ -167,8 +169,8 @@ pub fn cleanup_writes(context: &PoolContext<'_>, claim: &str) -> Vec<Planned> {
     placeholders.chain(context.nodes_for(claim).into_iter().map(|node| restore_node(context, node, claim))).collect()
 }
 
-/// Returns the write that removes the anchor and counts the outcome `end`. After the last anchor, a second write
-/// removes the pass's `written-by` annotation.
+/// Returns the write that removes the anchor (the rotation's annotations on the NodePool) and counts the outcome `end`.
+/// After the last anchor, a second write removes the pass's `written-by` annotation.
 pub fn release_anchor(context: &PoolContext<'_>, claim: &str, end: End, say: impl Into<OnLanded>) -> Vec<Planned> {
     let cooldown = if context.max_surge() > 1 { context.settings().cooldown_after } else { TimeDelta::zero() };
     let release = Planned::on_pool(context.pool, PoolWrite::Release { claim: claim.into(), end, at: context.now, cooldown }).on_landed(say);
@@ -176,7 +178,8 @@ pub fn release_anchor(context: &PoolContext<'_>, claim: &str, end: End, say: imp
     std::iter::once(release).chain(is_last.then(|| Planned::on_pool(context.pool, PoolWrite::ForgetWriter).gone_is_fine())).collect()
 }
 
-/// Returns the writes that remove the anchor and count the outcome, with a log line instead of an Event.
+/// Returns the writes that remove the rotation from the NodePool's annotations and count its outcome, with a log line
+/// instead of an Event.
 pub fn release_anchor_and_log(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
     let (name, how) = (&claim.metadata.name, if end == End::NoRetry { " without an outcome" } else { "" });
     release_anchor(
@@ -187,7 +190,8 @@ pub fn release_anchor_and_log(context: &PoolContext<'_>, claim: &NodeClaim, end:
     )
 }
 
-/// Returns the writes that clean up after a rotation, then remove its anchor and count the outcome.
+/// Returns the writes that delete a rotation's placeholders and restore its Nodes, then remove it from the NodePool's
+/// annotations and count its outcome.
 pub fn clean_up_and_release_anchor(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
     cleanup_writes(context, &claim.metadata.name).into_iter().chain(release_anchor_and_log(context, claim, end)).collect()
 }
@@ -198,7 +202,8 @@ pub fn required_write(context: &PoolContext<'_>, claim: &NodeClaim, effect: Effe
     Planned::new(effect).refused(rejection_event(context, claim), cancellation_writes(context, claim, Cancellation::WriteRejected))
 }
 
-/// Returns the writes that remove the anchor without an outcome, with an Event that the rotation was canceled.
+/// Returns the writes that remove the rotation from the NodePool's annotations without counting an outcome, with an
+/// Event that it was canceled.
 pub fn release_anchor_as_canceled(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
     let name = &claim.metadata.name;
     let message = format!("The rotation of NodeClaim {name} was canceled: {}.", cause.reason());

@@ -20,7 +20,8 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the command that cleans up, releases the anchor, and counts the failure.
+/// Returns the command that finishes an interrupted rollback: it cleans up, removes the rotation from the NodePool's
+/// annotations, and counts the failure.
 pub fn count_failure(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> Command {
     let is_shortage = shortage::record_of_last_failure(context, claim).is_some();
     let effects =
@@ -56,8 +57,8 @@ pub fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     Ok(end_without_retry(context, claim))
 }
 
-/// Returns the command that cleans up and releases the anchor of a failed NodeClaim, without counting the failure
-/// again.
+/// Returns the command that cleans up after a failed rotation and removes it from the NodePool's annotations, without
+/// counting the failure again.
 pub fn end_without_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let detail = format!("ending the failed rotation of NodeClaim {}: it can't be retried now", claim.metadata.name);
     Command { effects: clean_up_and_release_anchor(context, claim, End::NoRetry), ..Command::new(Action::Release, detail) }

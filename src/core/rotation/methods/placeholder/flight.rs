@@ -9,7 +9,7 @@ use crate::{
     },
 };
 
-/// Returns the status of each anchored rotation of the NodePool.
+/// Returns the status of each of the NodePool's rotations by placeholder, the oldest first.
 pub fn anchored(context: &PoolContext<'_>) -> Vec<InFlight> {
     context.anchors.iter().map(|anchor| in_flight(context, anchor)).collect()
 }
@@ -32,7 +32,7 @@ pub fn begun(claim: &str) -> InFlight {
     }
 }
 
-/// Builds the status of one rotation from its anchor and its NodeClaim.
+/// Builds the status of one rotation from its NodeClaim and its anchor (its annotations on the NodePool).
 fn in_flight(context: &PoolContext<'_>, anchor: &Anchor) -> InFlight {
     let name = anchor.claim.as_str();
     let claim = context.claim(name);

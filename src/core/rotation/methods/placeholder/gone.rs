@@ -39,8 +39,8 @@ pub fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
     }
 }
 
-/// Returns the wait after a rotation. After a success in an open window, nothing happens until the cooldown or the
-/// window ends.
+/// Returns how long the NodePool is idle after this rotation ends. After a success in an open window, nothing happens
+/// until the cooldown or the window ends.
 fn cooldown_wait(context: &PoolContext<'_>, anchor: &Anchor) -> Wait {
     let length = context.settings().cooldown_after;
     let pauses = End::Gone.counts(anchor) == Ended::Success && !length.is_zero();
@@ -50,7 +50,8 @@ fn cooldown_wait(context: &PoolContext<'_>, anchor: &Anchor) -> Wait {
     }
 }
 
-/// Returns the Event about the outcome that `release` has counted on this copy of the NodePool.
+/// Returns the Event that a rotation has completed or expired. `release` is the write that ends it, and `pool` is the
+/// NodePool just before that write.
 fn outcome_event(pool: &NodePool, release: &Effect) -> Option<Notice> {
     let Effect::Pool(name, PoolWrite::Release { claim, end, at, .. }) = release else { return None };
     let anchor = Anchor::of(&pool.metadata, claim)?;
@@ -65,7 +66,8 @@ fn outcome_event(pool: &NodePool, release: &Effect) -> Option<Notice> {
     Some(Notice::new(Reason::RotationCompleted, Regarding::pool(&pool.metadata), name, message).on(claim))
 }
 
-/// Returns the command that only removes the anchor, because its NodeClaim belongs to another NodePool.
+/// Returns the command that removes a rotation from this NodePool's annotations and changes nothing else, because its
+/// NodeClaim belongs to another NodePool.
 pub fn release_foreign_anchor(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let name = &claim.metadata.name;
     let of = claim.pool().unwrap_or("no NodePool");

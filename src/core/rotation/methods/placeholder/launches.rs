@@ -60,7 +60,7 @@ fn new_since(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
     if context.has_several() { later(started, -context.settings().ready_timeout) } else { started }
 }
 
-/// Returns whether `came` was launched during this attempt, and no other rotation uses it.
+/// Returns whether `came` was launched during the attempt to replace `claim`, and no other rotation uses it.
 pub fn is_new(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> bool {
     let since = if came.is_for_placeholder() { new_since(context, claim) } else { attempt_start(context.now, &claim.metadata) };
     ready::came_after(came, since) && came.node().is_none_or(|node| other_rotations::using_node(context, claim, node).is_none())
@@ -87,11 +87,11 @@ pub fn find_useless(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &
     })
 }
 
-/// Returns the NodeClaims that were launched for this attempt and that nothing else needs. It returns none if facts
-/// can't be read.
+/// Returns the NodeClaims that were launched for this attempt and that nothing else needs. It returns none if the Pods
+/// or Nodes that would show that can't be read.
 pub fn unused<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a NodeClaim>, Missing> {
-    // Karpenter may have planned the Pods of a disrupted node on them. Pods of our own drains have a replacement node,
-    // but may be scheduled on any Ready node.
+    // Karpenter may have planned the Pods of a disrupted node on them. Pods of drains by placeholder have a replacement
+    // node, but may be scheduled on any Ready node.
     let leaving = || context.claims.iter().filter(|other| other.is_leaving());
     let has_host = |other: &NodeClaim| context.anchors.iter().any(|its| its.claim == other.metadata.name && its.surge_path.is_some());
     if context.marks.prelaunched().next().is_some() || !leaving().all(|other| has_host(other)) {
@@ -120,8 +120,8 @@ pub fn delete_unused(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeCl
     context.dispensable(reap).gone_is_fine().on_landed(OnLanded::Log(log))
 }
 
-/// Returns whether `came` is new, and its Node runs only this rotation's placeholder and DaemonSet, mirror or completed
-/// Pods.
+/// Returns whether `came` was launched for the attempt to replace `claim`, and its Node runs only that rotation's
+/// placeholder and DaemonSet, mirror or completed Pods.
 pub fn is_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> Result<bool, Missing> {
     let Some(node) = came.node() else { return Ok(false) };
     Ok(ready::reapable(
@@ -156,7 +156,7 @@ fn is_too_small(context: &PoolContext<'_>, came: &NodeClaim, placeholder: &Pod) 
     Ok(lacks_room().unwrap_or_default())
 }
 
-/// Returns the NodeClaims for which `holds` is true. The missing facts of all of them are requested together.
+/// Returns the NodeClaims for which `holds` is true. If it lacks data for several, all of that is requested together.
 fn filter_claims<'a>(
     claims: impl Iterator<Item = &'a NodeClaim>,
     holds: impl Fn(&NodeClaim) -> Result<bool, Missing>,

@@ -17,8 +17,8 @@ pub fn using_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) 
     context.anchors.iter().map(|anchor| anchor.claim.as_str()).filter(|name| *name != claim.metadata.name).find(has_it)
 }
 
-/// Returns the other rotations whose placeholders are not scheduled, each with its placeholder. Rollbacks run in the
-/// order of their anchors, so earlier rotations that are aborted or have timed out are left out.
+/// Returns the NodeClaims of the other rotations whose placeholders are not scheduled, each with its placeholder. Older
+/// rotations that are aborted or have timed out are left out, because they are rolled back first.
 pub fn with_unscheduled_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a NodeClaim, &'a Pod)> {
     let is_other = |other: &&NodeClaim| other.metadata.name != claim.metadata.name;
     let has_timed_out = |other: &NodeClaim| context.now - attempt_start(context.now, &other.metadata) > context.settings().ready_timeout;

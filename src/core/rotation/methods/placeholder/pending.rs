@@ -40,7 +40,8 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the next step of a rotation that is waiting for its replacement node. A closed `gate` holds its drain.
+/// Returns the next command of a rotation that is waiting for its replacement node. `gate` is what blocks its drain, if
+/// anything, and `verdict` is the result of the window's canary.
 pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Command, Missing> {
     if claim.is("DisruptionReason") {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter));
@@ -160,8 +161,8 @@ fn move_pods(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, ready: Ti
     Ok(next)
 }
 
-/// Returns the next command while rollouts are recorded: wait for them, abandon them, or drain once they have finished.
-/// The placeholder is gone by then, so only the replacement's annotation identifies it.
+/// Returns the next command once rollouts have begun: wait for them, give up impossible ones, or drain when they have
+/// finished. The placeholder is gone by then, so only an annotation identifies the replacement node.
 fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, next: Command) -> Result<Command, Missing> {
     let next = Command { wait: Wait::until(context.horizon()), ..next };
     let staying = match record.staying(context, claim) {
@@ -185,7 +186,8 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
     }
 }
 
-/// Returns the command for rollouts that have timed out; `None` if the attempt must be rolled back.
+/// Returns the command that evicts the Pods or cancels the rotation after its rollouts have timed out; `None` if the
+/// attempt must be rolled back.
 fn step_after_rollout_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     match rolling_out::evict_if_out_of_time(context, claim, record)? {
         None => abandon::step_at_timeout(context, claim, record),
@@ -350,8 +352,9 @@ fn adopt_replacement(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, n
     Ok(if came { SurgePath::Provisioned } else { SurgePath::Absorbed })
 }
 
-/// Turns `next` into the command that drains the old node. The placeholder is deleted just before the old NodeClaim;
-/// otherwise Karpenter would find no room for the evicted Pods, and launch a third node.
+/// Turns `next` into the command that drains the old node, whose replacement `host` was Ready after `wait`. The
+/// placeholder is deleted just before the old NodeClaim; otherwise Karpenter would find no room for the evicted Pods,
+/// and launch a third node.
 fn start_drain(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
@@ -375,7 +378,8 @@ fn start_drain(
     next
 }
 
-/// Returns the write that stores the original capacity type on a replacement that got a different one.
+/// Returns the write that stores the old node's original capacity type, such as spot, on its replacement; `None` unless
+/// the replacement got a different one.
 fn store_original_capacity_type(context: &PoolContext<'_>, old: &NodeClaim, new: &NodeClaim) -> Option<Planned> {
     let capacity_type = labels::original_capacity_type(context.settings(), old, new)?.into();
     Some(context.dispensable(Effect::Claim(new.metadata.name.clone(), ClaimWrite::NoteOriginal { capacity_type })).gone_is_fine())

@@ -37,7 +37,8 @@ pub enum Replacement {
     Awaited(String),
 }
 
-/// Returns the state of the replacement, which is the node that the placeholder runs on.
+/// Returns whether the replacement, which is the node that the placeholder runs on, can take over the old node's Pods,
+/// or why it can't yet.
 pub fn find_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
     let placeholder = placeholder_of(context.view, &claim.metadata.name);
     let host = match PlaceholderState::of(placeholder) {

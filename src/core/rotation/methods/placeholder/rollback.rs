@@ -117,8 +117,8 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: RollbackCau
     Ok(next)
 }
 
-/// Returns the write that stores the cause of the failure on the NodePool; `None` if this attempt has stored one. A
-/// repeated rollback has already removed the evidence.
+/// Returns the write that stores the cause of the failure on the NodePool; `None` if this attempt has stored one. The
+/// first cause is kept, because a repeated rollback has already removed the evidence.
 fn store_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Option<Planned> {
     let (pool, name) = (&context.pool.metadata, &claim.metadata.name);
     let attempt = attempt_start(context.now, &claim.metadata)..=context.now;
@@ -183,11 +183,11 @@ fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Rollba
     })
 }
 
-/// Adds the cleanup to `next`, and the deletion of this attempt's unused NodeClaims. One that can't be evaluated is
-/// kept.
+/// Adds the writes to `next` that delete the placeholder, restore the Nodes, and delete this attempt's unused new
+/// NodeClaims. One that can't be evaluated is kept.
 ///
 /// They are deleted after the placeholder, or Karpenter would launch another node for it. Only a NodeClaim that nothing
-/// but the placeholder identifies as ours is deleted before it.
+/// but the placeholder links to this attempt is deleted before it.
 fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &PlaceholderState, next: &mut Command) -> Result<(), Missing> {
     let unused = launches::unused(context, claim)?;
     let new = context.claims.iter().filter(|came| launches::is_new(context, claim, came) && !came.metadata.is_deleting());
@@ -203,8 +203,8 @@ fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &Place
     Ok(())
 }
 
-/// Returns whether `came` is empty and was launched for this placeholder: the placeholder was scheduled on it, or
-/// Karpenter's Event nominates it.
+/// Returns whether `came` runs no workload and was launched for the placeholder of `claim`: the placeholder was
+/// scheduled on it, or Karpenter's Event nominates it.
 fn is_own_and_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim, state: &PlaceholderState) -> Result<bool, Missing> {
     let Some(node) = came.node() else { return Ok(false) };
     let nominates = |event_message: &PodEvent| event_message.reason == NOMINATED && unscheduled::nominates_claim(event_message, came);

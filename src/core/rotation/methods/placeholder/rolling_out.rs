@@ -137,7 +137,7 @@ pub enum RolloutProgress {
     Impossible(Abandonment, String),
 }
 
-/// Returns the state of each of these rollouts. One whose facts can't be read is awaited.
+/// Returns the progress of each Deployment's rollout, in the order of `pods`. One that can't be read counts as awaited.
 pub fn progress_of_all(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
@@ -187,8 +187,8 @@ pub struct FailedRollouts {
     pub why: String,
 }
 
-/// Returns the rollouts that have failed by their timeout; `None` if all their Pods have left, or stay for another
-/// reason.
+/// Returns the write and the message about the rollouts that have failed by their timeout; `None` if all old Pods have
+/// left the node, or stay for another reason.
 pub fn find_failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<FailedRollouts>, Missing> {
     let pods = match record.staying(context, claim) {
         Ok(pods) if pods.is_empty() => return Ok(None),

@@ -36,7 +36,7 @@ const VALUES: usize = 20;
 /// The allowed values of each node label that a placeholder requires.
 type ShortageLabels = BTreeMap<String, Vec<String>>;
 
-/// The value of [`keys::SHORTAGE_OF`].
+/// The time and node labels of a capacity shortage in which an attempt failed, as stored in [`keys::SHORTAGE_OF`].
 #[derive(Serialize, Deserialize)]
 pub struct ShortageRecord {
     at: Time,
@@ -44,12 +44,14 @@ pub struct ShortageRecord {
 }
 
 impl ShortageRecord {
+    /// Reads the record from the NodeClaim's annotation; `None` if it is absent or invalid.
     fn read(claim: &NodeClaim) -> Option<Self> {
         serde_json::from_str(claim.metadata.annotation(keys::SHORTAGE_OF)?).ok()
     }
 }
 
-/// Returns the shortages that rotations are facing now, and earlier ones after which no such node has been launched.
+/// Returns the capacity shortages that rotations are facing now, and earlier ones after which no node with the same
+/// labels has been launched.
 pub fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
     if context.max_surge() == 1 {
         return Ok(Vec::new());
@@ -82,7 +84,7 @@ fn is_launch_missing(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: 
     }
 }
 
-/// Returns the blocker of a node that a shortage affects, while another such node retries or backs off.
+/// Returns the blocker of a node that needs capacity which is short, while another such node retries or backs off.
 pub fn blocker_for(context: &PoolContext<'_>, shortages: &[Shortage], claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let mut own = shortages.iter().filter(|shortage| shortage.affects(claim)).peekable();
     let Some(first) = own.peek().copied() else { return Ok(None) };
@@ -127,8 +129,7 @@ pub fn store_shortage(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
         .map(|labels| attempt::annotate(context, claim, keys::SHORTAGE_OF, &ShortageRecord { at: context.now.trunc_subsecs(0), labels })))
 }
 
-/// Returns the record of the shortage if the last failure of this NodeClaim was one, and its NodePool has several
-/// slots.
+/// Returns the stored capacity shortage if it caused this NodeClaim's last failure, and the NodePool has several slots.
 pub fn record_of_last_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<ShortageRecord> {
     ShortageRecord::read(claim).filter(|record| claim.metadata.stamp(keys::FAILED_AT).time() == Some(record.at) && context.max_surge() > 1)
 }

@@ -71,7 +71,8 @@ fn check_by_dry_run(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Com
     }))
 }
 
-/// Returns the command that starts a forceful fallback: one write anchors and counts it, then the NodeClaim is deleted.
+/// Returns the command that starts a forceful fallback: it records and counts it on the NodePool, and then deletes the
+/// NodeClaim without a replacement node.
 fn start_fallback(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
     let mut next = Command::new(Action::ForcefulFallback, format!("deleting {why}"));
     next.effects.push(write_anchor(context, claim, true, format!("Deleted without a replacement node: {why}")));
@@ -79,8 +80,9 @@ fn start_fallback(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Co
     next
 }
 
-/// Returns the first write of a rotation, which adds its anchor to the NodePool. It preserves the pause after an
-/// earlier failure. If it is rejected, as by a policy that reserves NodePools for one tool, nothing else is changed.
+/// Returns the first write of a rotation, which records it in the NodePool's annotations (the anchor). It preserves the
+/// pause after an earlier failure. If it is rejected, as by a policy that reserves NodePools for one tool, nothing else
+/// is changed.
 fn write_anchor(context: &PoolContext<'_>, claim: &NodeClaim, is_fallback: bool, message: String) -> Planned {
     let (name, has_failed) = (&claim.metadata.name, State::of(&claim.metadata) == State::Failed && retry_count(&claim.metadata) > 0);
     let failed_at =

@@ -27,6 +27,7 @@ const LAST_PASSES: i32 = 3;
 /// The Pods of a node that have no successor yet.
 struct Unplaced<'a> {
     claim: &'a NodeClaim,
+    /// The Pods that request more than half of the node's CPU or memory.
     large: Vec<&'a Pod>,
     small: Vec<&'a Pod>,
 }

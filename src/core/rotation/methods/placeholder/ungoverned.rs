@@ -15,8 +15,8 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the command that undoes a rotation without counting it. A drain that has started continues, and the
-/// NodeClaim may already be gone.
+/// Returns the command that undoes the rotation of NodeClaim `name` without counting it, because the NodePool no longer
+/// has exactly one valid policy. A drain that has started continues, and the NodeClaim may already be gone.
 pub fn end_without_policy(context: &PoolContext<'_>, name: &str, why: &str) -> Result<Command, Missing> {
     let end = match context.claim(name) {
         Some(claim) if !claim.metadata.is_deleting() => format!("the rotation of NodeClaim {name} is rolled back"),

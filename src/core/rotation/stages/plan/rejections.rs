@@ -21,7 +21,7 @@ use crate::{
 /// The number of stored rejections whose dry runs one pass repeats.
 const RECHECKED: usize = 3;
 
-/// Returns the write that updates the record of rejections; `None` if it is unchanged.
+/// Returns the write that updates the NodePool's annotation with the rejected dry runs; `None` if it is unchanged.
 pub fn update(context: &PoolContext<'_>, planning: &Planning) -> Result<Option<Planned>, Missing> {
     let mut rejections = Rejections::read(&context.pool.metadata);
     let is_starting = |name: &str| planning.start.as_ref().is_some_and(|start| start.candidate.claim == name);
@@ -57,7 +57,7 @@ fn recheck(context: &PoolContext<'_>, stored: &mut Rejections, found: &Rejection
     Ok(())
 }
 
-/// Returns the rejection that would stop this node if a window were open.
+/// Returns the API server's rejection of a dry run that would stop this node's rotation if a window were open.
 fn rejection(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Rejection>, Missing> {
     let Some(candidate) = context.candidates().iter().find(|candidate| candidate.claim == claim.metadata.name) else { return Ok(None) };
     if let Some(rejection) = node::hold(context, claim)?.and_then(|hold| rejected::to_stored(context, claim, &hold)) {

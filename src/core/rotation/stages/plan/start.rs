@@ -36,7 +36,7 @@ use crate::{
 /// The maximum number of candidates whose dry runs are sent in one round.
 const DRY_RUNS: usize = 5;
 
-/// The result of the search for a start.
+/// The result of the search for rotations to start in one NodePool.
 #[derive(Default)]
 pub struct Planning {
     pub start: Option<Start>,
@@ -65,7 +65,7 @@ impl Planning {
         Self { command: Command { wait, ..Command::default() }, ..Self::default() }
     }
 
-    /// Adds the blockers of candidates that the search did not reach.
+    /// Adds the blockers of candidates that the search did not reach to the skipped ones, for `plan` and `status`.
     pub fn add_preview(&mut self, skipped: Vec<Blocker>) {
         self.skipped.extend(skipped);
         self.forget_started();
@@ -83,15 +83,15 @@ impl Planning {
         }
     }
 
-    /// Removes the node that starts from the skipped ones. A held node may start after all.
+    /// Removes the blockers of the node that starts from `skipped`. A held node may start after all.
     fn forget_started(&mut self) {
         let Some(start) = &self.start else { return };
         self.skipped.retain(|skip| skip.bucket().is_none_or(|(claim, _)| claim != start.candidate.claim));
     }
 }
 
-/// Searches for one rotation by placeholder or several marks to start. `marks` is the record after this pass's
-/// bookkeeping.
+/// Searches the candidates for one to replace by placeholder, or several to mark as drifted for Karpenter. `marks` is
+/// the NodePool's record of marks after this pass's bookkeeping.
 pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>) -> Result<Planning, Missing> {
     if let Some(closed) = result_if_gated(context, state)? {
         return Ok(closed);
@@ -120,7 +120,8 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Mark
     Ok(planning)
 }
 
-/// Returns the result for a NodePool that has no policy or a closed gate; `None` if the search can go ahead.
+/// Returns a result that starts nothing if the NodePool has no policy or a closed gate; `None` if the search can go
+/// ahead.
 fn result_if_gated(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planning>, Missing> {
     let closed = |command, gate| {
         let command = Command { wait: wait_behind_gates(context, state), ..command };
@@ -143,7 +144,7 @@ fn result_if_gated(context: &PoolContext<'_>, state: &PoolState) -> Result<Optio
     }
 }
 
-/// Returns the wait of a NodePool whose gates are closed.
+/// Returns when a NodePool that is blocked by a gate must be looked at again.
 fn wait_behind_gates(context: &PoolContext<'_>, state: &PoolState) -> Wait {
     let is_cluster_full = state.blockers.gates().any(|gate| gate.code == BlockerCode::MaxInFlight);
     if is_cluster_full && state.window.is_some() && !context.candidates().is_empty() {
@@ -190,13 +191,14 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Tries to start each candidate in order, and sets aside those that are held or crowded.
+    /// Tries to start each candidate in order. It sets aside held nodes, and nodes with rollouts that placeholders lack
+    /// the time for, to be tried later.
     fn try_free_nodes(&mut self) -> Result<(), Missing> {
         self.try_each(select::candidates(self.context, self.state), |search, selected| search.try_either_way(selected, Turn::Free))
     }
 
-    /// Tries to start the crowded nodes, and returns the finding about them. Only as many get a mark as placeholders
-    /// couldn't replace in time.
+    /// Tries to start the nodes whose Pods move by a rollout when placeholders can't replace all of them in time, and
+    /// returns the finding about that. Only the excess is marked for Karpenter, which evicts those Pods.
     fn try_crowded_nodes(&mut self) -> Result<Option<Finding>, Missing> {
         let crowded = std::mem::take(&mut self.crowded);
         if crowded.is_empty() {
@@ -251,8 +253,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Calls `turn` for each candidate until a placeholder starts or enough facts are requested. Returns the missing
-    /// facts of all of them together.
+    /// Calls `turn` for each candidate until a placeholder starts or enough reads are requested. The error has the
+    /// reads that all of them still need.
     fn try_each<T>(
         &mut self,
         candidates: impl IntoIterator<Item = T>,
@@ -271,8 +273,8 @@ impl<'a> Search<'a> {
         if self.unknown == 0 { Ok(()) } else { Err(std::mem::take(&mut self.missing)) }
     }
 
-    /// Returns whether this round has requested enough facts. The first candidates usually start, so only they request
-    /// facts; after a skip, whole batches do.
+    /// Returns whether this round has requested enough reads from the API server. The first candidates usually start,
+    /// so only they request any; after a skip, whole batches do.
     fn has_asked_enough(&self) -> bool {
         let least = if self.skipped.is_empty() { 1 } else { BATCH_SIZE };
         self.unknown >= self.slots.free_marks().max(least) || self.dry_runs == DRY_RUNS

@@ -26,7 +26,7 @@ pub struct BeyondBand {
     pub band: Quantity,
 }
 
-/// Resources of a whole-node reservation.
+/// The resources that a whole-node reservation raises.
 const WHOLE: [&str; 2] = ["cpu", "memory"];
 
 /// A resource of which the Pods request more than Karpenter expects to be free.

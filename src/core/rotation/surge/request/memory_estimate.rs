@@ -56,6 +56,7 @@ fn provider_estimate(claim: &NodeClaim, at_launch: Quantity) -> Option<Quantity>
     Some(mib(nominal * (1000 - OVERHEAD) / 1000).saturating_sub(reserved))
 }
 
+/// Returns the quantity of `count` MiB.
 fn mib(count: i64) -> Quantity {
     Quantity::units(count << 20)
 }

@@ -34,7 +34,7 @@ pub struct PoolState {
     pub blockers: Blockers,
     /// The NodePool's safeguards while some node is out of time. They are no gate then, but hold every other node.
     pub of_each_node: Blockers,
-    /// The Event of the blocker that pauses the NodePool, if it has one.
+    /// The Event that the `pauseWhile` query pauses the NodePool or has failed, if either is so.
     pub pause_event: Option<Notice>,
     /// The window that is open now.
     pub window: Option<Occurrence>,

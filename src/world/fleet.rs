@@ -1,5 +1,4 @@
-//! Describes the initial state of a simulated cluster: NodePools with their nodes and workloads, and its timings and
-//! failure rates.
+//! The initial state of a simulated cluster: NodePools with their nodes and workloads, and how long things take there.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,7 +37,7 @@ pub const NAMESPACE: &str = "default";
 pub const STARTUP: TimeDelta = TimeDelta::minutes(15);
 /// The seconds that a moved Pod is assumed to need until it is Ready.
 pub const POD_START: RangeInclusive<i64> = 10..=40;
-/// The seconds that a moved Pod needs if its volume has to move, too.
+/// The seconds that a moved Pod with a volume is assumed to need until it is Ready.
 pub const POD_START_WITH_VOLUME: RangeInclusive<i64> = 30..=90;
 /// Kubernetes' default of `terminationGracePeriodSeconds`.
 pub const GRACE_PERIOD: i64 = 30;
@@ -47,7 +46,7 @@ pub const GRACE_PERIOD: i64 = 30;
 #[derive(Debug, Clone, Default)]
 pub struct PoolSpec {
     pub pool: Shared<NodePool>,
-    /// The NodePool before the changes that its policy requires. The run without noderotation uses this one.
+    /// The NodePool before the changes that its policy needs. The run without noderotation uses this one.
     pub unchanged: Option<Shared<NodePool>>,
     /// The instances that Karpenter may launch, smallest first.
     pub instances: Vec<Size>,
@@ -55,9 +54,9 @@ pub struct PoolSpec {
     pub zones: Vec<String>,
     /// The requests of the DaemonSets on a node for which the input has no DaemonSet Pods.
     pub daemons: Size,
-    /// The nodes from the input.
+    /// The nodes that come from a real cluster or a dump.
     pub given: Vec<GivenNode>,
-    /// Expired NodeClaims whose drain is stuck, each with its creation time. They are not simulated.
+    /// NodeClaims that expired long ago and whose drain is stuck, each with its creation time. They are not simulated.
     pub hanging: Vec<(String, Time)>,
     /// The synthetic nodes.
     pub nodes: Vec<NodeSpec>,
@@ -70,7 +69,7 @@ pub struct PoolSpec {
 }
 
 impl PoolSpec {
-    /// Returns the names of its NodeClaims, each with its creation time.
+    /// Returns the name and creation time of each initial NodeClaim.
     pub fn claims(&self) -> impl Iterator<Item = (&str, Time)> {
         let given = self.given.iter().map(|given| &given.claim.metadata);
         let given = given.map(|meta| (meta.name.as_str(), meta.creation_timestamp.unwrap_or_default()));
@@ -128,7 +127,7 @@ impl Serialize for LeftOut {
     }
 }
 
-/// A NodeClaim and its Node from the input.
+/// A node that comes from a real cluster or a dump.
 #[derive(Debug, Clone)]
 pub struct GivenNode {
     pub claim: Shared<NodeClaim>,
@@ -141,7 +140,7 @@ pub struct GivenNode {
 }
 
 impl GivenNode {
-    /// Returns whether the NodeClaim is not initialized yet, and young enough to be expected to initialize.
+    /// Whether the node is still starting: it is not initialized, and younger than [`STARTUP`].
     pub fn is_starting(&self, now: Time) -> bool {
         !self.claim.is("Initialized") && self.claim.metadata.creation_timestamp.is_some_and(|created| now - created < STARTUP)
     }
@@ -156,13 +155,13 @@ pub struct GivenPod {
     pub work_left: Option<i64>,
 }
 
-/// The assumed behavior of a Pod and its replacements, which no object describes. Times are in seconds.
+/// The simulated behavior of a Pod and of its replacements, which no object records. Times are in seconds.
 #[derive(Debug, Clone)]
 pub struct PodBehavior {
     pub ready_after: RangeInclusive<i64>,
-    /// The time from its eviction until it is gone.
+    /// The time from the Pod's eviction until it has terminated.
     pub stop: i64,
-    /// The time after which it completes and the next Pod is created; `None` for a long-running Pod.
+    /// The run time of a Pod that runs to completion and is then followed by another. `None` for a long-running Pod.
     pub job: Option<i64>,
     pub health: Health,
 }
@@ -233,7 +232,7 @@ pub struct WorkloadSpec {
 }
 
 impl Default for WorkloadSpec {
-    /// Returns a workload with one replica, no requests and no PDB.
+    /// Returns a workload of one Pod, without requests and without a PDB.
     fn default() -> Self {
         Self {
             name: String::new(),
@@ -265,7 +264,7 @@ pub struct Placed {
     pub nodes: Vec<String>,
 }
 
-/// Builds a PodDisruptionBudget, without a status, that selects the Pods with one label.
+/// Builds a PodDisruptionBudget, without a status, that selects Pods by one label.
 pub(super) fn build_pdb(namespace: &str, name: &str, (key, value): (&str, &str), max_unavailable: u32) -> PodDisruptionBudget {
     PodDisruptionBudget {
         metadata: ObjectMeta { name: Some(name.into()), namespace: Some(namespace.into()), ..ObjectMeta::default() },
@@ -278,8 +277,7 @@ pub(super) fn build_pdb(namespace: &str, name: &str, (key, value): (&str, &str),
     }
 }
 
-/// Returns whether a PDB's status was computed by the disruption controller, rather than being the empty status of a
-/// manifest.
+/// Whether a PDB's status was computed by the disruption controller, rather than being the empty one of a manifest.
 pub(super) fn has_computed_status(budget: &PodDisruptionBudget) -> bool {
     let is_stored = budget.metadata.generation.is_some() || has_failed_to_sync(budget).is_some();
     budget.status.as_ref().is_some_and(|status| is_stored || status.expected_pods > 0)
@@ -314,11 +312,11 @@ pub struct Model {
     pub pause: RangeInclusive<i64>,
     /// The time from the end of a drain until the instance is terminated.
     pub terminate: RangeInclusive<i64>,
-    /// The minimum duration of a drain.
+    /// The minimum duration of a drain, for what-if forecasts.
     pub drain: i64,
     /// How long a node must be empty before Karpenter removes it; `None` for never.
     pub consolidate_after: Option<i64>,
-    /// The periods `[from, to)` in which the cloud has no capacity.
+    /// The periods in which no capacity is available: `[from, to)`.
     pub no_capacity: Vec<(Time, Time)>,
     /// A zone that never has capacity.
     pub short_zone: Option<String>,
@@ -335,14 +333,14 @@ pub struct Model {
     /// Workload Pods never become Ready on nodes launched in this period. At its end, the fixed AMI changes the
     /// template.
     pub bad_image: Option<Range<Time>>,
-    /// DaemonSet Pods never become Ready on nodes launched in this period. The template does not change.
+    /// No Pod of a DaemonSet becomes Ready on a node that is launched in this period. The template does not change.
     pub bad_image_for_daemons: Option<Range<Time>>,
     /// Whether Karpenter detects drift by comparing template hashes. A managed Karpenter may not.
     pub compares_hashes: bool,
 }
 
 impl Default for Model {
-    /// Returns typical cloud timings, without failures.
+    /// Returns typical timings, without any failures.
     fn default() -> Self {
         Self {
             batch: 2,

@@ -14,7 +14,7 @@ pub struct Entry {
     /// The name of the NodeClaim; empty if the event concerns the whole NodePool.
     pub claim: String,
     pub event: Event,
-    /// A human-readable explanation, which may be empty.
+    /// A human-readable description; may be empty.
     pub detail: String,
 }
 
@@ -23,11 +23,11 @@ pub struct Entry {
 pub struct Condition {
     pub reason: &'static str,
     pub first: Time,
-    /// The message of its first report.
+    /// The message of the first occurrence.
     pub message: String,
 }
 
-/// The highest number of Pods that were unavailable at the same time because they had to leave their nodes.
+/// The highest number of Pods that were unavailable at the same time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct MostDown {
     /// Before the first window opened.
@@ -40,7 +40,7 @@ pub struct MostDown {
     pub inside: u32,
 }
 
-/// The number of Pods that had to leave their node, inside and outside windows.
+/// The number of Pods that had to leave their node, inside and outside of windows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Moved {
     #[serde(rename = "podsMovedInside")]
@@ -59,7 +59,7 @@ pub struct WorkloadOutage {
     pub remedy: Remedy,
 }
 
-/// The number of outages that started inside and outside windows.
+/// The number of outages that began inside and outside of windows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct OutageCounts {
     #[serde(rename = "gapsInside")]
@@ -69,7 +69,7 @@ pub struct OutageCounts {
 }
 
 impl OutageCounts {
-    /// Counts the outages that started inside and outside the windows.
+    /// Counts the outages that began inside and outside of `windows`.
     pub fn of(gaps: &[WorkloadOutage], windows: &[Occurrence]) -> Self {
         let mut sum = Self::default();
         gaps.iter().for_each(|gap| sum.add(gap, windows));
@@ -81,13 +81,13 @@ impl OutageCounts {
         self.inside + self.outside
     }
 
-    /// Counts one outage, as inside or outside the windows.
+    /// Counts one outage, as inside or outside of `windows`.
     pub fn add(&mut self, gap: &WorkloadOutage, windows: &[Occurrence]) {
         *if is_open(windows, gap.at) { &mut self.inside } else { &mut self.outside } += 1;
     }
 }
 
-/// The change that would prevent the outages of a workload.
+/// The change that would prevent a workload's outages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Remedy {
@@ -99,7 +99,7 @@ pub enum Remedy {
     Spread,
 }
 
-/// Returns whether `at` is inside one of the windows, which must be sorted.
+/// Whether `at` lies in one of the windows, which must be sorted.
 pub fn is_open(windows: &[Occurrence], at: Time) -> bool {
     let after = windows.partition_point(|window| window.start <= at);
     after > 0 && at < windows[after - 1].end
@@ -111,7 +111,7 @@ pub fn is_open(windows: &[Occurrence], at: Time) -> bool {
 pub enum Event {
     /// Karpenter created a NodeClaim.
     Launched,
-    /// There was no capacity, and the NodeClaim was removed.
+    /// No capacity was available, and the NodeClaim was deleted.
     LaunchFailed,
     Ready,
     /// Karpenter deleted it because it expired, which is what rotations are meant to prevent.
@@ -121,28 +121,28 @@ pub enum Event {
     /// Pods were forcibly deleted to meet its terminationGracePeriod.
     Forced,
     Gone,
-    /// Another client deleted it.
+    /// Something other than noderotation or Karpenter deleted the NodeClaim.
     Deleted,
     Started,
-    /// Its replacement node was Ready, so it was deleted and is draining.
+    /// The replacement node was Ready, so the NodeClaim was deleted and its drain began.
     Draining,
-    /// Karpenter deleted it for drift, without a mark from noderotation.
+    /// Karpenter deleted the NodeClaim for drift, without noderotation having marked it.
     Drifted,
     /// It was deleted in the window without a replacement node.
     Fallback,
     Completed,
-    /// Its mark was removed.
+    /// noderotation removed the mark that made Karpenter treat the NodeClaim as drifted.
     Unmarked,
-    /// An attempt was rolled back.
+    /// A rotation was rolled back.
     Failed,
-    /// Its rotation ended because something else deleted it, such as Karpenter at its expiration.
+    /// The rotation ended because something else deleted the NodeClaim, such as Karpenter at expiration.
     Overtaken,
     /// A window closed with work left over.
     WindowMissed,
 }
 
 impl Event {
-    /// Returns whether this event starts the drain of its NodeClaim, if that has not started yet.
+    /// Whether this event starts the drain of its NodeClaim, unless that has already started.
     pub fn begins_drain(self) -> bool {
         matches!(self, Self::Draining | Self::Drifted | Self::Expired | Self::Deleted)
     }

@@ -57,7 +57,8 @@ use host::{Host, Hosts};
 use pods::{Pod, Workload};
 use pool::Pool;
 
-/// A simulated cluster.
+/// A simulated cluster. Hosts (a NodeClaim with its Node) and Pods are identified by `u32` IDs, NodePools and workloads
+/// by index.
 #[derive(Clone)]
 pub struct World {
     /// The time, in whole seconds.
@@ -71,10 +72,10 @@ pub struct World {
     pub pods: ById<Pod>,
     /// Pods that wait for a Node.
     pub pending: Vec<u32>,
-    /// Pods that were already unschedulable in the input. They stay pending.
+    /// Pods that were already unschedulable at the start. They are never scheduled.
     unschedulable: Vec<u32>,
     pub workloads: Vec<Workload>,
-    /// The index into `workloads` of each workload that passes recognize.
+    /// The index in `workloads` of each workload that passes can identify.
     workload_named: BTreeMap<workload::Workload, usize>,
     budgets: Pdbs,
     /// The volumes, by namespace and name of the PersistentVolumeClaim.
@@ -104,7 +105,7 @@ pub struct World {
     serial: u64,
 }
 
-/// A scheduled event, with the ID of its host or Pod, or the index of its NodePool.
+/// An event of the simulation, with the ID of its host or Pod, or the index of its NodePool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ScheduledEvent {
     Launched(u32),
@@ -164,7 +165,7 @@ impl World {
         self.pools.iter().position(|pool| pool.name == name)
     }
 
-    /// Returns the index of the NodePool of the NodeClaim or Node with this name.
+    /// Returns the index of the NodePool that the NodeClaim or Node with this name belongs to.
     pub fn pool_of(&self, name: &str) -> Option<usize> {
         self.host(name).map(|host| host.pool)
     }
@@ -174,7 +175,7 @@ impl World {
         self.pools[self.pool_of(name)?].nodes.get(name)
     }
 
-    /// Gives an object a new resource version, and a UID and creation time if it lacks them.
+    /// Gives an object a new `resourceVersion`, and a UID and creation time if it has none.
     fn stamp(&mut self, meta: &mut Meta) {
         let serial = self.next_serial();
         meta.resource_version = serial.to_string();
@@ -186,18 +187,18 @@ impl World {
         }
     }
 
-    /// Returns the host of the NodeClaim or Node with this name.
+    /// Returns the host (a NodeClaim with its Node) that has this NodeClaim or Node name.
     fn host(&self, name: &str) -> Option<&Host> {
         self.hosts.get(*self.host_of.get(name)?)
     }
 
-    /// Increments and returns the serial number, which is used for versions, names and the order of events.
+    /// Returns a new unique number, for use in versions, UIDs, names and the order of events.
     fn next_serial(&mut self) -> u64 {
         self.serial += 1;
         self.serial
     }
 
-    /// Schedules an event `delay` seconds from now.
+    /// Schedules a simulation event for `delay` seconds from now.
     fn schedule_after(&mut self, delay: i64, due: ScheduledEvent) {
         self.schedule_at(later(self.now, seconds(delay)), due);
     }
@@ -225,12 +226,12 @@ impl World {
         std::mem::take(&mut self.changed)
     }
 
-    /// Returns the time of the next scheduled event; `None` if there is none.
+    /// Returns the time of the next scheduled simulation event, if any.
     pub fn next_due(&self) -> Option<Time> {
         self.agenda.peek().map(|Reverse((time, _, _))| *time)
     }
 
-    /// Advances the clock to `until`, and handles all events that are scheduled up to then.
+    /// Advances the clock to `until`, processing all events that are scheduled up to then.
     pub fn advance(&mut self, until: Time) {
         while self.next_due().is_some_and(|due| due <= until) {
             let Some(Reverse((time, _, due))) = self.agenda.pop() else { break };
@@ -263,7 +264,7 @@ impl World {
         }
     }
 
-    /// Changes a Node, and updates its host and the View to match its mark, taints and cordon.
+    /// Applies `change` to a Node object, and updates the model's copies of its cordon, its taint and its mark label.
     fn with_node(&mut self, name: &str, change: impl FnOnce(&mut Node)) {
         let serial = self.next_serial();
         self.view.marked.remove(name);

@@ -1,4 +1,4 @@
-//! Advances a simulation: the models act, and real passes run. Passes are skipped while every step is waiting.
+//! Advances simulated time: the models act, and real passes run. A pass is skipped while every NodePool is waiting.
 
 use std::{cell::RefCell, collections::BTreeMap};
 
@@ -28,7 +28,8 @@ pub struct Passes {
     pub outages: Vec<(Time, Time)>,
 }
 
-/// Runs the simulation up to `until`, with or without passes. Each pass reads its facts on demand, as a real one does.
+/// Runs the simulation until `until`, with passes if `passes` is set. Each pass reads its data on demand, as a real one
+/// does.
 pub fn run(world: &RefCell<World>, passes: Option<&Passes>, until: Time) {
     if let Some(passes) = passes {
         passes.run(world, until, wait_after, None, |_| {});
@@ -36,8 +37,8 @@ pub fn run(world: &RefCell<World>, passes: Option<&Passes>, until: Time) {
     world.borrow_mut().advance(until);
 }
 
-/// Runs the simulation of a forecast up to `until`, caching facts between passes. If there are passes, `reached` is
-/// called with the time of each, and with the end.
+/// Runs the simulation until `until` for a forecast, caching data between passes. The callback gets the time of each
+/// pass, and then `until`.
 pub fn run_reporting(world: &RefCell<World>, passes: Option<&Passes>, until: Time, reached: impl FnMut(Time)) {
     if let Some(passes) = passes {
         note_pace_limits(world, &passes.config).now_or_never();
@@ -63,8 +64,8 @@ async fn note_pace_limits(world: &RefCell<World>, config: &Config) {
 }
 
 impl Passes {
-    /// Runs a pass at each cadence up to `until`, skipping those that would only wait. `wait_after` returns what a step
-    /// waits for.
+    /// Runs passes at their cadence until `until`, skipping those that would do nothing. `wait_after` returns what a
+    /// NodePool waits for after a step.
     pub(super) fn run(
         &self,
         world: &RefCell<World>,
@@ -90,7 +91,7 @@ impl Passes {
         reached(until);
     }
 
-    /// Returns the time of the first pass at or after `moment`, skipping the periods without passes.
+    /// Returns the time of the first pass at or after `moment`, skipping the periods in which no pass runs.
     fn next(&self, moment: Time) -> Time {
         let mut next = tick(self.config.cadence, moment);
         for (from, to) in &self.outages {
@@ -101,8 +102,8 @@ impl Passes {
         next
     }
 
-    /// Runs one pass against the simulated cluster, and returns its steps. `calendar` caches the schedules for one UTC
-    /// day.
+    /// Runs one simulated pass, and returns the step that it took in each NodePool. `calendar` caches the window
+    /// schedules, which are the same for a whole UTC day.
     async fn pass(
         &self,
         client: &FakeClient<'_>,
@@ -132,12 +133,13 @@ impl Passes {
     }
 }
 
-/// Returns what a step waits for. Bookkeeping writes can lead to more of them, so after those any change ends the wait.
+/// Returns what a NodePool waits for after this step. After bookkeeping writes, any change ends the wait, because more
+/// bookkeeping may follow.
 pub(super) fn wait_after(step: Step) -> Wait {
     if step.before.is_empty() || step.wait.on == Awaited::Slot { step.wait } else { Wait::until(step.wait.until) }
 }
 
-/// Rounds `moment` up to the next multiple of the cadence since the Unix epoch, which is when a CronJob starts a pass.
+/// Rounds `moment` up to the next multiple of `cadence`, in whole seconds: the time at which the CronJob starts a pass.
 pub fn tick(cadence: TimeDelta, moment: Time) -> Time {
     let cadence = cadence.num_seconds().max(1);
     let behind = moment.timestamp().rem_euclid(cadence);

@@ -1,4 +1,5 @@
-//! Simulates a fleet under some policies, with and without noderotation, and summarizes both runs as a [`Forecast`].
+//! Defines the input of a forecast, a fleet under some policies, and simulates it with and without noderotation. The
+//! result is a [`Forecast`].
 
 use std::{
     cell::RefCell,
@@ -40,7 +41,7 @@ pub mod verdict;
 
 use forecast::{Daily, Drifted, Fate, Forecast, PoolForecast};
 
-/// A progress callback. It receives the number of simulated days whenever that increases.
+/// A progress callback, which gets the number of simulated days each time it grows.
 pub type OnDay<'a> = &'a (dyn Fn(usize) + Sync);
 
 /// The complete input of a forecast.
@@ -63,7 +64,7 @@ pub struct Scenario {
     pub assumed: Vec<String>,
 }
 
-/// The recorded results of one NodePool in one run, with or without passes.
+/// The result of simulating one NodePool, with or without passes.
 #[derive(Clone, Default)]
 pub struct Played {
     pub history: Vec<Entry>,
@@ -86,12 +87,12 @@ pub struct Rule<'a> {
     pub schedule: Arc<Schedule>,
     /// The periods in which rotations can start: windows minus blackouts.
     pub open: Arc<Vec<Occurrence>>,
-    /// The schedule figures, based on the launch and drain times that the simulation uses.
+    /// The schedule figures, such as the age threshold, calculated with the durations that the simulation uses.
     pub derivation: Derivation,
 }
 
 impl Played {
-    /// Splits the results of a finished simulation by NodePool.
+    /// Extracts the result of each NodePool from a finished simulation.
     fn from_world(world: World) -> Vec<Self> {
         let mut histories: BTreeMap<String, Vec<Entry>> = BTreeMap::new();
         world.history.into_iter().for_each(|entry| histories.entry(entry.pool.clone()).or_default().push(entry));
@@ -110,22 +111,22 @@ impl Played {
 }
 
 impl Scenario {
-    /// Simulates the fleet with and without passes, and returns the forecast. The result depends only on the scenario.
+    /// Simulates the NodePools with and without noderotation, and returns the comparison. The result is deterministic.
     pub fn play(&self, on_day: OnDay<'_>) -> Forecast {
         self.forecast(self.play_with_passes(on_day), self.play_without_passes())
     }
 
-    /// Simulates the fleet with noderotation, and returns the results of each NodePool.
+    /// Simulates the cluster with noderotation, and returns the result of each NodePool.
     pub fn play_with_passes(&self, on_day: OnDay<'_>) -> Vec<Played> {
         self.play_pools(&self.rules(), Some(&self.passes()), on_day)
     }
 
-    /// Simulates the fleet without noderotation, and returns the results of each NodePool.
+    /// Simulates the cluster without noderotation, and returns the result of each NodePool.
     pub fn play_without_passes(&self) -> Vec<Played> {
         self.play_pools(&self.rules(), None, &|_| ())
     }
 
-    /// Builds a forecast from only the run with noderotation, which decides the verdicts. All figures of the other run
+    /// Builds a forecast from the run with noderotation alone, which decides the verdicts. All figures of the other run
     /// are zero.
     pub fn one_sided_forecast(&self, with: Vec<Played>) -> Forecast {
         self.forecast(with, vec![Played::default(); self.pools.len()])
@@ -140,8 +141,8 @@ impl Scenario {
         Forecast { drift, ..Forecast::of(self, forecasts.collect()) }
     }
 
-    /// Simulates the scenario with each window open every day, and returns how many nodes are replaced and how many
-    /// expire; `None` if the windows are already daily.
+    /// Simulates the scenario with every window open daily, and returns how many nodes end and expire. Returns `None`
+    /// if the windows are already daily.
     pub fn with_daily_windows(&self, on_day: OnDay<'_>) -> Option<Daily> {
         let mut daily = self.clone();
         let windows = daily.policies.values_mut().flat_map(|policy| &mut policy.settings.windows);
@@ -154,9 +155,8 @@ impl Scenario {
         Some(fates.fold(Daily::default(), |sum, fate| Daily { ended: sum.ended + fate.ended, expired: sum.expired + fate.expired }))
     }
 
-    /// Compares when nodes are replaced after a template change: without `driftInWindows`, with it, and with the actual
-    /// policies if one has `replaceDrifted`. `forecast` is that of this scenario. Returns nothing if no template
-    /// changes.
+    /// Compares when drifted nodes are replaced after a template change: without `driftInWindows`, with it, and with
+    /// the policies unchanged if one has `replaceDrifted`. `forecast` must be that of this scenario.
     pub fn drift(&self, forecast: &Forecast, on_day: OnDay<'_>) -> Vec<Drifted> {
         let Some(&as_they_are) = forecast.drift.first() else { return Vec::new() };
         let by_karpenter = [false, true].map(|drift_in_windows| {
@@ -173,8 +173,8 @@ impl Scenario {
         by_karpenter.into_iter().chain(by_placeholder).collect()
     }
 
-    /// Counts the nodes that were replaced for drift, inside and outside the windows; `None` if the templates don't
-    /// change.
+    /// Counts the nodes that were replaced for drift, inside and outside of windows. Returns `None` if the scenario has
+    /// no template change.
     fn count_drifted(&self, rules: &[Rule<'_>], histories: &[Played]) -> Option<Drifted> {
         let changed_at = self.model.drift_at?;
         let mut sum = Drifted::default();
@@ -194,19 +194,19 @@ impl Scenario {
         Some(sum)
     }
 
-    /// Returns the cluster-wide limit on concurrent rotations, if it can have an effect. By default, a NodePool has at
-    /// most one.
+    /// Returns the cluster-wide limit on concurrent rotations, or `None` if it is unset or the NodePools could never
+    /// exceed it.
     pub fn limit(&self) -> Option<usize> {
         let has_several = |policy: &Policy| policy.settings.uses_drift() || policy.settings.allows_several();
         self.config.max_in_flight.filter(|max| *max < self.pools.len() || self.policies.values().any(has_several))
     }
 
-    /// Returns the configuration and the schedule of this scenario's passes.
+    /// Returns the settings of the simulated passes.
     fn passes(&self) -> Passes {
         Passes { config: self.config.clone(), outages: self.outages.clone() }
     }
 
-    /// Creates the initial simulated cluster, for the run with or without passes.
+    /// Builds the simulated cluster in its initial state, for the run with passes or for the one without.
     fn world(&self, rules: &[Rule<'_>], has_passes: bool) -> World {
         let pool = |Rule { pool, open, derivation, .. }: &Rule<'_>| {
             let model = self.model.expecting(pool.start.unwrap_or(derivation.provisioning_estimate()), derivation.drain_estimate);
@@ -214,7 +214,7 @@ impl Scenario {
             if let Some(unchanged) = spec.unchanged.take().filter(|_| !has_passes) {
                 spec.pool = unchanged;
             }
-            // Without noderotation, the NodePool has none of noderotation's disruption budgets.
+            // Without noderotation, the NodePool has none of the disruption budgets that noderotation adds.
             if !has_passes && budget::has_ours(&spec.pool) {
                 spec.pool.spec.disruption["budgets"] = budget::of_others(&spec.pool).into();
             }
@@ -223,7 +223,7 @@ impl Scenario {
         World::new(rules.iter().map(pool).collect(), &self.given, &self.policies, self.from)
     }
 
-    /// Runs one simulation over the whole period, and returns the results of each NodePool.
+    /// Simulates the whole period, with passes if `passes` is set, and returns the result of each NodePool.
     fn play_pools(&self, rules: &[Rule<'_>], passes: Option<&Passes>, on_day: OnDay<'_>) -> Vec<Played> {
         let world = RefCell::new(self.world(rules, passes.is_some()));
         let mut days = 0;
@@ -240,7 +240,7 @@ impl Scenario {
         Played::from_world(world.into_inner())
     }
 
-    /// Returns sentences that state the assumed launch and drain times. NodePools with the same times share one.
+    /// Returns sentences that state the assumed node startup and drain times. NodePools with the same times share one.
     pub fn expected_times(&self) -> Vec<String> {
         let mut pools: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for Rule { pool, derivation, .. } in self.rules() {
@@ -256,7 +256,7 @@ impl Scenario {
         pools.into_iter().map(|(times, pools)| if is_one { times } else { format!("{}: {times}", pools.join(", ")) }).collect()
     }
 
-    /// Returns each NodePool with its governing policy and its schedule.
+    /// Returns each NodePool together with its governing policy and its windows.
     pub fn rules(&self) -> Vec<Rule<'_>> {
         let schedule = |policy: &Policy| Arc::new(Schedule::from_settings(&policy.settings, self.from));
         let schedules: BTreeMap<&str, Arc<Schedule>> =
@@ -264,7 +264,7 @@ impl Scenario {
         self.pools.iter().map(|pool| self.rule(pool, &schedules)).collect()
     }
 
-    /// Resolves the policy, open periods and schedule figures of one NodePool. `schedules` are by policy name.
+    /// Resolves one NodePool's governing policy, its windows within the forecast, and its schedule figures.
     fn rule<'a>(&'a self, pool: &'a PoolSpec, schedules: &BTreeMap<&str, Arc<Schedule>>) -> Rule<'a> {
         let governing = governing(&self.policies, &pool.pool.metadata.labels);
         let (policy, tied) = if let [policy] = governing[..] { (Some(policy), Vec::new()) } else { (None, governing) };
@@ -282,7 +282,7 @@ impl Scenario {
         Rule { pool, tied, policy, schedule, open: Arc::new(open), derivation }
     }
 
-    /// Returns the time zone of the first window of the first policy that has one; UTC if none does.
+    /// Returns the time zone of the first window of the first policy, or UTC if there is no window.
     pub fn zone(&self) -> Zone {
         self.policies.values().find_map(|policy| policy.settings.windows.first()).map_or(Zone::UTC, |window| window.timezone)
     }

@@ -1,4 +1,4 @@
-//! Represents resources as the simulated scheduler counts them: whole numbers for CPU, memory, Pods and devices.
+//! Resources as the simulated scheduler counts them: CPU, memory, Pods and devices, as whole numbers.
 
 use std::{
     collections::BTreeMap,
@@ -32,38 +32,39 @@ pub struct Size {
 }
 
 impl Size {
-    /// Returns the requests of one Pod, from millicores and MiB.
+    /// Returns the size of one Pod that requests `cpu` millicores and `memory` MiB.
     pub fn pod(cpu: i64, memory: i64) -> Self {
         Self { cpu, memory, pods: 1, ..Self::default() }
     }
 
-    /// Returns the capacity of an instance with this many CPUs and GiB of memory, and room for 110 Pods.
+    /// Returns the capacity of an instance with `cpus` CPUs, `gib` GiB of memory, and room for 110 Pods.
     pub fn instance(cpus: i64, gib: i64) -> Self {
         Self { cpu: cpus * 1000, memory: gib * 1024, pods: 110, ..Self::default() }
     }
 
-    /// Returns the allocatable part of this capacity. The system reserves a fifteenth of the memory and 80 millicores.
+    /// Returns the part of this capacity that Pods may use. The system reserves a fifteenth of the memory and 80
+    /// millicores.
     pub fn allocatable(self) -> Self {
         Self { cpu: self.cpu - 80, memory: self.memory - self.memory / 15, ..self }
     }
 
-    /// Estimates the capacity of an instance from its allocatable resources.
+    /// Returns the capacity of an instance whose allocatable resources are `usable`.
     pub fn with_allocatable(usable: Self) -> Self {
         Self { cpu: usable.cpu + 80, memory: usable.memory + usable.memory / 14 + 1, ..usable }
     }
 
-    /// Returns a synthetic name for the instance type with this capacity.
+    /// Returns a generated instance type name for this capacity, such as `8000m-32768mi`.
     pub fn type_name(self) -> String {
         format!("{}m-{}mi", self.cpu, self.memory)
     }
 
-    /// Returns whether every resource fits into `room`.
+    /// Whether these requests fit into the free resources `room`.
     pub fn fits(self, room: Self) -> bool {
         let has_devices = || self.devices.iter().zip(room.devices).all(|(wanted, left)| *wanted <= left.max(0));
         self.cpu <= room.cpu && self.memory <= room.memory && self.pods <= room.pods && has_devices()
     }
 
-    /// Returns whether the NodePool's `spec.limits` allow this total capacity and number of nodes.
+    /// Whether the NodePool's `spec.limits` allow this total capacity and this number of nodes.
     pub fn is_within_limits(self, nodes: usize, pool: &NodePool) -> bool {
         let Some(limits) = &pool.spec.limits else { return true };
         let limit = Self::of_raw(limits);
@@ -77,14 +78,14 @@ impl Size {
                 .is_none_or(|most| i64::try_from(nodes).is_ok_and(|nodes| nodes <= most.value()))
     }
 
-    /// Converts the size into a Kubernetes resource list, including `pods`.
+    /// Converts the size to a Kubernetes resource list, as in a Node's `status.capacity`.
     pub fn raw(self) -> RawResources {
         let mut raw = self.requests(Value::String);
         raw.insert("pods".into(), Value::String(self.pods.to_string()));
         raw
     }
 
-    /// Converts the size into the resource requests of a container. `quantity` wraps each amount.
+    /// Converts the size to a container's resource requests. `quantity` wraps each formatted amount.
     pub fn requests<T>(self, quantity: fn(String) -> T) -> BTreeMap<String, T> {
         let amounts = [("cpu", format!("{}m", self.cpu)), ("memory", format!("{}Mi", self.memory))];
         let devices =
@@ -97,7 +98,7 @@ impl Size {
         self.combine(other, i64::max)
     }
 
-    /// Combines two sizes by applying `amount` to each resource.
+    /// Combines two sizes by applying `amount` to each pair of resources.
     fn combine(self, other: Self, amount: impl Fn(i64, i64) -> i64) -> Self {
         Self {
             cpu: amount(self.cpu, other.cpu),
@@ -112,7 +113,7 @@ impl Size {
         Resources::from_raw(raw).map(|resources| Self::of(&resources)).unwrap_or_default()
     }
 
-    /// Converts parsed resources into a size.
+    /// Converts parsed resource quantities to a size, ignoring resources that the simulation does not count.
     pub fn of(resources: &Resources) -> Self {
         let of = |resource: &str| resources.get(resource);
         let thousandths = Quantity(of("cpu").0.saturating_mul(1000)).value();

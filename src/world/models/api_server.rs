@@ -1,5 +1,5 @@
-//! Models the API server: serves the reads and writes of a pass. Writes are checked by the same [`apply`] as on a real
-//! cluster.
+//! Serves the reads and writes of a pass in the simulated cluster. Writes are evaluated by the same [`apply`] as on a
+//! real cluster.
 
 use std::sync::Arc;
 
@@ -25,14 +25,14 @@ const TRANSITIONS: [(Reason, Event); 7] = [
     (Reason::MarkRemoved, Event::Unmarked),
 ];
 
-/// The reasons of Events about a NodeClaim that longer windows would not get replaced.
+/// The reasons of Events about a NodeClaim that would not be replaced even with longer windows.
 const HOLDS: [Reason; 4] = [Reason::NodeHeld, Reason::NodeUnjudged, Reason::PodFitsNoNewNode, Reason::SurgeRefused];
 
 impl World {
-    /// Returns the current version of an object; `None` if it does not exist.
+    /// Returns the current state of the object that a write targets, or `None` if it does not exist.
     pub fn fresh(&self, target: &Target) -> Option<Fresh> {
         match target.kind {
-            // The View has only the marked Nodes.
+            // The View has only the metadata of marked Nodes.
             Kind::Node => self.node(&target.name).map(|node| Fresh::Node(node.clone())),
             Kind::Deployment => self.deployment(&target.namespace, &target.name).map(|deployment| Fresh::Deployment(deployment.into())),
             Kind::Pod => self.view.copy_of(target).or_else(|| Some(Fresh::Pod(self.pods[&self.pod_named(target)?].object.clone()))),
@@ -40,7 +40,7 @@ impl World {
         }
     }
 
-    /// Returns the ID of the target Pod. Only draining nodes are searched, because passes write to no other workload
+    /// Returns the ID of the target Pod. Searches only nodes that are being removed, since passes write to no other
     /// Pods.
     fn pod_named(&self, target: &Target) -> Option<u32> {
         let is_it = |meta: &Meta| meta.name == target.name && meta.namespace == target.namespace;
@@ -48,7 +48,8 @@ impl World {
         on_leaving_hosts.find(|id| self.pods.get(id).is_some_and(|pod| is_it(&pod.object.metadata)))
     }
 
-    /// Checks an effect against its object, stores the write, and returns the outcome. `pass` is the ID that signs it.
+    /// Performs a write if it still applies to its object, and returns the outcome. `pass` is the ID of the writing
+    /// pass.
     pub fn perform(&mut self, effect: &Effect, pass: &str) -> Outcome {
         let target = effect.target();
         let before = self.fresh(&target);
@@ -69,7 +70,7 @@ impl World {
         Outcome::landed(before, self.fresh(&target))
     }
 
-    /// Applies a merge patch to an object, and lets the affected controllers react.
+    /// Applies a merge patch to the target object, and lets the simulated controllers react to it.
     pub fn patch(&mut self, target: &Target, patch: Patch) {
         let version = self.next_serial().to_string();
         let name = target.name.as_str();
@@ -99,7 +100,7 @@ impl World {
         self.note_change();
     }
 
-    /// Looks up the fact that `need` requests, and stores it in `facts`.
+    /// Stores the data that a pass asks for (`need`), such as the Pods of a node, in `facts`.
     pub fn answer(&self, need: &Need, facts: &mut Facts) {
         let nodes_of = |pool: &str| match self.pool_named(pool) {
             Some(pool) => Arc::clone(&self.pools[pool].nodes),
@@ -164,7 +165,7 @@ impl World {
         self.budgets.in_namespace(namespace)
     }
 
-    /// Returns copies of all Pods on a Node, or of the pending Pods for [`NO_NODE`].
+    /// Returns the Pod objects on a node, including those of DaemonSets. For [`NO_NODE`], returns the pending Pods.
     pub fn objects_on(&self, node: &str) -> Vec<Pod> {
         let object = |id: &u32| Some(Pod::clone(&self.pods.get(id)?.object));
         if node == NO_NODE {
@@ -173,7 +174,7 @@ impl World {
         self.host(node).map(|host| host.pods.iter().filter_map(object).chain(self.residents(host)).collect()).unwrap_or_default()
     }
 
-    /// Returns the Pods of a host that never move: those from the input, or else copies of its DaemonSet Pods.
+    /// Returns the Pods of a host that are never rescheduled, such as those of DaemonSets.
     fn residents(&self, host: &Host) -> Vec<Pod> {
         let is_bad = self.has_failing_daemon_sets(&host.claim);
         let copy = |daemon: &Shared<Pod>| {

@@ -31,8 +31,8 @@ pub(super) struct Pdbs {
 }
 
 impl Pdbs {
-    /// Adds a PDB, unless one with its name exists. PDBs must be added before their Pods. One without a status starts
-    /// counting at 0.
+    /// Adds a PDB, unless it exists. Must be called before its Pods are added: without a computed status, it counts
+    /// them from 0.
     pub fn add(&mut self, mut budget: Shared<PodDisruptionBudget>) {
         let (selectors, indices) = self.namespaces.entry(budget.metadata.namespace.clone().unwrap_or_default()).or_default();
         let name = budget.metadata.name.clone().unwrap_or_default();
@@ -47,14 +47,14 @@ impl Pdbs {
         self.all.push(budget);
     }
 
-    /// Returns the indices of the PDBs that select a Pod.
+    /// Returns the indices of the PDBs that select this Pod.
     pub fn selecting(&self, pod: &Pod) -> Vec<usize> {
         let Some((selectors, indices)) = self.namespaces.get(&pod.metadata.namespace) else { return Vec::new() };
         selectors.selecting(pod).filter_map(|budget| indices.get(budget.metadata.name.as_ref()?).copied()).collect()
     }
 
-    /// Resets a PDB to its version from the input, whose status already counts its Pods, including those that the model
-    /// doesn't know.
+    /// Resets a PDB to the given object, whose status already counts all its Pods, including those that are not
+    /// simulated.
     pub fn restore(&mut self, budget: &Shared<PodDisruptionBudget>) {
         let meta = &budget.metadata;
         if let Some(index) = self.index(meta.namespace.as_deref().unwrap_or_default(), meta.name.as_deref().unwrap_or_default()) {
@@ -71,8 +71,8 @@ impl Pdbs {
         self.namespaces.get(namespace).into_iter().flat_map(|(_, indices)| indices.values()).map(|index| &self.all[*index])
     }
 
-    /// Adds to the expected and healthy Pod counts of these PDBs, and recomputes their status. A PDB that fails to sync
-    /// is skipped.
+    /// Adds `expected` and `healthy` Pods to the status of these PDBs, and recomputes the allowed disruptions. Skips
+    /// PDBs that fail to sync.
     pub fn count(&mut self, indices: &[usize], expected: i32, healthy: i32, now: Time) {
         for index in indices {
             let budget = &mut self.all[*index];
@@ -98,7 +98,7 @@ impl Pdbs {
         self.count(&[index], 0, 0, now);
     }
 
-    /// Returns whether the eviction API rejects the eviction of a Pod that these PDBs select.
+    /// Whether the Eviction API rejects the eviction of a Pod that the PDBs at `indices` select.
     pub fn reject_eviction(&self, indices: &[usize], pod: &Pod) -> bool {
         match indices {
             _ if phase(pod) == "Pending" => false,
@@ -118,7 +118,7 @@ impl Pdbs {
     }
 }
 
-/// Builds the `DisruptionAllowed` condition of a PDB.
+/// Builds a PDB's `DisruptionAllowed` condition.
 fn disruption_allowed(status: &str, since: Time) -> Condition {
     Condition {
         type_: "DisruptionAllowed".into(),

@@ -1,8 +1,8 @@
-//! Stores hosts and Pods by sequential ID. A hash table would scatter entries of the same age, which are used together.
+//! Stores hosts and Pods by ID. A hash table would scatter the entries of one age, which are used together.
 
 use std::{collections::BTreeSet, ops::Index};
 
-/// A collection whose objects get increasing IDs. An ID is never reused.
+/// A collection that gives its objects increasing IDs, and never reuses one.
 #[derive(Debug, Clone)]
 pub struct ById<T> {
     objects: Vec<Option<Box<T>>>,
@@ -13,12 +13,12 @@ pub struct ById<T> {
 }
 
 impl<T> ById<T> {
-    /// Returns the ID that the next [`Self::push`] assigns.
+    /// Returns the ID that [`Self::push`] assigns next.
     pub fn next_id(&self) -> u32 {
         u32::try_from(self.objects.len()).unwrap_or(u32::MAX)
     }
 
-    /// Adds an object, and returns its ID.
+    /// Adds an object and returns its ID.
     pub fn push(&mut self, object: T) -> u32 {
         let id = self.next_id();
         self.objects.push(Some(Box::new(object)));
@@ -52,7 +52,7 @@ impl<T> ById<T> {
         }
     }
 
-    /// Iterates over the objects with their IDs, the oldest first. Its cost includes the slots of removed objects.
+    /// Iterates over the objects with their IDs, oldest first. Its cost includes the slots of removed objects.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (u32, &T)> {
         (0..self.next_id()).zip(&self.objects).filter_map(|(id, object)| Some((id, object.as_deref()?)))
     }

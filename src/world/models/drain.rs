@@ -23,7 +23,7 @@ const EVICTIONS: [i64; 5] = [1, 1, 1, 3, 7];
 const EVICTION: i64 = 10;
 
 impl World {
-    /// Deletes the NodeClaim of a host, which starts its drain. Does nothing if it is already being deleted.
+    /// Deletes the NodeClaim of the host `id`, which starts its drain.
     pub fn delete(&mut self, id: u32) {
         if self.hosts.get(id).is_none_or(|host| host.deleting.is_some()) {
             return;
@@ -53,13 +53,13 @@ impl World {
         self.schedule_after(1, ScheduledEvent::Drain(id));
     }
 
-    /// Returns the Pods of a host that a drain evicts. The others terminate with the instance.
+    /// Returns the IDs of the Pods that a drain of this host has to evict. The others end with the instance.
     pub(super) fn evicted_from(&self, host: u32) -> impl Iterator<Item = u32> {
         let pods = self.hosts.get(host).into_iter().flat_map(|host| &host.pods).copied();
         pods.filter(|id| self.pods.get(id).is_some_and(|pod| pod.is_placeholder() || !tolerates_disrupted(&pod.object)))
     }
 
-    /// Returns whether a Pod's PDBs allow its eviction now.
+    /// Whether the Pod's PDBs allow its eviction now.
     pub(super) fn may_evict(&self, id: u32) -> bool {
         self.pods.get(&id).is_some_and(|pod| pod.phase == Phase::Ending || !self.budgets.reject_eviction(&pod.origin.budgets, &pod.object))
     }
@@ -91,8 +91,8 @@ impl World {
         self.end_instance(id);
     }
 
-    /// Schedules the retry of a rejected eviction, with backoff. Karpenter is not notified when a PDB allows the
-    /// eviction again.
+    /// Schedules the retry of a rejected eviction of `pod` from the host `id`, with backoff. Karpenter is not notified
+    /// when a PDB allows more.
     fn schedule_eviction_retry(&mut self, id: u32, pod: u32) {
         let now = self.now;
         let again = self.hosts.change(id, |host| {
@@ -108,15 +108,15 @@ impl World {
         }
     }
 
-    /// Starts terminating the instance of a host, and schedules its removal.
+    /// Starts terminating the host's instance, and schedules its removal.
     fn end_instance(&mut self, id: u32) {
         let Some((false, pool)) = self.hosts.change(id, |host| (std::mem::replace(&mut host.ending, true), host.pool)) else { return };
         let delay = self.pools[pool].delay(|model| &model.terminate);
         self.schedule_after(delay, ScheduledEvent::Gone(id));
     }
 
-    /// Schedules the forced deletion of a host's Pods. Karpenter deletes each Pod early enough that its own grace
-    /// period is over at the `end` of the node's.
+    /// Schedules the forced deletion of a host's Pods. As in Karpenter, each Pod's own grace period is over by `end`,
+    /// the end of the node's.
     fn schedule_forced_deletions(&mut self, id: u32, end: Time) {
         let long = |pod: u32| Some((pod, self.pods.get(&pod)?.origin.grace_period())).filter(|(_, period)| *period > GRACE_PERIOD);
         let early: Vec<(u32, i64)> = self.evicted_from(id).filter_map(long).collect();
@@ -126,7 +126,7 @@ impl World {
         self.schedule_at(later(end, -seconds(GRACE_PERIOD)), ScheduledEvent::Force(id));
     }
 
-    /// Forcibly deletes a Pod with a long grace period, ignoring its PDB and `do-not-disrupt`.
+    /// Forcibly deletes a Pod with a long grace period, ignoring its PDBs and `do-not-disrupt`.
     pub(super) fn force_pod(&mut self, id: u32) {
         let Some(&Pod { host: Some(host), phase: Phase::Starting | Phase::Ready, .. }) = self.pods.get(&id) else { return };
         self.record_forced_drain(
@@ -136,14 +136,14 @@ impl World {
         self.end_pod(id, false);
     }
 
-    /// Records in the history that a host's drain was forced, at most once per host.
+    /// Records in the history that Pods of this host were forcibly deleted, at most once per host.
     fn record_forced_drain(&mut self, id: u32, detail: String) {
         if self.hosts.change(id, |host| std::mem::replace(&mut host.forced, true)) == Some(false) {
             self.record_event(id, Event::Forced, detail);
         }
     }
 
-    /// Deletes the remaining Pods of a host at the end of its terminationGracePeriod, ignoring PDBs, and terminates the
+    /// Deletes a host's remaining Pods at the end of its terminationGracePeriod, ignoring PDBs, and terminates the
     /// instance.
     pub(super) fn force_drain(&mut self, id: u32) {
         if self.hosts.get(id).is_none_or(|host| host.ending) {

@@ -63,7 +63,8 @@ struct DisruptionCommand {
 }
 
 impl World {
-    /// Gives a NodePool its initial template hash if the simulation needs one, and schedules its template changes.
+    /// Gives a NodePool its initial template hash if drift matters in this run, and schedules the model's template
+    /// changes.
     pub(super) fn hash_template(&mut self, pool: usize) {
         let is_used = self.view.policies.values().any(|policy| policy.settings.uses_drift());
         let own = &self.pools[pool];
@@ -77,7 +78,7 @@ impl World {
         }
     }
 
-    /// Gives the NodePool a new template hash, which makes its NodeClaims drift.
+    /// Simulates a change of the NodePool's template: gives it a new hash, so that its NodeClaims drift.
     pub fn change_template(&mut self, pool: usize) {
         let pool = &mut self.pools[pool];
         pool.hash = [(keys::HASH.into(), self.serial.to_string()), (keys::HASH_VERSION.into(), "v3".to_owned())].into_iter().collect();
@@ -105,7 +106,7 @@ impl World {
         }
     }
 
-    /// Sets a condition of a host's NodeClaim to `True` with this reason, or removes it for `None`.
+    /// Sets a condition of the host's NodeClaim to `True` with `reason`, or removes it if `reason` is `None`.
     fn set_condition(&mut self, id: u32, kind: &'static str, reason: Option<&str>) {
         let version = self.next_serial().to_string();
         let Some(claim) = self.hosts.get(id).and_then(|host| self.view.claims.get_mut(&host.claim)) else { return };
@@ -116,8 +117,8 @@ impl World {
         self.note_change();
     }
 
-    /// Runs one poll of the disruption controller for a NodePool: starts at most one command, and schedules the next
-    /// poll.
+    /// Runs Karpenter's disruption loop once for a NodePool: starts replacing at most one drifted node, within the
+    /// NodePool's disruption budgets, and schedules the next run.
     pub(super) fn poll_disruption(&mut self, pool: usize) {
         self.follow_commands();
         let mut queue = self.drift.queues.remove(&pool).unwrap_or_default();
@@ -144,8 +145,8 @@ impl World {
         self.drift.queues.insert(pool, queue);
     }
 
-    /// Starts a command for the first drifted host that can be replaced, empty ones first. Returns whether it started
-    /// one.
+    /// Starts replacing the first drifted host in `queue` that can be replaced, empty ones first. Returns whether one
+    /// was started.
     fn start_command(&mut self, pool: usize, queue: &Queue) -> bool {
         let waiting = queue.hosts.iter().filter_map(|(_, id)| Some((*id, self.hosts.get(*id)?)));
         let mut waiting: Vec<_> = waiting
@@ -185,8 +186,8 @@ impl World {
         false
     }
 
-    /// Returns the new nodes that a command needs for the Pods of a host and the pending `others`, or why the host
-    /// can't be replaced. With a terminationGracePeriod, protected Pods don't block the command, and get no node.
+    /// Plans the new nodes for the Pods of the host `id` and for the Pods `others`, or returns why the host can't be
+    /// replaced. With a terminationGracePeriod, Pods that can't be evicted don't block it.
     fn replacements(&self, id: u32, others: &[u32]) -> Result<Vec<PlannedNode>, &'static str> {
         let host = self.hosts.get(id).ok_or("it is gone")?;
         let has_grace = self.view.claims.get(&host.claim).is_some_and(|claim| claim.spec.grace().is_some());
@@ -211,15 +212,15 @@ impl World {
         }
     }
 
-    /// Pairs each planned node of a command with an instance size, or fails if one exceeds the limits. The old node
-    /// doesn't count against them, unless the NodePool is already above them.
+    /// Chooses an instance size for each planned node, and fails if one has none. The old node doesn't count against
+    /// the NodePool's limits, unless the NodePool already exceeds them.
     fn with_instances(&self, planned: Vec<PlannedNode>, is_above_limits: bool) -> Result<Vec<(PlannedNode, Size)>, &'static str> {
         let instances = self.instances_for(&planned);
         let paired = planned.into_iter().zip(instances).map(|(new, instance)| Some((new, instance.filter(|_| !is_above_limits)?)));
         paired.collect::<Option<_>>().ok_or("no instance is to be had within the limits")
     }
 
-    /// Adds or removes the `disrupted` taint and the `DisruptionReason` condition of a host.
+    /// Adds or removes the taint and the condition by which Karpenter shows that it is replacing this host.
     fn set_disrupted(&mut self, id: u32, is_disrupted: bool) {
         self.set_condition(id, "DisruptionReason", is_disrupted.then_some(DRIFTED));
         self.hosts.change(id, |host| host.disrupted = is_disrupted);
@@ -235,8 +236,8 @@ impl World {
         });
     }
 
-    /// Deletes the NodeClaims whose replacement nodes are initialized, and abandons commands that have failed or timed
-    /// out.
+    /// Advances the drift replacements in progress: deletes NodeClaims whose replacements are initialized, and cancels
+    /// those whose replacements failed or timed out.
     pub(super) fn follow_commands(&mut self) {
         for (id, command) in std::mem::take(&mut self.drift.commands) {
             let Some(host) = self.hosts.get(id).filter(|host| host.deleting.is_none()) else { continue };
@@ -260,7 +261,7 @@ impl World {
         }
     }
 
-    /// Returns whether a host is the old node or a replacement node of a command in progress.
+    /// Whether the host is the old node or a new node of a drift replacement in progress.
     pub(super) fn is_in_command(&self, id: u32) -> bool {
         self.drift.commands.iter().any(|(old, command)| *old == id || command.replacements.contains(&id))
     }
@@ -271,7 +272,7 @@ impl World {
         self.drift.blocked.clear();
     }
 
-    /// Returns the messages of Karpenter's Events with this reason, each with the UID of its NodeClaim.
+    /// Returns the NodeClaim UID and the message of each of Karpenter's Events with this reason.
     pub fn claim_events(&self, reason: &str) -> Vec<(String, String)> {
         let uid = |id: &u32| Some(self.view.claims.get(&self.hosts.get(*id)?.claim)?.metadata.uid.clone());
         let kept = self.drift.terminated.iter().filter(|(at, _)| self.now - *at < KEPT);

@@ -52,8 +52,8 @@ impl FactCache {
         Self { facts: Facts::default(), places, nodes, patched: BTreeSet::new() }
     }
 
-    /// Refreshes the cached facts from the world's changes, and takes them out. Return them with [`Self::keep`] after
-    /// the pass has decided.
+    /// Refreshes the cached facts (Pods, Nodes, PDBs and so on) and moves them out. Return them with [`Self::keep`]
+    /// after the pass has decided.
     pub fn take(&mut self, world: &mut World) -> Facts {
         let (mut hosts, mut workloads) = (world.hosts.take_changed(), BTreeSet::new());
         for id in world.pods.take_changed() {
@@ -72,7 +72,8 @@ impl FactCache {
         std::mem::take(&mut self.facts)
     }
 
-    /// Keeps the facts whose changes [`Self::take`] follows, and those that never change in a forecast.
+    /// Caches the facts of a pass for the next one: those that [`Self::take`] refreshes, and those that never change in
+    /// a forecast.
     pub fn keep(&mut self, view: View, decision: &Decision) {
         let targets = decision.steps.values().flat_map(Step::writes).map(|planned| planned.effect.target());
         let deployments = targets.filter(|target| target.kind == Kind::Deployment);
@@ -103,7 +104,7 @@ impl FactCache {
             Facts { nodes, pods_on, pods_of, budgets, deployments, volumes, rollout_namespaces, scales, min_ready, ..Facts::default() };
     }
 
-    /// Updates the recorded place of a changed Pod, and returns its old and new place.
+    /// Updates the recorded workload and host of a changed Pod, and returns both the old and the new ones.
     fn follow_pod(&mut self, world: &World, id: u32) -> impl Iterator<Item = Place> + use<> {
         let now = world.pods.get(&id).map(Place::from_pod);
         let before = match now {
@@ -124,7 +125,7 @@ impl FactCache {
         }
     }
 
-    /// Adds the facts about a changed workload to `outdated`: its Pods, its Deployment, and its namespace's PDBs.
+    /// Adds the facts about a changed workload (its Pods, PDBs and Deployment) to `outdated`.
     fn follow_workload(&mut self, world: &World, index: usize, outdated: &mut BTreeSet<Need>) {
         let workload = &world.workloads[index];
         // Pods that belong to no workload also count in PodDisruptionBudgets.

@@ -14,7 +14,7 @@ impl World {
         pods.into_iter().for_each(|pod| self.end_pod(pod, true));
     }
 
-    /// Makes the drain of a node get stuck, as with a volume that stays attached, or lets it continue.
+    /// Makes the drain of a node hang, as a volume that stays attached would, or lets it continue if `hangs` is false.
     pub fn hang_drain(&mut self, name: &str, hangs: bool) {
         let Some(&id) = self.host_of.get(name) else { return };
         if self.hosts.change(id, |host| std::mem::replace(&mut host.hangs, hangs)) == Some(true) {
@@ -22,7 +22,7 @@ impl World {
         }
     }
 
-    /// Makes the next launch in a NodePool fail for lack of capacity.
+    /// Makes the next launch in this NodePool fail for lack of capacity.
     pub fn fail_next_launch(&mut self, pool: usize) {
         self.pools[pool].fails_next_launch = true;
     }
@@ -39,7 +39,7 @@ impl World {
         pods.any(|pod| pod.phase != Phase::Ending && self.fits_no_new_node(pod))
     }
 
-    /// Returns whether a NodeClaim was launched with the AMI on which DaemonSets fail.
+    /// Whether a NodeClaim was launched with the node image on which the Pods of DaemonSets never become Ready.
     pub fn has_failing_daemon_sets(&self, claim: &str) -> bool {
         let bad = self.host(claim).and_then(|host| self.pools[host.pool].model.bad_image_for_daemons.as_ref());
         let created = || self.view.claims.get(claim)?.metadata.creation_timestamp;

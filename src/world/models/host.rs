@@ -43,7 +43,7 @@ pub(super) struct Host {
     pub node: String,
     pub shape: Shape,
     pub labels: Labels,
-    /// Its taints, except those that a disruption adds.
+    /// The Node's taints, except those that a disruption adds.
     pub taints: Vec<Taint>,
     /// Its Pods from the input that never move. If `None`, it runs copies of its shape's DaemonSet Pods.
     pub residents: Option<Vec<Shared<Pod>>>,
@@ -66,13 +66,13 @@ pub(super) struct Host {
     pub ending: bool,
     /// Whether one of its Pods was forcibly deleted.
     pub forced: bool,
-    /// The Pods whose eviction was rejected, each with the number of attempts and the time of the next.
+    /// The Pods whose eviction was rejected, each with the number of attempts and the time of the next one.
     pub refused: BTreeMap<u32, (usize, Time)>,
     pub pods: BTreeSet<u32>,
 }
 
 impl Host {
-    /// Creates an empty host whose NodeClaim was just created.
+    /// Creates an empty host whose NodeClaim has just been created.
     pub fn new(pool: usize, claim: &str, node: &str, shape: Shape, capacity: Size, usable: Size) -> Self {
         Self {
             pool,
@@ -99,22 +99,22 @@ impl Host {
         }
     }
 
-    /// Returns the resources that no Pod has requested yet.
+    /// Returns the resources that are still available for Pods.
     pub fn free(&self) -> Size {
         self.room - self.used
     }
 
-    /// Returns whether it is not cordoned, lost or leaving. It may still be launching.
+    /// Whether the host is neither cordoned, unreachable nor being removed.
     pub fn is_open(&self) -> bool {
         !self.cordoned && !self.lost && !self.is_leaving()
     }
 
-    /// Returns whether Karpenter is replacing or deleting it.
+    /// Whether Karpenter is replacing the host, or its NodeClaim is being deleted.
     pub fn is_leaving(&self) -> bool {
         self.disrupted || self.deleting.is_some()
     }
 
-    /// Returns whether the scheduler can place Pods on it.
+    /// Whether the scheduler may place Pods on the host.
     pub fn takes_pods(&self) -> bool {
         self.stage == LaunchStage::Ready && self.is_open()
     }
@@ -131,10 +131,10 @@ pub(super) struct Hosts {
 #[derive(Debug, Clone, Default)]
 struct Sums {
     len: usize,
-    /// For each [`Availability`], the open hosts by their free CPU.
+    /// For each [`Availability`], the IDs of the hosts that can take Pods, by free CPU.
     open: [BTreeMap<i64, BTreeSet<u32>>; 3],
     leaving: BTreeSet<u32>,
-    /// The capacity of those that are not leaving.
+    /// The total capacity of the hosts that are not being removed.
     staying: Size,
     budgeted: Budgeted,
 }
@@ -142,9 +142,9 @@ struct Sums {
 /// The numbers of hosts that count for a NodePool's disruption budgets: those that are initialized and not terminating.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Budgeted {
-    /// The number on which percentages are based.
+    /// The number of nodes from which a percentage is calculated.
     pub nodes: usize,
-    /// Those of them that are leaving or not Ready.
+    /// How many of those nodes are being removed or are not Ready.
     pub unavailable: usize,
 }
 
@@ -158,7 +158,7 @@ impl Hosts {
         self.by_id.get(&id)
     }
 
-    /// Iterates over the hosts with their IDs, the oldest first.
+    /// Iterates over the hosts with their IDs, oldest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (u32, &Host)> {
         self.by_id.iter()
     }
@@ -168,13 +168,13 @@ impl Hosts {
         self.pools[pool].len
     }
 
-    /// Returns the total capacity and the number of a NodePool's hosts that are not leaving.
+    /// Returns the total capacity and the number of a NodePool's hosts that are not being removed.
     pub fn staying(&self, pool: usize) -> (Size, usize) {
         let sums = &self.pools[pool];
         (sums.staying, sums.len - sums.leaving.len())
     }
 
-    /// Returns the node counts for a NodePool's disruption budgets.
+    /// Returns the node counts that the NodePool's disruption budgets are applied to.
     pub fn budgeted(&self, pool: usize) -> Budgeted {
         self.pools[pool].budgeted
     }
@@ -184,7 +184,7 @@ impl Hosts {
         self.pools.iter().flat_map(|sums| &sums.leaving).filter_map(|id| self.by_id.get(id))
     }
 
-    /// Returns the schedulable hosts of a NodePool with at least `cpu` free: the most free CPU first, then the oldest.
+    /// Returns a NodePool's schedulable hosts with at least `cpu` millicores free: the emptiest first, then the oldest.
     /// Hosts with a `PreferNoSchedule` taint come last.
     pub fn open(&self, pool: usize, cpu: i64) -> impl Iterator<Item = (u32, &Host)> {
         let open = &self.pools[pool].open;
@@ -192,8 +192,8 @@ impl Hosts {
         rooms.flat_map(|(_, alike)| alike).filter_map(|id| Some((*id, self.by_id.get(id)?)))
     }
 
-    /// Returns the oldest open host of a NodePool, Ready or launching, whose ID is at least `first`, that has at least
-    /// `cpu` free and `fits`.
+    /// Returns the oldest Ready or starting host with an ID of at least `first` that can take Pods, has `cpu`
+    /// millicores free, and satisfies `fits`.
     pub fn oldest(&self, pool: usize, cpu: i64, first: u32, fits: impl Fn(u32, &Host) -> bool) -> Option<u32> {
         let mut oldest = None;
         for (_, alike) in
@@ -217,13 +217,13 @@ impl Hosts {
         Some(host)
     }
 
-    /// Returns the IDs of the hosts that may have changed since the last call.
+    /// Returns the IDs of the hosts that were added, removed or changed since the last call.
     pub fn take_changed(&mut self) -> BTreeSet<u32> {
         self.by_id.take_changed()
     }
 
-    /// Applies `change` to a host, updates the totals, and returns the closure's result; `None` if the host does not
-    /// exist.
+    /// Applies `change` to a host and updates its NodePool's sums. Returns the closure's result, or `None` if the host
+    /// does not exist.
     pub fn change<T>(&mut self, id: u32, change: impl FnOnce(&mut Host) -> T) -> Option<T> {
         let host = self.by_id.get_mut(&id)?;
         let before = Counted::from_host(host);
@@ -244,7 +244,7 @@ impl Hosts {
 }
 
 impl Sums {
-    /// Adds a host to the totals and indexes.
+    /// Adds a host to its NodePool's sums and to the index by free CPU.
     fn add(&mut self, id: u32, host: Counted) {
         self.len += 1;
         self.budgeted.nodes += usize::from(host.budgeted);
@@ -259,7 +259,7 @@ impl Sums {
         }
     }
 
-    /// Removes a host from the totals and indexes.
+    /// Removes a host from its NodePool's sums and from the index by free CPU.
     fn remove(&mut self, id: u32, host: Counted) {
         self.len -= 1;
         self.budgeted.nodes -= usize::from(host.budgeted);
@@ -280,8 +280,8 @@ impl Sums {
     }
 }
 
-/// How a host is available for Pods. Karpenter plans with Ready and launching hosts. The scheduler uses Ready ones,
-/// then avoided ones.
+/// How a host can receive Pods. Karpenter plans with `Ready` and `Coming` hosts. The scheduler uses `Ready` ones, then
+/// `Avoided` ones.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Availability {
     Ready,
@@ -297,7 +297,7 @@ struct Counted {
     lost: bool,
     budgeted: bool,
     offer: Availability,
-    /// The free CPU, if the host is open.
+    /// The free CPU, or `None` if the host is cordoned, unreachable or being removed.
     free: Option<i64>,
 }
 
@@ -318,7 +318,7 @@ impl Counted {
         }
     }
 
-    /// Returns whether the host counts as disrupted in its NodePool's disruption budgets.
+    /// Whether the host counts as disrupted in its NodePool's disruption budgets.
     fn uses_budget(self) -> bool {
         self.budgeted && (self.leaving || self.lost)
     }

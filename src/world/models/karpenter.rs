@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-/// The seconds for which Karpenter launches nothing after a capacity error.
+/// Seconds for which Karpenter launches nothing after a launch failed for lack of capacity.
 const UNAVAILABLE: i64 = 180;
 /// Seconds for which a Pod outlives its Node, with its status, until the garbage collector deletes it.
 const ORPHANED: i64 = 60;
@@ -50,7 +50,7 @@ fn upsert_condition(conditions: &mut Vec<Condition>, kind: &'static str, status:
 }
 
 impl World {
-    /// Creates a NodeClaim and its host from the NodePool's template, and returns the host's ID.
+    /// Creates a NodeClaim from the NodePool's template, and returns the ID of its host.
     pub(super) fn create_claim(&mut self, pool: usize, new: NodeSpec, mut shape: Shape) -> u32 {
         let NodeSpec { claim, node, created, expire_after, grace, capacity, .. } = new;
         let own = &mut self.pools[pool];
@@ -75,7 +75,7 @@ impl World {
         id
     }
 
-    /// Registers a host and its NodeClaim, schedules its expiration, and returns its ID.
+    /// Adds a host and its NodeClaim to the cluster, schedules its expiration, and returns its ID.
     pub(super) fn add_host(&mut self, host: Host, claim: Shared<NodeClaim>) -> u32 {
         let names = [host.claim.clone(), host.node.clone()];
         let id = self.hosts.push(host);
@@ -88,8 +88,8 @@ impl World {
         id
     }
 
-    /// Updates `status.resources` of a NodePool to the total of its nodes that are not leaving. This change does not
-    /// wake a pass.
+    /// Updates the NodePool's `status.resources` to the sum of its nodes that are not being removed, as Karpenter does.
+    /// This change triggers no pass.
     pub(super) fn refresh_resources(&mut self, pool: usize) {
         let (sum, count) = self.hosts.staying(pool);
         let serial = self.next_serial();
@@ -142,7 +142,7 @@ impl World {
         self.note_change();
     }
 
-    /// Handles the end of a launch request: the instance starts, or the launch fails and its NodeClaim is removed.
+    /// Completes a host's launch: schedules its registration, or removes it if the launch fails.
     pub(super) fn launched(&mut self, id: u32) {
         let Some(index) = self.hosts.get(id).map(|host| host.pool) else { return };
         let pool = &mut self.pools[index];
@@ -176,7 +176,7 @@ impl World {
         self.schedule_after(delay, ScheduledEvent::Registered(id));
     }
 
-    /// Registers the Node of a host, and schedules its initialization unless it is to never become Ready.
+    /// Registers a host's Node and schedules its initialization, unless it is chosen never to become Ready.
     pub(super) fn registered(&mut self, id: u32) {
         let Some(pool) = self.hosts.get(id).filter(|host| !host.ending).map(|host| host.pool) else { return };
         self.advance_to_stage(id, LaunchStage::Registered);
@@ -187,7 +187,7 @@ impl World {
         self.schedule_after(delay, ScheduledEvent::Initialized(id));
     }
 
-    /// Makes a host Ready, and continues the disruption commands that wait for it.
+    /// Makes a host Ready, and advances the drift replacements that wait for it.
     pub(super) fn initialized(&mut self, id: u32) {
         if self.hosts.get(id).is_none_or(|host| host.ending) {
             return;
@@ -198,7 +198,7 @@ impl World {
         self.check_if_empty(id);
     }
 
-    /// Deletes the NodeClaim of a host because it has expired, unless it is already being deleted.
+    /// Deletes a host's NodeClaim because it has expired, unless it is already being deleted.
     pub(super) fn expire(&mut self, id: u32) {
         if self.hosts.get(id).is_some_and(|host| host.deleting.is_none()) {
             self.record_event(id, Event::Expired, String::new());
@@ -206,7 +206,7 @@ impl World {
         }
     }
 
-    /// Removes a host whose instance has terminated. A static NodePool gets a new node in its place.
+    /// Removes a host whose instance has terminated. In a static NodePool, launches a replacement.
     pub(super) fn terminated(&mut self, id: u32) {
         let Some((pool, shape)) = self.hosts.get(id).map(|host| (host.pool, host.shape.clone())) else { return };
         self.record_event(id, Event::Gone, String::new());
@@ -223,7 +223,7 @@ impl World {
         }
     }
 
-    /// Removes a host with its NodeClaim and Node. Its running workload Pods are garbage collected later.
+    /// Removes a host with its NodeClaim and Node. Its running Pods remain until the garbage collector deletes them.
     fn remove_host(&mut self, id: u32) {
         let Some(host) = self.hosts.remove(id) else { return };
         for pod in host.pods {
@@ -245,8 +245,7 @@ impl World {
         self.note_change();
     }
 
-    /// Checks whether a host has become empty. If so, schedules the end of its drain, or its consolidation if it is not
-    /// draining.
+    /// Checks whether a host has become empty. If so, schedules the end of its drain, or else its consolidation.
     pub(super) fn check_if_empty(&mut self, id: u32) {
         let Some(host) = self.hosts.get(id).filter(|host| !host.ending) else { return };
         if host.deleting.is_some() && self.evicted_from(id).next().is_none() {
@@ -256,7 +255,7 @@ impl World {
         }
     }
 
-    /// Deletes a host if it is still empty, no pending Pod fits it, and nothing else prevents its consolidation.
+    /// Deletes a host if it is still empty and nothing keeps Karpenter from consolidating it.
     pub(super) fn consolidate(&mut self, id: u32) {
         let Some(host) = self.hosts.get(id) else { return };
         let is_protected = || self.node(&host.node).is_some_and(|node| node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true"));

@@ -1,5 +1,5 @@
-//! Records outages: periods in which a workload has no Ready Pod. DaemonSets and Pods that run to completion are not
-//! counted.
+//! Records outages: periods in which a workload has no Ready Pod. DaemonSets and Pods that run to completion don't
+//! count.
 
 use super::{
     World,
@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl World {
-    /// Records an outage if this Pod, which is leaving its node, was the last Ready Pod of its workload.
+    /// Records an outage if the Pod `id`, which has to leave its node, was the last Ready Pod of its workload.
     pub(super) fn record_outage(&mut self, id: u32) {
         let Some(pod) = self.pods.get(&id).filter(|pod| pod.is_replaced) else { return };
         let (Owner::Workload(index), Some(host)) = (&pod.owner, pod.host.and_then(|host| self.hosts.get(host))) else { return };
@@ -24,7 +24,8 @@ impl World {
         }
     }
 
-    /// Returns the change that would prevent the outages of a workload.
+    /// Returns the change that would prevent this workload's outages: spreading its Pods, a rollout, or another
+    /// replica.
     fn remedy(&self, workload: &Workload) -> Remedy {
         let name = workload.name.as_ref().filter(|name| name.kind() == "Deployment");
         let deployment = name.and_then(|name| self.deployment(name.namespace(), name.name()));
@@ -39,8 +40,8 @@ impl World {
     }
 }
 
-/// Returns whether two workloads back each other up, like one StatefulSet per zone. They must have the same kind and
-/// identifying label, and share a PDB. The PDB alone proves nothing, because it may cover a whole namespace.
+/// Whether two workloads are parts of one application, such as one StatefulSet per zone: they share a PDB, their kind
+/// and their identifying label. A PDB alone proves nothing, since it may cover a whole namespace.
 fn back_each_other_up(one: &Workload, other: &Workload) -> bool {
     let Some((name, other_name)) = one.name.as_ref().zip(other.name.as_ref()) else { return false };
     let shares_budget = one.template.budgets.iter().any(|budget| other.template.budgets.contains(budget));

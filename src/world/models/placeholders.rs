@@ -51,7 +51,7 @@ impl World {
         }
     }
 
-    /// Makes a scheduled placeholder Running, or Failed if the kubelet rejects it.
+    /// Makes a scheduled placeholder Pod Running, or Failed if the simulated kubelet rejects it.
     pub(super) fn placeholder_started(&mut self, id: u32) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         let (Owner::Placeholder(name), Some((pool, _))) = (pod.owner.clone(), &pod.home) else { return };
@@ -69,7 +69,7 @@ impl World {
         self.with_placeholder(&name, |pod| pod.status = Some(started));
     }
 
-    /// Applies `change` to the object of a placeholder, and gives it a new resource version.
+    /// Applies `change` to a placeholder's Pod object, and gives it a new version.
     pub(super) fn with_placeholder(&mut self, name: &str, change: impl FnOnce(&mut Object)) {
         let serial = self.next_serial();
         let Some(object) = self.view.placeholders.get_mut(name) else { return };

@@ -29,11 +29,11 @@ pub struct PodTemplate {
     pub(super) request: Size,
     /// The indices of the PodDisruptionBudgets that select it.
     pub(super) budgets: Vec<usize>,
-    /// The indices of the NodePools that it can select, in the order in which Karpenter tries them.
+    /// The indices of the NodePools that the Pod's node constraints allow, in the order in which Karpenter tries them.
     pub(super) pools: Vec<usize>,
     /// The node affinity of each volume that is known.
     pub(super) volumes: Vec<Vec<NodeSelectorTerm>>,
-    /// Whether it has a host port or anti-affinity, and so can't share a node with some other Pods.
+    /// Whether the Pod has host ports or anti-affinity, and so may conflict with other Pods.
     pub(super) is_exclusive: bool,
 }
 
@@ -51,20 +51,20 @@ impl PodTemplate {
         }
     }
 
-    /// Returns whether the Pod's replacement has the same name, as in a StatefulSet, and so is only created once the
-    /// Pod is gone.
+    /// Whether the replacement Pod has the same name, as in a StatefulSet, and so is created only after the old Pod is
+    /// gone.
     pub fn keeps_name(&self) -> bool {
         let has_own_volume = |kind: &str| has_volume(&self.object) && !["ReplicaSet", "Job"].contains(&kind);
         self.object.metadata.owner_references.iter().any(|owner| owner.kind == "StatefulSet" || has_own_volume(&owner.kind))
     }
 
-    /// Returns the Pod's `terminationGracePeriodSeconds`, or the default.
+    /// Returns the Pod's `terminationGracePeriodSeconds`, or Kubernetes' default.
     pub(super) fn grace_period(&self) -> i64 {
         let period = self.object.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds);
         period.unwrap_or(GRACE_PERIOD).clamp(0, i32::MAX.into())
     }
 
-    /// Returns whether the Pod and its volumes can run on a node with these labels and taints.
+    /// Whether the Pod and its volumes allow a node with these labels and taints.
     pub(super) fn can_run_on(&self, labels: &Labels, taints: &[Taint]) -> bool {
         let is_met = |term: &NodeSelectorTerm| {
             let mut requirements = term.match_expressions.iter().flatten();
@@ -79,8 +79,8 @@ impl PodTemplate {
         required(&self.object).chain(preferred(&self.object)).any(|requirement| requirement.key == keys::ZONE_LABEL)
     }
 
-    /// Returns whether two Pods have the same requests and constraints, so that any node that rejects one rejects the
-    /// other.
+    /// Whether two Pods have the same requests and scheduling constraints, so that a node that rejects one also rejects
+    /// the other.
     pub(super) fn has_same_constraints(&self, other: &Self) -> bool {
         let is_plain = |origin: &Self| !origin.is_exclusive && !has_volume(&origin.object);
         let have_same_terms = |(one, other): (&PodSpec, &PodSpec)| {
@@ -93,7 +93,7 @@ impl PodTemplate {
     }
 }
 
-/// Builds a Pod status with this phase and `Ready` condition.
+/// Builds a Pod status with this phase and a `Ready` condition.
 pub(super) fn pod_status(phase: &str, is_ready: bool, since: Time) -> PodStatus {
     let ready = PodCondition {
         type_: "Ready".into(),

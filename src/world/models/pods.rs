@@ -20,7 +20,7 @@ use crate::{
     world::fleet::{Health, PodBehavior, seconds},
 };
 
-/// The Pods of one controller. A Pod that passes attribute to no workload gets an entry of its own.
+/// The Pods of one controller. A Pod that belongs to no workload gets an entry of its own, without a name.
 #[derive(Clone)]
 pub struct Workload {
     pub name: Option<workload::Workload>,
@@ -34,7 +34,7 @@ pub struct Workload {
     pub template: Arc<PodTemplate>,
     /// Whether its new Pods are rejected, as by a quota. Only tests set it.
     pub is_refused: bool,
-    /// The value of the annotation `noderotation.io/moved-at` in its Pod template.
+    /// The value of the Pod template's annotation by which noderotation triggers a rollout.
     pub moved_at: Option<String>,
 }
 
@@ -58,11 +58,11 @@ pub enum Phase {
 /// A simulated Pod.
 #[derive(Debug, Clone)]
 pub struct Pod {
-    /// The Pod's current object.
+    /// The current Pod object.
     pub object: Shared<Object>,
     pub origin: Arc<PodTemplate>,
     pub owner: Owner,
-    /// The ID of its host; `None` if it is pending, or runs on a Node outside of NodePools.
+    /// The ID of the Pod's host. `None` while it is pending, or on a Node outside of NodePools.
     pub host: Option<u32>,
     pub phase: Phase,
     /// Whether a replacement Pod is still to be created for it.
@@ -71,7 +71,7 @@ pub struct Pod {
     pub(super) zone: Option<String>,
     /// The NodePool and the shape of its node, or of its predecessor's node.
     pub(super) home: Option<(usize, Shape)>,
-    /// The NodePool in which its predecessor counts as unavailable until this Pod is Ready.
+    /// The NodePool in which the previous Pod counts as unavailable until this one is Ready.
     pub(super) down_in: Option<usize>,
     /// Whether Karpenter launches no node for it, whatever it requests.
     pub(super) ignored: bool,
@@ -114,7 +114,8 @@ impl Pod {
 }
 
 impl World {
-    /// Creates the template for a Pod, with the PDBs, NodePools and volume affinities that apply to it.
+    /// Builds the template from which a Pod and its replacements are created, with the NodePools, volumes and PDBs that
+    /// apply to it.
     pub fn origin(&self, object: Shared<Object>, habits: PodBehavior) -> Arc<PodTemplate> {
         let admits = |pool: &usize| {
             let name = &self.pools[*pool].name;
@@ -132,7 +133,7 @@ impl World {
         Arc::new(PodTemplate { budgets, pools, volumes, ..PodTemplate::new(object, habits) })
     }
 
-    /// Returns the index of a Pod's workload, and adds the workload if it is new.
+    /// Returns the index of the workload that a Pod template belongs to, adding the workload if it is new.
     pub(super) fn workload_of(&mut self, origin: &Arc<PodTemplate>) -> usize {
         let name = workload::Workload::of(&origin.object);
         let next = self.workloads.len();
@@ -160,7 +161,7 @@ impl World {
         self.budgets.count(&origin.budgets, change, 0, self.now);
     }
 
-    /// Scales a workload up by one Pod, and returns the Pod's ID.
+    /// Scales a workload up by one Pod, and returns the ID of the new Pod.
     pub fn add_replica(&mut self, workload: usize, origin: &Arc<PodTemplate>) -> u32 {
         self.change_desired_replicas(workload, origin, 1);
         self.create_pod(workload, origin)
@@ -211,7 +212,8 @@ impl World {
         id
     }
 
-    /// Creates the replacement of a Pod, unless it needs none, already has one, or new Pods are rejected.
+    /// Creates the replacement for the Pod `id`, unless it needs none, already has one, or the workload's new Pods are
+    /// rejected.
     fn create_replacement_pod(&mut self, id: u32) {
         let Some(pod) = self.pods.get_mut(&id).filter(|pod| pod.is_replaced) else { return };
         let Owner::Workload(workload) = pod.owner else { return };
@@ -228,7 +230,7 @@ impl World {
         self.ask_karpenter();
     }
 
-    /// Assigns a Pod to a host and reserves its resources there. Does not change the Pod's object.
+    /// Places a Pod on a host: reserves its resources there, and pins its volume to the host's zone.
     pub(super) fn assign_to_host(&mut self, id: u32, host: u32) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         pod.home = self.hosts.change(host, |host| {
@@ -243,7 +245,7 @@ impl World {
         }
     }
 
-    /// Binds a pending Pod to a host, and schedules its startup.
+    /// Binds a pending Pod to a host, and schedules its start.
     pub(super) fn bind(&mut self, id: u32, host: u32) {
         self.assign_to_host(id, host);
         let Some((pod, host)) = self.pods.get_mut(&id).zip(self.hosts.get(host)) else { return };
@@ -263,7 +265,7 @@ impl World {
         }
     }
 
-    /// Handles the end of a Pod's startup time: it becomes Ready, unless it is unhealthy or its node has a bad AMI.
+    /// Completes the startup of a Pod: it becomes Ready, unless it is unhealthy or its node has the bad image.
     pub(super) fn pod_started(&mut self, id: u32) {
         if self.is_on_bad_image(id) {
             return;
@@ -291,7 +293,7 @@ impl World {
         }
     }
 
-    /// Adds `change` to the Ready count of a Pod's workload, and to the healthy count of its PDBs.
+    /// Adds `change` to the number of Ready Pods in the workload and the PDBs of the Pod `id`.
     pub(super) fn count_ready(&mut self, id: u32, change: i32) {
         let Some(Pod { owner: Owner::Workload(workload), origin, .. }) = self.pods.get(&id) else { return };
         let ready = &mut self.workloads[*workload].ready;
@@ -311,7 +313,8 @@ impl World {
         self.note_change();
     }
 
-    /// Deletes a Pod, gracefully or `at_once`. Counts the move and any outage, and lets its controller replace it.
+    /// Terminates a Pod, immediately or after its shutdown time, and records the disruption. Its controller replaces
+    /// it.
     pub fn end_pod(&mut self, id: u32, at_once: bool) {
         let Some(pod) = self.pods.get_mut(&id).filter(|pod| at_once || pod.phase != Phase::Ending) else { return };
         if let Owner::Placeholder(name) = pod.owner.clone() {
@@ -345,7 +348,7 @@ impl World {
         }
     }
 
-    /// Removes a terminated Pod from the world, and creates its replacement if that is still missing.
+    /// Removes a terminated Pod from the cluster, and creates its replacement if that is still missing.
     pub(super) fn pod_gone(&mut self, id: u32) {
         self.release_from_host(id);
         self.create_replacement_pod(id);
@@ -355,7 +358,7 @@ impl World {
         }
     }
 
-    /// Removes a Pod from its host, and releases its resources there.
+    /// Takes a Pod off its host, and frees its resources there.
     pub(super) fn release_from_host(&mut self, id: u32) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         let Some(host) = pod.host.take() else { return };
@@ -370,7 +373,7 @@ impl World {
         self.check_if_empty(host);
     }
 
-    /// Returns whether this workload Pod runs on a node that was launched with the bad AMI.
+    /// Whether a workload's Pod runs on a node with the simulated bad node image, where it never becomes Ready.
     pub fn is_on_bad_image(&self, id: u32) -> bool {
         let Some(host) = self.pods.get(&id).filter(|pod| !pod.is_placeholder()).and_then(|pod| self.hosts.get(pod.host?)) else {
             return false;

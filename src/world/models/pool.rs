@@ -23,12 +23,12 @@ use crate::{
 #[derive(Clone)]
 pub struct Pool {
     pub name: String,
-    /// Its initial state. The nodes and workloads are taken out when the world is created.
+    /// The initial configuration. Its nodes and workloads are moved out during setup.
     pub spec: PoolSpec,
     pub nodes: Arc<BTreeMap<String, Shared<Node>>>,
     /// The conditions that passes reported, by reason.
     pub conditions: BTreeMap<&'static str, Condition>,
-    /// The initial findings on its pace, if something other than the slots limits it.
+    /// The initial findings about the rate of rotations, if something other than the number of slots limits it.
     pub pace: Vec<Finding>,
     /// The message of the first Event about each NodeClaim that was held.
     pub held: BTreeMap<String, String>,
@@ -38,11 +38,11 @@ pub struct Pool {
     pub(super) model: Arc<Model>,
     /// The annotations with the hash of the template. Empty if no rule could notice them.
     pub(super) hash: Labels,
-    /// One shape for each zone of its initial nodes.
+    /// One node shape (labels and DaemonSet Pods) for each zone of the initial nodes.
     pub(super) shapes: Vec<Shape>,
     /// The known instance types, by capacity.
     pub(super) instance_types: FxHashMap<Size, InstanceType>,
-    /// After a capacity error, the time until which no launch is attempted; `None` once a launch has succeeded.
+    /// After a launch failed for lack of capacity, the time before which none is tried. `None` once a launch succeeds.
     pub(super) unavailable_until: Option<Time>,
     pub(super) fails_next_launch: bool,
     rng: Pcg64Mcg,
@@ -52,7 +52,7 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// Creates the state of a NodePool. `seed` and the NodePool's name determine all of its random draws.
+    /// Creates a simulated NodePool. Its random durations and failures are determined by `seed` and its name.
     pub fn new(spec: PoolSpec, model: Arc<Model>, seed: u64) -> Self {
         let name = spec.pool.metadata.name.clone();
         let digest = Sha256::digest(format!("{seed}/{name}"));
@@ -80,23 +80,23 @@ impl Pool {
         }
     }
 
-    /// Returns the NodePool with the windows by which its statistics are split into inside and outside.
+    /// Sets the maintenance windows, so that disruptions inside and outside of them are counted separately.
     pub fn under(mut self, windows: Arc<Vec<Occurrence>>) -> Self {
         self.windows = windows;
         self
     }
 
-    /// Draws a random number from the range.
+    /// Returns a random number in `range`.
     pub(super) fn draw(&mut self, range: &RangeInclusive<i64>) -> i64 {
         self.rng.random_range(range.clone())
     }
 
-    /// Draws a random delay, in seconds, from one of the model's ranges.
+    /// Returns a random duration in seconds, from the range that `range` selects in the model.
     pub(super) fn delay(&mut self, range: fn(&Model) -> &RangeInclusive<i64>) -> i64 {
         self.rng.random_range(range(&self.model).clone())
     }
 
-    /// Draws whether an operation fails, using one of the model's failure rates.
+    /// Decides at random whether an operation fails, with the odds that `one_in` selects in the model.
     pub(super) fn fails(&mut self, one_in: fn(&Model) -> u32, now: Time) -> bool {
         let is_sound = self.model.sound_from.is_some_and(|from| from <= now);
         let count = one_in(&self.model);
@@ -108,7 +108,7 @@ impl Pool {
         self.model.no_capacity.iter().any(|(from, to)| *from <= now && now < *to)
     }
 
-    /// Returns the instance type with this capacity, and creates a synthetic one if none is known.
+    /// Returns the instance type with this capacity, creating a synthetic one if none is known.
     pub(super) fn instance_type(&mut self, capacity: Size) -> &InstanceType {
         self.instance_types.entry(capacity).or_insert_with(|| InstanceType::synthetic(capacity))
     }
@@ -137,7 +137,8 @@ impl Pool {
         *if is_open(&self.windows, now) { &mut self.moved.inside } else { &mut self.moved.outside } += 1;
     }
 
-    /// Counts one more Pod as unavailable, and updates the peak for this part of the schedule.
+    /// Counts one more Pod as unavailable, and updates the peak for the current period: before, inside or outside of
+    /// windows.
     pub(super) fn count_unavailable_pod(&mut self, now: Time) {
         self.down += 1;
         let most = if is_open(&self.windows, now) {
@@ -150,7 +151,7 @@ impl Pool {
         *most = (*most).max(self.down);
     }
 
-    /// Counts one unavailable Pod as available again.
+    /// Counts one Pod fewer as unavailable.
     pub(super) fn count_recovered_pod(&mut self) {
         self.down = self.down.saturating_sub(1);
     }

@@ -36,7 +36,7 @@ impl World {
         (self.now < until).then_some(Protection::Until(until))
     }
 
-    /// Schedules another eviction attempt for when a Pod's protection ends, if it has an end.
+    /// Schedules another eviction attempt for the time at which a Pod's `do-not-disrupt` duration ends.
     pub(super) fn retry_after_protection(&mut self, host: u32, pod: u32, protection: Protection) {
         let Protection::Until(until) = protection else { return };
         let is_new = self.hosts.change(host, |host| {
@@ -60,7 +60,7 @@ impl World {
         self.note_change();
     }
 
-    /// Resets the eviction backoff of a changed Pod. If its node is draining, schedules another attempt.
+    /// Clears a Pod's eviction backoff after a change to it, so that a drain in progress retries it in a second.
     pub(super) fn reset_eviction_backoff(&mut self, id: u32) {
         let Some(host) = self.pods.get(&id).and_then(|pod| pod.host) else { return };
         self.hosts.change(host, |host| host.refused.remove(&id));

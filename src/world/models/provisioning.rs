@@ -35,8 +35,8 @@ impl World {
         }
     }
 
-    /// Launches nodes for the pending Pods and the Pods of leaving nodes that fit no existing or launching node, and
-    /// records Karpenter's Event on each placeholder. Karpenter does not consider preemption.
+    /// Runs Karpenter's provisioner: launches nodes for the Pods that need one and fit on no existing or starting node.
+    /// Karpenter ignores preemption.
     pub(super) fn provision(&mut self) {
         self.provisioning = false;
         let may_get_a_node = |id: &u32| self.pods.get(id).is_some_and(|pod| pod.origin.pools.iter().any(|pool| self.can_launch(*pool)));
@@ -55,14 +55,14 @@ impl World {
         }
     }
 
-    /// Returns the Pods that need a node: pending ones, and reschedulable ones on leaving nodes.
+    /// Returns the IDs of pending Pods, and of the Pods that must move off nodes that are being removed.
     pub(super) fn pods_needing_nodes(&self) -> impl Iterator<Item = u32> {
         let leaving = self.hosts.leaving().flat_map(|host| host.pods.iter().copied());
         self.pending.iter().copied().chain(leaving.filter(|id| self.is_rescheduled(*id)))
     }
 
-    /// Simulates scheduling these Pods. Returns the new nodes that they need, and the other Pods with their existing
-    /// host, if any fits.
+    /// Plans where the Pods `wanted` would run. Returns the new nodes to launch, and each other Pod with the existing
+    /// host that fits it, if any.
     pub(super) fn plan_nodes(&self, wanted: Vec<u32>) -> (Vec<PlannedNode>, Vec<Nomination>) {
         let mut taken: BTreeMap<u32, (Size, Vec<u32>)> = BTreeMap::new();
         let mut planned: Vec<PlannedNode> = Vec::new();
@@ -96,8 +96,8 @@ impl World {
         (planned, answered)
     }
 
-    /// Tries to add a Pod to the planned node at `index`, and returns whether it did. A Pod that can choose among
-    /// NodePools is not added if that would exceed the NodePool's limits.
+    /// Tries to add a Pod to the planned node at `index`, and returns whether it did. A Pod that could use another
+    /// NodePool is not added if that would exceed this NodePool's limits.
     fn join_within_limits(&self, planned: &mut [PlannedNode], index: usize, id: u32, pod: &Pod) -> bool {
         let has_limits = self.pools[planned[index].pool].spec.pool.spec.limits.is_some();
         if !has_limits || pod.origin.pools.len() == 1 {
@@ -116,7 +116,7 @@ impl World {
         fits
     }
 
-    /// Adds a Pod to a planned node if it fits there, and returns whether it did.
+    /// Adds a Pod to a planned node if its size and constraints allow it, and returns whether it did.
     fn add_to_planned_node(&self, new: &mut PlannedNode, id: u32, pod: &Pod) -> bool {
         let sum = new.sum + pod.origin.request;
         if !pod.origin.pools.contains(&new.pool) || !self.is_offered(new.pool, &new.shape, sum) || self.conflicts(pod, &new.pods) {
@@ -137,8 +137,8 @@ impl World {
         true
     }
 
-    /// Plans a new node for a Pod in the highest-weight NodePool that accepts it and has room beside the `planned`
-    /// nodes. If none has room, returns one in the highest-weight NodePool, which will get no instance.
+    /// Plans a new node for a Pod, in the highest-weight NodePool that suits it and has room beside the `planned`
+    /// nodes. If none has room, plans it in the highest-weight one, where it will get no instance.
     fn new_node_for(&self, id: u32, pod: &Pod, planned: &mut Vec<PlannedNode>) -> Option<PlannedNode> {
         let sum = pod.origin.request;
         let mut heaviest = None;
@@ -155,8 +155,8 @@ impl World {
         heaviest
     }
 
-    /// Returns the shape of a new node for a Pod in the NodePool `index`: that of its last node, adjusted to the Pod
-    /// and the NodePool. Returns `None` if no shape suits both.
+    /// Chooses the labels of a new node for a Pod in the NodePool at `index`, staying close to its last node. Returns
+    /// `None` if no labels satisfy the Pod.
     fn shape_for(&self, pod: &Pod, index: usize) -> Option<Shape> {
         let pool = &self.pools[index];
         let home = pod.home.as_ref().filter(|(home, _)| *home == index).map(|(_, shape)| shape);
@@ -173,20 +173,20 @@ impl World {
         self.suits(pod, index, &shape).then_some(shape)
     }
 
-    /// Returns whether a Pod can run on a new node of this NodePool and shape, by its labels, taints and zone.
+    /// Whether a Pod could run on a new node of this NodePool with the labels of `shape`.
     fn suits(&self, pod: &Pod, pool: usize, shape: &Shape) -> bool {
         pod.zone.as_ref().is_none_or(|zone| shape.zone() == Some(zone))
             && pod.origin.can_run_on(&shape.of_node, &self.pools[pool].spec.pool.spec.template.spec.taints)
     }
 
-    /// Returns the instance sizes of a NodePool that fit the requests `sum` plus the DaemonSets, the smallest first.
+    /// Returns the NodePool's instance sizes that fit the requests `sum` plus the DaemonSets, smallest first.
     fn fitting_instances(&self, pool: usize, shape: &Shape, sum: Size) -> impl Iterator<Item = Size> + Clone {
         let (pool, sum) = (&self.pools[pool], sum + shape.reserved);
         pool.spec.instances.iter().copied().filter(move |size| pool.instance_types.get(size).is_some_and(|known| sum.fits(known.usable)))
     }
 
-    /// Returns whether a NodePool offers an instance for the requests `sum`. Karpenter excludes instances that are too
-    /// large for the limits, unless all are.
+    /// Whether the NodePool offers an instance that fits the requests `sum`. Karpenter excludes instances that exceed
+    /// the limits, unless all do.
     fn is_offered(&self, pool: usize, shape: &Shape, sum: Size) -> bool {
         let (used, count) = self.hosts.staying(pool);
         let is_allowed = |size: Size| self.is_within_limits(pool, used + size, count + 1);
@@ -195,7 +195,7 @@ impl World {
         instances.len() == 1 || is_allowed(smallest) || !instances.iter().copied().any(is_allowed)
     }
 
-    /// Returns whether a NodePool is Ready, and is not backing off after a capacity error.
+    /// Whether the NodePool is Ready, and is not backing off after a lack of capacity.
     fn can_launch(&self, pool: usize) -> bool {
         let pool = &self.pools[pool];
         let conditions = self.view.pools.get(&pool.name).map(|pool| pool.status.conditions.as_slice()).unwrap_or_default();
@@ -203,7 +203,7 @@ impl World {
         is_ready && pool.unavailable_until.is_none_or(|until| until <= self.now)
     }
 
-    /// Launches a planned node with this capacity, in a random zone if its Pods allow any, and returns the host's ID.
+    /// Launches a planned node, in a random zone if its Pods allow any, and returns the ID of its host.
     pub(super) fn launch(&mut self, new: &PlannedNode, capacity: Size) -> u32 {
         let mut shape = new.shape.clone();
         let is_free = self.planned_pods(new).all(|pod| pod.zone.is_none() && !pod.origin.has_zone_constraint());
@@ -229,9 +229,9 @@ impl World {
         new.pods.iter().filter_map(|id| self.pods.get(id))
     }
 
-    /// Chooses the instance size for each node of one batch; `None` if none fits, or its NodePool can't launch one.
-    /// Karpenter counts whole instances against the limits, and excludes leaving nodes. It counts the nodes only once,
-    /// so a batch can exceed the limit on `nodes`.
+    /// Chooses the instance size for each planned node, or `None` if none fits or its NodePool can't launch. Karpenter
+    /// charges whole instances against the limits, and excludes nodes that are being removed. It counts the nodes only
+    /// once, so a batch can exceed `nodes`.
     pub(super) fn instances_for(&self, batch: &[PlannedNode]) -> Vec<Option<Size>> {
         let mut staying: Vec<(Size, usize)> = (0..self.pools.len()).map(|pool| self.hosts.staying(pool)).collect();
         let instance_for = |new: &PlannedNode| {
@@ -255,7 +255,7 @@ impl World {
         batch.iter().map(instance_for).collect()
     }
 
-    /// Creates a NodeClaim with this capacity and shape, schedules its launch, and returns the host's ID.
+    /// Creates a NodeClaim with this capacity and these labels, schedules its launch, and returns the ID of its host.
     pub(super) fn launch_instance(&mut self, pool: usize, capacity: Size, shape: Shape) -> u32 {
         let serial = self.next_serial();
         let own = &self.pools[pool];
@@ -276,7 +276,7 @@ impl World {
         id
     }
 
-    /// Returns whether a NodePool's `spec.limits` allow this total capacity and number of nodes.
+    /// Whether the NodePool's `spec.limits` allow this total capacity and number of nodes.
     pub(super) fn is_within_limits(&self, pool: usize, capacity: Size, nodes: usize) -> bool {
         self.view.pools.get(&self.pools[pool].name).is_none_or(|pool| capacity.is_within_limits(nodes, pool))
     }

@@ -17,14 +17,14 @@ use crate::api::{
 };
 
 impl World {
-    /// Returns the index of the workload that is the Deployment with this namespace and name.
+    /// Returns the workload index of the Deployment with this name.
     fn deployment_named(&self, namespace: &str, name: &str) -> Option<usize> {
         let mut all = self.workload_named.iter();
         all.find(|(known, _)| known.name() == name && known.namespace() == namespace && known.kind() == "Deployment")
             .map(|(_, index)| *index)
     }
 
-    /// Builds the Deployment object of a simulated workload, with a status that reflects its current Pods.
+    /// Builds the Deployment object with this name from the current state of its simulated Pods.
     pub(super) fn deployment(&self, namespace: &str, name: &str) -> Option<Deployment> {
         let index = self.deployment_named(namespace, name)?;
         let workload = &self.workloads[index];
@@ -34,7 +34,7 @@ impl World {
         let template = Template { moved_at: workload.moved_at.clone(), ..template.into() };
         let mut deployment =
             self.deployments.get(&(namespace.into(), name.into())).cloned().unwrap_or_else(|| synthetic_deployment(namespace, name));
-        // The status is computed from the simulated Pods, so it is always current.
+        // The status is derived from the simulated Pods.
         deployment.metadata.generation = None;
         deployment.spec.replicas = Some(workload.wanted);
         deployment.spec.template = template;
@@ -43,8 +43,7 @@ impl World {
         Some(deployment)
     }
 
-    /// Sets the `moved-at` annotation in a Deployment's Pod template (`None` removes it), and starts the resulting
-    /// rollout.
+    /// Sets the rollout annotation of a Deployment's Pod template to `moved_at`, and starts the rolling update.
     pub(super) fn change_deployment(&mut self, namespace: &str, name: &str, moved_at: Option<String>) {
         let Some(index) = self.deployment_named(namespace, name) else { return };
         self.workloads[index].moved_at = moved_at;
@@ -59,15 +58,15 @@ impl World {
         self.end_surplus(index);
     }
 
-    /// Continues the rollout of a Pod's workload after the Pod has become Ready.
+    /// Continues the rolling update of the workload whose Pod `ready` has just become Ready.
     pub(super) fn continue_rollout(&mut self, ready: u32) {
         if let Some(&Owner::Workload(index)) = self.pods.get(&ready).map(|pod| &pod.owner) {
             self.end_surplus(index);
         }
     }
 
-    /// Terminates the surplus Pods of a rollout. Outdated Pods are kept only in place of up-to-date ones that aren't
-    /// Ready.
+    /// Terminates the Pods that a rolling update no longer needs. Old Pods remain only in place of updated ones that
+    /// aren't Ready.
     fn end_surplus(&mut self, index: usize) {
         let wanted = self.workloads[index].wanted as usize;
         if (self.workloads[index].ready as usize) < wanted || self.workloads[index].pods.len() <= wanted {
@@ -78,7 +77,8 @@ impl World {
         present.into_iter().skip(wanted).chain(outdated.into_iter().skip(awaited)).for_each(|id| self.terminate_without_replacement(id));
     }
 
-    /// Splits a workload's non-terminating Pods into up-to-date and outdated ones. In each list, Ready Pods come first.
+    /// Splits a workload's non-terminating Pods into those of the current template and the outdated ones, each with
+    /// Ready Pods first.
     fn by_template(&self, index: usize) -> (Vec<u32>, Vec<u32>) {
         let mut living = self.active_pods(index);
         living.sort_by_key(|id| self.pods[id].phase != Phase::Ready);
@@ -86,7 +86,7 @@ impl World {
         living.into_iter().partition(|id| self.pods[id].object.metadata.annotation(keys::MOVED_AT) == moved_at)
     }
 
-    /// Returns the Pods of a workload that are not terminating.
+    /// Returns the IDs of a workload's Pods that are not terminating.
     fn active_pods(&self, index: usize) -> Vec<u32> {
         self.workloads[index].pods.iter().copied().filter(|id| self.pods.get(id).is_some_and(|pod| pod.phase != Phase::Ending)).collect()
     }

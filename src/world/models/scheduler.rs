@@ -11,7 +11,7 @@ use super::{
 use crate::pods::fit::conflict;
 
 impl World {
-    /// Requests another run of the scheduler, because there is new room or a new Pod.
+    /// Makes the scheduler look at the pending Pods again, because there is new room or a new Pod.
     pub(super) fn request_scheduling(&mut self) {
         self.room_changed = true;
     }
@@ -37,7 +37,7 @@ impl World {
         }
     }
 
-    /// Returns the host for a Pod: of those where it fits, the one with the most free CPU. Avoided hosts come last.
+    /// Returns the host that the scheduler picks for a Pod: of those that fit it, the one with the most free CPU.
     fn best_host(&self, id: u32) -> Option<u32> {
         let pod = self.pods.get(&id)?;
         let best_of = |pool: &usize| self.hosts.open(*pool, pod.origin.request.cpu).find(|(_, host)| self.is_room(host, pod));
@@ -45,12 +45,13 @@ impl World {
         best.map(|(id, _)| id)
     }
 
-    /// Returns whether the Pod `id` could be scheduled on this host.
+    /// Whether the Pod `id` could be scheduled on `host` now.
     pub(super) fn is_room_on(&self, host: u32, id: u32) -> bool {
         self.pods.get(&id).zip(self.hosts.get(host)).is_some_and(|(pod, host)| self.is_room(host, pod))
     }
 
-    /// Deletes a placeholder to make room for a Pod, and returns its host; `None` if no preemption would help.
+    /// Deletes a placeholder to make room for the Pod `id`, and returns its host. Returns `None` if no placeholder
+    /// frees enough.
     fn preempt(&mut self, id: u32) -> Option<u32> {
         let pod = self.pods.get(&id)?;
         let victim = self.placeholders.values().find_map(|victim| {
@@ -64,7 +65,8 @@ impl World {
         Some(host)
     }
 
-    /// Returns whether a host is schedulable, has room for the Pod, and meets its constraints.
+    /// Whether the Pod could be scheduled on the host now: the host is schedulable, has room, and meets the Pod's
+    /// constraints.
     fn is_room(&self, host: &Host, pod: &Pod) -> bool {
         host.takes_pods() && pod.origin.request.fits(host.free()) && self.may_run(pod, host)
     }
@@ -76,7 +78,7 @@ impl World {
             && !self.conflicts(pod, &host.pods)
     }
 
-    /// Returns whether a host port or anti-affinity keeps a Pod from sharing a node with one of the `others`.
+    /// Whether host ports or anti-affinity keep a Pod from sharing a node with any of the Pods `others`.
     pub(super) fn conflicts<'p>(&self, pod: &Pod, others: impl IntoIterator<Item = &'p u32>) -> bool {
         let mut others = others.into_iter().filter_map(|other| self.pods.get(other));
         others.any(|other| (pod.origin.is_exclusive || other.origin.is_exclusive) && conflict(&pod.object, &other.object).is_some())

@@ -19,7 +19,7 @@ use crate::{
 };
 
 impl World {
-    /// Adds all initial NodePools, nodes, PDBs and Pods, and schedules what is already in progress.
+    /// Adds the initial NodePools, nodes, PDBs and Pods to an empty world.
     pub(super) fn populate(&mut self, given: &Given) {
         for pool in 0..self.pools.len() {
             self.add_pool(pool);
@@ -50,7 +50,7 @@ impl World {
         self.history.clear();
     }
 
-    /// Adds the NodePool with this index to the View, together with its initial nodes.
+    /// Adds the NodePool object at index `pool` to the cluster, together with its initial nodes.
     fn add_pool(&mut self, pool: usize) {
         let mut object = self.pools[pool].spec.pool.clone();
         self.stamp(&mut object.metadata);
@@ -83,10 +83,10 @@ impl World {
         self.now = now;
     }
 
-    /// Adds a NodeClaim and its Node from the input, and learns its shape and instance type for later launches.
+    /// Adds a node from a real cluster or a dump, and records its labels and instance type as models for new nodes.
     fn add_given_node(&mut self, pool: usize, given: GivenNode) {
         let GivenNode { mut claim, mut node, residents, capacity, usable } = given;
-        // Karpenter sets these labels on every node, so only a manually written file lacks them.
+        // Karpenter gives each node these labels, so only a manually written file lacks them.
         for (key, value) in Shape::synthetic(&self.pools[pool].spec.pool, "zone-a").of_node.iter() {
             if WELL_KNOWN.contains(&key.as_ref()) && node.metadata.label(key).is_none() {
                 let value = claim.metadata.labels.entry(key.clone()).or_insert_with(|| value.clone());
@@ -133,7 +133,7 @@ impl World {
         self.add_host(host, claim);
     }
 
-    /// Resumes Karpenter's work on a node from the input: its drift check, launch, drain or consolidation.
+    /// Continues what Karpenter was doing with a node from the input: its launch, drift, consolidation or deletion.
     fn resume_node(&mut self, given: &GivenNode) {
         let name = &given.claim.metadata.name;
         let Some(&id) = self.host_of.get(name) else { return };
@@ -146,7 +146,7 @@ impl World {
         }
     }
 
-    /// Adds a Pod from the input to its workload and host, and schedules its next change.
+    /// Adds a Pod from a real cluster or a dump to its workload and its node, in its current phase.
     fn add_given_pod(&mut self, given: &GivenPod) {
         let object = &given.object;
         let origin = self.origin(object.clone(), given.habits.clone());
@@ -192,7 +192,7 @@ impl World {
         }
     }
 
-    /// Adds the synthetic workloads of a NodePool, with their Pods already running.
+    /// Adds the synthetic workloads of a NodePool, with their Pods already Ready.
     fn add_workloads(&mut self, pool: usize) {
         let hosts: Vec<u32> = self.hosts.iter().filter(|(_, host)| host.pool == pool).map(|(id, _)| id).collect();
         let first = self.pods.next_id();
@@ -207,8 +207,8 @@ impl World {
         self.agenda.retain(|Reverse((.., due))| !matches!(due, ScheduledEvent::PodUp(pod) if *pod >= first));
     }
 
-    /// Adds a synthetic workload whose Pods are Ready immediately, as far as there is room. Its first Pods run on
-    /// `nodes`, even if those are full, and the others are spread over `hosts`.
+    /// Adds a synthetic workload whose Pods are Ready at once, as far as there is room. Its first Pods run on `nodes`,
+    /// even if those are full, and the others are spread over `hosts`.
     fn add_workload(&mut self, pool: usize, spec: &WorkloadSpec, nodes: &[String], hosts: &[u32]) {
         if let Some(label) = &spec.node_label {
             nodes.iter().for_each(|node| self.label_node(node, label));
@@ -233,7 +233,7 @@ impl World {
         }
     }
 
-    /// Sets a label to `true` on a Node, but not on its NodeClaim.
+    /// Sets `label` to `true` on a Node.
     fn label_node(&mut self, node: &str, label: &str) {
         let Some(&id) = self.host_of.get(node) else { return };
         self.hosts.change(id, |host| host.labels.insert(label.to_owned().into(), "true".into()));

@@ -26,12 +26,12 @@ const ARCH_LABEL: &str = "kubernetes.io/arch";
 pub(super) const WELL_KNOWN: [&str; 5] =
     [keys::NODEPOOL_LABEL, keys::ZONE_LABEL, keys::CAPACITY_TYPE_LABEL, keys::INSTANCE_TYPE_LABEL, ARCH_LABEL];
 
-/// The labels and DaemonSet Pods of a node. Neither set of labels includes the hostname.
+/// The labels and DaemonSet Pods of a node.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Shape {
-    /// The labels of the NodeClaim.
+    /// The labels of the NodeClaim, without the hostname.
     pub of_claim: Labels,
-    /// The labels of the Node. Agents add some that Karpenter doesn't know.
+    /// The labels of the Node, without the hostname. Agents may add labels that Karpenter doesn't know.
     pub of_node: Labels,
     pub daemons: Shared<Vec<Shared<Pod>>>,
     /// The requests of the `daemons`.
@@ -47,7 +47,7 @@ pub(super) struct InstanceType {
 }
 
 impl InstanceType {
-    /// Creates a synthetic instance type with this capacity.
+    /// Creates an instance type with this capacity, a generated name and typical system reservations.
     pub fn synthetic(capacity: Size) -> Self {
         let usable = capacity.allocatable();
         Self { name: capacity.type_name(), usable, capacity: capacity.raw().into(), allocatable: usable.raw().into() }
@@ -55,8 +55,8 @@ impl InstanceType {
 }
 
 impl Shape {
-    /// Creates a synthetic shape for a NodePool of which no node is known. Karpenter prefers spot wherever a NodePool
-    /// lists it.
+    /// Creates plausible node labels for a NodePool of which no node is known. Karpenter prefers spot wherever a
+    /// NodePool lists it.
     pub fn synthetic(pool: &NodePool, zone: &str) -> Self {
         let mut shape = Self::default();
         let names_spot = Rules::of(pool, keys::CAPACITY_TYPE_LABEL).choices().any(|value| value == keys::SPOT);
@@ -80,7 +80,7 @@ impl Shape {
         }
     }
 
-    /// Sets the labels that the NodePool's template requires, replacing values that it doesn't allow.
+    /// Sets the NodePool's label, and replaces label values that are missing or that its template doesn't allow.
     pub fn conform_to(&mut self, pool: &NodePool) {
         let template = &pool.spec.template;
         self.set(keys::NODEPOOL_LABEL, &pool.metadata.name);
@@ -95,8 +95,7 @@ impl Shape {
         }
     }
 
-    /// Changes a label to satisfy a Pod's requirement, if Karpenter controls that label and the NodePool allows a
-    /// matching value.
+    /// Changes a label so that it meets the requirement `wanted`, if the NodePool lets Karpenter choose such a value.
     pub fn satisfy(&mut self, wanted: &LabelRequirement<'_>, pool: &NodePool) {
         let key = normalized_label(wanted.key);
         if wanted.admits(self.of_node.get(wanted.key)) || key == keys::NODEPOOL_LABEL {
@@ -117,7 +116,7 @@ pub(super) fn label_requirement(term: &NodeSelectorRequirement) -> LabelRequirem
     LabelRequirement { key: &term.key, operator: &term.operator, values: term.values.as_deref().unwrap_or_default() }
 }
 
-/// Returns a Pod's label requirements: its node selector, and the first term of its required node affinity.
+/// Returns a Pod's required node labels: its node selector, and the first term of its required node affinity.
 pub(super) fn required(pod: &Pod) -> impl Iterator<Item = LabelRequirement<'_>> {
     let selector = pod.spec.iter().flat_map(|spec| &spec.node_selector).flat_map(|selector| selector.iter());
     let selected = selector.map(|(key, value)| LabelRequirement { key, operator: "In", values: std::slice::from_ref(value) });

@@ -28,7 +28,8 @@ use crate::{
 };
 
 impl WorkloadSpec {
-    /// Builds the workload's Pod with this ordinal. It tolerates the taints of the NodePool's nodes.
+    /// Builds the workload's Pod number `ordinal`, which tolerates the NodePool's taints. Only a StatefulSet's Pods
+    /// differ in their spec.
     pub fn pod(&self, pool: &NodePool, ordinal: u32) -> Pod {
         let owner = match self.job {
             Some(_) => ("batch/v1", "Job"),
@@ -69,7 +70,7 @@ impl WorkloadSpec {
         pod
     }
 
-    /// Returns the simulated behavior of the workload's Pods.
+    /// Returns the simulated start, shutdown and run times of the workload's Pods.
     pub fn habits(&self) -> PodBehavior {
         PodBehavior { ready_after: self.ready_after.clone(), stop: self.grace, job: self.job, health: Health::Sound }
     }
@@ -80,12 +81,12 @@ impl WorkloadSpec {
     }
 }
 
-/// Builds the Pod that represents all DaemonSets on a Node.
+/// Builds one Pod that stands for all DaemonSets on a node.
 pub(super) fn daemon_set_pod(requests: Size) -> Pod {
     ready_pod(("apps/v1", "DaemonSet"), ("kube-system", "agent"), requests, [None])
 }
 
-/// Builds a Ready Pod with this owner and these requests. It tolerates the taints with the `tolerated` keys; `None`
+/// Builds a Ready Pod with the given owner and requests. `tolerated` lists the keys of tolerated taints; `None`
 /// tolerates all.
 fn ready_pod(
     (version, kind): (&str, &str),

@@ -1,4 +1,4 @@
-//! Checks whether the steps of the last pass are still waiting, so that the simulation can skip passes.
+//! Checks whether what a NodePool waits for has happened, so that the simulation can skip passes that would do nothing.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,14 @@ use crate::{
 };
 
 impl World {
-    /// Returns whether a pass would find every NodePool still waiting, and resets the change flag. `waits` are from the
-    /// last pass.
+    /// Whether every NodePool is still waiting for what it waited for in the last pass (`waits`), so that this pass can
+    /// be skipped.
     pub fn is_waiting(&mut self, waits: &BTreeMap<String, Wait>) -> bool {
         let has_changed = self.take_changed();
         self.pools.iter().all(|pool| waits.get(&pool.name).is_some_and(|wait| self.is_still_waiting(wait, has_changed)))
     }
 
-    /// Returns whether one step's wait is still in effect. `has_changed` says whether the cluster has changed since the
-    /// last check.
+    /// Whether one NodePool's wait continues. `has_changed` says whether the cluster has changed since the last check.
     fn is_still_waiting(&self, wait: &Wait, has_changed: bool) -> bool {
         let is_in_time = wait.until.is_none_or(|until| self.now < until);
         match &wait.on {
@@ -36,8 +35,8 @@ impl World {
         }
     }
 
-    /// Returns whether a NodeClaim's placeholder is pending and nominated for a node, while the NodeClaim itself is not
-    /// leaving.
+    /// Whether the placeholder for this NodeClaim is still pending on a node that Karpenter is launching, and the
+    /// NodeClaim is not being removed.
     fn is_launching_for(&self, claim: &str) -> bool {
         let placeholder = self.placeholders.get(&placeholder_name(claim)).and_then(|id| self.pods.get(id));
         let answer = placeholder.filter(|pod| pod.phase == Phase::Pending).and_then(|pod| pod.answer.as_ref());

@@ -1,5 +1,5 @@
-//! Determines from a NodePool's settings and disruption budgets when Karpenter may disrupt its nodes. The models don't
-//! simulate the consolidation of nodes that have Pods.
+//! Determines when a NodePool's settings and disruption budgets let Karpenter disrupt nodes. Consolidation of nodes
+//! with Pods is not simulated.
 
 use std::ops::Range;
 
@@ -32,17 +32,18 @@ pub fn keep_drift_in(pool: &NodePool, windows: &[Occurrence], span: Range<Time>)
     is_allowed_inside && !periods_between_windows(windows, span).into_iter().any(|time| allows(pool, DRIFTED, time))
 }
 
-/// Returns the NodePool's own disruption budgets, preceded by one that forbids disruption for drift.
+/// Returns the NodePool's disruption budgets, without noderotation's own, preceded by one that forbids drift.
 pub fn without_drift(pool: &NodePool) -> Vec<Value> {
     [json!({"nodes": "0", "reasons": [DRIFTED]})].into_iter().chain(budget::of_others(pool)).collect()
 }
 
-/// Returns whether a disruption budget applies to this reason.
+/// Whether a NodePool disruption budget (`entry`) applies to this disruption reason.
 pub fn is_about(entry: &Value, reason: &str) -> bool {
     entry["reasons"].as_array().is_none_or(|reasons| reasons.iter().any(|one| one == reason))
 }
 
-/// Returns whether the NodePool's own disruption budgets allow a disruption for `reason` at any moment in `time`.
+/// Whether the NodePool's disruption budgets, ignoring noderotation's own, allow a disruption for `reason` at some
+/// point in `time`.
 fn allows(pool: &NodePool, reason: &str, time: Range<Time>) -> bool {
     let mut entries = budget::of_others(pool);
     entries.retain(|entry| is_about(entry, reason));

@@ -54,7 +54,7 @@ pub struct Forecast {
     pub drift: Vec<Drifted>,
     /// Each workload that has an outage, with or without noderotation.
     pub gaps: Vec<WorkloadOutages>,
-    /// The time zone for display, which is that of the first window.
+    /// The time zone for display: that of the first window.
     #[serde(skip)]
     pub zone: Zone,
     /// The name of the cluster or of the input files, for display.
@@ -66,7 +66,7 @@ pub struct Forecast {
     /// The namespaces whose label opts their Deployments in to rollouts.
     #[serde(skip)]
     pub rollout_namespaces: BTreeSet<String>,
-    /// A warning if that label has no effect.
+    /// A warning if a namespace's opt-in label has no effect.
     #[serde(skip)]
     pub label_without_effect: Option<String>,
 }
@@ -83,7 +83,7 @@ pub struct Drifted {
 }
 
 impl Drifted {
-    /// Counts one node that is replaced at `at`, as inside or outside the windows.
+    /// Counts one node that was replaced for drift at `at`, as inside or outside of `windows`.
     pub(super) fn add(&mut self, at: Time, windows: &[Occurrence]) {
         *if is_open(windows, at) { &mut self.in_window } else { &mut self.elsewhere } += 1;
         self.last = self.last.max(Some(at));
@@ -121,7 +121,7 @@ pub struct PoolForecast {
     pub node_limit: Option<i64>,
     /// Whether consolidation may move Pods outside the windows. No figure counts those moves.
     pub consolidates: bool,
-    /// The policy's `maxAge`, if it is set.
+    /// The policy's `maxAge`. This field and `oldest` are only set if it has one.
     #[serde(serialize_with = "duration", skip_serializing_if = "Option::is_none")]
     pub max_age: Option<TimeDelta>,
     /// The highest age that a node reaches with noderotation, if the policy has `maxAge`.
@@ -147,7 +147,7 @@ pub struct PoolForecast {
     pub verdict: Verdict,
 }
 
-/// What happens to the nodes and Pods of one NodePool in one run.
+/// The totals of one simulated run of a NodePool: how its nodes ended, and how its Pods were disrupted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Fate {
@@ -174,7 +174,7 @@ pub struct Fate {
 }
 
 impl Forecast {
-    /// Combines the forecasts of all NodePools, each with its timelines with and without noderotation.
+    /// Combines the NodePools' forecasts, each with its events with and without noderotation, into one forecast.
     pub fn of(scenario: &Scenario, pools: Vec<(PoolForecast, Vec<Entry>, Vec<Entry>)>) -> Self {
         let (mut forecasts, mut timeline, mut timeline_without) = (Vec::new(), Vec::new(), Vec::new());
         for (pool, with, without) in pools {
@@ -206,7 +206,7 @@ impl Forecast {
         }
     }
 
-    /// Returns whether no NodePool has an avoidable problem, and the forecast has not left out all nodes.
+    /// Whether the forecast includes the cluster's nodes, and finds no avoidable problem in any NodePool.
     pub fn is_safe(&self) -> bool {
         !self.has_left_out_all_nodes() && self.pools.iter().all(|pool| pool.verdict.trouble.is_none())
     }
@@ -216,25 +216,25 @@ impl Forecast {
         !self.left_out.is_empty() && self.sum(|pool| pool.nodes) == 0
     }
 
-    /// Returns whether no NodePool needs noderotation: nodes never expire, and budgets already limit drift to the
-    /// windows.
+    /// Whether noderotation is unnecessary: no node ends because of its age, and disruption budgets already keep drift
+    /// in the windows.
     pub fn needs_no_passes(&self) -> bool {
         self.pools.iter().all(|pool| pool.needs_no_passes)
     }
 
-    /// Returns the sum of a value over all NodePools.
+    /// Returns the sum of `of` over all NodePools.
     pub fn sum(&self, of: impl Fn(&PoolForecast) -> usize) -> usize {
         self.pools.iter().map(of).sum()
     }
 
-    /// Returns the maximum of a value over all NodePools.
+    /// Returns the maximum of `of` over all NodePools, or 0 if there are none.
     pub fn most(&self, of: impl Fn(&PoolForecast) -> u32) -> u32 {
         self.pools.iter().map(of).max().unwrap_or_default()
     }
 }
 
 impl PoolForecast {
-    /// Summarizes a NodePool's runs with and without noderotation. Returns its forecast and both timelines.
+    /// Summarizes a NodePool's runs with and without noderotation. Also returns the events of both runs, in that order.
     pub fn of(scenario: &Scenario, rule: &Rule<'_>, with: Played, without: Played) -> (Self, Vec<Entry>, Vec<Entry>) {
         let Rule { pool, tied, policy, schedule, open, derivation } = rule;
         let max_age = policy.and_then(|policy| policy.settings.max_age);
@@ -293,7 +293,7 @@ impl PoolForecast {
 }
 
 impl Fate {
-    /// Counts what happened in one run of a NodePool that starts at `from` with this number of `nodes`.
+    /// Totals one simulated run of a NodePool that starts with `nodes` nodes at `from`, and has the windows `open`.
     pub(super) fn from_run(played: &Played, open: &[Occurrence], from: Time, nodes: usize) -> Self {
         let gaps = OutageCounts::of(&played.gaps, open);
         let mut fate = Self { moved: played.moved, gaps, most_down: played.most_down, most_nodes: nodes, ..Self::default() };

@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-/// The parameters of a synthetic fleet.
+/// The parameters of an example fleet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Numbers {
     /// The number of nodes in all NodePools together.
@@ -48,7 +48,7 @@ impl Default for Numbers {
 const NAMES: [&str; 4] = ["api", "data", "jobs", "web"];
 /// The NodePool that runs StatefulSets.
 const STATEFUL: &str = "data";
-/// The approximate number of replicas per workload.
+/// The approximate number of replicas of a workload.
 const REPLICAS: u32 = 14;
 /// The CPUs and GiB of memory assumed for an instance of unknown size.
 pub const INSTANCE: (i64, i64) = (8, 32);
@@ -58,7 +58,7 @@ const CPUS: [i64; 9] = [INSTANCE.0, 4, 2, 1, 16, 32, 48, 64, 96];
 pub const DAEMONS: Size = Size { cpu: 200, memory: 512, pods: 4, devices: [0; DEVICES.len()] };
 
 impl Numbers {
-    /// Generates the NodePools with their nodes and workloads, sorted by name.
+    /// Generates the example NodePools with their nodes and workloads, sorted by name.
     pub fn fleet(&self, from: Time) -> Vec<PoolSpec> {
         let share = |index: usize| self.nodes / self.pools + usize::from(index < self.nodes % self.pools);
         let mut pools: Vec<PoolSpec> = (0..self.pools).map(|index| self.pool(index, share(index), from)).collect();
@@ -66,7 +66,7 @@ impl Numbers {
         pools
     }
 
-    /// Generates the NodePool with this index, with its nodes and workloads.
+    /// Generates the example NodePool number `index`, with `nodes` nodes and workloads that fill them.
     fn pool(&self, index: usize, nodes: usize, from: Time) -> PoolSpec {
         let name = &pool_name(index);
         let object = json!({
@@ -81,8 +81,8 @@ impl Numbers {
         PoolSpec { pool: pool.into(), instances: vec![capacity], zones, daemons: DAEMONS, nodes, workloads, ..PoolSpec::default() }
     }
 
-    /// Generates `count` nodes whose ages are spread evenly over their lifetime. The NodePool is number `place` of
-    /// `of`, which staggers the ages between NodePools.
+    /// Generates `count` nodes with evenly spread ages, staggered against other NodePools: this one is number `place`
+    /// of `of`.
     pub fn nodes(
         &self,
         pool: &NodePool,
@@ -114,11 +114,10 @@ impl Numbers {
             .collect()
     }
 
-    /// Generates workloads that fill these nodes as consolidation would leave them: each node has room for only half a
+    /// Generates workloads that fill the nodes as consolidation would leave them: each node has room for only half a
     /// Pod more.
     ///
-    /// With more room, the run without noderotation would never replace some expired nodes, and so seem to need fewer
-    /// drains.
+    /// With more room, the side without noderotation would never replace some expired nodes, and so seem to need fewer drains.
     pub fn workloads(&self, pool: &str, nodes: usize, capacity: Size, sticky: bool) -> Vec<WorkloadSpec> {
         let pods = self.pods_per_node.saturating_mul(u32::try_from(nodes).unwrap_or(u32::MAX));
         if pods == 0 {
@@ -142,11 +141,9 @@ impl Numbers {
     }
 }
 
-/// Chooses the number and size of synthetic nodes that a NodePool's limits and requirements allow. Also returns an
-/// explanation if `spec.replicas` or the limits decide the number.
-///
-/// The limits keep room for one replacement node, unless Pods `overflow` to a lower-weight NodePool: then Karpenter
-/// fills this one.
+/// Chooses the number and size of nodes for a NodePool of which none is known, with an explanation if its replicas or
+/// limits override `wanted`. Leaves room in the limits for one replacement node, unless Pods `overflow` to a
+/// lower-weight NodePool: then Karpenter fills it.
 pub fn fitting(pool: &NodePool, wanted: usize, overflow: Option<&NodePool>) -> (usize, Size, Option<String>) {
     let name = &pool.metadata.name;
     let sizes = allowed_sizes(pool);
@@ -181,7 +178,7 @@ pub fn fitting(pool: &NodePool, wanted: usize, overflow: Option<&NodePool>) -> (
     (count, size, Some(format!("spec.limits of {name} allow {why}")))
 }
 
-/// Returns the instance sizes that the NodePool's requirements allow, the default one first. Each cloud has its own
+/// Returns the instance sizes that the NodePool's requirements allow, the most typical first. Each cloud has its own
 /// labels for sizes.
 fn allowed_sizes(pool: &NodePool) -> Vec<Size> {
     let allows = |endings: &[&str], value: i64| {
@@ -205,9 +202,8 @@ fn allowed_sizes(pool: &NodePool) -> Vec<Size> {
     sizes.filter(is_allowed).collect()
 }
 
-/// Relabels NodePools whose labels are unknown, so that the policies govern them. If a policy governs none of them, or
-/// a NodePool has no policy, the NodePools get the labels that the policies select, in turn. Returns whether any got
-/// labels.
+/// Relabels NodePools whose labels are unknown so that the policies select them in turn, unless every NodePool already
+/// has one policy and every policy a NodePool. Returns whether it assigned any labels.
 pub fn put_under<'a>(policies: &BTreeMap<String, Policy>, pools: impl IntoIterator<Item = &'a mut PoolSpec>) -> bool {
     let pools: Vec<&mut PoolSpec> = pools.into_iter().collect();
     let governing: Vec<Option<&str>> = pools
@@ -227,8 +223,8 @@ pub fn put_under<'a>(policies: &BTreeMap<String, Policy>, pools: impl IntoIterat
     selected.iter().any(|labels| !labels.is_empty())
 }
 
-/// Adds the disruption budget that `replaceDrifted` requires to the synthetic NodePools whose policy has it. Returns
-/// whether any was changed.
+/// Adds the disruption budget that forbids drift to each example NodePool whose policy has `replaceDrifted`. Returns
+/// whether any NodePool was changed.
 pub fn forbid_drift(policies: &BTreeMap<String, Policy>, pools: &mut [PoolSpec]) -> bool {
     for spec in &mut *pools {
         if governing(policies, &spec.pool.metadata.labels).iter().any(|policy| policy.settings.replace_drifted) {
@@ -239,7 +235,7 @@ pub fn forbid_drift(policies: &BTreeMap<String, Policy>, pools: &mut [PoolSpec])
     pools.iter().any(|spec| spec.unchanged.is_some())
 }
 
-/// Returns a set of labels that matches a selector.
+/// Returns a set of labels that the selector matches.
 fn labels_matching(selector: &LabelSelector) -> StringMap {
     let mut labels: StringMap = selector.match_labels.iter().flatten().map(|(key, value)| (key.clone().into(), value.clone())).collect();
     for LabelSelectorRequirement { key, operator, values } in selector.match_expressions.iter().flatten() {

@@ -1,5 +1,5 @@
-//! Builds the fleet of a forecast from the objects of a cluster. Missing objects and fields are filled in with
-//! plausible values, and each assumption is reported.
+//! Builds a fleet to simulate from the objects of a cluster. Missing objects and fields are filled in plausibly, and
+//! each assumption is reported.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -84,8 +84,8 @@ impl Objects {
             && !self.nodes.values().any(|node| node.metadata.label(keys::NODEPOOL_LABEL).is_some())
     }
 
-    /// Converts the objects into the initial state of a forecast that starts at `from`. `numbers` fills in missing
-    /// nodes and Pods.
+    /// Converts the objects to the initial state of a forecast at `from`. Fills in what is missing from `numbers`, and
+    /// applies the lifetime overrides.
     pub fn fleet(mut self, numbers: &Numbers, instead: &LifetimeOverrides, from: Time) -> Fleet {
         let mut assumed = Vec::new();
         self.normalize();
@@ -132,7 +132,8 @@ impl Objects {
         }
     }
 
-    /// Counts the NodeClaims that are left out because they expired before `from`; `None` if there are none.
+    /// Counts the NodeClaims that the forecast leaves out because they expired before `from`. Returns `None` if there
+    /// are none.
     fn expired_claims(&self, from: Time) -> Option<LeftOut> {
         let claims = self
             .claims
@@ -143,7 +144,7 @@ impl Objects {
         (claims > 0).then_some(LeftOut::Expired { claims, newest })
     }
 
-    /// Returns the assumption that lists the expired NodeClaims whose drain is stuck; `None` if there are none.
+    /// Returns a sentence that lists the expired NodeClaims whose drain is assumed to remain stuck, if there are any.
     fn stuck_drain_assumption(&self, from: Time) -> Option<String> {
         let message = |claim: &Shared<NodeClaim>| {
             let on_node = self.pods.iter().filter(|pod| node_of(pod).is_some() && node_of(pod) == claim.node());
@@ -160,7 +161,7 @@ impl Objects {
         self.pools.values().map(Deref::deref).collect()
     }
 
-    /// Gives each NodePool synthetic nodes, and returns the assumptions that this makes.
+    /// Generates nodes for NodePools when the input has no NodeClaims, and returns the assumptions as sentences.
     fn make_up_nodes(&self, pools: &mut [PoolSpec], numbers: &Numbers, from: Time) -> Vec<String> {
         let (all, mut assumed) = (self.all_pools(), Vec::new());
         for (index, pool) in pools.iter_mut().enumerate() {
@@ -175,8 +176,8 @@ impl Objects {
         assumed
     }
 
-    /// Fills a NodePool with synthetic workloads. Their Pods select this NodePool, unless weights let Pods overflow
-    /// between it and another.
+    /// Generates workloads that fill a NodePool's nodes. Their Pods select that NodePool, unless weights let Pods
+    /// overflow from or to it.
     fn make_up_pods(&self, pool: &mut PoolSpec, numbers: &Numbers) {
         let shares_pods = |other: &Shared<NodePool>| other.takes_overflow_of(&pool.pool) || pool.pool.takes_overflow_of(other);
         let selects_pool = !self.pools.values().any(shares_pods);
@@ -186,9 +187,8 @@ impl Objects {
         pool.daemons = DAEMONS;
     }
 
-    /// Returns a caveat if all nodes of a NodePool are much younger than `expireAfter`, although the NodePool is not
-    /// new. Consolidation, drift or spot interruptions then replace them early, and the forecast simulates none of
-    /// these.
+    /// Returns a caveat if all nodes of a NodePool are young although the NodePool is not. Then consolidation, drift or
+    /// spot interruptions end them early, which the forecast does not simulate.
     fn young_nodes_caveat(&self, pool: &NodePool, from: Time) -> Option<String> {
         let (name, life) = (&pool.metadata.name, pool.spec.template.spec.expire_after()?);
         let claims = self.claims.values().filter(|claim| claim.pool() == Some(name));
@@ -253,8 +253,8 @@ impl Objects {
         claim
     }
 
-    /// Builds the initial state of a NodePool from its object and its unexpired NodeClaims, without noderotation's own
-    /// state.
+    /// Builds the initial state of one NodePool from its unexpired NodeClaims and their Nodes, without any rotation in
+    /// progress.
     fn pool_spec(&self, given: &Shared<NodePool>, from: Time) -> PoolSpec {
         let mut pool = given.clone();
         if budget::has_ours(&pool) {
@@ -292,7 +292,8 @@ fn is_stuck_after_expiration(claim: &NodeClaim, from: Time) -> bool {
     has_expired(claim, from) && claim.metadata.deletion_timestamp.is_some_and(|deleted| from - deleted > TimeDelta::hours(1))
 }
 
-/// Returns the median time from the creation of a NodeClaim to its initialization, rounded up to half minutes.
+/// Returns the median time from a NodeClaim's creation to its initialization, rounded up to 30 seconds, if any
+/// NodeClaim shows it.
 fn median_launch_time(claims: &[&Shared<NodeClaim>]) -> Option<TimeDelta> {
     let start = |claim: &&Shared<NodeClaim>| {
         let initialized = claim.condition("Initialized")?;

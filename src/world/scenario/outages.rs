@@ -21,8 +21,8 @@ pub struct WorkloadOutages {
     pub remedy: Remedy,
 }
 
-/// Counts the outages of each workload, sorted by namespace. Each NodePool is given as its windows, and its outages
-/// with and without noderotation.
+/// Counts the outages of each workload, sorted by namespace. Each NodePool provides its windows, and its outages with
+/// and without noderotation.
 pub fn by_workload<'a>(pools: impl Iterator<Item = (&'a [Occurrence], [&'a [WorkloadOutage]; 2])>) -> Vec<WorkloadOutages> {
     let mut all: BTreeMap<&Workload, WorkloadOutages> = BTreeMap::new();
     let none = |WorkloadOutage { workload, remedy, .. }: &WorkloadOutage| WorkloadOutages {

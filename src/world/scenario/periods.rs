@@ -14,7 +14,7 @@ use crate::{
 /// Longer forecasts are summed up by the week.
 const DAILY: TimeDelta = TimeDelta::days(45);
 
-/// The events that are counted, with their labels.
+/// The events that are counted, each with its display text.
 const COUNTED: [(Event, &str); 8] = [
     (Event::Draining, "rotated"),
     (Event::Drifted, "replaced for drift"),
@@ -26,7 +26,7 @@ const COUNTED: [(Event, &str); 8] = [
     (Event::Forced, "with Pods forcibly deleted"),
 ];
 
-/// The events of one day or week.
+/// The event counts of one day, or of one week in a long forecast.
 #[derive(Debug, Default)]
 pub struct Stretch {
     /// Its first day, in the forecast's time zone.
@@ -52,7 +52,7 @@ impl Tally {
         self.0.get(&event).copied().unwrap_or_default()
     }
 
-    /// Formats the counts as text, such as `10 rotated, 1 failed`.
+    /// Formats the counts, such as `10 rotated, 1 failed`.
     pub fn to_text(&self) -> String {
         let counted = COUNTED.iter().filter_map(|(event, word)| Some(format!("{} {word}", self.0.get(event)?)));
         counted.collect::<Vec<_>>().join(", ")
@@ -65,12 +65,12 @@ impl Tally {
 }
 
 impl Forecast {
-    /// Returns the number of days in a [`Stretch`]: 1, or 7 for a long forecast.
+    /// Returns the number of days in a [`Stretch`]: 7 for a long forecast, otherwise 1.
     pub fn step(&self) -> i64 {
         if self.to - self.from > DAILY { 7 } else { 1 }
     }
 
-    /// Returns the event counts of each day or week in which something happens, in order, for one NodePool or for all.
+    /// Returns the event counts of each day or week that has events, in order, for one NodePool or for all.
     pub fn stretches(&self, pool: Option<&str>) -> Vec<Stretch> {
         let pools: BTreeMap<&str, &Vec<Occurrence>> = self.pools.iter().map(|pool| (pool.name.as_str(), &pool.windows)).collect();
         let is_counted = |entry: &&Entry| COUNTED.iter().any(|(event, _)| *event == entry.event);
@@ -95,13 +95,13 @@ impl Forecast {
         stretches.into_values().collect()
     }
 
-    /// Returns the entry for the day or week that contains `at`, and adds it if it is missing.
+    /// Returns the entry of `stretches` for the day or week that contains `at`, inserting it if it is missing.
     fn stretch<'a>(&self, stretches: &'a mut BTreeMap<NaiveDate, Stretch>, at: Time) -> &'a mut Stretch {
         let day = self.day(at);
         stretches.entry(day).or_insert(Stretch { day, ..Stretch::default() })
     }
 
-    /// Returns the local date of `at`, or the Monday of its week if the forecast is grouped by week.
+    /// Returns the local date of `at`, or the Monday of its week if the forecast is summed up by week.
     pub fn day(&self, at: Time) -> NaiveDate {
         let day = self.zone.local(at).date_naive();
         let back = if self.step() == 7 { i64::from(day.weekday().num_days_from_monday()) } else { 0 };

@@ -37,11 +37,11 @@ const NAMED: usize = 3;
 pub struct Verdict {
     /// The avoidable problem; `None` if the NodePool is safe.
     pub trouble: Option<Trouble>,
-    /// The unavoidable problems, each with its message.
+    /// The problems that no policy can fix, each with its message.
     pub exceptions: BTreeMap<Exception, String>,
 }
 
-/// A problem that other settings or windows could solve.
+/// A problem that other settings or other windows could fix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trouble {
     DriftOutside(usize),
@@ -50,7 +50,7 @@ pub enum Trouble {
     TooOld(usize),
 }
 
-/// A problem that no policy can solve.
+/// A problem that no policy can fix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Exception {
@@ -61,7 +61,7 @@ pub enum Exception {
     OldAlready,
     StaticPool,
     BuiltInDrift,
-    /// The policy is suspended. Only `init` reports this: it keeps `suspend`, and forecasts the policy without it.
+    /// The policy has `suspend`. Only `init` reports this: it keeps the field, but simulates the policy without it.
     Suspended,
 }
 
@@ -82,7 +82,7 @@ impl fmt::Display for Trouble {
 }
 
 impl Verdict {
-    /// Merges in the verdict of another forecast for the same NodePool. Existing entries take precedence.
+    /// Merges the verdict of another forecast for the same NodePool into this one. Existing entries take precedence.
     pub fn add(&mut self, other: &Self) {
         self.trouble = self.trouble.or(other.trouble);
         for (kind, message) in &other.exceptions {
@@ -91,15 +91,15 @@ impl Verdict {
     }
 }
 
-/// Returns the verdict on a NodePool, from its findings and its run with noderotation.
+/// Decides from a NodePool's simulated run and its findings whether it is safe, and which unavoidable problems remain.
 pub(super) fn evaluate(scenario: &Scenario, rule: &Rule<'_>, played: &Played, findings: &[Finding]) -> Verdict {
     let case = VerdictInput { scenario, rule, played, held: held_claims(rule, played) };
     let trouble = case.trouble(findings);
     Verdict { trouble, exceptions: case.exceptions(trouble) }
 }
 
-/// Returns whether the forecast disproves a finding about throughput: it is safe over a whole node lifetime. For a
-/// burst, that lifetime must follow an AMI update, which gives all nodes the same age.
+/// Whether the forecast shows that a finding about throughput is harmless. That requires simulating a whole node
+/// lifetime; for a burst, one that starts with a new node image, which gives all nodes the same age.
 pub(super) fn disproves(scenario: &Scenario, rule: &Rule<'_>, verdict: &Verdict, finding: &str) -> bool {
     let life = rule.derivation.expire_after.into_iter().chain(rule.derivation.max_age).min();
     let lasts_a_life = |since: Time| life.is_some_and(|life| later(since, life) <= scenario.until);
@@ -108,7 +108,7 @@ pub(super) fn disproves(scenario: &Scenario, rule: &Rule<'_>, verdict: &Verdict,
     is_tried && verdict.trouble.is_none()
 }
 
-/// Returns the period in which each NodeClaim existed, up to the end of the forecast.
+/// Returns the period in which each NodeClaim exists, cut off at `until`.
 pub(super) fn lifetimes<'a>(rule: &Rule<'a>, history: &'a [Entry], until: Time) -> BTreeMap<&'a str, Range<Time>> {
     let mut lives: BTreeMap<&str, Range<Time>> = rule.pool.claims().map(|(claim, created)| (claim, created..until)).collect();
     lives.extend(rule.pool.hanging.iter().map(|(claim, created)| (claim.as_str(), *created..until)));
@@ -122,8 +122,8 @@ pub(super) fn lifetimes<'a>(rule: &Rule<'a>, history: &'a [Entry], until: Time) 
     lives
 }
 
-/// Returns the NodeClaims that no policy can get replaced: those that are held, opted out, not Ready, or stuck
-/// draining.
+/// Returns the NodeClaims that no policy gets replaced: those that opted out, are not Ready, are stuck draining, or
+/// were held in the run.
 fn held_claims<'a>(rule: &Rule<'a>, played: &'a Played) -> BTreeSet<&'a str> {
     let is_unready = |claim: &NodeClaim| claim.is("Initialized") && !claim.is("Ready");
     let left_alone = rule.pool.given.iter().filter(|given| is_opted_out(&given.node) || is_unready(&given.claim));
@@ -140,7 +140,7 @@ struct VerdictInput<'a> {
 }
 
 impl VerdictInput<'_> {
-    /// Returns the NodePool's most important avoidable problem; `None` if it is safe.
+    /// Returns the NodePool's most important problem that other settings or windows could fix, or `None` if it is safe.
     fn trouble(&self, findings: &[Finding]) -> Option<Trouble> {
         let pool = &self.rule.pool.pool;
         let is_near_window = |at: Time| self.rule.open.iter().any(|window| (window.start..later(window.end, AFTER_WINDOW)).contains(&at));
@@ -167,7 +167,7 @@ impl VerdictInput<'_> {
         }
     }
 
-    /// Returns the NodePool's unavoidable problems, each with its message.
+    /// Returns the NodePool's problems that no policy can fix, each with its message.
     fn exceptions(&self, trouble: Option<Trouble>) -> BTreeMap<Exception, String> {
         let pool = &self.rule.pool.pool;
         let mut found = BTreeMap::new();
@@ -216,7 +216,7 @@ impl VerdictInput<'_> {
         found
     }
 
-    /// Returns the history entries of one kind of event.
+    /// Returns the history entries of this kind of event.
     fn events(&self, event: Event) -> impl Iterator<Item = &Entry> {
         self.played.history.iter().filter(move |entry| entry.event == event)
     }
@@ -235,8 +235,8 @@ impl VerdictInput<'_> {
         too_old.filter(|(claim, _)| !self.held.contains(claim)).map(|(_, life)| life.start)
     }
 
-    /// Returns whether a node created at this time was already due when the forecast started. It has not had the
-    /// windows that the policy gives each node.
+    /// Whether a node created at this time was already past its age threshold when the forecast starts, and so misses
+    /// windows that the policy would give it.
     fn is_due_at_first(&self, created: Time) -> bool {
         self.rule.derivation.age_threshold.is_some_and(|age| later(created, age) < self.scenario.from)
     }

@@ -9,12 +9,12 @@ use crate::{
     world::{fleet::GivenNode, scenario::invent::INSTANCE, size::Size},
 };
 
-/// Prepares a NodeClaim and its Node for the simulation: fills in a missing Node, conditions and sizes, and removes any
-/// rotation state.
+/// Prepares a NodeClaim and its Node for a forecast: fills in a missing Node, conditions and sizes, and removes the
+/// state of rotations.
 pub(super) fn prepare_node(claim: &Shared<NodeClaim>, node: Option<&Shared<Node>>) -> GivenNode {
     let mut claim = claim.clone();
     let mut node = node.cloned().unwrap_or_else(|| synthesize_node(&claim).into());
-    // Conditions are missing only in a manually written file, or in a list of metadata.
+    // Only a manually written file, or a list of metadata, has no conditions.
     if claim.status.conditions.iter().all(|condition| condition.kind != "Initialized") {
         claim.status.node_name = Some(node.metadata.name.clone());
         claim.status.conditions.extend(["Launched", "Registered", "Initialized", "Ready"].map(true_condition));
@@ -54,8 +54,7 @@ fn synthesize_node(claim: &NodeClaim) -> Node {
     node
 }
 
-/// Removes the state that passes wrote, and that of Karpenter's disruption, from a NodeClaim and its Node. An
-/// operator's changes are kept.
+/// Removes everything that passes wrote, and the traces of a disruption by Karpenter. Users' changes are kept.
 fn remove_rotation_state(claim: &mut NodeClaim, node: &mut Node) {
     let is_marked = claim.is_marked();
     claim.status.conditions.retain(|condition| condition.kind != "DisruptionReason" && !(is_marked && condition.kind == DRIFTED));
@@ -70,7 +69,7 @@ fn remove_rotation_state(claim: &mut NodeClaim, node: &mut Node) {
     }
 }
 
-/// Returns the capacity and the allocatable resources of a node, estimating what the objects don't state.
+/// Returns a node's capacity and its allocatable resources, estimating whichever is missing.
 fn sizes(claim: &NodeClaim, node: &Node) -> (Size, Size) {
     let known = |raw| Some(Size::of_raw(raw)).filter(|size| size.cpu > 0 && size.memory > 0);
     let with_slots = |size: Size| if size.pods > 0 { size } else { Size { pods: Size::instance(1, 1).pods, ..size } };
@@ -80,8 +79,8 @@ fn sizes(claim: &NodeClaim, node: &Node) -> (Size, Size) {
     (capacity, usable.unwrap_or(capacity.allocatable()))
 }
 
-/// Returns whether a label or annotation key is noderotation's state, which a forecast removes. An operator's requests
-/// are kept, and so are rejected dry runs, which a forecast can't repeat.
+/// Whether a label or annotation key holds state of passes, which a forecast starts without. Users' requests are kept,
+/// and so are rejected dry runs, which no forecast can repeat.
 pub(super) fn is_rotation_state(key: &str) -> bool {
     key.starts_with(keys::PREFIX) && ![keys::FREEZE, keys::ROTATE_REQUESTED, keys::RESTART_REQUESTED, keys::REJECTIONS].contains(&key)
 }

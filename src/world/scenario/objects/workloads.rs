@@ -41,8 +41,8 @@ const NAMED: usize = 3;
 const ASSUMED_BUDGET: &str = "assumed-budget";
 
 impl Objects {
-    /// Assigns the Pods that never move to their nodes in `pools`, and returns the other Pods with their PDBs and
-    /// volumes. Adds its assumptions to `assumed`.
+    /// Attaches DaemonSet, static and stuck Pods to their nodes in `pools`, and returns the other Pods with their PDBs,
+    /// volumes and controllers. Appends its assumptions to `assumed`.
     pub(super) fn give_pods(mut self, pools: &mut [PoolSpec], numbers: &Numbers, from: Time, assumed: &mut Vec<String>) -> Given {
         // A manifest of a Pod has neither a node nor a status.
         self.pods.retain(|pod| !is_placeholder(pod, keys::DEFAULT_NAMESPACE) && (node_of(pod).is_some() || !phase(pod).is_empty()));
@@ -85,8 +85,8 @@ impl Objects {
         }
     }
 
-    /// Returns the assumption about Deployments that have opted in to rollouts but are missing from the input, if there
-    /// are any.
+    /// Returns a sentence that lists the opted-in Deployments that are missing from the input, and so are assumed to
+    /// allow a rollout, if there are any.
     fn rollout_assumption(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool) -> Option<String> {
         let has_opted_in = |pod: &Pod| match pod.metadata.annotation(keys::MOVE) {
             Some(way) => way == keys::BY_ROLLOUT,
@@ -99,8 +99,8 @@ impl Objects {
         assumption_about(sentence, unread.map(|workload| workload.to_string()).collect())
     }
 
-    /// Returns the assumptions about special Pods: protected ones, Jobs, unready ones, and those with unknown devices
-    /// or volumes.
+    /// Returns sentences that state what the forecast assumes about unusual Pods, such as Jobs or Pods that are not
+    /// Ready.
     fn pod_assumptions(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool, is_unfit: impl Fn(&Pod) -> bool) -> Vec<String> {
         let named = |is_meant: &dyn Fn(&GivenPod) -> bool| {
             pods.iter().filter(|pod| is_meant(pod)).map(|pod| workload_or_pod_name(&pod.object)).collect()
@@ -133,7 +133,8 @@ impl Objects {
     }
 }
 
-/// Returns the assumptions about PDBs that allow no disruption at the current replica count, or that fail to sync.
+/// Returns sentences that list the PDBs that are assumed to keep blocking drains: those that require all their Pods, or
+/// fail to sync.
 fn pdb_assumptions(pods: &[GivenPod], budgets: &[PodDisruptionBudget], in_pools: impl Fn(&Pod) -> bool) -> impl Iterator<Item = String> {
     let mut namespaces: BTreeMap<&str, Budgets> = BTreeMap::new();
     for budget in budgets {
@@ -164,7 +165,7 @@ fn pdb_assumptions(pods: &[GivenPod], budgets: &[PodDisruptionBudget], in_pools:
         .chain(assumption_about("a PodDisruptionBudget that fails to sync keeps failing", failed))
 }
 
-/// Makes a running Pod without conditions Ready. Only a manually written file has such a Pod.
+/// Marks a running Pod that has no conditions as Ready. Only manually written files have such Pods.
 fn assume_ready(pod: &mut Shared<Pod>) {
     if matches!(phase(pod), "" | "Running") && pod.status.as_ref().is_none_or(|status| status.conditions.is_none()) {
         let ready = PodCondition { type_: "Ready".into(), status: "True".into(), ..PodCondition::default() };
@@ -174,8 +175,7 @@ fn assume_ready(pod: &mut Shared<Pod>) {
     }
 }
 
-/// Pairs a Pod from the input with the behavior that is assumed for it: its startup and shutdown times, health and run
-/// time.
+/// Derives a Pod's simulated behavior (start and shutdown times, health, remaining work) from its object at `from`.
 fn given_pod(object: Shared<Pod>, from: Time) -> GivenPod {
     let started = object.status.as_ref().and_then(|status| status.start_time.as_ref()).map(from_api);
     let is_young = object.metadata.creation_timestamp.is_some_and(|created| from - created < STARTUP);
@@ -193,8 +193,8 @@ fn given_pod(object: Shared<Pod>, from: Time) -> GivenPod {
     GivenPod { object, habits, work_left: job.map(|work| (work - age).max(work / 2)) }
 }
 
-/// Creates a PDB for each workload whose Pods can all become Ready again, and labels its Pods to match. For other
-/// workloads, a PDB would block every drain after the first.
+/// Builds a PDB for each workload whose Pods can all recover, and labels the Pods to match. For other workloads, a PDB
+/// would block every drain but the first.
 fn assume_budgets(pods: &mut [GivenPod], max_unavailable: u32, is_unfit: impl Fn(&Pod) -> bool) -> Vec<PodDisruptionBudget> {
     let mut workloads: BTreeMap<Workload, Vec<&mut GivenPod>> = BTreeMap::new();
     for pod in pods {
@@ -211,12 +211,12 @@ fn assume_budgets(pods: &mut [GivenPod], max_unavailable: u32, is_unfit: impl Fn
     workloads.into_iter().enumerate().map(budget).collect()
 }
 
-/// Returns the name of a Pod's workload, or of the Pod if it has none.
+/// Returns the display name of a Pod's workload, or of the Pod itself if it has none.
 fn workload_or_pod_name(pod: &Pod) -> String {
     Workload::of(pod).map_or_else(|| format!("Pod {}", pod_name(pod)), |workload| workload.to_string())
 }
 
-/// Formats an assumption with the first few objects that it concerns; `None` if there are none.
+/// Returns `sentence` followed by the first few `names` in parentheses, or `None` if there are no names.
 pub(super) fn assumption_about(sentence: &str, names: BTreeSet<String>) -> Option<String> {
     (!names.is_empty()).then(|| format!("{sentence} ({})", first_of(names, NAMED, [", "; 2])))
 }

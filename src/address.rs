@@ -10,8 +10,7 @@ use crate::tls;
 pub struct Address(Url);
 
 impl Address {
-    /// Parses an HTTP or HTTPS URL and appends `path` to its path. `expected` describes the server for the error
-    /// message.
+    /// Parses an HTTP(S) address and appends `path` to its path. `expected` describes the server in the error message.
     pub fn new(address: &str, path: &str, expected: &str) -> Result<Self, String> {
         // The part before an @ may be a password: errors leave it out.
         let shown = address.rsplit_once('@').map_or(address, |(_, rest)| rest);
@@ -36,13 +35,14 @@ impl Address {
         !self.0.username().is_empty() || self.0.password().is_some()
     }
 
-    /// Returns whether requests cross the network in plain text: HTTP to a host that is not a loopback address.
+    /// Whether requests travel over the network in plain text: the scheme is `http` and the host is not a loopback
+    /// host.
     pub fn is_unencrypted(&self) -> bool {
         self.0.scheme() == "http" && !tls::is_loopback(self.0.host_str().unwrap_or_default())
     }
 }
 
-/// Displays the URL without the user name and password.
+/// Formats the address without its user name and password.
 impl fmt::Display for Address {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut url = self.url();

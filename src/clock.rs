@@ -2,7 +2,7 @@
 
 use crate::api::time::Time;
 
-/// Returns the current time of the local system clock.
+/// Returns the current time by this machine's clock.
 #[allow(clippy::disallowed_methods, reason = "this is the one reader of the wall clock")]
 pub fn wall() -> Time {
     std::time::SystemTime::now().into()

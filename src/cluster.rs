@@ -1,5 +1,5 @@
-//! Defines the interface through which a pass reads and writes a cluster. `kube` implements it for a real cluster, and
-//! `world` for a simulated one.
+//! The interface through which a pass reads and writes a cluster. `kube` implements it for a real cluster, and `world`
+//! for a simulated one.
 
 use std::collections::BTreeSet;
 
@@ -13,24 +13,24 @@ use crate::{
 /// The reads and writes of one pass.
 #[allow(async_fn_in_trait, reason = "a pass runs on one task and never needs its futures to be Send")]
 pub trait Cluster {
-    /// Returns the cluster's current time.
+    /// Returns the current time by the cluster's clock.
     fn now(&self) -> Time;
 
     /// Reads the objects that every pass needs: policies, NodePools, NodeClaims, placeholders and marked Nodes.
     async fn load(&self) -> Result<View, Failure>;
 
-    /// Reads the facts in `needs` into `view.facts`. A fact that can't be read is added to `facts.failed` with the
-    /// reason.
+    /// Reads the additional data that a decision asked for (`needs`), such as the Pods of a node, into `view.facts`. A
+    /// read that fails is recorded in `facts.failed`, with the reason.
     async fn read(&self, view: &mut View, needs: &BTreeSet<Need>);
 
-    /// Applies one effect: reads its object, checks the effect's precondition, and writes. A conflict is retried, up to
-    /// five attempts in total. Fails if the result is unknown, or if the pass must be aborted.
+    /// Performs one write: reads its object, checks that the write still applies, and sends it. After a conflict it
+    /// starts over, at most five times. Fails if the result is unknown, or if the pass must end.
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure>;
 
-    /// Logs the notices and publishes them as Events. A failure to create an Event is only logged.
+    /// Logs the notices and publishes them as Events. An Event that can't be written is only logged.
     async fn tell(&self, notices: &[Notice]);
 
-    /// Updates the status of a RotationPolicy. A conflict is ignored.
+    /// Writes the status of a RotationPolicy. A conflict is ignored.
     async fn write_status(&self, policy: &str, resource_version: &str, status: &serde_json::Value) -> Result<(), Failure>;
 }
 
@@ -40,7 +40,7 @@ pub enum Failure {
     /// One request failed. The pass can continue.
     #[error("{attempted}: {why}")]
     Call { attempted: String, why: String },
-    /// A list of tenant-controlled objects exceeds a size limit.
+    /// A list of tenants' objects, such as Pods, exceeds a size limit.
     #[error("{attempted}: {why}")]
     OverLimit { attempted: String, why: String },
     /// The API server does not serve a resource that a pass needs, or denies access to it.
@@ -49,7 +49,7 @@ pub enum Failure {
     /// Karpenter is installed, but the RotationPolicy CRD is not.
     #[error("noderotation is not installed: {0}")]
     NotInstalled(String),
-    /// The pass does not hold the Lease, or the Lease is about to expire. No further write is allowed.
+    /// The pass does not hold the Lease, or the Lease expires soon, so it must not write.
     #[error("the pass does not hold the Lease: {0}")]
     LeaseLost(String),
     /// The API server's clock differs too much from the local clock.

@@ -26,7 +26,8 @@ use crate::api::{
 const POD_CONDITIONS: [&str; 3] = ["Ready", "PodScheduled", RESIZE_PENDING];
 const RESIZE_PENDING: &str = "PodResizePending";
 
-/// Compacts the objects of one list. Most have the same labels, sizes and containers, so equal values are stored once.
+/// Reduces the memory that listed objects take: drops unused fields, and stores equal labels, sizes and containers only
+/// once.
 #[derive(Default)]
 pub struct Compactor {
     labels: Interner<StringMap>,
@@ -79,12 +80,12 @@ impl Compactor {
     }
 }
 
-/// A set of distinct values, used to deduplicate equal ones.
+/// The set of distinct values seen so far, so that equal values can share one allocation.
 #[derive(Default)]
 struct Interner<T>(RefCell<HashSet<Shared<T>>>);
 
 impl<T: Eq + Hash> Interner<T> {
-    /// Replaces `value` with the stored copy of an equal value, or stores it if it is new.
+    /// Replaces `value` with a shared copy of an equal value seen earlier, or remembers it if it is new.
     fn share(&self, value: &mut Shared<T>) {
         let mut seen = self.0.borrow_mut();
         match seen.get(value) {
@@ -94,19 +95,19 @@ impl<T: Eq + Hash> Interner<T> {
     }
 }
 
-/// Replaces `value` with a clone of `other` if they are equal, so that both share their memory.
+/// Replaces `value` with a clone of `other` if they are equal, so that both share one allocation.
 fn share_if_equal<T: PartialEq + Clone>(value: &mut T, other: &T) {
     if value == other {
         value.clone_from(other);
     }
 }
 
-/// Drops the annotations of a Pod or Node that no rule reads. Its owner may have set any number of them.
+/// Drops all annotations of a Node or Pod except those that noderotation reads.
 fn drop_unused_annotations(metadata: &mut Meta) {
     keep_annotations(metadata, [keys::DO_NOT_DISRUPT, keys::MIRROR]);
 }
 
-/// Drops all annotations except `used` and noderotation's own. The map is rebuilt, because `retain` would not free its
+/// Keeps only noderotation's own annotations and those in `used`. Builds a new map, because `retain` would not free
 /// memory.
 fn keep_annotations(metadata: &mut Meta, used: [&str; 2]) {
     let is_used = |key: &str| key.starts_with(keys::PREFIX) || used.contains(&key);
@@ -122,8 +123,7 @@ fn retain_and_shrink<T>(items: Option<&mut Vec<T>>, is_used: impl FnMut(&T) -> b
     }
 }
 
-/// Drops the Pod conditions and container statuses that no rule reads. A container's status only matters during a
-/// resize, when its resources differ from the spec.
+/// Drops unused Pod conditions, and the statuses of containers that are not being resized.
 fn compact_status(status: &mut PodStatus, spec: &PodSpec) {
     retain_and_shrink(status.conditions.as_deref_mut(), |condition| POD_CONDITIONS.contains(&condition.type_.as_str()));
     let is_pending = status.conditions.iter().flatten().any(|condition| condition.type_ == RESIZE_PENDING);
@@ -137,7 +137,7 @@ fn compact_status(status: &mut PodStatus, spec: &PodSpec) {
     }
 }
 
-/// The fields of a PodDisruptionBudget that rules read.
+/// The fields of a PodDisruptionBudget that noderotation reads.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct PartialPdb {

@@ -1,9 +1,9 @@
-//! Implements [`crate::cluster::Cluster`] for a real Kubernetes API server. This module only reads and writes: the core
-//! makes all decisions.
+//! The real cluster: [`crate::cluster::Cluster`] on a Kubernetes API server. This module reads and writes. Other
+//! modules decide.
 //!
 //! ```text
-//! connect ─► Session ─► lease ─► load, facts, dry_run ─► execute, events, status ─► Lease is released
-//!                       each request goes through `call`: timeouts, retries, the clock, the permission to write
+//! connect ─► Session ─► lease ─► load, facts, dry_run ─► execute, events, status ─► lease is released
+//!                       each request goes through `call`: time limits, retries, the clock, the permission to write
 //! ```
 //!
 //! Objects are read into the partial structs of [`crate::api::karpenter`], so an unknown field can't break a pass.

@@ -2,8 +2,8 @@
 
 use noderotation::cli::Cli;
 
-/// A pass allocates and frees thousands of objects. The C libraries' allocators are slower at that, and musl's is
-/// several times slower.
+/// A pass allocates and frees thousands of objects. The C libraries' allocators are slower at that, musl's by several
+/// times.
 #[cfg(feature = "cluster")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,6 +1,5 @@
-//! Runs one pass against any [`Cluster`]: loads it, decides, applies the writes, and updates the status of the
-//! policies. Real passes and `simulate` share this code. The caller turns the [`PassReport`] into metrics and an exit
-//! code.
+//! Runs one pass over any [`Cluster`]: loads it, decides, applies the decision, and writes the policies' status. Real
+//! passes and `simulate` share this code. The caller turns the [`PassReport`] into metrics and an exit code.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +34,7 @@ pub struct PassReport {
     pub errors: BTreeMap<Stage, u64>,
     /// The reason why the pass ended early: a lost Lease, the deadline, a signal, or a failed list request.
     pub aborted: Option<Failure>,
-    /// Whether the cluster was loaded successfully.
+    /// Whether the cluster was read successfully.
     pub had_view: bool,
     /// The earliest time at which another pass has work to do if the cluster doesn't change; `None` for never.
     pub wake_at: Option<Time>,
@@ -48,7 +47,7 @@ pub struct PassReport {
 /// The result of a pass for one NodePool.
 #[derive(Debug)]
 pub struct PoolOutcome {
-    /// The state of the NodePool, with the rotations that are in progress after the pass's writes.
+    /// The assessment of the NodePool, with the rotations that are in progress after the pass's writes.
     pub assessment: Assessment,
     /// The NodePool's counters after the pass's writes.
     pub totals: Totals,
@@ -63,7 +62,7 @@ pub enum Stage {
     Preflight,
     Lease,
     Load,
-    /// Evaluating the NodePools and deciding their steps.
+    /// Deciding: objects that could not be evaluated.
     Decide,
     /// Writing: rejections, timeouts and lost connections.
     Execute,
@@ -85,13 +84,13 @@ impl Stage {
         (Self::Events, "events"),
     ];
 
-    /// Returns the stage's value for the metric label `stage`.
+    /// Returns the value of the metric label `stage`.
     pub fn name(self) -> &'static str {
         Self::ALL[self as usize].1
     }
 }
 
-/// A View with the facts that the rules requested, and the decision that was made from it.
+/// The state of the cluster as it was read, and the decision that is based on it.
 pub struct Look {
     pub view: View,
     pub decision: Decision,
@@ -99,15 +98,15 @@ pub struct Look {
     pub now: Time,
 }
 
-/// Loads the cluster and decides what to do, without writing anything.
+/// Reads the cluster and decides what a pass would do now, without changing anything.
 pub async fn look(cluster: &impl Cluster, config: &Config) -> Result<Look, Failure> {
     let view = cluster.load().await?;
     let schedules = schedules(&view, cluster.now());
     Ok(decide_with_facts(cluster, view, config, &schedules).await)
 }
 
-/// Makes the decision for a View that is already loaded. Reads the facts that the rules request and decides again,
-/// until none is missing or [`ROUNDS`] is reached.
+/// Decides the next step of each NodePool. If the decision needs more data (facts), such as the Pods of a node, reads
+/// it and decides again, for at most [`ROUNDS`] rounds.
 pub async fn decide_with_facts(cluster: &impl Cluster, mut view: View, config: &Config, schedules: &Schedules) -> Look {
     let records = records::read(&view);
     let mut rounds = 0;
@@ -122,13 +121,13 @@ pub async fn decide_with_facts(cluster: &impl Cluster, mut view: View, config: &
     }
 }
 
-/// Runs one complete pass. The steps of up to `concurrency` NodePools are applied concurrently.
+/// Runs one pass, working on up to `concurrency` NodePools at a time.
 pub async fn pass(cluster: &impl Cluster, config: &Config, concurrency: usize) -> PassReport {
     let look = look(cluster, config).await;
     pass_over(cluster, concurrency, look).await
 }
 
-/// Finishes a pass from the result of [`look`]: applies the decision, or reports that loading failed.
+/// Finishes a pass: applies the decision that [`look`] returned, or reports its failure.
 pub async fn pass_over(cluster: &impl Cluster, concurrency: usize, look: Result<Look, Failure>) -> PassReport {
     match look {
         Ok(look) => carry_out(cluster, concurrency, look).await,
@@ -142,7 +141,7 @@ pub async fn pass_over(cluster: &impl Cluster, concurrency: usize, look: Result<
     }
 }
 
-/// Applies a decision: first the cleanup writes, then the step of each NodePool, then the status of the policies.
+/// Applies a decision: cleans up leftovers (the sweep), takes each NodePool's step, and updates the policies' status.
 pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -> PassReport {
     let Look { view, decision, now } = look;
     let mut report = PassReport { had_view: true, ..PassReport::default() };
@@ -177,8 +176,8 @@ pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -
     report
 }
 
-/// Applies the steps of all NodePools concurrently, and adds their results to `report`. Returns the windows whose
-/// closing was recorded in a NodePool's history.
+/// Performs the writes of each NodePool's step, and records the outcomes in `report`. Returns the windows that were
+/// recorded as closed in the NodePools' histories.
 async fn apply_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concurrency: usize, report: &mut PassReport) -> Closed {
     let work = steps.into_iter().map(async |(pool, step)| {
         let (recorded, performed) = perform::write_history_and_apply_step(cluster, &step).await;
@@ -231,7 +230,7 @@ fn log_step(pool: &str, step: &Step) {
     );
 }
 
-/// Updates the status of each RotationPolicy whose status has changed. Stops if the pass is aborted.
+/// Updates the status of each RotationPolicy from the outcomes of its NodePools, if it has changed.
 async fn write_status(cluster: &impl Cluster, view: &View, now: Time, report: &mut PassReport) {
     for policy in view.policies.values() {
         if report.aborted.is_some() {
@@ -261,10 +260,10 @@ async fn write_status(cluster: &impl Cluster, view: &View, now: Time, report: &m
 }
 
 impl PoolOutcome {
-    /// Returns the failed outcome of a NodePool that could not be evaluated, with the counters stored on it.
+    /// Returns the failed outcome of a NodePool that could not be evaluated, with the counters that are stored on it.
     fn unjudged(pool: &Meta) -> Self {
         let totals = Totals::of(pool).unwrap_or_default();
-        // Only NodePools that a policy has governed have counters to export.
+        // Only a NodePool that a policy has governed at some time has counters to export.
         let governed = pool.annotation(keys::TOTALS).is_some();
         let assessment = Assessment { pool: pool.name.clone(), governed, unjudged: true, ..Assessment::default() };
         Self { assessment, totals, failed: true }
@@ -272,7 +271,7 @@ impl PoolOutcome {
 }
 
 impl PassReport {
-    /// Returns whether the pass was aborted or had any error, which makes its exit code nonzero.
+    /// Whether the pass was aborted or had any error, so that the exit code must report a failure.
     pub fn failed(&self) -> bool {
         self.aborted.is_some() || self.errors.values().any(|count| *count > 0)
     }
@@ -282,7 +281,7 @@ impl PassReport {
         *self.errors.entry(stage).or_default() += 1;
     }
 
-    /// Logs and counts the errors of a NodePool's writes, and records a failure that aborts the pass.
+    /// Logs and counts the failed writes of a NodePool, and marks the pass as aborted if one of them requires it.
     fn record_errors(&mut self, pool: &str, performed: &Performed) {
         for error in &performed.errors {
             tracing::error!(nodepool = pool, error, "a write failed");
@@ -294,7 +293,7 @@ impl PassReport {
         }
     }
 
-    /// Records a failure as the reason for aborting the pass, unless only a single request failed or a reason exists.
+    /// Marks the pass as aborted by `failure`, unless only a single request failed or the pass is already aborted.
     fn abort(&mut self, failure: &Failure) {
         if !matches!(failure, Failure::Call { .. }) && self.aborted.is_none() {
             tracing::error!(error = %failure, "the pass was aborted");

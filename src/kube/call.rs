@@ -1,7 +1,7 @@
-//! Sends single requests to the API server, with timeouts. Reads are retried after transient errors. Writes are not:
-//! after a lost response, `execute` and `lease` read the object again to find out whether the write was stored.
+//! Sends single requests to the API server, each with a timeout. Reads are retried after transient errors. Writes are
+//! not: after a lost response, `execute` and `lease` read the object again to see whether the write was stored.
 //!
-//! The writes of a pass go through [`Api::write`], which rejects them if the pass does not hold the Lease.
+//! Every write passes [`Api::write`], which refuses it if this pass may no longer write.
 
 use std::{
     error::Error as StdError,
@@ -31,12 +31,12 @@ use crate::{
 
 const READ_LIMIT: Duration = Duration::from_secs(15);
 pub const WRITE_LIMIT: Duration = Duration::from_secs(10);
-/// The maximum size of a response. A page of NodeClaims is about a tenth of it.
+/// The maximum size of a response, in bytes. A page of NodeClaims is about a tenth of it.
 pub const ANSWER_BYTES: usize = 64 << 20;
 const TRIES: u32 = 3;
-/// The delay before a retry, multiplied by the attempts so far. The server's `Retry-After` takes precedence.
+/// The delay before a retry, multiplied by the number of attempts so far. The server's `Retry-After` takes precedence.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The number of characters quoted from an error response that is not a `Status`.
+/// How many characters of an error response are quoted if it is not a `Status` object.
 const QUOTED: usize = 300;
 
 /// The result of building a request with the crate `kube`.
@@ -49,23 +49,23 @@ pub struct SessionSettings {
     pub namespace: String,
     /// The maximum duration of the pass. Values above 2 minutes are capped.
     pub deadline: Duration,
-    /// A timeout for every request, instead of the built-in ones.
+    /// A timeout for every request that replaces the defaults.
     pub request_timeout: Option<Duration>,
-    /// The maximum clock skew between the API server and this machine at which writes are allowed. Otherwise a forged
-    /// `Date` header could open a window.
+    /// The maximum skew between the API server's clock and the local one. Beyond it nothing is written, because a
+    /// forged `Date` header could open a window.
     pub apart: TimeDelta,
-    /// Reports whether SIGINT or SIGTERM was received.
+    /// Reports SIGINT and SIGTERM.
     pub stop: Stop,
 }
 
 /// The API server client of one pass, with its clock, deadline and size limits.
 pub struct Api {
     client: kube::Client,
-    /// The server's time, updated from every response.
+    /// The API server's clock, updated from the `Date` header of every response.
     pub clock: Arc<Clock>,
     /// The moment at which reads are canceled and no further write starts.
     pub deadline: Instant,
-    /// The server time until which writes are allowed; `None` if the pass does not hold the Lease.
+    /// The server time until which the Lease allows writes. `None` if this pass does not hold the Lease.
     pub writable_until: Option<Time>,
     /// The bytes received for lists of tenant-controlled objects.
     pub(super) received: Ledger,
@@ -85,7 +85,7 @@ pub enum CallError {
     /// The request timed out.
     #[error("timed out after {0:?}")]
     Hung(Duration),
-    /// The connection failed, or the response is unusable.
+    /// The connection failed, or the response can't be used.
     #[error("{0}")]
     Broken(String),
     #[error("the response is larger than {} MiB", .0 >> 20)]
@@ -106,17 +106,17 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// Returns the HTTP status code, if the server returned an error status.
+    /// Returns the HTTP status code, if the server responded with an error status.
     pub fn code(&self) -> Option<u16> {
         if let Self::Status { code, .. } = self { Some(*code) } else { None }
     }
 
-    /// Returns whether a write that failed with this error may have been stored anyway.
+    /// Whether a write that failed with this error may have been stored anyway.
     pub fn is_unclear(&self) -> bool {
         matches!(self, Self::Status { code: 408 | 500.., .. } | Self::Hung(_) | Self::Broken(_) | Self::TooLarge(_))
     }
 
-    /// Converts this error into a [`Failure`]. `attempted` describes the request.
+    /// Converts this error to a [`Failure`]. `attempted` describes the request, such as "get Node a".
     pub fn failure(self, attempted: &str) -> Failure {
         match self {
             Self::Deadline => Failure::Deadline(attempted.into()),
@@ -128,8 +128,7 @@ impl CallError {
         }
     }
 
-    /// Returns whether the error is transient, so that a read is worth retrying. A timeout is not: it has used up its
-    /// time.
+    /// Whether retrying the read may succeed. A timeout is not retried, because it has used up its time.
     fn is_transient(&self) -> bool {
         matches!(self, Self::Status { code: 429 | 500.., .. } | Self::Broken(_))
     }
@@ -142,14 +141,14 @@ impl From<kube::core::request::Error> for CallError {
 }
 
 impl Api {
-    /// Fails once two thirds of the deadline have passed. Tenant-controlled objects are no longer read then, so that
-    /// the other NodePools have time for their writes.
+    /// Fails once two thirds of the deadline have passed. Reads of tenants' objects, such as Pods, then stop, to leave
+    /// time for writes.
     pub fn has_time_for_tenants(&self) -> Result<(), Unread> {
         let is_late = Instant::now() >= self.deadline - self.terms.deadline / 3;
         if is_late { Err(Unread::Failed("skipped, because the pass has used two thirds of --deadline".into())) } else { Ok(()) }
     }
 
-    /// Creates the client for a pass that starts now and does not hold the Lease yet.
+    /// Creates the API access for a pass that starts now and does not hold the Lease yet.
     pub fn new(client: kube::Client, terms: SessionSettings) -> Self {
         Self {
             client,
@@ -163,12 +162,13 @@ impl Api {
         }
     }
 
-    /// Sends a read request with retries, and returns the body. Fails at the deadline, and immediately on a signal.
+    /// Sends a read request, with retries, and returns the response body. Fails at the deadline or on a signal.
     pub async fn read(&self, request: Built) -> Result<Bytes, CallError> {
         self.read_up_to(request, ANSWER_BYTES, |body| Ok(body.clone())).await
     }
 
-    /// Sends a read request, and parses a body of at most `bytes`. Transient errors and truncated bodies are retried.
+    /// Sends a read request and parses its response, which may have at most `bytes` bytes. Retries transient errors and
+    /// truncated responses.
     pub async fn read_up_to<T>(
         &self,
         request: Built,
@@ -191,8 +191,7 @@ impl Api {
         }
     }
 
-    /// Sends a write request if the pass holds the Lease. Retries only after HTTP 429, when the server has not
-    /// processed it.
+    /// Sends a write request, but only while the pass holds the Lease. Retries only if the server was too busy (429).
     pub async fn write(&self, request: Built) -> Result<Bytes, CallError> {
         let (request, mut tries) = (request?, 1);
         loop {
@@ -208,8 +207,8 @@ impl Api {
         }
     }
 
-    /// Sends a write request once, without checking the Lease. It is used for the Lease itself and for operator
-    /// commands. A signal or the deadline does not cancel it, because the write may be stored.
+    /// Sends a write that needs no Lease: to the Lease itself, or an annotation that a user's command sets. Once sent,
+    /// it is awaited despite a signal or the deadline, because it may be stored.
     pub async fn write_without_lease(&self, request: Built) -> Result<Bytes, CallError> {
         self.check_signal_and_deadline()?;
         let apart = self.clock.skew();
@@ -228,18 +227,19 @@ impl Api {
         if Instant::now() >= self.deadline { Err(CallError::Deadline) } else { Ok(()) }
     }
 
-    /// Sleeps before a retry. Returns `false` if no retry is allowed.
+    /// Waits before the next attempt. Returns `false` if no attempts or no time are left, or if a signal arrives.
     async fn wait_before_retry(&self, error: &CallError, tries: u32) -> bool {
         let asked = if let CallError::Status { retry_after, .. } = error { *retry_after } else { None };
         tries < TRIES && self.pause(asked.unwrap_or(PAUSE * tries)).await
     }
 
-    /// Sends a request once with the timeout `limit`, ignoring the deadline, signals and the Lease.
+    /// Sends a request once, with the timeout `limit`, ignoring the deadline and signals. Returns the response body.
     pub async fn send(&self, request: &Request<Vec<u8>>, limit: Duration) -> Result<Bytes, CallError> {
         self.exchange(request, limit, ANSWER_BYTES).await
     }
 
-    /// Sends a request once, updates the clock from the response, and returns a successful body of at most `bytes`.
+    /// Sends a request once and returns a response body of at most `bytes` bytes. Updates the clock from the `Date`
+    /// header.
     async fn exchange(&self, request: &Request<Vec<u8>>, limit: Duration, bytes: usize) -> Result<Bytes, CallError> {
         let answer = async {
             let response =
@@ -256,7 +256,7 @@ impl Api {
         tokio::time::timeout(limit, answer).await.unwrap_or(Err(CallError::Hung(limit)))
     }
 
-    /// Sleeps for `pause`. Returns `false` if a signal interrupts it, or immediately if it would outlast the deadline.
+    /// Sleeps for `pause`. Returns `false` if a signal interrupts it, or immediately if the deadline would pass first.
     pub async fn pause(&self, pause: Duration) -> bool {
         if pause >= self.deadline.saturating_duration_since(Instant::now()) {
             return false;
@@ -268,7 +268,7 @@ impl Api {
     }
 }
 
-/// Reads a response body into memory. Fails if it exceeds `limit` bytes.
+/// Reads a whole response body into memory. Fails if it is larger than `limit` bytes.
 async fn collect(mut body: kube::client::Body, limit: usize) -> Result<Bytes, CallError> {
     const SMALL: usize = 64 << 10;
     let mut whole = Vec::new();
@@ -286,7 +286,7 @@ async fn collect(mut body: kube::client::Body, limit: usize) -> Result<Bytes, Ca
     Ok(whole.into())
 }
 
-/// Formats an error with all its causes, omitting those that the message already contains.
+/// Formats an error with all its causes, omitting causes that the message already contains.
 pub fn chain(error: &dyn StdError) -> String {
     let causes = std::iter::successors(error.source(), |&cause| cause.source()).map(ToString::to_string);
     causes.fold(error.to_string(), |message, cause| if message.contains(&cause) { message } else { format!("{message}: {cause}") })
@@ -313,7 +313,8 @@ fn transport_error(error: &kube::Error) -> CallError {
     CallError::Broken(format!("{message}{hint}"))
 }
 
-/// Converts an error response into [`CallError::Status`]. The body may be a `Status` object or any text.
+/// Converts an HTTP error response to a [`CallError`], with the message of its `Status` object or else the start of its
+/// body.
 fn status_error(code: u16, headers: &HeaderMap, body: &[u8]) -> CallError {
     let status = serde_json::from_slice::<kube::core::Status>(body).ok();
     let text = status.map(|status| status.message).filter(|message| !message.is_empty());

@@ -17,7 +17,7 @@ use crate::{
 /// A larger difference from the local clock, or a larger jump, is logged.
 const SKEW: TimeDelta = TimeDelta::seconds(30);
 
-/// The maximum skew between the server's clock and the local clock. Beyond it, neither is trusted.
+/// The maximum skew between the server's clock and the local one. Beyond it, neither is trusted.
 pub const TRUSTED: TimeDelta = TimeDelta::minutes(5);
 
 /// A clock that follows the time of the API server.
@@ -42,7 +42,7 @@ impl Reading {
 }
 
 impl Clock {
-    /// Creates a clock that reports the local time until it receives the server's.
+    /// Creates a clock that shows the local time until a response provides the server's time.
     pub fn local() -> Self {
         let local = wall();
         Self(Mutex::new(Reading { time: local, taken: Instant::now(), local, of_server: false }))
@@ -53,25 +53,25 @@ impl Clock {
         self.reading().now()
     }
 
-    /// Returns whether the clock was set from a response of the API server.
+    /// Whether the clock has been set from a response of the API server.
     pub fn is_of_server(&self) -> bool {
         self.reading().of_server
     }
 
-    /// Returns the absolute skew between the server's clock and the local clock at the last update.
+    /// Returns the absolute difference between the server's time and the local clock at the last update.
     pub fn skew(&self) -> TimeDelta {
         let reading = self.reading();
         (reading.time - reading.local).abs()
     }
 
-    /// Logs a warning if no response has had a `Date` header.
+    /// Logs a warning if no response has had a `Date` header, so that the local time is used.
     pub fn warn_if_local(&self) {
         if !self.is_of_server() {
             tracing::warn!("the API server's responses have no Date header: using the local clock");
         }
     }
 
-    /// Updates the clock from a `Date` header. The first header sets the clock, and later ones only move it forward. A
+    /// Updates the clock from a `Date` header. The first one sets the clock, and later ones only move it forward. A
     /// malformed header is ignored.
     pub fn update_from_date_header(&self, date: &str) {
         let Ok(heard) = DateTime::parse_from_rfc2822(date).map(Time::from) else { return };
@@ -95,7 +95,7 @@ impl Clock {
         }
     }
 
-    /// Returns a copy of the latest observation.
+    /// Returns the time at the last update, together with the instant of that update.
     fn reading(&self) -> Reading {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -83,12 +83,12 @@ impl From<KubeconfigError> for ConnectError {
     }
 }
 
-/// Creates a client without sending a request. Requires a Tokio runtime, and may run the user's exec plugin.
+/// Creates a client for the cluster. Sends no request yet, but may run the user's exec plugin. Needs a Tokio runtime.
 pub async fn connect(target: &Target) -> Result<Client, ConnectError> {
     reach(target).await.map(|(client, _)| client)
 }
 
-/// Creates a client, and returns it with the URL of its server.
+/// Creates a client, and returns it with the URL of its server, for use in messages.
 pub async fn reach(target: &Target) -> Result<(Client, Uri), ConnectError> {
     reach_with_context(target).await.map(|(client, server, _)| (client, server))
 }
@@ -117,8 +117,8 @@ pub async fn reach_with_context(target: &Target) -> Result<(Client, Uri, Option<
     }
 }
 
-/// Builds a client with `TCP_NODELAY`. The client library leaves Nagle's algorithm on, so the first request of every
-/// connection would wait for a delayed ACK, which takes 40 ms.
+/// Creates a client with `TCP_NODELAY`. The client library leaves Nagle's algorithm on, so the first request of every
+/// connection would wait for an acknowledgement, which servers delay by 40 ms.
 fn client_with_nodelay(config: Config) -> kube::Result<Client> {
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
@@ -134,7 +134,8 @@ fn client_with_nodelay(config: Config) -> kube::Result<Client> {
     Ok(Client::new(service, config.default_namespace))
 }
 
-/// Returns the in-cluster configuration, if the program runs in a Pod and no kubeconfig or context is selected.
+/// Returns the in-cluster configuration (the Pod's ServiceAccount), if the program runs in a Pod and no kubeconfig or
+/// context is selected.
 pub fn of_own_pod(target: &Target) -> Option<Config> {
     let is_chosen = std::env::var_os("KUBECONFIG").is_some_and(|paths| !paths.is_empty());
     Config::incluster().ok().filter(|_| !is_chosen && target.kubeconfig.is_none() && target.context.is_none())
@@ -147,7 +148,8 @@ pub fn cluster_name(target: &Target) -> String {
     context.unwrap_or_else(|| "of this Pod".into())
 }
 
-/// Returns the client configuration, including its proxy, and the name of the kubeconfig context if one is used.
+/// Loads the client configuration, including its proxy. Also returns the name of the kubeconfig context, or `None` for
+/// the Pod's ServiceAccount.
 async fn configure(target: &Target) -> Result<(Config, Option<String>), ConnectError> {
     let (mut config, proxy, context) = match of_own_pod(target) {
         Some(config) => (config, None, None),
@@ -159,7 +161,7 @@ async fn configure(target: &Target) -> Result<(Config, Option<String>), ConnectE
     Ok((config, context))
 }
 
-/// Reads the kubeconfig from `path`, or else from the files of `$KUBECONFIG`, or else from `~/.kube/config`.
+/// Reads the kubeconfig at `path`, or else the files in `$KUBECONFIG`, or else `~/.kube/config`.
 fn read_kubeconfig(path: Option<&Path>) -> Result<Kubeconfig, ConnectError> {
     match (path, std::env::var_os("KUBECONFIG").filter(|paths| !paths.is_empty())) {
         (Some(path), _) => Ok(Kubeconfig::read_from(path)?),
@@ -168,8 +170,7 @@ fn read_kubeconfig(path: Option<&Path>) -> Result<Kubeconfig, ConnectError> {
     }
 }
 
-/// Returns the kubeconfig contexts that match the patterns in `names`, where `*` matches any text. Fails if a pattern
-/// matches no context.
+/// Returns the kubeconfig's contexts that match `names`, in which `*` is a wildcard. Fails if a name matches none.
 pub fn contexts(kubeconfig: Option<&Path>, names: &[String]) -> Result<BTreeSet<String>, ConnectError> {
     let known = Vec::from_iter(read_kubeconfig(kubeconfig)?.contexts.into_iter().map(|context| context.name));
     let mut found = BTreeSet::new();
@@ -182,7 +183,7 @@ pub fn contexts(kubeconfig: Option<&Path>, names: &[String]) -> Result<BTreeSet<
     Ok(found)
 }
 
-/// Returns whether `name` matches a pattern in which `*` stands for any text.
+/// Whether `name` matches `pattern`, in which `*` matches any text.
 fn matches_pattern(pattern: &str, name: &str) -> bool {
     let Some((head, tail)) = pattern.split_once('*') else { return pattern == name };
     let (middle, last) = tail.rsplit_once('*').unwrap_or(("", tail));
@@ -190,8 +191,8 @@ fn matches_pattern(pattern: &str, name: &str) -> bool {
     inner.and_then(|inner| middle.split('*').try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))).is_some()
 }
 
-/// Returns the configuration of the selected kubeconfig context, the `proxy-url` of its cluster, and the context's
-/// name.
+/// Loads the client configuration from the kubeconfig. Returns it with the cluster's `proxy-url`, if any, and the
+/// context's name.
 async fn from_kubeconfig(target: &Target) -> Result<(Config, Option<String>, String), ConnectError> {
     let mut kubeconfig = read_kubeconfig(target.kubeconfig.as_deref())?;
     let name = target.context.clone().or_else(|| kubeconfig.current_context.clone()).unwrap_or_default();
@@ -215,8 +216,8 @@ async fn from_kubeconfig(target: &Target) -> Result<(Config, Option<String>, Str
     Ok((config, proxy, name))
 }
 
-/// Returns the server's URL with the scheme that `kubectl` assumes. A user name and password are removed: they are
-/// never sent, and errors would show them.
+/// Adds the scheme that `kubectl` assumes to a server address, and removes any user name and password. Those are never
+/// sent, and errors would show them.
 fn normalize_server_url(server: &str, has_tls: bool) -> String {
     let (scheme, rest) = server.split_once("://").unwrap_or((if has_tls { "https" } else { "http" }, server));
     // A path may hold an @, and a password a slash.
@@ -225,8 +226,8 @@ fn normalize_server_url(server: &str, has_tls: bool) -> String {
     format!("{scheme}://{}", rest.rsplit_once('@').filter(|_| !is_host).map_or(rest, |(_, rest)| rest))
 }
 
-/// Chooses between the user's `token` and `tokenFile`. As in `kubectl`, a readable `tokenFile` takes precedence, and an
-/// empty value counts as unset.
+/// Decides between the user's `token` and `tokenFile`. As in `kubectl`, a readable file wins, and an empty token counts
+/// as none.
 fn choose_token(user: &mut AuthInfo) -> Result<(), ConnectError> {
     user.token = user.token.as_ref().and_then(|token| trimmed(token.expose_secret()));
     let Some(path) = user.token_file.take().filter(|path| !path.is_empty()) else { return Ok(()) };
@@ -240,13 +241,12 @@ fn choose_token(user: &mut AuthInfo) -> Result<(), ConnectError> {
     Ok(())
 }
 
-/// Returns the token without surrounding whitespace; `None` if it is empty.
+/// Returns the token without surrounding whitespace, or `None` if it is empty.
 fn trimmed(token: &str) -> Option<SecretString> {
     Some(token.trim()).filter(|token| !token.is_empty()).map(Into::into)
 }
 
-/// Reads and merges the kubeconfig files of `$KUBECONFIG`. As in `kubectl`, missing files are skipped, unless all are
-/// missing.
+/// Reads and merges the files listed in `$KUBECONFIG`. As in `kubectl`, some may be missing, but not all.
 fn merge_kubeconfigs(paths: &OsStr) -> Result<Kubeconfig, ConnectError> {
     let (mut merged, mut missing) = (None, Vec::new());
     for path in std::env::split_paths(paths).filter(|path| !path.as_os_str().is_empty()) {
@@ -263,7 +263,8 @@ fn merge_kubeconfigs(paths: &OsStr) -> Result<Kubeconfig, ConnectError> {
     merged.ok_or_else(|| ConnectError::Missing(missing.join(", ")))
 }
 
-/// Returns the proxy that the environment sets for a server; `None` if it matches `NO_PROXY` or is a loopback address.
+/// Returns the proxy that the environment variables set for `server`, unless `NO_PROXY` or a loopback address exempts
+/// it.
 fn env_proxy(server: &Uri, env: impl Fn(&str) -> Option<String>) -> Option<String> {
     let either = |name: &str| env(name).or_else(|| env(&name.to_lowercase())).filter(|value| !value.is_empty());
     let of_scheme = either(if server.scheme_str() == Some("http") { "HTTP_PROXY" } else { "HTTPS_PROXY" });
@@ -275,8 +276,8 @@ fn env_proxy(server: &Uri, env: impl Fn(&str) -> Option<String>) -> Option<Strin
     Some(if proxy.contains("://") { proxy } else { format!("http://{proxy}") })
 }
 
-/// Validates a client configuration. Rejects values on which the client library would panic or print a password, and
-/// credentials that would leave this machine without TLS.
+/// Rejects a configuration that would send credentials over the network without TLS, or on which the client library
+/// would panic or print a password.
 fn validate_config(config: &Config) -> Result<(), ConnectError> {
     let (server, AuthInfo { token, token_file, username, password, auth_provider, .. }) = (&config.cluster_url, &config.auth_info);
     let host = server.host().unwrap_or_default();

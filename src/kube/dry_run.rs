@@ -1,10 +1,10 @@
-//! Sends writes with `dryRun=All`. The API server checks a dry run like the real write (RBAC, quota, limits, Pod
-//! Security, policies, webhooks) and stores nothing. So it is treated as a read: it needs no Lease, can be retried, and
-//! is canceled by the deadline or a signal. It never fails a NodePool: if the result is unknown, the real write
+//! Sends writes as dry runs (`dryRun=All`). The API server checks them like real ones (RBAC, quota, limits, Pod
+//! Security, policies, webhooks) and stores nothing. So a dry run counts as a read: it needs no Lease, may be retried,
+//! and ends at the deadline or on a signal. It never fails a NodePool: if the result is unknown, the real write
 //! decides.
 //!
-//! A 4xx means that the real write would also be rejected, with one exception: a webhook with side effects, an
-//! aggregated API or a proxy may reject only the dry run. Their messages mention the dry run.
+//! A 4xx means that the real write would be refused, too. There is one exception: a webhook with side effects, an
+//! aggregated API or a proxy may refuse only the dry run. Their messages name it.
 
 use bytes::Bytes;
 use serde_json::Value;
@@ -21,8 +21,8 @@ use crate::{
 /// The maximum number of attempts if the object keeps changing.
 const TRIES: u32 = 3;
 
-/// Checks with a dry run whether the API server would accept an effect of the pass with ID `pass`. A `known` copy of
-/// the object saves a read. If that copy is stale, the dry run conflicts and the object is read again.
+/// Sends a write as a dry run, and returns whether the API server would accept it. `pass` is the ID of this pass. A
+/// `known` copy of the object saves a read; if it is outdated, the object is read again.
 pub async fn dry_run(api: &Api, pass: &str, effect: &Effect, mut known: Option<Fresh>) -> Answer {
     let target = effect.target();
     let mut last = String::new();
@@ -54,7 +54,7 @@ pub async fn dry_run(api: &Api, pass: &str, effect: &Effect, mut known: Option<F
     Answer::Unknown(format!("{TRIES} conflicts in a row, the last: {last}"))
 }
 
-/// Sends one dry run, and classifies the response. Returns `Err` on a conflict.
+/// Sends one dry run and classifies the response. Returns `Err` with the server's message on a conflict.
 async fn send_dry_run(api: &Api, target: &Target, verdict: &Verdict) -> Result<Answer, String> {
     let (verb, request) = request(target, verdict, Mode::DryRun);
     let attempted = format!("{verb} {target} (dry run)");
@@ -71,7 +71,8 @@ async fn send_dry_run(api: &Api, target: &Target, verdict: &Verdict) -> Result<A
     }
 }
 
-/// Parses the object that a dry run has returned; `None` if it is malformed, or a proxy returned a `Status` instead.
+/// Parses the object that a dry run returned. Returns `None` if it is malformed, or if a proxy returned a `Status`
+/// instead.
 fn parse_returned_object(target: &Target, body: &Bytes) -> Option<Box<Fresh>> {
     let answer: Value = serde_json::from_slice(body).ok()?;
     if answer["kind"] == "Status" {

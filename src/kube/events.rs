@@ -1,6 +1,6 @@
-//! Publishes notices as log lines and as Events. A pass has no memory of earlier passes, so the API server
-//! deduplicates: the name of a condition's Event is derived from its object, reason and subject, and while that Event
-//! exists, no other is created. A failure to publish never fails the pass.
+//! Publishes notices as log lines and as Events. A pass can't remember earlier passes, so the API server deduplicates:
+//! the name of a condition's Event is derived from its object, reason and subject, and while that Event exists, no
+//! other is written. Failing to publish never fails a pass.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,9 +32,9 @@ const NAMESPACE: &str = "default";
 const NOTE: usize = 1024;
 /// The longest `reportingInstance` that the API accepts, in bytes.
 const INSTANCE: usize = 128;
-/// The maximum number of bytes of an object's name that go into the Event's name.
+/// How many bytes of an object's name are used in the Event's name.
 const NAME: usize = 200;
-/// The number of Events that are created concurrently.
+/// How many Events are written concurrently.
 const AT_ONCE: usize = 4;
 
 /// Publishes the Events of one pass.
@@ -43,9 +43,9 @@ pub struct EventPublisher {
     /// The `reportingInstance` of Events.
     instance: String,
     pass: String,
-    /// The names of noderotation's existing Events, listed when the pass first publishes a condition.
+    /// The names of noderotation's existing Events, listed when the pass first has a condition to publish.
     names: OnceCell<BTreeSet<String>>,
-    /// The first error with which the API server forbade an Event.
+    /// The first 403 response to an Event.
     refusal: OnceCell<String>,
 }
 
@@ -54,8 +54,8 @@ impl EventPublisher {
         Self { instance: instance.into(), pass: pass.into(), ..Self::default() }
     }
 
-    /// Logs all notices, then creates the Events that don't exist yet. The log must not depend on Events, because
-    /// another client may have created one with the same name.
+    /// Logs all notices, and creates the Events that don't exist yet. Logging does not depend on Events, because
+    /// another client could create an Event with the same name.
     pub async fn publish(&self, api: &Api, notices: &[Notice]) {
         let now = api.clock.now();
         let named = notices.iter().enumerate().map(|(index, notice)| (event_name(notice, &self.pass, now, index), notice));
@@ -67,7 +67,7 @@ impl EventPublisher {
         stream::iter(due).for_each_concurrent(AT_ONCE, |(name, notice)| self.write(api, name, notice, now)).await;
     }
 
-    /// Creates the Event for a notice. An existing Event is not an error, and other failures are only logged.
+    /// Creates the Event for a notice. An existing Event is ignored, and any other failure is only logged.
     async fn write(&self, api: &Api, name: String, notice: &Notice, now: Time) {
         let attempted = format!("create Event {} for {} {}", notice.reason, notice.regarding.kind, notice.regarding.name);
         match api.write(create(&events(namespace(notice)), &build_event(&name, notice, &self.instance, now))).await {
@@ -82,8 +82,9 @@ impl EventPublisher {
         }
     }
 
-    /// Returns the API server's error if it forbids creating Events. Most passes create none, so if they were forbidden
-    /// `before`, a dry run checks again. Its Event is empty, because authorization precedes validation.
+    /// Returns the API server's error message if it forbids creating Events. If they were forbidden in the last pass
+    /// (`before`), checks again with a dry run, since most passes write none. Its Event is empty, because RBAC is
+    /// checked first.
     pub async fn refusal(&self, api: &Api, before: bool) -> Option<String> {
         if before && !self.refusal.initialized() {
             let request = Request::new(events(NAMESPACE)).create(&PostParams { dry_run: true, field_manager: None }, b"{}".into());
@@ -108,14 +109,14 @@ fn log(Notice { regarding, pool, reason, kind, message, .. }: &Notice) {
     }
 }
 
-/// Returns a size-limited list request for the Events in `default` that match a field selector. Tenants can create
-/// Events there, too.
+/// Returns a request for the Events about cluster-scoped objects that match the field selector `fields`. Its size is
+/// limited, because tenants may write Events in that namespace too.
 pub fn list(fields: String) -> List {
     List::new("Event", events(NAMESPACE)).with_field_selector(fields).limited(format!("namespace {NAMESPACE}"), PAGE)
 }
 
-/// Returns the names of noderotation's Events that still exist. It is empty if listing fails: duplicates are then
-/// rejected when they are created.
+/// Returns the names of noderotation's existing Events. Returns none if listing fails: creating a duplicate then just
+/// conflicts.
 async fn existing_event_names(api: &Api) -> BTreeSet<String> {
     let list = list(format!("reportingController={REPORTING_CONTROLLER}")).metadata_only();
     match list.read(api, |raw| json::direct::<Node>(raw).map(|event| event.metadata.name)).await {
@@ -127,7 +128,7 @@ async fn existing_event_names(api: &Api) -> BTreeSet<String> {
     }
 }
 
-/// Returns the namespace for a notice's Event: that of its object, or `default`.
+/// Returns the namespace for a notice's Event: that of its object, or `default` for a cluster-scoped object.
 fn namespace(notice: &Notice) -> &str {
     notice.regarding.namespace.as_deref().unwrap_or(NAMESPACE)
 }
@@ -159,8 +160,8 @@ fn build_event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value 
     event
 }
 
-/// Returns the name of a notice's Event. It is stable for a condition, and unique for each transition. Expirations also
-/// have a stable name, because two passes may both observe one.
+/// Returns the Event's name, which is stable for a condition and unique for each transition. Expirations have a stable
+/// name too, because two passes may see the same one.
 fn event_name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
     let (regarding, reason) = (&notice.regarding, notice.reason);
     let identity = if regarding.uid.is_empty() { format!("{}/{}", regarding.kind, regarding.name) } else { regarding.uid.clone() };
@@ -177,7 +178,7 @@ fn event_name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
     format!("{stem}.{:.16x}", digest.finalize())
 }
 
-/// Truncates the text to at most `bytes`, ending it with `…` if it is shortened.
+/// Shortens `text` to at most `bytes` bytes, ending with `…` if it was cut.
 fn truncate_with_ellipsis(text: &str, bytes: usize) -> String {
     if text.len() <= bytes { text.to_owned() } else { format!("{}…", truncate_at_char_boundary(text, bytes - '…'.len_utf8())) }
 }

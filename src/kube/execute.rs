@@ -1,8 +1,9 @@
-//! Applies one effect: reads its object, checks the precondition, and writes. After a conflict it starts over.
+//! Performs one write (an effect): reads its object, checks that the write still applies, sends it, and starts over on
+//! a conflict.
 //!
-//! Every write is conditional: a patch on the resource version, a delete on UID and version, a create on absence. So it
-//! can be resent if its response was lost. If the object is then in the desired state, either this pass or another
-//! client has written it. [`UncertainWrite`] determines which.
+//! Every write is conditional: a patch on the version, a delete on UID and version, a create on absence. So it can be
+//! sent again if its response was lost. If the object is then in the desired state, this pass or another writer has
+//! changed it. [`UncertainWrite`] helps to determine which.
 
 use bytes::Bytes;
 use kube::{
@@ -21,32 +22,32 @@ use crate::{
     effect::{Effect, Fresh, Kind, Outcome, Target, Verdict, apply},
 };
 
-/// The maximum number of read-check-write attempts for one effect.
+/// The maximum number of times that an object is read and its write is evaluated.
 const MAX_ATTEMPTS: u32 = 5;
 /// The maximum number of times that a write is sent if its responses are lost.
 const UNCLEAR_TRIES: u32 = 3;
-/// The delay before an object is read again after a lost response, multiplied by the responses lost so far.
+/// The delay before an object is read again, multiplied by the number of responses lost so far.
 const UNCLEAR_PAUSE: std::time::Duration = std::time::Duration::from_millis(200);
 
-/// The result of sending one write: a definite outcome, or a conflict or lost response.
+/// The result of sending a write: a definite outcome, or a conflict or lost response that requires another read.
 enum Sent {
     Clear(Outcome),
     Doubtful(UncertainWrite),
 }
 
-/// A write that may have been stored, although its response was a conflict or never arrived.
+/// A write of this pass that may have been stored, although its response was a conflict or never arrived.
 struct UncertainWrite {
     before: Option<Fresh>,
-    /// The UID that it deletes.
+    /// The UID of the object, if the write is a delete.
     deletes: Option<String>,
-    /// The number of responses lost so far; 0 for a conflict.
+    /// How many responses were lost so far. 0 if there was only a conflict.
     lost: u32,
     attempted: String,
     why: String,
 }
 
-/// Applies an effect with retries, and returns its outcome. `pass` is the ID that signs the write. Five conflicts in a
-/// row count as a lost race, not as a failure.
+/// Performs one write for the pass with the ID `pass`, retrying on conflicts. Five conflicts in a row count as a lost
+/// race, not as a failure.
 pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, Failure> {
     let target = &effect.target();
     let mut doubt: Option<UncertainWrite> = None;
@@ -80,9 +81,8 @@ pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, 
     }
 }
 
-/// Returns the outcome for an object that is already in the desired state: `Landed` if this pass wrote it, else
-/// `Already`. A NodePool or NodeClaim records its writer. Other objects count as written by this pass if a response was
-/// lost, or if a Pod did not exist before.
+/// Returns `Landed` if this pass put the object in its desired state, and `Already` otherwise. NodePools and NodeClaims
+/// record their last writer. For other objects, a lost response counts as a write, and so does a Pod that is new.
 fn outcome_if_in_desired_state(pass: &str, fresh: Option<Fresh>, doubt: Option<UncertainWrite>) -> Outcome {
     let (Some(found), Some(doubt)) = (&fresh, doubt) else { return Outcome::Already };
     let ours = match found {
@@ -93,7 +93,7 @@ fn outcome_if_in_desired_state(pass: &str, fresh: Option<Fresh>, doubt: Option<U
     if ours { Outcome::landed(doubt.before, fresh) } else { Outcome::Already }
 }
 
-/// Sends a write. If the API server rejects a patch that includes a label, sends it again without the label.
+/// Sends a write. If the API server rejects a patch that protects a Node, tries again without its optional label.
 async fn write_with_label_fallback(api: &Api, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Sent, Failure> {
     let Some(plain) = without_label(&verdict) else { return write(api, target, verdict, before).await };
     match write(api, target, verdict, before.clone()).await? {
@@ -103,12 +103,14 @@ async fn write_with_label_fallback(api: &Api, target: &Target, verdict: Verdict,
     }
 }
 
-/// Returns the same patch without its label, to try if the original is rejected; `None` if there is no such fallback.
+/// Returns the patch without its label change, to try if the full patch is rejected. Returns `None` if there is no such
+/// fallback.
 pub fn without_label(verdict: &Verdict) -> Option<Verdict> {
     if let Verdict::Patch(patch) = verdict { patch.without_label().map(Verdict::from) } else { None }
 }
 
-/// Sends the write of a verdict, and classifies the response. `before` is the object that the verdict is based on.
+/// Sends a write once, and classifies the response as a definite outcome or as uncertain. `before` is the object as it
+/// was just read.
 async fn write(api: &Api, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Sent, Failure> {
     let deletes = if let Verdict::Delete { uid } = &verdict { Some(uid.clone()) } else { None };
     let version = before.as_ref().map(|before| before.meta().resource_version.clone());
@@ -124,7 +126,7 @@ async fn write(api: &Api, target: &Target, verdict: Verdict, before: Option<Fres
     let creates = matches!(verdict, Verdict::Create(_));
     let lost = u32::from(error.is_unclear());
     match error {
-        // Another client has deleted it, or a proxy delivered this request twice.
+        // Another client has deleted it, or a proxy delivered this delete twice.
         CallError::Status { code: 404, .. } if deletes.is_some() => Ok(Sent::Clear(Outcome::landed(before, None))),
         CallError::Status { code: 404, .. } if !creates => Ok(Sent::Clear(Outcome::Gone)),
         CallError::Status { code: 409, words: message, .. } => {
@@ -140,7 +142,7 @@ async fn write(api: &Api, target: &Target, verdict: Verdict, before: Option<Fres
     }
 }
 
-/// Parses the object in the response to a write. Returns `None` if a delete did not return the object.
+/// Parses the object that a write returned. Returns `None` if a delete returned a `Status` instead of the object.
 fn parse_write_response(target: &Target, deleted: bool, body: &Bytes) -> Result<Option<Fresh>, String> {
     if deleted {
         let answer: Value = serde_json::from_slice(body).unwrap_or_default();
@@ -152,13 +154,13 @@ fn parse_write_response(target: &Target, deleted: bool, body: &Bytes) -> Result<
 }
 
 impl UncertainWrite {
-    /// Converts the write's last error into a failure.
+    /// Converts the write to the failure that is reported when its result remains unknown.
     fn failure(self) -> Failure {
         Failure::Call { attempted: self.attempted, why: self.why }
     }
 
-    /// Returns `Landed` if this write is a delete that took effect: the object is gone, has another UID, or is
-    /// terminating.
+    /// Returns `Landed` if this write is a delete that took effect: the object is gone, has a new UID, or is being
+    /// deleted.
     fn outcome_if_deleted(&self, found: Option<&Fresh>) -> Option<Outcome> {
         let uid = self.deletes.as_ref()?;
         let ours = found.map(Fresh::meta).filter(|meta| meta.uid == *uid);
@@ -169,8 +171,8 @@ impl UncertainWrite {
         }
     }
 
-    /// Merges this write with an earlier one whose response was lost. That one may have been stored, so its `before` is
-    /// kept.
+    /// Combines this write with an earlier attempt whose response was lost: adds up the lost responses, and keeps the
+    /// object as it was before the first attempt.
     fn merge_with_earlier(self, earlier: Option<Self>) -> Self {
         match earlier {
             Some(earlier) if earlier.lost > 0 => Self { lost: self.lost + earlier.lost, before: earlier.before, ..self },
@@ -179,7 +181,7 @@ impl UncertainWrite {
     }
 }
 
-/// Reads the current version of an object; `None` if it does not exist.
+/// Gets the object that a write targets. Returns `None` if it does not exist.
 pub async fn read(api: &Api, target: &Target) -> Result<Option<Fresh>, Failure> {
     // A tenant controls a Pod's owner references, and therefore the name of its Deployment.
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '.');
@@ -195,7 +197,7 @@ pub async fn read(api: &Api, target: &Target) -> Result<Option<Fresh>, Failure> 
     }
 }
 
-/// Parses a response body as an object of this kind.
+/// Parses a response body as an object of the given kind.
 pub fn parse_object(kind: Kind, body: &Bytes) -> Result<Fresh, Unreadable> {
     Ok(match kind {
         Kind::NodePool => Fresh::NodePool(json::direct(body)?),
@@ -208,13 +210,14 @@ pub fn parse_object(kind: Kind, body: &Bytes) -> Result<Fresh, Unreadable> {
 
 /// Whether a write is real or a dry run.
 pub enum Mode {
-    /// The write is stored. A delete needs the resource version of the object that was checked.
+    /// The write is stored. A delete is conditional on `version`, that of the object as it was evaluated.
     Real { version: Option<String> },
     /// The API server checks it, and stores nothing.
     DryRun,
 }
 
-/// Builds the HTTP request that carries out a verdict, and returns it with its verb.
+/// Builds the API request that carries out a verdict (patch, create or delete), and returns it with its verb for
+/// messages.
 pub fn request(target: &Target, verdict: &Verdict, mode: Mode) -> (&'static str, Built) {
     let (dry_run, version) = match mode {
         Mode::Real { version } => (false, version),
@@ -242,8 +245,8 @@ pub fn request(target: &Target, verdict: &Verdict, mode: Mode) -> (&'static str,
     }
 }
 
-/// Adds `dryRun=All` to the request's URL. Otherwise a proxy that drops the body of a DELETE would turn the dry run
-/// into a real deletion.
+/// Adds `dryRun=All` to the URL. Otherwise, a proxy that drops the bodies of DELETE requests would turn a dry run into
+/// a deletion.
 fn add_dry_run_to_url(mut request: http::Request<Vec<u8>>) -> Built {
     let address = format!("{}{}dryRun=All", request.uri(), if request.uri().query().is_none() { "?" } else { "&" });
     *request.uri_mut() = address.parse().map_err(|error: http::uri::InvalidUri| kube::core::request::Error::BuildRequest(error.into()))?;

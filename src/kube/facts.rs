@@ -1,5 +1,5 @@
-//! Reads, concurrently, the facts that rules request in addition to the View. A fact is complete or missing: if one Pod
-//! of a node can't be parsed, or its list exceeds a limit, the whole fact fails.
+//! Reads facts concurrently: the additional data that a decision asks for, such as the Pods of a node. A fact is
+//! complete or missing: if one Pod of a node can't be parsed, or its list exceeds a limit, the whole fact has failed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,19 +37,20 @@ use crate::{
     view::{Facts, NO_POOL, Need, PodEvent, Unread, View},
 };
 
-/// The number of facts that are read concurrently.
+/// How many facts are read concurrently.
 const AT_ONCE: usize = 8;
-/// The page size for lists of tenant-controlled objects.
+/// The initial page size for lists of tenants' objects.
 pub const SMALL_PAGE: u32 = 64;
-/// The maximum number of volumes read per namespace and pass. Each costs two requests.
+/// The maximum number of volumes that one pass reads in a namespace. Each costs two requests.
 const VOLUMES: usize = 1000;
 /// The time within which a controller is expected to replace a deleted Pod.
 const SUCCESSOR: Duration = Duration::from_secs(1);
 
-/// A closure that stores one fact in [`Facts`].
+/// A closure that stores a result in [`Facts`].
 type Store = Box<dyn FnOnce(&mut Facts)>;
 
-/// Reads the facts in `needs` into `view.facts`, and records the failures in `facts.failed`. Skips Prometheus queries.
+/// Reads the data that `needs` asks for into `view.facts`, and records failures in `view.facts.failed`. Skips
+/// Prometheus queries.
 pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>) {
     let known = &*view;
     let mut volumes: BTreeMap<&str, usize> = BTreeMap::new();
@@ -71,10 +72,8 @@ pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>
     read_again_if_lacking(api, view, wanted).await;
 }
 
-/// Waits a second, then lists the Pods of the workloads that lack one again. This happens at most once per pass.
-///
-/// Between the deletion of a Pod and its replacement, a workload looks as if its controller couldn't create Pods. That
-/// would hold its nodes, and report it as not recovered after an earlier drain.
+/// Lists the Pods of workloads that are missing one again after a second, at most once per pass. Otherwise the moment
+/// before a controller replaces a Pod would be reported as a failure to create it.
 async fn read_again_if_lacking(api: &Api, view: &mut View, mut read: Vec<&Workload>) {
     read.retain(|workload| lacks_a_pod(view, workload));
     if read.is_empty() || api.has_waited.swap(true, Ordering::Relaxed) {
@@ -88,20 +87,20 @@ async fn read_again_if_lacking(api: &Api, view: &mut View, mut read: Vec<&Worklo
     }
 }
 
-/// Returns whether a workload has fewer Pods than its controller wants. Workloads of a page or more are excluded:
-/// listing them is expensive, and one missing Pod holds no node.
+/// Whether a workload has fewer Pods than desired, counting only up to one page. Larger lists are expensive, and one
+/// missing Pod of so many holds no node.
 fn lacks_a_pod(view: &View, workload: &Workload) -> bool {
     let (Ok(replicas), Ok(Some(wanted))) = (view.pods_of(workload), view.scale(workload)) else { return false };
     replicas.existing_pods() < wanted.min(SMALL_PAGE as usize)
 }
 
-/// Lists the Pods of these workloads, in concurrent batches.
+/// Lists the Pods of each workload, in concurrent batches.
 async fn pods_of(api: &Api, wanted: &[&Workload]) -> Vec<(Workload, ListedPods)> {
     let batches = workloads::batches(wanted.iter().copied());
     stream::iter(batches).map(async |batch| workloads::read(api, &batch, SMALL_PAGE).await).buffer_unordered(AT_ONCE).concat().await
 }
 
-/// Lists the Pods of these workloads into `facts`. An incomplete list is stored separately, and recorded as a failure.
+/// Lists the Pods of the workloads into `facts`. If a list fails, stores the partial result and the reason.
 async fn read_workloads(api: &Api, facts: &mut Facts, wanted: &[&Workload]) {
     for (workload, found) in pods_of(api, wanted).await {
         match found {
@@ -114,8 +113,8 @@ async fn read_workloads(api: &Api, facts: &mut Facts, wanted: &[&Workload]) {
     }
 }
 
-/// Fails if a limit forbids reading this fact: too many volumes in its namespace, or too little time left. `volumes`
-/// counts the volumes per namespace.
+/// Fails if a read must be skipped, because the pass is running out of time or has read too many volumes in the
+/// namespace. `volumes` counts the volumes of each namespace.
 fn check_read_limits<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>) -> Result<(), Unread> {
     if let Need::Volume(namespace, _) = need {
         let count = volumes.entry(namespace).or_default();
@@ -128,7 +127,7 @@ fn check_read_limits<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n s
     if is_of_tenants { api.has_time_for_tenants() } else { Ok(()) }
 }
 
-/// Reads one fact from the API server, and returns the closure that stores it.
+/// Reads the data for one `need`, and returns a closure that stores it.
 async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store, Unread> {
     Ok(match need.clone() {
         Need::NodesOfPool(pool) => {
@@ -196,7 +195,7 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
     })
 }
 
-/// Reads the desired replicas and `minReadySeconds` of one workload.
+/// Reads the desired replicas and `minReadySeconds` of one workload, and returns a closure that stores them.
 async fn read_scale(api: &Api, workload: Workload) -> Result<Store, Unread> {
     let controller = workloads::controller(api, &workload).await?;
     Ok(Box::new(move |facts| {
@@ -205,7 +204,8 @@ async fn read_scale(api: &Api, workload: Workload) -> Result<Store, Unread> {
     }))
 }
 
-/// Reads the desired replicas and `minReadySeconds` of all workloads in a namespace that have this kind of controller.
+/// Reads the desired replicas and `minReadySeconds` of all controllers of one kind in a namespace, and returns a
+/// closure that stores them.
 async fn read_scales(api: &Api, namespace: String, controller: Controller) -> Result<Store, Unread> {
     let (scales, min_ready) = workloads::scales(api, &namespace, controller, SMALL_PAGE).await?;
     Ok(Box::new(move |facts| {
@@ -214,7 +214,7 @@ async fn read_scales(api: &Api, namespace: String, controller: Controller) -> Re
     }))
 }
 
-/// Lists the metadata of a NodePool's Nodes, by name. [`NO_POOL`] selects the Nodes of no NodePool.
+/// Lists the metadata of a NodePool's Nodes, by name. [`NO_POOL`] selects the Nodes outside of any NodePool.
 async fn nodes_of(api: &Api, pool: &str) -> Result<BTreeMap<String, Shared<Node>>, Unread> {
     let selector = if pool == NO_POOL { format!("!{}", keys::NODEPOOL_LABEL) } else { format!("{}={pool}", keys::NODEPOOL_LABEL) };
     let list = List::new("Node", NODES).with_label_selector(selector).metadata_only();
@@ -222,7 +222,7 @@ async fn nodes_of(api: &Api, pool: &str) -> Result<BTreeMap<String, Shared<Node>
     Ok(nodes.into_iter().map(|node| (node.metadata.name.clone(), node)).collect())
 }
 
-/// Lists the Pods on a Node that have not succeeded or failed, within the size limits.
+/// Lists the Pods on a node, except those that have succeeded or failed.
 async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread> {
     let pool = view.claims.values().find(|claim| claim.node() == Some(node)).and_then(|claim| claim.pool());
     let list = List::new("Pod", PODS).with_field_selector(format!("spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed"));
@@ -244,12 +244,12 @@ async fn budgets_in(api: &Api, namespace: &str) -> Result<Vec<PodDisruptionBudge
     )
 }
 
-/// Reads all items of a list. Fails if any item can't be parsed.
+/// Lists all items, and fails if any of them can't be parsed.
 async fn read_all_items<T>(api: &Api, list: &List, read: impl Fn(&[u8]) -> Result<T, Unreadable>) -> Result<Vec<T>, Unread> {
     require_all_items(list, list.read(api, read).await)
 }
 
-/// Returns the items of a list result. Fails if the request failed, or any item can't be parsed.
+/// Returns the listed items, or an error if the list failed or any item could not be parsed.
 fn require_all_items<T>(list: &List, listed: Result<Listed<T>, Failure>) -> Result<Vec<T>, Unread> {
     let listed = listed?;
     match listed.unreadable.first() {
@@ -260,7 +260,7 @@ fn require_all_items<T>(list: &List, listed: Result<Listed<T>, Failure>) -> Resu
     }
 }
 
-/// Returns the newest Event of each reporting controller. Events from the core API have their reporter and times in the
+/// Returns the newest Event of each reporting controller. Events of the older API have their reporter and times in the
 /// deprecated fields.
 fn newest_by_reporter(mut events: Vec<Event>) -> BTreeMap<String, PodEvent> {
     events.sort_by_key(last_seen);
@@ -272,7 +272,7 @@ fn newest_by_reporter(mut events: Vec<Event>) -> BTreeMap<String, PodEvent> {
     events.into_iter().map(event_message).collect()
 }
 
-/// Returns the latest of an Event's timestamps.
+/// Returns when an Event last occurred: the latest of all its timestamps.
 fn last_seen(event: &Event) -> Option<Time> {
     let times = [
         event.series.as_ref().map(|series| from_micro(&series.last_observed_time)),

@@ -1,4 +1,4 @@
-//! Reads a cluster for a forecast. noderotation does not have to be installed in it.
+//! Reads a cluster for a forecast. noderotation does not have to be installed there.
 
 use kube::{api::ListParams, core::Request as Resource};
 
@@ -9,12 +9,12 @@ use crate::{
     view::{Unread, View},
 };
 
-/// Reads the NodePools and NodeClaims, and the RotationPolicies if their CRD is installed.
+/// Lists the NodePools and NodeClaims, and the RotationPolicies if their CRD is installed.
 pub async fn fleet(session: &Session) -> Result<View, Failure> {
     let api = &session.api;
     let mut view = load::karpenter(api).await?;
     let Err(failure) = load::policies(api).await.map(|policies| load::add_policies(&mut view, policies)) else { return Ok(view) };
-    // API discovery is open to everyone, whereas listing a missing resource often returns 403 instead of 404.
+    // Any user may query API discovery, whereas listing a missing resource often returns 403 instead of 404.
     let group = POLICIES.rsplit_once('/').map_or(POLICIES, |(group, _)| group);
     match api.read(Resource::new(group).list(&ListParams::default())).await {
         Err(error) if error.code() == Some(404) => Ok(view),

@@ -1,10 +1,9 @@
-//! Acquires and releases the Lease that lets only one pass write at a time. A pass acquires it before reading the
-//! cluster, for the pass's maximum duration plus 10 s, and releases it at the end. It is never renewed, so the Lease of
-//! a killed pass expires before the next minute's pass starts.
+//! Manages the Lease, which lets only one pass write at a time. A pass acquires it before it reads the cluster, for the
+//! pass's maximum duration plus 10 s, and releases it at the end. It is never renewed: if a pass is killed, its Lease
+//! expires before the pass of the next minute begins.
 //!
-//! All times are the API server's. A pass stops writing 10 s before the Lease expires, because a write can take that
-//! long. Each write is also conditional on its object's version. The known Lease crates don't fit: they use the local
-//! clock and renew indefinitely.
+//! Times are the server's. A pass stops writing 10 s before the end, since a write may take that long. Each write is
+//! conditional on its object's version, too. The known crates use the local clock, and renew for ever.
 
 use std::time::Duration;
 
@@ -34,7 +33,7 @@ pub use setup::Setup;
 
 /// The interval at which a waiting pass checks the Lease again.
 const POLL: Duration = Duration::from_secs(1);
-/// The delay before a retry, if another process writes the Lease at the same time.
+/// The delay before another attempt after a conflicting write to the Lease.
 const TAKE_AGAIN: Duration = Duration::from_millis(200);
 /// The maximum number of attempts to acquire the Lease.
 const TRIES: u32 = 5;
@@ -58,15 +57,15 @@ pub enum Taken {
 }
 
 impl Lease {
-    /// Creates a handle with a new unique identity, which does not hold the Lease yet.
+    /// Creates a unique holder identity for this process, without acquiring the Lease.
     pub fn untaken() -> Self {
         let host = gethostname::gethostname().to_string_lossy().into_owned();
         let identity = format!("{host}_{}_{:08x}", std::process::id(), OsRng.unwrap_err().next_u32());
         Self { identity, version: None }
     }
 
-    /// Acquires the Lease for a pass of duration `length`, waiting up to `patience` while another process holds it.
-    /// With nonzero patience, it always outwaits the first holder, whose pass may have been killed.
+    /// Acquires the Lease for a pass that lasts `length`, waiting up to `patience` while another process holds it. With
+    /// any nonzero `patience`, it waits out the first holder completely, because that pass may have been killed.
     pub async fn take(&mut self, api: &Api, length: Duration, patience: Duration) -> Result<Taken, Failure> {
         let (patient_until, mut first, mut tries) = (after(patience), None, 1);
         let stop = |begin| later(begin, TimeDelta::from_std(length).unwrap_or(TimeDelta::MAX));
@@ -100,8 +99,8 @@ impl Lease {
         }
     }
 
-    /// Releases the Lease if this process holds it, and stores `last` on it. If that fails, the Lease expires by
-    /// itself.
+    /// Releases the Lease if this process holds it, and records `last`, the result of the pass, on it. If that fails,
+    /// the Lease expires by itself.
     pub async fn release(self, api: &Api, last: Option<LastPass>) {
         let Some(version) = &self.version else { return };
         let given = async {
@@ -119,7 +118,7 @@ impl Lease {
         }
     }
 
-    /// Sends the patch that clears the holder and stores `last`, conditional on `version`.
+    /// Patches the Lease at `version` to clear its holder and to record the result of the pass.
     async fn send_release(&self, api: &Api, version: &str, last: Option<&LastPass>) -> Result<(), CallError> {
         let now = to_micro(api.clock.now());
         let mut metadata = json!({"resourceVersion": version});
@@ -131,7 +130,7 @@ impl Lease {
         api.send(&request, RELEASE_LIMIT).await.map(drop)
     }
 
-    /// Builds the request that acquires the Lease: a patch of the `free` Lease, or a create if none exists.
+    /// Builds the request that acquires the Lease: a patch of the existing `free` Lease, or else a create.
     fn acquire_request(&self, api: &Api, free: Option<&Record>, now: Time, length: Duration) -> Built {
         // In whole seconds, rounded up.
         let seconds = (length + WRITE_LIMIT + Duration::from_millis(999)).as_secs();
@@ -149,7 +148,7 @@ impl Lease {
     }
 }
 
-/// Reads the Lease; `None` if it does not exist.
+/// Gets the Lease without acquiring it. Returns `None` if it does not exist.
 pub async fn look(api: &Api) -> Result<Option<Record>, Failure> {
     match api.read(get(api)).await.and_then(|body| parse_lease(&body)) {
         Err(error) if error.code() == Some(404) => Ok(None),
@@ -164,17 +163,17 @@ pub async fn annotate(api: &Api, key: &str, value: Option<&str>) -> Result<Recor
         .map_err(|error| error.failure(&describe_request(api, "annotate")))
 }
 
-/// Sends a write to the Lease, and parses the updated Lease from the response.
+/// Sends a write to the Lease, and returns the Lease as it was stored.
 async fn write(api: &Api, request: Built) -> Result<Record, CallError> {
     parse_lease(&api.write_without_lease(request).await?)
 }
 
-/// Builds the GET request for the Lease.
+/// Builds the request that gets the Lease.
 fn get(api: &Api) -> Built {
     resource::get(&leases(&api.terms.namespace), PROGRAM)
 }
 
-/// Builds a merge patch request for the Lease.
+/// Builds the request that applies a merge patch to the Lease.
 fn patch(api: &Api, patch: &Value) -> Built {
     merge(&leases(&api.terms.namespace), PROGRAM, patch)
 }
@@ -184,8 +183,8 @@ fn describe_request(api: &Api, verb: &str) -> String {
     format!("{verb} Lease {}/{PROGRAM}", api.terms.namespace)
 }
 
-/// Returns whether acquiring the Lease should be retried: another process was faster, or the response was lost. A 404
-/// on create means that the namespace is missing, and is final.
+/// Whether acquiring the Lease should be retried: another process changed or deleted it first, or the response was
+/// lost. A 404 for a Lease that never `existed` means that the namespace is missing.
 fn is_retryable(error: &CallError, existed: bool) -> bool {
     error.is_unclear() || error.code() == Some(409) || existed && error.code() == Some(404)
 }

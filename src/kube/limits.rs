@@ -10,11 +10,11 @@ use std::{
 use serde::Serialize;
 
 const MIB: usize = 1 << 20;
-/// The maximum size of one page. The largest object that etcd stores fits.
+/// The maximum size of one page, in bytes. The largest object that etcd stores fits.
 pub const PAGE_BYTES: usize = 4 * MIB;
-/// The limit on received bytes, which cost time.
+/// The limits on response bytes, for one list and for a pass. They bound the time that reads take.
 pub const RECEIVED: Limit = Limit { of: "API responses", list: 16 * MIB, pass: 384 * MIB };
-/// The limit on the memory of the retained fields, as estimated by [`estimate_memory`].
+/// The limits on the memory of retained objects, as estimated by [`estimate_memory`].
 pub const KEPT: Limit = Limit { of: "retained object data", list: 4 * MIB, pass: 64 * MIB };
 
 /// A limit in bytes for one list and for a whole pass. `of` describes what is counted.
@@ -24,7 +24,7 @@ pub struct Limit {
     pass: usize,
 }
 
-/// Counts the bytes of a pass against one limit, by owner: a namespace or a NodePool.
+/// Tracks the bytes that a pass has used under one limit, by owner: a namespace or a NodePool.
 pub struct Ledger {
     limit: Limit,
     used: Mutex<BTreeMap<String, usize>>,
@@ -35,8 +35,8 @@ impl Ledger {
         Self { limit, used: Mutex::default() }
     }
 
-    /// Adds `bytes` to a list's counter and to its owner's. Fails if the list exceeds its limit, or the owner has
-    /// already used more than remains free, so there is always room for other owners.
+    /// Adds `bytes` to the usage of `owner` and to the list's total `of_list`, and fails if either exceeds its limit.
+    /// An owner may use no more than what remains free, so there is always room for the others.
     pub fn charge(&self, owner: &str, of_list: &mut usize, bytes: usize) -> Result<(), String> {
         let Limit { of, list, pass } = self.limit;
         let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
@@ -51,7 +51,7 @@ impl Ledger {
     }
 }
 
-/// Estimates the memory that a value takes, in bytes. A short field or an empty object takes much more than its JSON.
+/// Estimates the bytes of memory that a value takes. A short field or an empty object takes much more than its JSON.
 pub fn estimate_memory(value: &impl Serialize) -> usize {
     struct Scale(usize);
     impl io::Write for Scale {

@@ -1,4 +1,4 @@
-//! Lists objects page by page. Each item is parsed separately, so a malformed one does not affect the others.
+//! Lists objects page by page. Each item is parsed separately, so that a malformed one does not fail the others.
 
 use bytes::Bytes;
 use kube::{api::ListParams, core::Request as Resource};
@@ -21,24 +21,24 @@ pub const PAGE: u32 = 500;
 const QUOTED: usize = 60;
 /// Enough turns of the runtime for a request to pass through the client's tasks. Too few only cost time.
 const TURNS: usize = 4;
-/// The maximum number of times that a list is started, if its continue token expires (410).
+/// The maximum number of times that a list is started if its continue token expires (410).
 const STARTS: u32 = 4;
 
-/// A request to list the objects of one kind.
+/// A list request that has not been sent yet.
 #[derive(Debug, Clone)]
 pub struct List {
     kind: &'static str,
     path: String,
     params: ListParams,
     metadata_only: bool,
-    /// For a list that tenants control, the namespace or NodePool against whose limit its bytes count.
+    /// The namespace or NodePool whose size limit this list counts against. `None` for a list without limits.
     owner: Option<String>,
 }
 
-/// A function that returns the namespace and the estimated memory of an item.
+/// A function that returns the namespace of an item and its estimated bytes in memory.
 type Weigh<T> = fn(&T) -> Option<(&str, usize)>;
 
-/// The result of a list request: the parsed items, and those that could not be parsed.
+/// The result of a list: the parsed items, and those that could not be parsed.
 #[derive(Debug, PartialEq)]
 pub struct Listed<T> {
     pub items: Vec<T>,
@@ -62,7 +62,7 @@ struct PageMeta {
 }
 
 impl<'a> Page<'a> {
-    /// Parses one page of a list. A truncated body is an error, even if the connection was closed properly.
+    /// Parses one page of a list response. A truncated page is an error, even if the connection ended properly.
     fn parse(body: &'a [u8]) -> Result<Self, CallError> {
         serde_json::from_slice(body).map_err(|error| {
             let begin: String = String::from_utf8_lossy(body).chars().take(QUOTED).collect();
@@ -98,25 +98,27 @@ impl List {
         self
     }
 
-    /// Applies [`super::limits`] to the list, counted against `owner`. `page` is the initial page size.
+    /// Applies the size limits of [`super::limits`], charged to `owner`, and starts with `page` items per page.
     pub fn limited(mut self, owner: String, page: u32) -> Self {
         (self.params.limit, self.owner) = (Some(page), Some(owner));
         self
     }
 
-    /// Describes the request for error messages, such as `list Pods (SELECTOR)`.
+    /// Describes the request for error messages, such as "list Pods (app=web)".
     pub fn description(&self) -> String {
         let selector = self.params.label_selector.as_ref().or(self.params.field_selector.as_ref());
         let list = format!("list {}s", self.kind).replace("Policys", "Policies");
         selector.map(|selector| format!("{list} ({selector})")).unwrap_or(list)
     }
 
-    /// Reads all pages. If the continue token expires, the list restarts, so pages of two lists are never mixed.
+    /// Lists all pages, parsing each item with `parse`. If the continue token expires, starts over, so that pages of
+    /// two lists are never mixed.
     pub async fn read<T>(&self, api: &Api, parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>) -> Result<Listed<T>, Failure> {
         self.read_weighed(api, parse, |_| None).await
     }
 
-    /// Reads the items of an optional list. Returns none if the permission or the API is missing.
+    /// Lists all pages, but returns no items if the permission or the API is missing (403 or 404). Skips items that
+    /// can't be parsed.
     pub async fn read_if_allowed<T>(&self, api: &Api, parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>) -> Result<Vec<T>, Failure> {
         match self.pages(api, &parse, |_| None).await {
             Err(CallError::Status { code: 403 | 404, .. }) => Ok(Vec::new()),
@@ -124,8 +126,8 @@ impl List {
         }
     }
 
-    /// Reads all pages like [`Self::read`], and fails if the items exceed the memory limit. `weigh` estimates each
-    /// item.
+    /// Lists all pages like [`Self::read`], and fails if the items exceed the memory limit. `weigh` estimates the size
+    /// of each.
     pub async fn read_weighed<T>(
         &self,
         api: &Api,
@@ -144,7 +146,7 @@ impl List {
         }
     }
 
-    /// Fetches and parses all pages once, without restarting.
+    /// Fetches and parses all pages once, requesting the next page while the current one is parsed.
     async fn pages<T>(
         &self,
         api: &Api,
@@ -182,8 +184,8 @@ impl List {
         Ok(listed)
     }
 
-    /// Fetches the raw items of one page, and sets the continue token in `params`. A page that is too large is
-    /// requested again with fewer items.
+    /// Fetches one page and returns its raw items. Updates `params` for the next page, and reduces the page size if a
+    /// response is too large.
     async fn page(&self, api: &Api, params: &mut ListParams, received: &mut usize) -> Result<Vec<Bytes>, CallError> {
         let resource = Resource::new(self.path.as_str());
         let mut charge =
@@ -210,7 +212,7 @@ impl List {
         }
     }
 
-    /// Describes an item that could not be parsed, with its name and NodePool if they are recognizable.
+    /// Describes an item that could not be parsed, with its name and NodePool if the JSON contains them.
     fn unreadable(&self, item: &[u8], why: String) -> Unreadable {
         let value: serde_json::Value = serde_json::from_slice(item).unwrap_or_default();
         let metadata = &value["metadata"];

@@ -1,4 +1,4 @@
-//! Reads the View with five concurrent lists. Only Pods and Nodes with noderotation's labels are listed.
+//! Reads the View with five concurrent lists. Of Pods and Nodes, only those with noderotation's labels are listed.
 
 use std::collections::BTreeMap;
 
@@ -21,8 +21,9 @@ use crate::{
     view::{Unreadable, View},
 };
 
-/// Reads the View. An object that can't be parsed is added to `view.unreadable`. If several lists fail, the error is
-/// that of the first in preflight order, so every pass reports the same problem with the same message.
+/// Lists the policies, NodePools, NodeClaims, placeholders and marked Nodes. Objects that can't be parsed go into
+/// `view.unreadable`. If several lists fail, returns the first failure in preflight's order, so that every pass reports
+/// the same error.
 pub async fn load(api: &Api) -> Result<View, Failure> {
     let placeholders = List::new("Pod", pods(&api.terms.namespace)).with_label_selector(keys::SURGE_FOR);
     let marked = List::new("Node", NODES).with_label_selector(keys::MARKED).metadata_only();
@@ -39,7 +40,7 @@ pub async fn load(api: &Api) -> Result<View, Failure> {
     Ok(view)
 }
 
-/// Reads a View that has only the NodePools and NodeClaims.
+/// Lists the NodePools and NodeClaims, and returns a View that contains only those.
 pub async fn karpenter(api: &Api) -> Result<View, Failure> {
     let (pools, claims, slimmer) = (List::new("NodePool", NODEPOOLS), List::new("NodeClaim", NODECLAIMS), Compactor::default());
     let claim = |raw: &[u8]| json::direct::<NodeClaim>(raw).map(|claim| Shared::from(slimmer.compact_claim(claim)));
@@ -62,7 +63,7 @@ pub fn add_policies(view: &mut View, policies: Listed<Policy>) {
     view.policies = by_name(policies, &mut view.unreadable, |policy| policy.name.clone());
 }
 
-/// Returns the listed items by name, and appends those that could not be parsed to `unreadable`.
+/// Indexes the listed items by name, and appends those that could not be parsed to `unreadable`.
 fn by_name<T>(listed: Listed<T>, unreadable: &mut Vec<Unreadable>, name: impl Fn(&T) -> String) -> BTreeMap<String, T> {
     unreadable.extend(listed.unreadable);
     listed.items.into_iter().map(|item| (name(&item), item)).collect()

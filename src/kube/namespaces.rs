@@ -15,8 +15,8 @@ struct Namespace {
     metadata: Meta,
 }
 
-/// Lists the namespaces that are labeled to opt in to rollouts. Returns none without the permission to list namespaces,
-/// so opting in by annotation still works.
+/// Returns the namespaces whose label opts in to rollouts. Returns none without the permission to list namespaces, so
+/// that opting in by annotation still works.
 pub async fn opted_in(api: &Api) -> Result<BTreeSet<String>, Failure> {
     let list =
         List::new("Namespace", "/api/v1/namespaces").with_label_selector(format!("{}={}", keys::MOVE, keys::BY_ROLLOUT)).metadata_only();

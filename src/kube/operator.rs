@@ -1,5 +1,6 @@
-//! Writes the annotations with which an operator instructs passes. Each write is conditional on the version that the
-//! operator was shown. It needs no Lease, so a NodePool can be frozen while a pass is running.
+//! Writes the annotations by which a user's commands control passes. The writes are conditional on the version that the
+//! user was shown. They need no Lease, since passes only read them, so a NodePool can be frozen while a pass is
+//! running.
 
 use serde_json::json;
 
@@ -19,7 +20,7 @@ pub enum Written {
 }
 
 impl Session {
-    /// Sets an annotation on an object (`None` removes it), if the object still has the UID and version of `seen`.
+    /// Sets an annotation on an object (`None` removes it), unless the object has changed since it was read as `seen`.
     pub async fn annotate(&self, target: &Target, seen: &Meta, key: &str, value: Option<&str>) -> Result<Written, Failure> {
         let metadata = json!({"resourceVersion": seen.resource_version, "uid": seen.uid, "annotations": {key: value}});
         match self.api.write_without_lease(merge(&collection(target), &target.name, &json!({"metadata": metadata}))).await {

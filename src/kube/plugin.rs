@@ -59,8 +59,8 @@ struct Credentials {
     client_key_data: Option<SecretString>,
 }
 
-/// Runs the user's exec plugin, and replaces it in `user` with the credentials that it returns. As in kubectl, a
-/// configured token, password or certificate takes precedence.
+/// Runs the user's exec plugin, if any, and replaces it with the credentials that it returns. As in kubectl, an
+/// existing token, password or certificate takes precedence.
 pub async fn resolve(user: &mut AuthInfo) -> Result<(), PluginError> {
     let Some(exec) = user.exec.take() else { return Ok(()) };
     if user.token.is_some() || user.token_file.is_some() || user.username.is_some() || has_certificate(user) {
@@ -75,14 +75,14 @@ pub async fn resolve(user: &mut AuthInfo) -> Result<(), PluginError> {
     Ok(())
 }
 
-/// Returns whether the user has both a client certificate and its key.
+/// Whether the kubeconfig user has both a client certificate and its key.
 pub fn has_certificate(user: &AuthInfo) -> bool {
     let has_key = user.client_key.is_some() || user.client_key_data.is_some();
     has_key && [&user.client_certificate, &user.client_certificate_data].into_iter().flatten().any(|given| !given.is_empty())
 }
 
-/// Runs a plugin, sharing the terminal with the plugins of other clusters. The first plugin gets the terminal. Its
-/// login usually serves the others, so they try without the terminal first.
+/// Runs an exec plugin, giving the terminal to one plugin at a time. The first one's login usually serves the others,
+/// so those try without the terminal first.
 async fn run_sharing_terminal(exec: &ExecConfig, plugin: &str) -> Result<Credentials, String> {
     let _place = AT_A_TIME.acquire().await;
     if exec.interactive_mode == Some(ExecInteractiveMode::Never) || !std::io::stdin().is_terminal() {
@@ -99,7 +99,7 @@ async fn run_sharing_terminal(exec: &ExecConfig, plugin: &str) -> Result<Credent
     run(exec, plugin, Terminal::Given).await
 }
 
-/// Runs the plugin once with a timeout, and parses the credentials in its output.
+/// Runs an exec plugin once, with a timeout, and parses the credentials from its output.
 async fn run(exec: &ExecConfig, plugin: &str, terminal: Terminal) -> Result<Credentials, String> {
     let interactive = terminal == Terminal::Given;
     let spec = json!({"interactive": interactive, "cluster": exec.cluster});

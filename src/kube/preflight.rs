@@ -16,7 +16,8 @@ const NEEDED: [(&str, &str, &str); 3] = [
     (POLICIES, "rotationpolicies.noderotation.io/v1alpha1", "apply the CRD that `noderotation crd` prints"),
 ];
 
-/// Checks that NodePools, NodeClaims and RotationPolicies can be listed. The responses also set the clock.
+/// Checks that NodePools, NodeClaims and RotationPolicies are served and may be listed. The responses also set the
+/// clock.
 pub async fn preflight(api: &Api) -> Result<(), Failure> {
     let proofs = NEEDED.map(|(path, resource, _)| async move {
         let request = Resource::new(path).list_metadata(&ListParams::default().limit(1));
@@ -28,8 +29,8 @@ pub async fn preflight(api: &Api) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Converts a list error into a preflight failure if a required resource is missing, forbidden or unauthorized. Returns
-/// `None` for other errors and for optional resources.
+/// Returns a failure with advice if `error` shows that a required resource is missing, forbidden, or that the
+/// credentials are invalid. Returns `None` for other errors, and for resources that are optional.
 pub fn verdict(path: &str, error: &CallError) -> Option<Failure> {
     let (_, resource, hint) = NEEDED.into_iter().find(|(needed, ..)| *needed == path)?;
     let CallError::Status { code, words: message, .. } = error else { return None };

@@ -29,11 +29,11 @@ pub const TIMEOUT: Duration = Duration::from_secs(5);
 const ANSWER_BYTES: usize = 1 << 20;
 /// The maximum number of alert or metric names in a result.
 const NAMED: usize = 3;
-/// The maximum number of characters quoted from the server.
+/// How many characters of the server's message are kept.
 const QUOTED: usize = 300;
 
-/// The address and credentials of Prometheus. They are flags of the pass, so a policy can't choose which server
-/// receives the token.
+/// The address and credentials of Prometheus. A policy only has the query, so it can't choose the server that gets the
+/// token.
 #[derive(Debug, Clone, Default)]
 pub struct Prometheus {
     address: Option<Address>,
@@ -43,7 +43,7 @@ pub struct Prometheus {
 #[derive(Debug, Clone, Default)]
 pub struct Credentials {
     pub token_file: Option<PathBuf>,
-    /// The password for the user name in the address.
+    /// The password of the user in the address.
     pub password: Option<String>,
     /// Additional HTTP headers, one `Name: value` per line.
     pub headers: Option<String>,
@@ -56,7 +56,7 @@ enum QueryResponse {
         data: Data,
         #[serde(default)]
         warnings: Vec<String>,
-        /// VictoriaMetrics reports a partial result with this field.
+        /// VictoriaMetrics reports partial results in this field.
         #[serde(default, rename = "isPartial")]
         is_partial: bool,
     },
@@ -96,14 +96,14 @@ impl Prometheus {
         result.unwrap_or_else(|why| QueryResult::Failed { why: format!("{address}: {}", excerpt(&why)) })
     }
 
-    /// Sends the query with the credentials, and returns the status and body of the response.
+    /// Sends the query with the credentials, and returns the HTTP status and the response body.
     async fn get(&self, address: &Address, query: &str, limit: Duration) -> Result<(StatusCode, Vec<u8>), String> {
         let failed = |error: reqwest::Error| chain(&error.without_url());
         if (address.has_credentials() || self.credentials.token_file.is_some()) && address.is_unencrypted() {
             tracing::warn!("the credentials for {address} are sent unencrypted: use https://");
         }
         let mut url = address.url();
-        // The server can stop evaluating the query once the client has timed out.
+        // Lets the server stop evaluating once the client has timed out.
         url.query_pairs_mut().append_pair("query", query).append_pair("timeout", &(limit.as_secs() + 1).to_string());
         if let Some(password) = &self.credentials.password {
             // It succeeds on every http address. A `%` would be read as an escape.
@@ -124,8 +124,8 @@ impl Prometheus {
 }
 
 impl Credentials {
-    /// Adds the bearer token and the headers to a request. An invalid Secret fails only the query, and errors never
-    /// quote its contents.
+    /// Adds the bearer token and the additional headers to a request. Errors never quote them. A malformed Secret
+    /// pauses rotations, but fails no pass.
     fn add_to(&self, mut request: RequestBuilder) -> Result<RequestBuilder, String> {
         if let Some(file) = &self.token_file {
             let token = std::fs::read_to_string(file).map_err(|error| format!("reading the token in {}: {error}", file.display()))?;
@@ -171,14 +171,14 @@ fn parse_response(status: StatusCode, body: &[u8]) -> Result<QueryResult, String
 }
 
 impl QuerySeries {
-    /// Returns the series' alert name or metric name. Other labels are kept out of Events, which more people may be
-    /// able to read than Prometheus.
+    /// Returns the alert name, or else the metric name. Other labels are kept out of Events, which more people may read
+    /// than Prometheus.
     fn name(&self) -> Option<&str> {
         ["alertname", "__name__"].into_iter().find_map(|label| self.metric.get(label)).map(String::as_str)
     }
 }
 
-/// Truncates the server's text and puts it on one line.
+/// Returns the first [`QUOTED`] characters of a message, as a single line.
 fn excerpt(message: &str) -> String {
     one_line(&message.chars().take(QUOTED).collect::<String>()).into_owned()
 }

@@ -1,4 +1,4 @@
-//! Provides the API paths of resources, and builds the requests that several modules send.
+//! Builds the URL paths of API resources, and the requests that several modules send.
 
 use kube::{
     api::{GetParams, Patch, PatchParams, PostParams},
@@ -19,27 +19,27 @@ pub const NODES: &str = "/api/v1/nodes";
 /// Pods of all namespaces.
 pub const PODS: &str = "/api/v1/pods";
 
-/// Returns the API path of the Pods in a namespace.
+/// Returns the URL path of the Pods in a namespace.
 pub fn pods(namespace: &str) -> String {
     format!("/api/v1/namespaces/{namespace}/pods")
 }
 
-/// Returns the API path of the Leases in a namespace.
+/// Returns the URL path of the Leases in a namespace.
 pub fn leases(namespace: &str) -> String {
     format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases")
 }
 
-/// Returns the API path of the PodDisruptionBudgets in a namespace.
+/// Returns the URL path of the PodDisruptionBudgets in a namespace.
 pub fn pod_disruption_budgets(namespace: &str) -> String {
     format!("/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets")
 }
 
-/// Returns the API path of the Events in a namespace.
+/// Returns the URL path of the Events in a namespace.
 pub fn events(namespace: &str) -> String {
     format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events")
 }
 
-/// Returns the API path of the collection that contains the target object.
+/// Returns the URL path of the collection that contains the target object.
 pub fn collection(target: &Target) -> String {
     match target.kind {
         Kind::NodePool => NODEPOOLS.into(),
@@ -50,17 +50,17 @@ pub fn collection(target: &Target) -> String {
     }
 }
 
-/// Builds a GET request for one object.
+/// Builds a request that gets an object from the collection at this URL path.
 pub fn get(collection: &str, name: &str) -> Built {
     Request::new(collection).get(name, &GetParams::default())
 }
 
-/// Builds a POST request that creates an object.
+/// Builds a request that creates an object in the collection at this URL path.
 pub fn create(collection: &str, object: &Value) -> Built {
     Request::new(collection).create(&post_params(false), object.to_string().into_bytes())
 }
 
-/// Builds a JSON merge patch request for one object.
+/// Builds a request that applies a JSON merge patch to an object.
 pub fn merge(collection: &str, name: &str, patch: &Value) -> Built {
     Request::new(collection).patch(name, &patch_params(false), &Patch::Merge(patch))
 }

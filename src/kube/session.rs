@@ -33,7 +33,7 @@ use crate::{
 
 pub use super::call::SessionSettings;
 
-/// The maximum duration of a pass. It is short because the Lease of a killed pass blocks all others.
+/// The maximum duration of a pass, because the Lease of a killed pass blocks all others until it expires.
 const LONGEST_PASS: Duration = Duration::from_secs(120);
 
 /// A connection to a cluster. The writes of a pass are rejected until it holds the Lease.
@@ -45,24 +45,25 @@ pub struct Session {
     /// The ID that signs this pass's writes.
     pub pass: String,
     events: EventPublisher,
-    /// `None` for interactive commands, which use the query results of the last pass.
+    /// `None` for users' commands, which use the query results that the last pass recorded.
     prometheus: Option<Prometheus>,
 }
 
 impl Session {
-    /// Creates a session, and checks that all required resources can be listed. This also sets the clock.
+    /// Creates a session, and checks that the required resources are served and readable. This also sets the clock.
     pub async fn open(client: kube::Client, terms: SessionSettings) -> Result<Self, Failure> {
         let session = Self::begin(client, terms);
         session.preflight().await?;
         Ok(session)
     }
 
-    /// Checks that NodePools, NodeClaims and RotationPolicies can be listed.
+    /// Checks that NodePools, NodeClaims and RotationPolicies are served and may be listed.
     pub async fn preflight(&self) -> Result<(), Failure> {
         preflight(&self.api).await
     }
 
-    /// Creates a session without sending a request. The first response sets the clock.
+    /// Creates a session without sending a request, and caps its deadline at 2 minutes. The first response sets the
+    /// clock.
     pub fn begin(client: kube::Client, mut terms: SessionSettings) -> Self {
         if terms.deadline > LONGEST_PASS {
             tracing::warn!("--deadline exceeds the maximum of 2 minutes: using 2m");
@@ -79,18 +80,18 @@ impl Session {
         }
     }
 
-    /// Returns the session, set to run `pauseWhile` queries against this Prometheus.
+    /// Makes the session send `pauseWhile` queries to Prometheus, instead of using the results of the last pass.
     pub fn asking(self, prometheus: Prometheus) -> Self {
         Self { prometheus: Some(prometheus), ..self }
     }
 
-    /// Returns the session with a clock that other sessions share, so that a wrong local clock is reported only once.
+    /// Makes the session use a clock that other sessions share, so that a wrong local clock is reported only once.
     pub fn with_clock(mut self, clock: Arc<Clock>) -> Self {
         self.api.clock = clock;
         self
     }
 
-    /// Returns the result of a `pauseWhile` query: from Prometheus in a pass, otherwise as the last pass stored it.
+    /// Returns the result of a `pauseWhile` query: from Prometheus, or else as the last pass recorded it on the Lease.
     async fn query(&self, query: &str) -> QueryResult {
         let Some(prometheus) = &self.prometheus else {
             let last = self.lease().await.ok().flatten().and_then(|record| record.last);
@@ -104,8 +105,8 @@ impl Session {
         }
     }
 
-    /// Acquires the Lease, which allows writes, and restarts the deadline. Waits as [`Lease::take`] does, and returns
-    /// the holder if another process still has it.
+    /// Acquires the Lease, which allows writes, and restarts the pass's deadline. Waits as [`Lease::take`] does while
+    /// another process holds it. Returns `None` on success, or else the other holder.
     pub async fn take_lease(&mut self, patience: Duration) -> Result<Option<Held>, Failure> {
         let wait = if patience.is_zero() { patience } else { patience.max(LONGEST_HOLD) };
         self.api.deadline = after(wait.saturating_add(self.api.terms.deadline));
@@ -120,7 +121,7 @@ impl Session {
         }
     }
 
-    /// Returns the Lease as this session first read it; `None` if it did not exist.
+    /// Returns the Lease as this session first read it, or `None` if it did not exist.
     pub async fn lease(&self) -> Result<Option<Record>, Failure> {
         self.found.get_or_init(|| lease::look(&self.api)).await.clone()
     }
@@ -130,7 +131,8 @@ impl Session {
         lease::annotate(&self.api, key, value).await
     }
 
-    /// Stores the observed freezes on the Lease. A failure costs at most an Event, so it is only logged.
+    /// Records the current freezes on the Lease, so that a later pass can report their early removal. A failure is only
+    /// logged.
     pub async fn remember(&self, seen: &Seen) {
         let text = (!seen.0.is_empty()).then(|| json!(seen).to_string());
         if let Err(failure) = self.annotate_lease(FREEZES_SEEN, text.as_deref()).await {
@@ -138,18 +140,18 @@ impl Session {
         }
     }
 
-    /// Reads the View without applying the freeze of all NodePools.
+    /// Reads the View without applying the cluster-wide freeze to its NodePools.
     pub async fn load_as_stored(&self) -> Result<View, Failure> {
         load::load(&self.api).await
     }
 
-    /// Returns the API server's error if it forbids creating Events. If they were forbidden `before`, a dry run checks
-    /// again.
+    /// Returns the API server's error message if it forbids creating Events. See [`EventPublisher::refusal`] for
+    /// `before`.
     pub async fn events_refused(&self, before: bool) -> Option<String> {
         self.events.refusal(&self.api, before).await
     }
 
-    /// Releases the Lease, and stores the result of the pass on it.
+    /// Releases the Lease, and records `last`, the result of the pass, on it.
     pub async fn close(self, last: Option<LastPass>) {
         self.lease.release(&self.api, last).await;
     }
@@ -168,7 +170,7 @@ impl Cluster for Session {
     async fn load(&self) -> Result<View, Failure> {
         let (view, lease) = futures::join!(self.load_as_stored(), self.lease());
         let mut view = view?;
-        // A pass read the Lease when it acquired it. Users who can't read the Lease still get their plan.
+        // A pass has read the Lease when it acquired it. Users who may not read it still get their plan.
         if let Ok(Some(Record { freeze: Some(freeze), .. })) = lease {
             freeze_all(&mut view, &freeze);
         }
@@ -190,7 +192,7 @@ impl Cluster for Session {
         self.events.publish(&self.api, notices).await;
     }
 
-    /// Updates the status with a merge patch, so a field that must be removed has to be `null` in `status`.
+    /// Writes the status as a merge patch, so a field that must be removed has to be `null` in `status`.
     async fn write_status(&self, policy: &str, resource_version: &str, status: &Value) -> Result<(), Failure> {
         let patch = Patch::Merge(json!({"metadata": {"resourceVersion": resource_version}, "status": status}));
         match self.api.write(Resource::new(POLICIES).patch_subresource("status", policy, &patch_params(false), &patch)).await {

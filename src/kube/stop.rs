@@ -13,7 +13,7 @@ pub enum Signal {
     Terminate,
 }
 
-/// Reports whether a signal was received.
+/// Reports whether SIGINT or SIGTERM has been received.
 #[derive(Debug, Clone)]
 pub struct Stop(watch::Receiver<Option<Signal>>);
 
@@ -32,23 +32,23 @@ impl Stop {
         Ok(stop)
     }
 
-    /// Returns a `Stop` that is triggered only through the returned sender, for tests.
+    /// Creates a `Stop` that is triggered only through the returned sender, for tests.
     pub fn by_hand() -> (watch::Sender<Option<Signal>>, Self) {
         let (sender, receiver) = watch::channel(None);
         (sender, Self(receiver))
     }
 
-    /// Returns a `Stop` that is never triggered.
+    /// Creates a `Stop` that is never triggered.
     pub fn never() -> Self {
         Self::by_hand().1
     }
 
-    /// Returns the signal that was received, if any.
+    /// Returns the signal that has been received, if any.
     pub fn requested(&self) -> Option<Signal> {
         *self.0.borrow()
     }
 
-    /// Waits until a signal is received.
+    /// Waits until a signal has been received.
     pub async fn wait(&self) {
         // No signal comes once the sender is gone.
         if self.0.clone().wait_for(Option::is_some).await.is_err() {

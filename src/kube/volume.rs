@@ -14,8 +14,7 @@ struct Object {
     spec: Value,
 }
 
-/// Returns the volume that a PersistentVolumeClaim is bound to, with its node affinity. A missing permission or object
-/// is a result, not an error.
+/// Reads the PersistentVolume that is bound to a claim. A 403 is returned as `Forbidden`, and a 404 as `Unbound`.
 pub async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volume, Unread> {
     match read_bound_volume(api, namespace, claim).await {
         Ok(volume) => Ok(volume),
@@ -25,7 +24,7 @@ pub async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volume, Unr
     }
 }
 
-/// Reads a PersistentVolumeClaim, and then the node affinity of its PersistentVolume.
+/// Gets a PersistentVolumeClaim and then its PersistentVolume, and returns the volume's name and node affinity.
 async fn read_bound_volume(api: &Api, namespace: &str, claim: &str) -> Result<Volume, CallError> {
     let claim = read_spec(api, namespace, &format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims"), claim).await?;
     let Some(name) = claim["volumeName"].as_str() else { return Ok(Volume::Unbound) };
@@ -36,7 +35,8 @@ async fn read_bound_volume(api: &Api, namespace: &str, claim: &str) -> Result<Vo
     })
 }
 
-/// Reads the `spec` of one object, counted against the namespace's size limit. Returns `null` for an invalid name.
+/// Gets the `spec` of an object, or `null` if the name or the response is malformed. The response counts against the
+/// size limit of `namespace`.
 async fn read_spec(api: &Api, namespace: &str, collection: &str, name: &str) -> Result<Value, CallError> {
     // The API server doesn't validate these references, and they become part of the URL path.
     if !name.starts_with(char::is_alphanumeric) || !name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter)) {

@@ -1,4 +1,4 @@
-//! Reads the Pods and the desired replicas of workloads. Workloads in one namespace share a list, so a node costs few
+//! Reads the Pods and the desired replicas of workloads. Workloads of one namespace share a list, so a node costs few
 //! requests.
 
 use std::{
@@ -22,10 +22,10 @@ use crate::{
 
 /// The maximum number of values in one label selector.
 const VALUES: usize = 50;
-/// The number of workloads of a batch that are read concurrently if each needs its own list.
+/// How many workloads are listed concurrently when each needs its own list.
 const AT_ONCE: usize = 4;
 
-/// Groups workloads into batches that one list request can serve: the same namespace, and the same label key.
+/// Groups workloads so that one list request serves each group: same namespace, and same key of the identifying label.
 pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a Workload>> {
     let mut alike: BTreeMap<_, Vec<&Workload>> = BTreeMap::new();
     for workload in workloads {
@@ -42,12 +42,12 @@ pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a
 /// The Pods of one workload.
 pub enum ListedPods {
     All(Replicas),
-    /// The Pods that were read before the list failed, and the error.
+    /// The Pods that were read before the list failed, and the reason.
     Some(Replicas, Unread),
 }
 
-/// Lists the Pods of a batch of workloads. If the shared list exceeds a limit, each workload is listed with its own
-/// selector, so that a large neighbor does not affect it.
+/// Lists the Pods of a batch of workloads with one request. If that exceeds a size limit, lists each workload
+/// separately, so that a large one does not fail the others.
 pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Vec<(Workload, ListedPods)> {
     let Some(first) = batch.first() else { return Vec::new() };
     let values: BTreeSet<&str> = batch.iter().filter_map(|workload| Some(workload.label()?.1)).collect();
@@ -60,7 +60,7 @@ pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Vec<(Workload, L
     each.buffered(AT_ONCE).collect().await
 }
 
-/// Lists the Pods of one workload with its own selector; `None` if no selector is known for it.
+/// Lists the Pods of one workload by its own selector. Returns `None` if it has no selector or identifying label.
 async fn read_alone(api: &Api, workload: &Workload, page: u32) -> Option<(Workload, ListedPods)> {
     let of_controller = match controller(api, workload).await {
         Ok(controller) => controller.and_then(|controller| Selector::try_from(controller.selector()?.clone()).ok()),
@@ -71,8 +71,8 @@ async fn read_alone(api: &Api, workload: &Workload, page: u32) -> Option<(Worklo
     list_and_tally(api, &[workload], Some(selector), limit_owner(workload), page).await.pop()
 }
 
-/// Lists the Pods that match `selector`, and tallies them by workload. No Pod is retained, and one that can't be parsed
-/// is skipped.
+/// Lists Pods and counts the replicas of each workload in `batch`, without keeping the Pod objects. Skips Pods that
+/// can't be parsed.
 async fn list_and_tally(api: &Api, batch: &[&Workload], selector: Option<String>, owner: String, page: u32) -> Vec<(Workload, ListedPods)> {
     let Some(first) = batch.first() else { return Vec::new() };
     let list = List::new("Pod", pods(first.namespace())).with_field_selector("status.phase!=Succeeded,status.phase!=Failed");
@@ -102,8 +102,8 @@ async fn list_and_tally(api: &Api, batch: &[&Workload], selector: Option<String>
     found.into_inner().into_iter().map(with_end).collect()
 }
 
-/// Reads the Deployment, ReplicaSet or StatefulSet of a workload. Returns `None` for other kinds, or if it is missing
-/// or can't be listed.
+/// Gets the workload's Deployment, ReplicaSet or StatefulSet. Returns `None` for other kinds, if it is missing, or
+/// without the permission to list it.
 pub async fn controller(api: &Api, workload: &Workload) -> Result<Option<Scalable>, Unread> {
     let Some(kind) = ["Deployment", "ReplicaSet", "StatefulSet"].into_iter().find(|kind| *kind == workload.kind()) else { return Ok(None) };
     api.has_time_for_tenants()?;
@@ -112,19 +112,18 @@ pub async fn controller(api: &Api, workload: &Workload) -> Result<Option<Scalabl
     Ok(list.limited(limit_owner(workload), 1).read_if_allowed(api, json::direct).await?.pop())
 }
 
-/// Returns the owner against whose size limit single workloads count. It is separate from the namespace's, which the
-/// shared lists may have exhausted.
+/// Returns the name under which reads of single workloads count against the size limits. It differs from the
+/// namespace's, whose allowance the shared lists may have used up.
 fn limit_owner(workload: &Workload) -> String {
     format!("the workloads of namespace {}", workload.namespace())
 }
 
-/// Returns a request that lists the objects of an `apps/v1` kind in a namespace.
+/// Returns a list request for one kind of the `apps/v1` API group in a namespace.
 pub fn list_of_apps_kind(kind: &'static str, namespace: &str) -> List {
     List::new(kind, format!("/apis/apps/v1/namespaces/{namespace}/{}s", kind.to_lowercase()))
 }
 
-/// Lists one kind of controller in a namespace, and returns the desired replicas and `minReadySeconds` of its
-/// workloads. No object is retained.
+/// Lists all controllers of one kind in a namespace, and returns their desired replicas and their `minReadySeconds`.
 pub async fn scales(api: &Api, namespace: &str, controller: Controller, page: u32) -> Result<(Scales, MinReady), Unread> {
     let list = list_of_apps_kind(controller.kind(), namespace);
     let (scales, min_ready) = (RefCell::new(Scales::new()), RefCell::new(MinReady::default()));

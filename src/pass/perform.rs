@@ -1,5 +1,5 @@
-//! Applies the writes of one step in order. The Events of each write are published before the next write, and a
-//! sequence stops where the next pass has to reevaluate.
+//! Performs the writes of one NodePool's step in order, and reports each successful write before the next. Stops where
+//! the next pass has to read the cluster again.
 
 use crate::{
     api::{anchors::Anchor, keys, totals::Totals},
@@ -11,24 +11,25 @@ use crate::{
     },
 };
 
-/// The accumulated result of a sequence of writes.
+/// The combined result of several writes.
 #[derive(Debug, Default)]
 pub struct Performed {
     pub errors: Vec<String>,
     /// A failure that ends the whole pass.
     pub aborted: Option<Failure>,
-    /// The Events that report rejected writes, including the API server's message.
+    /// Notices about rejected writes, with the API server's messages.
     pub conditions: Vec<Notice>,
     /// The value of the NodePool's totals annotation, if a write has changed it.
     counted: Option<String>,
-    /// The NodePool's anchors after the last write to it; `None` without such a write.
+    /// The NodePool's anchors (its records of rotations in progress) after the last write to it; `None` without such a
+    /// write.
     pub anchors: Option<Vec<Anchor>>,
-    /// Whether the result of a write has prevented the later writes of its sequence.
+    /// Whether a write did not succeed, so that the later ones were skipped.
     is_cut_short: bool,
 }
 
 impl Performed {
-    /// Returns the NodePool's totals after the last write; `None` if no write has changed them, or they can't be
+    /// Returns the NodePool's counters after the last write, or `None` if no write changed them or they can't be
     /// parsed.
     pub fn totals(&self) -> Option<Totals> {
         Totals::read(self.counted.as_deref()?).ok()
@@ -47,8 +48,8 @@ pub enum HistoryWrite {
     Failed,
 }
 
-/// Writes the history of a NodePool, then applies its step. In the opposite order, the step's outcomes would change the
-/// history that was read. A failure to write the history does not block rotations.
+/// Writes a NodePool's history annotation, then performs its step, and returns both results. In the other order, the
+/// step would change the history that was read. A failure to write the history blocks no rotation.
 pub async fn write_history_and_apply_step(cluster: &impl Cluster, step: &Step) -> (HistoryWrite, Performed) {
     let Some((entry, write)) = step.history.as_ref().and_then(|entry| Some((entry, entry.write.as_ref()?))) else {
         return (HistoryWrite::Nothing, take_step(cluster, step).await);
@@ -67,7 +68,7 @@ pub async fn write_history_and_apply_step(cluster: &impl Cluster, step: &Step) -
     (recorded, written.then(take_step(cluster, step).await))
 }
 
-/// Applies the step of one NodePool: its writes in order, then its Events.
+/// Performs the writes that were decided for one NodePool (its step) in order, then publishes the step's Events.
 pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     let mut performed = Performed::default();
     for planned in &step.before {
@@ -103,8 +104,8 @@ pub async fn alone(cluster: &impl Cluster, planned: &Planned) -> Performed {
     apply_in_order(cluster, [planned]).await
 }
 
-/// Applies writes in order, and stops at the first that doesn't succeed. If that one was rejected, its fallback writes
-/// are applied.
+/// Performs writes in order until one stops the sequence. If that one was rejected, performs its alternative writes
+/// instead.
 async fn apply_in_order<'a>(cluster: &impl Cluster, effects: impl IntoIterator<Item = &'a Planned>) -> Performed {
     let mut performed = Performed::default();
     let mut instead: &[Planned] = &[];
@@ -117,7 +118,7 @@ async fn apply_in_order<'a>(cluster: &impl Cluster, effects: impl IntoIterator<I
         performed.is_cut_short = true;
         break;
     }
-    // A rejected fallback write doesn't block the others, so the anchor is always removed.
+    // A rejected undo doesn't skip the others: the anchor must be removed in any case.
     for planned in instead {
         if matches!(apply_write(cluster, planned, &mut performed).await, Continuation::Stop) {
             break;
@@ -126,7 +127,7 @@ async fn apply_in_order<'a>(cluster: &impl Cluster, effects: impl IntoIterator<I
     performed
 }
 
-/// How a sequence of writes continues after one of them.
+/// What to do after a write: continue, skip the remaining writes, or perform its alternative writes.
 enum Continuation {
     Next,
     Stop,
@@ -134,7 +135,7 @@ enum Continuation {
     Instead,
 }
 
-/// Applies one write, publishes its Events, and adds its result to `performed`. Returns how to continue.
+/// Performs one write, records its result in `performed`, and reports it if it succeeded. Returns how to continue.
 async fn apply_write(cluster: &impl Cluster, planned: &Planned, performed: &mut Performed) -> Continuation {
     let outcome = match cluster.apply(&planned.effect).await {
         Ok(outcome) => outcome,
@@ -170,7 +171,7 @@ async fn apply_write(cluster: &impl Cluster, planned: &Planned, performed: &mut 
 }
 
 impl Performed {
-    /// Returns this result combined with the result of later writes.
+    /// Merges the result of `later` writes into this one.
     pub fn then(mut self, later: Self) -> Self {
         self.errors.extend(later.errors);
         self.conditions.extend(later.conditions);
@@ -180,7 +181,7 @@ impl Performed {
         self
     }
 
-    /// Records the totals and anchors of the NodePool that a successful write has returned.
+    /// Remembers the NodePool's counters and rotations in progress, if this was a successful write to it.
     fn record_outcome(&mut self, outcome: &Outcome) {
         if let Outcome::Landed { before, after: Some(Fresh::NodePool(pool)) } = outcome {
             let counted = pool.metadata.annotation(keys::TOTALS);
@@ -191,7 +192,8 @@ impl Performed {
         }
     }
 
-    /// Records the Event and the error for a write that the API server rejected. Returns how to continue.
+    /// Records that the API server rejected a write, and returns how to continue. It is an error unless the write was
+    /// optional.
     fn record_rejection(&mut self, planned: &Planned, status: u16, text: &str) -> Continuation {
         let (refusal, after) = match &planned.on_refused {
             OnRefused::GoOn(refusal) => (Some(refusal), Continuation::Next),

@@ -1,5 +1,5 @@
-//! Builds the Pushgateway grouping key: `job="noderotation"` and the user's labels. The Pushgateway rejects a push if a
-//! series also has one of these labels, so the label names of noderotation's metrics are rejected at startup.
+//! The grouping key of pushed metrics: `job="noderotation"` and the user's labels. The Pushgateway rejects a push if a
+//! series also has one of these labels, so the names of noderotation's own labels are rejected at startup.
 
 use std::{collections::BTreeSet, str::FromStr};
 
@@ -36,12 +36,12 @@ impl FromStr for Grouping {
     }
 }
 
-/// Returns the value of the label `cluster`.
+/// Returns the value of the grouping label `cluster`, if it is set.
 pub fn cluster(labels: &[Grouping]) -> Option<&str> {
     labels.iter().find(|label| label.name == "cluster").map(|label| label.value.as_str())
 }
 
-/// Encodes the labels as the part of the push URL that follows the job. Fails if a label is repeated.
+/// Encodes the grouping labels as the URL path that follows `/metrics/job/NAME`. Fails if a label is given twice.
 pub fn path(labels: &[Grouping]) -> Result<String, String> {
     let (mut seen, reserved) = (BTreeSet::new(), reserved_labels().join(", "));
     let parts = labels.iter().map(|Grouping { name, value }| match value.as_str() {

@@ -56,7 +56,7 @@ pub fn init(format: LogFormat, filter: &str, colour: bool, now: impl Fn() -> Tim
     Ok(())
 }
 
-/// Builds the `tracing` subscriber that writes filtered log lines in this format to `writer`.
+/// Builds a `tracing` subscriber that writes filtered log lines to `writer`, with timestamps from `now`.
 fn subscriber<N, W>(format: LogFormat, filter: Targets, colour: bool, now: N, writer: W) -> Box<dyn Subscriber + Send + Sync>
 where
     N: Fn() -> Time + Send + Sync + 'static,
@@ -70,7 +70,7 @@ where
     }
 }
 
-/// Writes one field of a text log line as `name=value`, or the bare message, without line breaks.
+/// Writes one field of a text log line as `name=value`, or the message without a name. Line breaks are removed.
 fn field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
     let value = format!("{value:?}");
     let value = one_line(&value);

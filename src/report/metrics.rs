@@ -56,7 +56,7 @@ pub enum Kind {
     Histogram,
 }
 
-/// How much of a pass succeeded. It decides which series are exported, and how they are pushed.
+/// How far a pass got. It decides which series are exported, and how.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Extent {
     /// All steps succeeded. All series are exported and replace the old ones, so those of deleted NodePools disappear.
@@ -71,7 +71,7 @@ pub enum Extent {
 /// The values of the metrics about the pass itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PassFacts {
-    /// The end of the pass, by the server's clock if it is known.
+    /// The end time of the pass, by the server's clock if it is known.
     pub finished: Time,
     pub duration: TimeDelta,
     /// The number of errors by stage. Stages without errors are omitted.
@@ -81,7 +81,7 @@ pub struct PassFacts {
 }
 
 impl Metric {
-    /// Returns the metric's Prometheus type.
+    /// Returns the Prometheus type of the metric.
     pub fn kind(&self) -> Kind {
         match self.source {
             Source::PoolGauge(_) if self.name.ends_with("_count") => Kind::Untyped,
@@ -91,7 +91,7 @@ impl Metric {
         }
     }
 
-    /// Collects all series of this metric, from the pass or from each governed NodePool.
+    /// Collects all series of this metric, for the pass or for each NodePool that a policy governs.
     fn family(&self, pass: &PassFacts, pools: &[&PoolOutcome]) -> MetricFamily {
         let mut family = MetricFamily::default();
         family.set_name(self.name.into());
@@ -124,7 +124,7 @@ pub fn reserved_labels() -> Vec<&'static str> {
     names
 }
 
-/// Renders the metrics of a pass in the Prometheus text format. NodePools that no policy governs have no series.
+/// Renders the metrics of a pass in Prometheus' text format. NodePools that no policy governs have no series.
 pub fn text(pass: &PassFacts, pools: &[&PoolOutcome]) -> String {
     let encoded = |metric: &Metric| {
         // The encoder refuses only a family without series. It has no untyped metrics.
@@ -159,7 +159,8 @@ fn counter(count: u64) -> Series {
     (MetricType::COUNTER, series)
 }
 
-/// Builds a histogram series from stored counts. The crate's own histogram can only observe single samples.
+/// Builds a histogram series from stored bucket counts. The `prometheus` crate's own histogram can only observe single
+/// samples.
 fn histogram(stored: &Histogram) -> Series {
     let mut cumulative = 0_u64;
     let buckets = BUCKETS.iter().zip(stored.buckets).map(|(bound, samples)| {
@@ -171,7 +172,7 @@ fn histogram(stored: &Histogram) -> Series {
     });
     let (mut series, mut histogram) = (proto::Metric::default(), proto::Histogram::default());
     histogram.set_bucket(buckets.collect());
-    // Manually edited totals must not produce an invalid histogram.
+    // Manually edited counters must not produce a histogram that servers reject.
     histogram.set_sample_count(stored.count.max(cumulative));
     histogram.set_sample_sum(stored.sum as f64);
     series.set_histogram(histogram);

@@ -43,8 +43,8 @@ pub enum Error {
 }
 
 impl Gateway {
-    /// Creates the push target for a grouping key on the Pushgateway at `address`, which may include a path and
-    /// credentials.
+    /// Creates the push target for the group with these labels on the Pushgateway at `address`, which may have a path
+    /// and credentials.
     pub fn new(address: &str, labels: &[Grouping]) -> Result<Self, String> {
         let path = format!("/metrics/job/{PROGRAM}{}", grouping::path(labels)?);
         let group = Address::new(address, &path, "a Pushgateway, such as http://pushgateway.monitoring:9091")?;
@@ -70,7 +70,7 @@ impl Gateway {
     }
 }
 
-/// Returns the beginning of a response body, for an error message.
+/// Returns the first [`QUOTED`] characters of a response body, for an error message.
 async fn body_excerpt(mut response: Response) -> String {
     let mut message = Vec::new();
     while message.len() < QUOTED
@@ -81,8 +81,8 @@ async fn body_excerpt(mut response: Response) -> String {
     String::from_utf8_lossy(&message).trim().chars().take(QUOTED).collect()
 }
 
-/// Returns a policy that follows only redirects that keep the method and body. Others would turn the push into a GET,
-/// perhaps of a proxy's login page, which would look like a success.
+/// Returns a policy that follows only redirects that keep the method and body. Others turn the push into a GET, perhaps
+/// of a proxy's login page, which would look like a success.
 fn redirects() -> Policy {
     Policy::custom(|attempt| {
         let keeps = matches!(attempt.status(), StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT);

@@ -34,12 +34,12 @@ pub enum Error {
 }
 
 impl Webhook {
-    /// Parses the webhook's URL. Whitespace is trimmed, because the value of a Secret often ends with a line break.
+    /// Parses the webhook's HTTP(S) URL. Trims whitespace, because the value of a Secret often ends with a line break.
     pub fn new(address: &str) -> Result<Self, Error> {
         Url::parse(address.trim()).ok().filter(|url| matches!(url.scheme(), "http" | "https")).map(Self).ok_or(Error::Address)
     }
 
-    /// Posts the messages in order, and returns the result of each. None is retried, because the first attempt may have
+    /// Posts the messages in order, and returns the result of each. A failed one is not retried, because it may have
     /// arrived.
     pub async fn post(&self, messages: &[Value]) -> Vec<Result<(), Error>> {
         // The libraries would log the host. The runtime has one thread, so this also silences their tasks.

@@ -1,5 +1,5 @@
-//! Handles the freezes stored on the Lease, which every pass reads and no GitOps tool owns: the freeze of all
-//! NodePools, and the record by which a pass notices that a freeze was removed early.
+//! Handles the freezes on the Lease, which every pass reads and no GitOps tool owns: the freeze of all NodePools, and
+//! the record by which a pass notices that a freeze was removed early.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +17,13 @@ use crate::{
     view::View,
 };
 
-/// How long `status` reports a removed freeze.
+/// How long `status` reports a freeze that was removed early.
 const REPORT_PERIOD: TimeDelta = TimeDelta::days(1);
-/// The maximum number of NodePools recorded, because an object's annotations are limited to 256 KiB.
+/// The maximum number of NodePools in the record, because an object's annotations are limited to 256 KiB.
 const POOLS: usize = 1000;
 
-/// Copies the cluster-wide freeze to each NodePool in the View whose own freeze is missing or ends earlier, so that
-/// rules see only one kind of freeze.
+/// Copies the cluster-wide freeze `value` to each NodePool in `view` that has no freeze or a shorter one, so that the
+/// rules only deal with one kind of freeze.
 pub fn freeze_all(view: &mut View, value: &str) {
     // A freeze that can't be parsed never ends.
     let end = |value: &str| parse_annotation(value).unwrap_or(Time::MAX_UTC);
@@ -42,12 +42,13 @@ pub struct Freeze {
     pub until: Time,
     /// Whether it is the freeze of all NodePools.
     pub all: bool,
-    /// When a pass first found it removed.
+    /// When a pass first noticed that the freeze had been removed.
     pub removed_at: Option<Time>,
 }
 
 impl Seen {
-    /// Returns the active freezes of the View, plus the recorded ones that were removed early, for up to a day.
+    /// Returns the NodePools' current freezes, plus the recorded ones that were removed before their end, marked as
+    /// removed.
     pub fn updated(&self, view: &View, now: Time) -> Self {
         let freezes = view.pools.iter().filter_map(|(name, pool)| {
             let all = pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some();
@@ -66,7 +67,7 @@ impl Seen {
         Self(freezes.take(POOLS).collect())
     }
 
-    /// Returns an Event for each freeze that was removed since `before`.
+    /// Returns an Event for each freeze that was removed early since the record `before`.
     pub fn removals(&self, before: &Self, view: &View) -> Vec<Notice> {
         let removed = self.0.iter().filter(|(pool, freeze)| freeze.removed_at.is_some() && before.0.get(*pool) != Some(freeze));
         let notice = |(pool, freeze): (&String, &Freeze)| {

@@ -13,12 +13,13 @@ use crate::api::{
     time::{Time, later, parse_annotation, to_annotation},
 };
 
-/// The longest Lease duration of a pass, in seconds. It is also assumed if another tool wrote a longer one, or none.
+/// The longest Lease duration of a pass, in seconds. It also applies if another tool wrote an invalid duration, or
+/// none.
 const LONGEST: i64 = 130;
 /// A Lease that expires further in the future than this was written with a wrong clock, and counts as free.
 pub const LONGEST_HOLD: Duration = Duration::from_secs(2 * LONGEST.unsigned_abs());
 
-/// The current holder of the Lease, and the time for which it holds it.
+/// The current holder of the Lease, and the period for which it holds it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Held {
     pub by: String,
@@ -33,17 +34,17 @@ impl fmt::Display for Held {
     }
 }
 
-/// The stored state of the Lease.
+/// The fields and annotations of the Lease that noderotation uses.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Record {
     pub version: String,
     /// Empty if the Lease is free.
     pub holder: String,
-    /// When it was last acquired or released.
+    /// When the Lease was acquired or released.
     pub since: Option<Time>,
-    /// When it expires.
+    /// When the Lease expires.
     pub until: Option<Time>,
-    /// How often it has changed hands.
+    /// How often the Lease has been acquired (`leaseTransitions`).
     pub transitions: i64,
     pub last: Option<LastPass>,
     /// The value of the freeze of all NodePools.
@@ -52,7 +53,7 @@ pub struct Record {
 }
 
 impl Record {
-    /// Parses a Lease object. An invalid field counts as missing.
+    /// Parses a Lease object. A malformed field counts as missing.
     pub fn read(lease: &Value) -> Self {
         let (metadata, spec) = (&lease["metadata"], &lease["spec"]);
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -71,24 +72,24 @@ impl Record {
         }
     }
 
-    /// Returns the flags of the last scheduled pass, if they are stored on the Lease.
+    /// Returns the flags of the last scheduled pass, if it recorded them on the Lease.
     pub fn setup(&self) -> Option<Setup> {
         self.last.as_ref()?.setup
     }
 
-    /// Returns the holder of the Lease at `now`; `None` if it is free or has expired.
+    /// Returns who holds the Lease at `now`, and until when. Returns `None` if it is released or expired.
     pub fn held(&self, now: Time) -> Option<Held> {
         let until = self.until.filter(|until| now < *until && (*until - now).to_std().is_ok_and(|left| left <= LONGEST_HOLD))?;
         (!self.holder.is_empty()).then(|| Held { by: self.holder.clone(), since: self.since, until })
     }
 }
 
-/// The maximum number of NodePools, and of queries, that are stored.
+/// The maximum number of NodePools, and of queries, that are recorded.
 const NAMED: usize = 20;
 /// The maximum number of characters of a stored reason.
 const MAX_MESSAGE_CHARS: usize = 300;
 
-/// The result of the last pass. It is stored on the Lease at its release, because the log is deleted with the Pod.
+/// The result of the last pass. It is written to the Lease on release, because the log is deleted with the Pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LastPass {
@@ -98,19 +99,19 @@ pub struct LastPass {
     /// When this pass, or an earlier one, last updated the histories of the NodePools.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub looked_at: Option<Time>,
-    /// The NodePools whose steps failed.
+    /// The NodePools that failed.
     #[serde(default)]
     pub failed: Vec<String>,
     /// The reason for an early end, or the stages with errors. Empty if nothing failed.
     #[serde(default)]
     pub why: String,
-    /// The API server's error, if it forbids creating Events.
+    /// The API server's error message, if it forbids creating Events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events_refused: Option<String>,
     /// A warning if the pass started much later than `--cadence` implies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late: Option<String>,
-    /// The results of its `pauseWhile` queries.
+    /// The results of the `pauseWhile` queries, by query.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pause_while: BTreeMap<String, QueryResult>,
     /// The flags of the last scheduled pass. A manual pass leaves them unchanged.
@@ -119,8 +120,8 @@ pub struct LastPass {
 }
 
 impl LastPass {
-    /// Creates the result of a pass that ends `now`. `failed` and `why` are truncated, because annotations are limited
-    /// in size.
+    /// Creates the record of a pass that ends `now`. Truncates `failed` (NodePool names) and `why`, because annotations
+    /// have a size limit.
     pub fn new(now: Time, exit_code: u8, failed: impl Iterator<Item = String>, why: &str) -> Self {
         Self {
             ended_at: to_annotation(now),
@@ -131,7 +132,7 @@ impl LastPass {
         }
     }
 
-    /// Adds the results of the `pauseWhile` queries. If there are too many, those that block rotations are kept first.
+    /// Adds the results of `pauseWhile` queries. If there are too many, keeps those that pause rotations first.
     pub fn with_queries(self, results: BTreeMap<String, QueryResult>) -> Self {
         let mut results = Vec::from_iter(results);
         results.sort_by_key(|(_, result)| *result == QueryResult::Empty);

@@ -18,8 +18,8 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// Extracts the flags to store from a pass's configuration; `None` if its cadence is below a second or out of
-    /// range.
+    /// Extracts the flags to record from a pass's configuration. Returns `None` if the cadence is under a second or too
+    /// large to store.
     pub fn of(config: &Config) -> Option<Self> {
         Some(Self {
             cadence_seconds: NonZeroU32::new(config.cadence.num_seconds().try_into().ok()?)?,
@@ -29,6 +29,7 @@ impl Setup {
         })
     }
 
+    /// Returns the interval between scheduled passes.
     pub fn cadence(self) -> TimeDelta {
         TimeDelta::seconds(self.cadence_seconds.get().into())
     }

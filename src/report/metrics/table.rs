@@ -203,27 +203,27 @@ pub const METRICS: &[Metric] = &[
     },
 ];
 
-/// Declares a gauge with one series per NodePool.
+/// Declares a gauge with one series per NodePool, whose value `read` computes.
 const fn gauge(name: &'static str, help: &'static str, read: fn(&Assessment) -> f64) -> Metric {
     Metric { name, labels: POOL, help, source: Source::PoolGauge(read) }
 }
 
-/// Returns the number of the NodePool's NodeClaims in a census bucket.
+/// Returns how many of the NodePool's NodeClaims are in the given state, such as eligible or held.
 fn bucket(pool: &Assessment, bucket: Bucket) -> f64 {
     count(pool.census.get(&bucket).copied().unwrap_or(0))
 }
 
-/// Returns the number of the NodePool's NodeClaims that are due for this reason.
+/// Returns how many of the NodePool's NodeClaims are due for rotation for this reason.
 fn due(pool: &Assessment, reason: Due) -> f64 {
     count(pool.due.get(&reason).copied().unwrap_or(0))
 }
 
-/// Converts a count into a sample value.
+/// Converts a count to a sample value.
 fn count(count: usize) -> f64 {
     count as f64
 }
 
-/// Returns 1 for true and 0 for false.
+/// Converts a condition to a sample value: 1 if it holds, otherwise 0.
 fn flag(holds: bool) -> f64 {
     f64::from(u8::from(holds))
 }
@@ -233,12 +233,13 @@ fn unix_seconds(time: Option<Time>) -> f64 {
     time.map_or(0, |time| time.timestamp()) as f64
 }
 
-/// Returns the schedule figures for the NodePool's template; `None` if its NodeClaims never become due.
+/// Returns the schedule figures (age threshold, capacity and so on) for the NodePool's template, or `None` if its
+/// NodeClaims never become due.
 fn derivation(pool: &Assessment) -> Option<&Derivation> {
     pool.derivation.as_ref().filter(|derived| derived.expire_after.is_some() || derived.age_threshold.is_some())
 }
 
-/// Returns one duration from the NodePool's schedule figures, in seconds; 0 if there is none.
+/// Returns the duration that `read` selects from the NodePool's schedule figures, in seconds, or 0 if there is none.
 fn derived_seconds(pool: &Assessment, read: impl Fn(&Derivation) -> Option<TimeDelta>) -> f64 {
     seconds(derivation(pool).and_then(read))
 }

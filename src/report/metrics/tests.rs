@@ -14,14 +14,14 @@ use crate::{
     },
 };
 
-/// The metrics of a pass over one pool.
+/// Renders the metrics of a pass over one NodePool.
 fn told(extent: Extent, assessment: Assessment, totals: Totals) -> String {
     let (finished, duration) = (at("2030-01-02T02:00:03Z"), TimeDelta::milliseconds(1250));
     let pass = PassFacts { finished, duration, errors: [(Stage::Execute, 2)].into(), extent, version: "0.0.0" };
     text(&pass, &[&PoolOutcome { assessment, totals, failed: false }])
 }
 
-/// The same for a pool that nothing has happened to.
+/// Renders the metrics of a pass over one idle NodePool.
 fn of_idle(derivation: Option<Derivation>) -> String {
     told(Extent::Complete, Assessment { pool: "web".into(), governed: true, derivation, ..Assessment::default() }, Totals::default())
 }

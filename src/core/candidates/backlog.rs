@@ -96,6 +96,6 @@ fn later_windows<'a>(rules: &Rules<'a>) -> impl Iterator<Item = Occurrence> + 'a
 }
 
 /// Returns how many rotations this method can start within `open` of window time, in the worst case.
-fn starts_in(rules: &Rules<'_>, derivation: &Derivation, way: ReplacementMethod, open: TimeDelta) -> usize {
-    usize::try_from(derivation.throughput(rules.settings, way).starts_in(open, Case::Worst)).unwrap_or_default()
+fn starts_in(rules: &Rules<'_>, derivation: &Derivation, method: ReplacementMethod, open: TimeDelta) -> usize {
+    usize::try_from(derivation.throughput(rules.settings, method).starts_in(open, Case::Worst)).unwrap_or_default()
 }

@@ -106,16 +106,16 @@ impl Rules<'_> {
         // further.
         let in_week = self.schedule.chances(later(gap.from, -WEEK), gap.from, self.cadence)?.max(1);
         let windows = (in_week * life.num_seconds() / WEEK.num_seconds()).max(1);
-        let share = claims.len().div_ceil(usize::try_from(windows).unwrap_or(usize::MAX));
+        let per_window = claims.len().div_ceil(usize::try_from(windows).unwrap_or(usize::MAX));
         let created = |claim: &&&NodeClaim| claim.metadata.creation_timestamp.is_some_and(|created| window.start <= created);
-        let mut left = share.saturating_sub(claims.iter().filter(created).count());
+        let mut left = per_window.saturating_sub(claims.iter().filter(created).count());
         let all = census.candidates.len();
         census.candidates.retain(|candidate| {
-            let goes = !matches!(candidate.due, Due::Age | Due::Blackout)
+            let is_kept = !matches!(candidate.due, Due::Age | Due::Blackout)
                 || left > 0
                 || self.avoids_an_expiration(candidate, longest.t_rot, gap.to);
-            left = left.saturating_sub(usize::from(goes));
-            goes
+            left = left.saturating_sub(usize::from(is_kept));
+            is_kept
         });
         let waiting = all - census.candidates.len();
         if waiting > 0 {

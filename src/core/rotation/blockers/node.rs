@@ -49,18 +49,21 @@ pub fn veto(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Op
 /// Picks the hold to report. Holds that are not overridden come first, then lasting ones, then those with the fewest
 /// possible overrides. If all are overridden, it picks the first.
 fn most_severe(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<EvaluatedHold>) -> Option<Blocker> {
-    let gravest = holds.into_iter().min_by_key(|EvaluatedHold { hold, yields }| match yields {
+    let most_severe_hold = holds.into_iter().min_by_key(|EvaluatedHold { hold, yields }| match yields {
         false => (false, is_brief(context, claim, hold), hold.code.overridden_by().len()),
         true => (true, false, 0),
     });
-    gravest.map(|evaluated| evaluated.hold)
+    most_severe_hold.map(|evaluated| evaluated.hold)
 }
 
 /// Returns the hold that requires unmarking this node before Karpenter replaces it, if any. Later checks take
 /// precedence, because Karpenter doesn't know about their holds.
 pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let gives_way = |EvaluatedHold { hold, yields }: &EvaluatedHold| *yields && hold.code.override_effect() == Some(Then::GoesLast);
-    Ok(evaluated_holds(context, claim, Act::KeepMark)?.into_iter().rfind(|evaluated| !gives_way(evaluated)).map(|evaluated| evaluated.hold))
+    let only_delays = |EvaluatedHold { hold, yields }: &EvaluatedHold| *yields && hold.code.override_effect() == Some(Then::GoesLast);
+    Ok(evaluated_holds(context, claim, Act::KeepMark)?
+        .into_iter()
+        .rfind(|evaluated| !only_delays(evaluated))
+        .map(|evaluated| evaluated.hold))
 }
 
 /// Returns the drifted nodes that Karpenter must not replace now, each with its hold.

@@ -43,8 +43,8 @@ fn could_start(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> bo
     if settings.drift_in_windows && gates.allow(Act::OpenDrift) {
         return true;
     }
-    let is_ours = |due: Due| due != Due::Drift || settings.replace_drifted;
-    let has_candidate = context.candidates().iter().any(|candidate| is_ours(candidate.due));
+    let starts_rotation = |due: Due| due != Due::Drift || settings.replace_drifted;
+    let has_candidate = context.candidates().iter().any(|candidate| starts_rotation(candidate.due));
     let next_act = |claim: &NodeClaim| match State::of(&claim.metadata) {
         State::None | State::Failed => Some(Act::Retry),
         State::Pending => Some(Act::Drain),

@@ -143,20 +143,20 @@ pub fn is_held_by_moved_pods(context: &PoolContext<'_>, claim: &NodeClaim, hold:
         return false;
     }
     let longest = pdbs_of(context, claim).filter_map(exhausted_at).min().map(|since| context.now - since);
-    let is_ours = || context.view.pools.values().any(|pool| has_moved_pods(context, pool));
+    let is_rotation_moving_pods = || context.view.pools.values().any(|pool| has_moved_pods(context, pool));
     longest.is_none_or(|longest| longest <= context.settings().ready_timeout)
-        && (longest.is_some_and(|longest| longest < STARTING) || is_ours())
+        && (longest.is_some_and(|longest| longest < STARTING) || is_rotation_moving_pods())
 }
 
 /// Whether a rotation is moving Pods in this NodePool, or has finished within the last five minutes.
 fn has_moved_pods(context: &PoolContext<'_>, pool: &NodePool) -> bool {
     let pool = &pool.metadata;
     let just_now = later(context.now, -STARTING)..=context.horizon();
-    let is_going = |name: &String| context.view.has_drain_begun(name);
+    let has_drain_begun = |name: &String| context.view.has_drain_begun(name);
     let stored = &context.records.pools[pool.name.as_str()];
     stored.anchors.iter().any(|anchor| anchor.state.is_some())
         || pool.stamp(keys::LAST_ROTATION_AT).time().is_some_and(|at| just_now.contains(&at))
-        || stored.marks.claims.keys().any(is_going)
+        || stored.marks.claims.keys().any(has_drain_begun)
 }
 
 /// Returns the PDBs that select the node's Pods. The Pods and PDBs must have been read already.

@@ -69,8 +69,8 @@ pub fn first_blocking<'a>(
 
 /// Whether drifted nodes are waiting for Karpenter under `driftInWindows`, so that a placeholder could take over.
 fn waits_for_drift(context: &PoolContext<'_>) -> bool {
-    let is_ours = context.pool.spec.replicas.is_none() && budget::has_ours(context.pool);
-    context.settings().drift_in_windows && is_ours && context.drifted().any(|claim| !claim.is_leaving())
+    let has_own_budget = context.pool.spec.replicas.is_none() && budget::has_ours(context.pool);
+    context.settings().drift_in_windows && has_own_budget && context.drifted().any(|claim| !claim.is_leaving())
 }
 
 /// Returns a blocker against marking nodes, unless the policy has `surge.by: Karpenter`.

@@ -100,12 +100,12 @@ pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Mi
 
 /// Returns a blocker if moving this node's Pods to `host` would co-locate all Ready Pods of a workload there.
 pub fn colocation_blocker(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
-    let is_gathered = |(workload, status): &(&Workload, WorkloadStatus<'_>)| {
+    let is_colocated = |(workload, status): &(&Workload, WorkloadStatus<'_>)| {
         let on_host = status.serving.iter().find(|(node, _)| *node == host);
         on_host.is_some_and(|(_, ready)| ready.pods == drain_impact(context, claim, workload, status).left)
     };
-    let gathered = context.view.or_default(statuses_on_node(context, claim))?.into_iter().find(is_gathered);
-    Ok(gathered.map(|(workload, _)| Blocker::new(BlockerCode::Gathering, format!("Node {host} would have all Ready Pods of {workload}"))))
+    let colocated = context.view.or_default(statuses_on_node(context, claim))?.into_iter().find(is_colocated);
+    Ok(colocated.map(|(workload, _)| Blocker::new(BlockerCode::Gathering, format!("Node {host} would have all Ready Pods of {workload}"))))
 }
 
 /// Returns the workloads with a Ready Pod on the node. There are none with `settleTimeout: 0s`, which disables this
@@ -131,19 +131,19 @@ fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &W
     if here == 0 || !is_too_few(left) {
         return Vec::new();
     }
-    let first = |cause: MissingCause| gaps.iter().find(|gap| gap.cause == cause);
-    let coming: usize = gaps.iter().filter(|gap| gap.cause != MissingCause::Lasting).map(|gap| gap.pods).sum();
+    let first = |cause: MissingCause| gaps.iter().find(|missing| missing.cause == cause);
+    let coming: usize = gaps.iter().filter(|missing| missing.cause != MissingCause::Lasting).map(|missing| missing.pods).sum();
     let has_last_pods = left == 0 && (status.is_fully_ready() || context.records.in_doubt.contains(workload));
     let lasting = first(MissingCause::Lasting).filter(|_| is_too_few(left + coming));
-    let lasting = lasting.map(|gap| (if has_last_pods { BlockerCode::LastPods } else { BlockerCode::WorkloadDown }, gap));
+    let lasting = lasting.map(|missing| (if has_last_pods { BlockerCode::LastPods } else { BlockerCode::WorkloadDown }, missing));
     let brief = match (first(MissingCause::OwnDrain), first(MissingCause::Temporary)) {
-        (Some(gap), _) => Some((BlockerCode::WorkloadMoving, gap)),
-        (None, Some(gap)) if has_last_pods => Some((BlockerCode::WorkloadMoving, gap)),
-        (None, Some(gap)) => Some((BlockerCode::WorkloadStarting, gap)),
+        (Some(missing), _) => Some((BlockerCode::WorkloadMoving, missing)),
+        (None, Some(missing)) if has_last_pods => Some((BlockerCode::WorkloadMoving, missing)),
+        (None, Some(missing)) => Some((BlockerCode::WorkloadStarting, missing)),
         (None, None) => None,
     };
-    let blocker = |(code, gap): (BlockerCode, &MissingPods<'_>)| {
-        Blocker::new(code, format!("{workload} would be left with {left} of {} Pods Ready. {}", status.wanted, gap.example.describe()))
+    let blocker = |(code, missing): (BlockerCode, &MissingPods<'_>)| {
+        Blocker::new(code, format!("{workload} would be left with {left} of {} Pods Ready. {}", status.wanted, missing.example.describe()))
     };
     lasting.into_iter().chain(brief).map(blocker).collect()
 }
@@ -151,18 +151,20 @@ fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &W
 /// Counts a workload's Ready Pods on this node and on others, and classifies its missing Pods by cause.
 fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, status: &WorkloadStatus<'a>) -> DrainImpact<'a> {
     let own = claim.node().unwrap_or_default();
-    let mut sight = DrainImpact { here: 0, left: 0, gaps: Vec::new() };
+    let mut impact = DrainImpact { here: 0, left: 0, gaps: Vec::new() };
     for &(node, ready) in &status.serving {
         match departure_cause(context, node, own) {
-            _ if node == own => sight.here += ready.pods,
-            None => sight.left += ready.pods,
-            Some(cause) => sight.gaps.push(MissingPods { cause, pods: ready.pods, example: ExamplePod::OnDepartingNode(&ready.pod, node) }),
+            _ if node == own => impact.here += ready.pods,
+            None => impact.left += ready.pods,
+            Some(cause) => {
+                impact.gaps.push(MissingPods { cause, pods: ready.pods, example: ExamplePod::OnDepartingNode(&ready.pod, node) })
+            }
         }
     }
     let drains = || context.baselines_of(workload).filter(|baseline| !baseline.is_overdue);
     let is_young = |pod: &Unready| context.now - pod.created < context.settings().settle_timeout;
     let unready = status.replicas.unready.iter().filter(|pod| pod.node.as_deref() != Some(own));
-    sight.gaps.extend(unready.map(|pod| {
+    impact.gaps.extend(unready.map(|pod| {
         let cause = match drains().any(|drain| drain.since <= pod.created) {
             _ if !is_young(pod) => MissingCause::Lasting,
             true => MissingCause::OwnDrain,
@@ -173,16 +175,16 @@ fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Wor
     let or_own = |cause: MissingCause| if drains().next().is_some() { MissingCause::OwnDrain } else { cause };
     let terminating = status.replicas.terminating.iter().take(status.missing_or_terminating());
     let cause_of = |pod: &Unready| if is_young(pod) { or_own(MissingCause::Temporary) } else { MissingCause::Lasting };
-    sight.gaps.extend(terminating.map(|pod| MissingPods { cause: cause_of(pod), pods: 1, example: ExamplePod::Unready(pod) }));
+    impact.gaps.extend(terminating.map(|pod| MissingPods { cause: cause_of(pod), pods: 1, example: ExamplePod::Unready(pod) }));
     let orphans = status.orphans.iter();
-    sight.gaps.extend(orphans.map(|(node, ready)| MissingPods {
+    impact.gaps.extend(orphans.map(|(node, ready)| MissingPods {
         cause: or_own(MissingCause::Temporary),
         pods: ready.pods,
         example: ExamplePod::Orphan(&ready.pod, node),
     }));
     let pods = status.uncreated();
-    sight.gaps.extend((pods > 0).then(|| MissingPods { cause: or_own(MissingCause::Lasting), pods, example: ExamplePod::Uncreated }));
-    sight
+    impact.gaps.extend((pods > 0).then(|| MissingPods { cause: or_own(MissingCause::Lasting), pods, example: ExamplePod::Uncreated }));
+    impact
 }
 
 /// Whether a rotation moves the Pods of `node` before those of `own`, the Node that is being checked.
@@ -196,7 +198,7 @@ fn departure_cause(context: &PoolContext<'_>, node: &str, own: &str) -> Option<M
     let flight = |node: &str| context.records.nodes.get(node).copied().flatten();
     let Flight { stage, by } = flight(node)?;
     match (stage, flight(own).map(|own| own.stage), by) {
-        (Stage::Planned(theirs), Some(Stage::Planned(ours)), _) if (ours, own) < (theirs, node) => None,
+        (Stage::Planned(other_start), Some(Stage::Planned(own_start)), _) if (own_start, own) < (other_start, node) => None,
         (Stage::Deleted(at), ..) if drain::is_hanging(context, Some(at)) => Some(MissingCause::Lasting),
         (.., By::Rotation) => Some(MissingCause::OwnDrain),
         (.., By::Others) => Some(MissingCause::Temporary),

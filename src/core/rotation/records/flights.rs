@@ -101,6 +101,6 @@ fn flight(view: &View, claim: &NodeClaim, records: Option<(&[Anchor], &Marks)>) 
     };
     let has_placeholder = || view.placeholders.values().any(|pod| pod.metadata.annotation(keys::SURGE_FOR) == Some(&meta.name));
     let has_replacement = || meta.is_deleting() || has_placeholder() || meta.annotation(keys::ROLLOUTS).is_some();
-    let is_ours = claim.is_marked() || mark.is_some() || (is_anchored && has_replacement());
-    Some(Flight { stage, by: if is_ours { By::Rotation } else { By::Others } })
+    let is_rotation = claim.is_marked() || mark.is_some() || (is_anchored && has_replacement());
+    Some(Flight { stage, by: if is_rotation { By::Rotation } else { By::Others } })
 }

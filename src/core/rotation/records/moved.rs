@@ -135,9 +135,9 @@ impl Moved {
         let mut excess = self.earlier.iter().map(bytes).sum::<usize>().saturating_sub(self.room().min(BYTES_OF_EARLIER));
         for in_doubt in [false, true] {
             self.earlier.retain(|earlier| {
-                let goes = excess > 0 && earlier.in_doubt == in_doubt;
-                excess = excess.saturating_sub(if goes { bytes(earlier) } else { 0 });
-                !goes
+                let is_removed = excess > 0 && earlier.in_doubt == in_doubt;
+                excess = excess.saturating_sub(if is_removed { bytes(earlier) } else { 0 });
+                !is_removed
             });
         }
     }
@@ -158,8 +158,8 @@ impl Overdue {
 
 impl Drained {
     /// Keeps only the workloads for which the predicate returns true.
-    pub fn retain(&mut self, mut stays: impl FnMut(&Workload) -> bool) {
-        self.workloads = Vec::from_iter(self.workloads.iter().filter(|(workload, _)| stays(workload)).cloned()).into();
+    pub fn retain(&mut self, mut keep: impl FnMut(&Workload) -> bool) {
+        self.workloads = Vec::from_iter(self.workloads.iter().filter(|(workload, _)| keep(workload)).cloned()).into();
         self.ill.retain(|ill| self.workloads.iter().any(|(workload, _)| workload == ill));
     }
 

@@ -65,13 +65,13 @@ pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, nam
     let new_nodes = new.into_iter().filter_map(NodeClaim::node).take(NEW_NODES);
     let pods_on = |node| context.view.or_default(context.view.pods_on(node));
     let old_node = context.claim(name).and_then(NodeClaim::node);
-    let (left, came) = Missing::both(Missing::all(old_node.map(pods_on)), Missing::all(new_nodes.chain([NO_NODE]).map(pods_on)))?;
-    let came = came.into_iter().flatten().filter(|pod| pod.metadata.creation_timestamp >= Some(since));
-    let came = came.filter(|pod| template::refusal(pod, context.pool, None).is_none());
-    let left = left.into_iter().flatten();
-    let mut counts = count_ready_pods(context, &left.clone().chain(came).filter_map(Workload::of).collect(), since)?;
+    let (old_pods, new_pods) = Missing::both(Missing::all(old_node.map(pods_on)), Missing::all(new_nodes.chain([NO_NODE]).map(pods_on)))?;
+    let new_pods = new_pods.into_iter().flatten().filter(|pod| pod.metadata.creation_timestamp >= Some(since));
+    let new_pods = new_pods.filter(|pod| template::refusal(pod, context.pool, None).is_none());
+    let old_pods = old_pods.into_iter().flatten();
+    let mut counts = count_ready_pods(context, &old_pods.clone().chain(new_pods).filter_map(Workload::of).collect(), since)?;
     // A StatefulSet creates the next Pod only when the old one is gone.
-    let ending = left.filter(|pod| pod.metadata.is_deleting()).filter_map(Workload::of);
+    let ending = old_pods.filter(|pod| pod.metadata.is_deleting()).filter_map(Workload::of);
     for ending in ending.filter(|workload| workload.kind() == "StatefulSet") {
         counts.iter_mut().filter(|(workload, _)| *workload == ending).flat_map(|(_, count)| count).for_each(|count| count.ready += 1);
     }
@@ -87,9 +87,9 @@ fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, s
     Missing::all(workloads.iter().map(|workload| {
         let Some(status) = WorkloadStatus::read(context, workload)? else { return Ok((workload.clone(), None)) };
         let ready = status.ready() + status.replicas.unready_since(since).count();
-        let is_ill = ready < status.wanted && !context.records.in_doubt.contains(workload);
+        let is_degraded = ready < status.wanted && !context.records.in_doubt.contains(workload);
         let earlier = context.baselines_of(workload).filter(|earlier| !earlier.is_overdue);
-        Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded: is_ill })))
+        Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded })))
     }))
 }
 
@@ -107,9 +107,9 @@ fn store_counts(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is
         for (workload, count) in counts {
             let with_it = used + workload.bytes() * (1 + usize::from(count.is_some_and(|count| count.is_degraded)));
             match count.filter(|_| with_it <= BYTES) {
-                Some(Count { ready, is_degraded: is_ill }) => {
+                Some(Count { ready, is_degraded }) => {
                     used = with_it;
-                    ill.extend(is_ill.then(|| workload.clone()));
+                    ill.extend(is_degraded.then(|| workload.clone()));
                     workloads.push((workload, ready));
                 }
                 None => unwatched.push(workload),

@@ -153,8 +153,8 @@ enum CanaryProgress {
 
 /// Returns the event that ends the running canary (passed, failed, inconclusive or abandoned), or `None` if it
 /// continues.
-fn run_ended(seen: &Observation<'_>) -> Found {
-    let Observation { context, marks, recovery, .. } = seen;
+fn run_ended(observation: &Observation<'_>) -> Found {
+    let Observation { context, marks, recovery, .. } = observation;
     let Some(run) = &recovery.canary.run else { return Ok(None) };
     let at = context.now.trunc_subsecs(0);
     let health = new_nodes::health(context, &run.nodes, run.scope)?;
@@ -165,7 +165,7 @@ fn run_ended(seen: &Observation<'_>) -> Found {
         let is_in_flight = context.is_anchored(&run.claim) || marks.has_in_flight(&run.claim);
         return Ok((!is_in_flight).then_some(Event::Abandoned));
     }
-    Ok(match (progress(seen, &run.claim)?, health) {
+    Ok(match (progress(observation, &run.claim)?, health) {
         (CanaryProgress::Recovering, _) | (_, DaemonSetHealth::Starting) => None,
         (CanaryProgress::Recovered, DaemonSetHealth::Healthy(scope)) => Some(Event::Passed { at, scope }),
         (CanaryProgress::Recovered | CanaryProgress::Unknown, _) => Some(Event::Inconclusive { at }),
@@ -236,11 +236,11 @@ fn later_node_failed(&Observation { context, recovery, .. }: &Observation<'_>) -
 /// Returns `Failed` if enough consecutive drains have left workloads unrecovered. One drain is enough after a halt, or
 /// if nodes are about to run out of window time.
 fn workloads_lost(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
-    let row = || losses::consecutive_failures(&recovery.moved);
-    let Some(at) = row().map(|(_, overdue)| overdue.at).max() else { return Ok(None) };
+    let failed_drains = || losses::consecutive_failures(&recovery.moved);
+    let Some(at) = failed_drains().map(|(_, overdue)| overdue.at).max() else { return Ok(None) };
     let why = losses::reason_to_halt(recovery);
     let halts = match recovery.canary.verdict.halt() {
-        Some(halt) => row().any(|(drained, overdue)| halt.at <= drained.since && halt.at < overdue.at),
+        Some(halt) => failed_drains().any(|(drained, overdue)| halt.at <= drained.since && halt.at < overdue.at),
         // A second canary would cost the nodes that are out of time their last window.
         None => why.is_some() || (at >= valid_since(context) && overrides::is_any_out_of_time(context)?),
     };

@@ -28,7 +28,7 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
         );
         context.notice(Reason::PodNotRecreated, message).on(name)
     });
-    let hurried = claim.spec.grace().and_then(|grace| {
+    let grace_too_long = claim.spec.grace().and_then(|grace| {
         let slow = |pod: &Pod| {
             let own = TimeDelta::try_seconds(pod.spec.as_ref()?.termination_grace_period_seconds?)?;
             (own >= grace).then(|| format!("{} ({})", pod_name(pod), format_duration(own)))
@@ -41,7 +41,7 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
         );
         Some(context.notice(Reason::PodGraceTooLong, message).on(name))
     });
-    lost.into_iter().chain(hurried).chain(force::expected(context, claim)).chain(rollouts::notices(context, claim)).collect()
+    lost.into_iter().chain(grace_too_long).chain(force::expected(context, claim)).chain(rollouts::notices(context, claim)).collect()
 }
 
 /// Joins the first few Pod names in sorted order, or returns `None` if there are none.

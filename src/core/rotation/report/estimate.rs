@@ -176,8 +176,8 @@ impl Basis<'_> {
     }
 
     /// Estimates when and how each node of the assessed NodePool will be replaced.
-    pub fn forecast(self, seen: &Assessment, holds: &Holds) -> Forecast {
-        self.in_pool(&seen.pool, |context| forecast(context, seen, holds)).unwrap_or_default()
+    pub fn forecast(self, assessment: &Assessment, holds: &Holds) -> Forecast {
+        self.in_pool(&assessment.pool, |context| forecast(context, assessment, holds)).unwrap_or_default()
     }
 
     /// Calls `answer` with the context of this NodePool. Returns `None` if the NodePool doesn't exist.
@@ -231,9 +231,9 @@ struct Queued {
 
 /// Estimates what happens to each node: first without any rotation, and then with starts assigned to the coming
 /// windows.
-fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Forecast {
+fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -> Forecast {
     let mut settings = context.settings().clone();
-    if !matches!(seen.drift, Drift::Open | Drift::Closed | Drift::ByPlaceholder) {
+    if !matches!(assessment.drift, Drift::Open | Drift::Closed | Drift::ByPlaceholder) {
         settings.drift_in_windows = false;
         settings.replace_drifted = false;
     }
@@ -241,8 +241,8 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
     let upcoming = if context.policy.is_some() { rules.upcoming(context.claims) } else { Vec::new() };
     let mut upcoming: BTreeMap<String, Candidate> = upcoming.into_iter().map(|candidate| (candidate.claim.clone(), candidate)).collect();
     let has_drift = upcoming.values().any(|candidate| candidate.due == Due::Drift);
-    let gate = open_ended_gate(context, seen);
-    let is_stuck = seen.gates.iter().any(|gate| gate.code == BlockerCode::StuckDrains);
+    let gate = open_ended_gate(context, assessment);
+    let is_stuck = assessment.gates.iter().any(|gate| gate.code == BlockerCode::StuckDrains);
     let slot_is_free = if is_stuck { hanging::first_release(context) } else { Some(context.now) };
 
     let mut queue = Vec::new();
@@ -252,7 +252,7 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
         let is_left_to_karpenter = settings.drift_in_windows && claim.drifted_at().is_some();
         let stops_only_placeholders = |gate: &Blocker| matches!(gate.code, BlockerCode::StaticPool | BlockerCode::StuckDrains);
         let gate = gate.as_ref().filter(|gate| !(is_left_to_karpenter && stops_only_placeholders(gate)));
-        let node = estimate_without_rotation(context, seen, claim, candidate.as_ref(), holds, gate);
+        let node = estimate_without_rotation(context, assessment, claim, candidate.as_ref(), holds, gate);
         queue.extend(candidate.filter(|_| gate.is_none_or(is_overridden_before_expiration)).and_then(|candidate| {
             let slot_is_free = if is_left_to_karpenter { context.now } else { slot_is_free? };
             let from = earliest_start(context, claim, &node)?.max(slot_is_free);
@@ -262,9 +262,9 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
     }
     let settings = if has_drift { settings.for_drift(context.size) } else { settings };
     let derivation = Derivation::of_pool(&settings, context.schedule, context.pool, context.size, context.config.cadence);
-    let limit = seen.derivation.filter(|seen| seen.is_pace_limited).and_then(|seen| usize::try_from(seen.at_once).ok());
+    let limit = assessment.derivation.filter(|current| current.is_pace_limited).and_then(|current| usize::try_from(current.at_once).ok());
     let derivation = limit.map_or(derivation, |nodes| derivation.limited_to(nodes, &settings, context.schedule));
-    let from = first_start(context, seen, derivation.t_rot_est + settings.cooldown_after);
+    let from = first_start(context, assessment, derivation.t_rot_est + settings.cooldown_after);
     let starts = assign_starts(context, &settings, &derivation, from, &queue);
     for queued in &queue {
         let node = &mut nodes[queued.index];
@@ -272,7 +272,7 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
             Some(at) if queued.is_held => node.fate = Fate::LastChance(*at),
             Some(at) => node.fate = Fate::Replaced(*at),
             None if queued.is_held => {}
-            None => node.obstacle = Some(why_too_late(context, seen, queued, from)),
+            None => node.obstacle = Some(why_too_late(context, assessment, queued, from)),
         }
     }
     nodes.sort_by_key(Node::order);
@@ -280,8 +280,8 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
 }
 
 /// Returns the gate that blocks the NodePool for an unknown time, preferring one that needs a user's action.
-fn open_ended_gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Blocker> {
-    let closed = seen
+fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment) -> Option<Blocker> {
+    let closed = assessment
         .gates
         .iter()
         .filter(|gate| gate.is_open_ended())
@@ -291,7 +291,7 @@ fn open_ended_gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Block
         return closed;
     }
     // Passes find this gate only while a window is open.
-    let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| seen.in_flight.is_empty());
+    let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| assessment.in_flight.is_empty());
     closed.or_else(|| {
         Some(Blocker::new(BlockerCode::Headroom, format!("spec.limits has no headroom for a replacement node ({})", is_full()?)))
     })
@@ -305,7 +305,7 @@ fn is_overridden_before_expiration(gate: &Blocker) -> bool {
 /// Estimates what happens to a node if no new rotation replaces it, and finds any obstacle to a rotation.
 fn estimate_without_rotation(
     context: &PoolContext<'_>,
-    seen: &Assessment,
+    assessment: &Assessment,
     claim: &NodeClaim,
     candidate: Option<&Candidate>,
     holds: &Holds,
@@ -315,10 +315,10 @@ fn estimate_without_rotation(
     let of_pool = context.view.nodes_of_pool(context.name()).ok();
     let is_protected = claim.node().and_then(|node| of_pool?.get(node)).is_some_and(|node| is_opted_out(node));
     let held = holds.get(name).cloned().flatten();
-    let flight = seen.flights().find(|flight| flight.claim == *name);
+    let flight = assessment.flights().find(|flight| flight.claim == *name);
     let repair = repairs::from_stored_state(context, claim);
     let is_leaving = (flight.is_some() && repair.is_none()) || claim.is_leaving();
-    let is_drift_free = !context.settings().drift_in_windows || seen.drift == Drift::NotHeld;
+    let is_drift_free = !context.settings().drift_in_windows || assessment.drift == Drift::NotHeld;
     let drifts = claim.drifted_at().is_some() && is_drift_free && !is_forbidden(context.pool) && !is_protected && held.is_none();
     let obstacle = match held {
         _ if is_leaving || drifts => None,
@@ -375,10 +375,10 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
 
 /// Returns the earliest time at which the NodePool can start a rotation: its timed gates have ended, and a slot is
 /// free. `slot_time` is how long a rotation occupies its slot.
-fn first_start(context: &PoolContext<'_>, seen: &Assessment, slot_time: TimeDelta) -> Time {
-    let oldest = seen.in_flight.first().filter(|_| seen.in_flight.len() >= context.max_surge());
+fn first_start(context: &PoolContext<'_>, assessment: &Assessment, slot_time: TimeDelta) -> Time {
+    let oldest = assessment.in_flight.first().filter(|_| assessment.in_flight.len() >= context.max_surge());
     let after_flight = oldest.map(|flight| later(flight.begun.unwrap_or(context.now), slot_time));
-    seen.gates.iter().filter_map(|gate| gate.until).chain(after_flight).fold(context.now, Time::max)
+    assessment.gates.iter().filter_map(|gate| gate.until).chain(after_flight).fold(context.now, Time::max)
 }
 
 /// Assigns start times in the coming windows to the queued nodes, and returns them by node index. Each start goes to
@@ -417,11 +417,11 @@ fn assign_starts(
 
 /// Returns why a queued node got no start before its deadline: no window opens in time, a gate lasts too long, or the
 /// windows are full.
-fn why_too_late(context: &PoolContext<'_>, seen: &Assessment, queued: &Queued, from: Time) -> Obstacle {
+fn why_too_late(context: &PoolContext<'_>, assessment: &Assessment, queued: &Queued, from: Time) -> Obstacle {
     let deadline = queued.candidate.deadline.unwrap_or(Time::MAX_UTC);
     let opens_in_time = |from: Time| context.open_from(from.max(queued.from)).next().is_some_and(|open| open.start < deadline);
     let last_gate =
-        seen.gates.iter().filter(|gate| gate.until.is_some() && gate.code != BlockerCode::WindowClosed).max_by_key(|gate| gate.until);
+        assessment.gates.iter().filter(|gate| gate.until.is_some() && gate.code != BlockerCode::WindowClosed).max_by_key(|gate| gate.until);
     match last_gate {
         _ if !opens_in_time(context.now) => Obstacle::NoWindow,
         Some(gate) if gate.code == BlockerCode::Frozen || !opens_in_time(from) => Obstacle::Gate(gate.clone()),

@@ -65,12 +65,12 @@ pub fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
     }
     preview.events.extend(repairs::events(context)?);
     if context.config.look_ahead != LookAhead::Everywhere {
-        let gaps = Missing::all(
+        let outages = Missing::all(
             next_candidates_with_holds(context)?
                 .into_iter()
                 .map(|(claim, _)| context.view.or_default(rollouts::expected_outages(context, claim))),
         )?;
-        preview.events.extend(gaps.into_iter().flatten());
+        preview.events.extend(outages.into_iter().flatten());
     }
     Ok(preview)
 }

@@ -118,7 +118,7 @@ fn start_of_last(context: &PoolContext<'_>, windows: u8) -> Time {
     let start = match (closed.iter().nth_back(usize::from(windows) - 1), closed.last()) {
         (Some(window), _) => window.start,
         // The schedule reaches back eight days, and repeats each week.
-        (None, Some(only)) => later(only.start, -TimeDelta::weeks(1)),
+        (None, Some(last)) => later(last.start, -TimeDelta::weeks(1)),
         (None, None) => days_ago,
     };
     // Nothing records the progress of drift that Karpenter handles alone, and it can take longer than a short window.
@@ -170,19 +170,19 @@ fn cause_in_pool(context: &PoolContext<'_>, state: &PoolState) -> Option<String>
         let remedy = remedy(context.pool, settings).filter(|_| is_forbidden(context.pool)).unwrap_or("change it".into());
         return Some(format!("the NodePool disruption budget {} blocks drift; {remedy}", one_line(&forbids.entry.to_string())));
     }
-    let has_ours = budget::has_ours(context.pool);
-    if let Some(obstacle) = budget::obstacle(context.pool).filter(|_| has_ours) {
+    let has_own_budget = budget::has_ours(context.pool);
+    if let Some(obstacle) = budget::obstacle(context.pool).filter(|_| has_own_budget) {
         return Some(obstacle.to_string());
     }
-    unclear_policy_blocker(context).filter(|_| has_ours).map(|doubt| doubt.detail)
+    unclear_policy_blocker(context).filter(|_| has_own_budget).map(|blocker| blocker.detail)
 }
 
 /// Returns the first gate that keeps drifted nodes from being replaced, other than routine ones like a closed window.
 fn gate_against_drift<'a>(context: &PoolContext<'_>, state: &'a PoolState) -> Option<&'a Blocker> {
-    let has_ours = budget::has_ours(context.pool);
+    let has_own_budget = budget::has_ours(context.pool);
     let stops = |gate: &&Blocker| {
-        let stops_ours = context.settings().replace_drifted || (has_ours && gate.stops(Act::OpenDrift));
-        gate.stops(Act::Launch) || (stops_ours && gate.code.row().ends != Ends::Routinely)
+        let stops_replacement = context.settings().replace_drifted || (has_own_budget && gate.stops(Act::OpenDrift));
+        gate.stops(Act::Launch) || (stops_replacement && gate.code.row().ends != Ends::Routinely)
     };
     state.blockers.gates().find(stops)
 }
@@ -191,8 +191,8 @@ fn gate_against_drift<'a>(context: &PoolContext<'_>, state: &'a PoolState) -> Op
 fn node_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
     let object = context.view.node(claim.node().unwrap_or_default());
     let Some(object) = object?.filter(|node| node.is_ready()) else { return Ok(Some("its Node is missing or not Ready".into())) };
-    let notes = &object.metadata;
-    if notes.annotation(keys::DO_NOT_DISRUPT) == Some("true") && notes.annotation(keys::DO_NOT_DISRUPT_OWNED).is_none() {
+    let metadata = &object.metadata;
+    if metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true") && metadata.annotation(keys::DO_NOT_DISRUPT_OWNED).is_none() {
         return Ok(Some(format!("its Node has the annotation {}", keys::DO_NOT_DISRUPT)));
     }
     if let Some(hold) = node::hold(context, claim)? {

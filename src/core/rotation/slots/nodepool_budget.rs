@@ -14,12 +14,12 @@ pub fn allowed_by_user_entries(context: &PoolContext<'_>) -> usize {
 /// Returns how many nodes can be disrupted at a time when the first mark is set. This includes noderotation's own entry
 /// for `driftInWindows`, which also limits marks.
 pub fn allowed_for_first_mark(context: &PoolContext<'_>) -> usize {
-    let ours = match context.config.max_in_flight {
+    let own_entry = match context.config.max_in_flight {
         _ if !context.settings().drift_in_windows => usize::MAX,
         Some(_) => 1,
         None => context.at_once(),
     };
-    allowed_by_user_entries(context).min(ours)
+    allowed_by_user_entries(context).min(own_entry)
 }
 
 /// Returns the NodeClaims that are being disrupted or deleted, except those that Karpenter replaces because a pass

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_of_a_panic_are_told() {
+    fn the_message_of_a_panic_is_reported() {
         let text = |panics: fn()| panic_message(std::panic::catch_unwind(panics).unwrap_err().as_ref()).to_owned();
         assert_eq!(text(|| panic!("it is broken")), "it is broken");
         assert_eq!(text(|| panic!("it is broken {} times", 7)), "it is broken 7 times");

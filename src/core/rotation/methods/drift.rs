@@ -84,7 +84,7 @@ pub fn plan_budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftB
 fn wanted_entries(context: &PoolContext<'_>, state: &PoolState) -> WantedBudget {
     let settings = context.settings();
     let has_ours = || budget::has_ours(context.pool);
-    if unclear_policy_blocker(context).is_some_and(|doubt| doubt.stops(Act::OpenDrift)) {
+    if unclear_policy_blocker(context).is_some_and(|blocker| blocker.stops(Act::OpenDrift)) {
         let is_asked = settings.drift_in_windows || context.tied.iter().any(|policy| policy.settings.drift_in_windows);
         return if has_ours() || is_asked { WantedBudget::Closed } else { WantedBudget::NoEntries };
     }
@@ -200,6 +200,6 @@ fn kept_entries_event(context: &PoolContext<'_>) -> Option<Notice> {
 
 /// Returns an Event if an unreadable policy blocks drift. Other problems with policies have Events of their own.
 fn unreadable_policy_event(context: &PoolContext<'_>) -> Option<Notice> {
-    let doubt = unclear_policy_blocker(context).filter(|doubt| doubt.code == BlockerCode::PolicyUnreadable)?;
-    Some(context.notice(Reason::PolicyInvalid, format!("Drifted nodes are not replaced, because {}", doubt.detail)).on("drift"))
+    let blocker = unclear_policy_blocker(context).filter(|blocker| blocker.code == BlockerCode::PolicyUnreadable)?;
+    Some(context.notice(Reason::PolicyInvalid, format!("Drifted nodes are not replaced, because {}", blocker.detail)).on("drift"))
 }

@@ -101,7 +101,7 @@ fn asks_for_a_node(step: &Step) -> bool {
 
 /// Removes the start from a step, and reports `gate` as the reason. Rotations in flight keep their writes and actions.
 fn drop_start(step: &mut Step, gate: Blocker) {
-    let has_spoken = step.start.take().is_some_and(|start| start.command.detail == step.detail);
+    let shows_start = step.start.take().is_some_and(|start| start.command.detail == step.detail);
     match step.assessment.in_flight.first() {
         None => {
             let Command { action, detail, .. } = Command::gated(&gate);
@@ -109,7 +109,7 @@ fn drop_start(step: &mut Step, gate: Blocker) {
             step.detail = detail;
             step.wait = Wait::default();
         }
-        Some(oldest) if has_spoken => {
+        Some(oldest) if shows_start => {
             step.action = oldest.next;
             step.detail = oldest.waiting_for.clone();
         }

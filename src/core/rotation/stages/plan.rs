@@ -181,11 +181,11 @@ fn merge_commands(context: &PoolContext<'_>, running: &[Command], planning: &mut
     let Some(first) = running.first() else { return std::mem::take(&mut planning.command) };
     let start = planning.start.iter().map(|start| &start.command).filter(|_| context.has_several());
     let acts = |command: &&Command| !matches!(command.action, Action::AwaitSurge | Action::AwaitDrain);
-    let speaker = running.iter().chain(start).find(acts).unwrap_or(first);
+    let shown = running.iter().chain(start).find(acts).unwrap_or(first);
     Command {
         events: running.iter().flat_map(|command| command.events.clone()).collect(),
         wait: running.iter().fold(planning.command.wait.clone(), |wait, command| command.wait.clone().and(wait)),
         error: running.iter().find_map(|command| command.error.clone()),
-        ..Command::new(speaker.action, &speaker.detail)
+        ..Command::new(shown.action, &shown.detail)
     }
 }

@@ -97,8 +97,8 @@ pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Se
     let is_used_up = state.blockers.0.iter().any(|blocker| blocker.code == BlockerCode::BudgetUsedUp);
     let takes_over = context.settings().drift_in_windows && is_used_up;
     let is_wanted = |candidate: &Candidate| context.settings().replace_drifted || takes_over || is_broken(candidate);
-    let is_ours = |candidate: &&Candidate| candidate.due != Due::Drift || (is_wanted(candidate) && !state.drift_watch.is_endless);
-    let mut queue: Vec<&Candidate> = context.candidates().iter().filter(is_ours).collect();
+    let is_handled = |candidate: &&Candidate| candidate.due != Due::Drift || (is_wanted(candidate) && !state.drift_watch.is_endless);
+    let mut queue: Vec<&Candidate> = context.candidates().iter().filter(is_handled).collect();
     if context.census.as_ref().is_some_and(|census| census.retry_count > 0) {
         queue.sort_by_cached_key(|candidate| select(candidate).map(|selected| setbacks(context, selected)));
     }

@@ -30,7 +30,7 @@ pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
     let anchored = claims_in_use(records);
     let pods = leftover_placeholders(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
     let mut effects =
-        pods.map(|(pod, effect, say)| sweep_write(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).on_landed(say)).collect();
+        pods.map(|(pod, effect, report)| sweep_write(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).on_landed(report)).collect();
     sweep_nodes(view, &anchored, &mut effects);
     sweep_claims(view, &anchored, now, &mut effects);
     sweep_pools(view, records, &mut effects);
@@ -64,8 +64,8 @@ fn leftover_placeholders<'a>(view: &'a View, anchored: &BTreeSet<String>) -> imp
         let by_label = || meta.label(keys::SURGE_FOR).filter(|label| !anchored.iter().any(|claim| surge_for_label(claim) == **label));
         let claim = claim_of(pod).map_or_else(by_label, |claim| Some(claim).filter(|claim| !anchored.contains(*claim)))?;
         let delete = PlaceholderWrite::Delete { namespace: meta.namespace.clone(), name: name.clone(), claim: claim.into() };
-        let say = OnLanded::Log(format!("deleted the leftover placeholder {name} of {claim}, which has no rotation in progress"));
-        Some((&**pod, Effect::Placeholder(delete), say))
+        let report = OnLanded::Log(format!("deleted the leftover placeholder {name} of {claim}, which has no rotation in progress"));
+        Some((&**pod, Effect::Placeholder(delete), report))
     })
 }
 
@@ -91,12 +91,12 @@ fn sweep_nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Plann
         if is_of_unreadable_pool(view, &node.metadata) || owner.is_some_and(|owner| anchored.contains(owner)) {
             continue;
         }
-        let frozen = node.metadata.annotation(keys::SURGE_FOR).map_or_else(
+        let log = node.metadata.annotation(keys::SURGE_FOR).map_or_else(
             || format!("uncordoned Node {name}, because no rotation in progress needs the cordon"),
             |claim| format!("restored Node {name}, which was reserved for {claim}, whose rotation is no longer in progress"),
         );
         let effect = Effect::Node(name.clone(), NodeWrite::Restore { owner: Owner::NoneOf(anchored.clone()) });
-        effects.push(sweep_write(view, effect, node.metadata.label(keys::NODEPOOL_LABEL)).on_landed(OnLanded::Log(frozen)));
+        effects.push(sweep_write(view, effect, node.metadata.label(keys::NODEPOOL_LABEL)).on_landed(OnLanded::Log(log)));
     }
 }
 
@@ -112,9 +112,9 @@ fn sweep_claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &m
                     "NodeClaim {name} was annotated as being rotated, but its NodePool lists no such rotation. Its state was set to \
                      failed"
                 );
-                let say = Notice::new(Reason::RotationSwept, Regarding::claim(&claim.metadata), pool, message);
+                let report = Notice::new(Reason::RotationSwept, Regarding::claim(&claim.metadata), pool, message);
                 let back_off = ClaimWrite::BackOff { from: &[State::Pending, State::Draining], at: now };
-                effects.push(sweep_write(view, Effect::Claim(name.clone(), back_off), Some(pool)).on_landed(say));
+                effects.push(sweep_write(view, Effect::Claim(name.clone(), back_off), Some(pool)).on_landed(report));
             }
             State::None if is_stateless_leftover(claim) => {
                 effects.push(sweep_write(view, Effect::Claim(name.clone(), ClaimWrite::Clear), Some(pool)));

@@ -61,9 +61,9 @@ pub fn zone_requirement(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Po
 }
 
 /// Returns the label keys to require and to prefer for the replacement of this NodeClaim.
-pub fn wanted_labels<'a>(settings: &'a Settings, claim: &NodeClaim, machine: InstanceChoice, zone: ZoneRequirement) -> WantedLabels<'a> {
+pub fn wanted_labels<'a>(settings: &'a Settings, claim: &NodeClaim, instance: InstanceChoice, zone: ZoneRequirement) -> WantedLabels<'a> {
     let is_relaxed = is_relaxed(settings, claim);
-    let keeps_type = machine == InstanceChoice::SameType;
+    let keeps_type = instance == InstanceChoice::SameType;
     // Another type on spot is cheaper than the same type on demand.
     let keeps_spot = keeps_type && claim.metadata.label(CAPACITY_TYPE_LABEL) == Some(keys::SPOT);
     let ranked = [

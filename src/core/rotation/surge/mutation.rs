@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_room_in_other_words_is_no_change() {
+    fn the_same_request_in_other_units_is_no_change() {
         let sent = pod(json!({"containers": [pause(json!({"cpu": "1500m", "memory": "1Gi"}))]}));
         let returned = pod(json!({
             "containers": [pause(json!({"cpu": "1.5", "memory": "1024Mi", "ephemeral-storage": "0"}))],
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sidecar_a_default_and_an_overhead_are_told_with_both_numbers() {
+    fn a_sidecar_a_default_and_an_overhead_are_reported_with_both_numbers() {
         let sent = pod(json!({"containers": [pause(json!({"cpu": "1500m"}))]}));
         let text = |spec| mutated(&sent, &pod(spec));
         let sidecar = json!({"name": "proxy", "resources": {"requests": {"cpu": "100m", "memory": "64Mi"}}});

@@ -96,8 +96,8 @@ fn build_surge(
     let shortfall: Vec<String> = headroom(context.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
     // The request alone doesn't describe an instance that fits these Pods.
     let is_vague = reservation == Reservation::WholeNode || !clamp.clamped.is_empty() || request::is_crowded(&clamp.request, pods.len());
-    let machine = if is_vague { InstanceChoice::SameType } else { InstanceChoice::Cheapest };
-    let affinity = affinity(context.pool, claim, node, &labels::wanted_labels(context.settings(), claim, machine, zone), pods);
+    let instance = if is_vague { InstanceChoice::SameType } else { InstanceChoice::Cheapest };
+    let affinity = affinity(context.pool, claim, node, &labels::wanted_labels(context.settings(), claim, instance, zone), pods);
     let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
     if context.has_several() {
         keep_apart(&mut pod);

@@ -144,8 +144,8 @@ fn next_entry(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next
 
 /// Classifies a NodeClaim in the record of marks by its present state, such as gone or being disrupted by Karpenter.
 fn observe_claim<'a>(context: &PoolContext<'a>, name: &str, mark: &Mark) -> Result<ObservedClaim<'a>, Missing> {
-    let gives_up_turn = mark.is_by_placeholder() && context.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
-    if context.is_anchored(name) && !gives_up_turn {
+    let releases_slot = mark.is_by_placeholder() && context.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
+    if context.is_anchored(name) && !releases_slot {
         return Ok(ObservedClaim::Anchored);
     }
     let Some(claim) = context.claim(name).filter(|claim| claim.metadata.uid == mark.uid) else {
@@ -227,8 +227,8 @@ fn due_reason(context: &PoolContext<'_>, claim: &NodeClaim) -> Due {
 fn overlong_drain_entries<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Encoded<Mark>)> {
     let entry = |claim: &&'a NodeClaim| {
         let (name, deleted) = (&claim.metadata.name, claim.metadata.deletion_timestamp?);
-        let is_ours = context.policy.is_some() && State::of(&claim.metadata) == State::Draining && !claim.is_marked();
-        let is_new = is_ours && !context.marks.claims.contains_key(name) && drain::should_release_slot(context, claim);
+        let is_placeholder_drain = context.policy.is_some() && State::of(&claim.metadata) == State::Draining && !claim.is_marked();
+        let is_new = is_placeholder_drain && !context.marks.claims.contains_key(name) && drain::should_release_slot(context, claim);
         is_new.then(|| (name, Mark::of_drain(claim, due_reason(context, claim), deleted).into()))
     };
     context.claims.iter().filter_map(entry).take(marks::MOST.saturating_sub(places_taken)).collect()

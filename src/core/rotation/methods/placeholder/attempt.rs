@@ -41,11 +41,11 @@ pub fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [Stat
     // A Node that is gone needs no protection.
     let own = |node| required_write(context, claim, cordon(node)).gone_is_fine();
     let latest = later(context.now, -context.settings().ready_timeout);
-    let is_dead = |came: &&&NodeClaim| {
-        let is_late = came.metadata.creation_timestamp.is_some_and(|created| created < latest);
-        is_late && came.is("Registered") && !came.is("Initialized") && !came.metadata.is_deleting()
+    let is_dead = |other: &&&NodeClaim| {
+        let is_late = other.metadata.creation_timestamp.is_some_and(|created| created < latest);
+        is_late && other.is("Registered") && !other.is("Initialized") && !other.metadata.is_deleting()
     };
-    let dead = context.claims.iter().filter(is_dead).filter_map(|came| came.node());
+    let dead = context.claims.iter().filter(is_dead).filter_map(|other| other.node());
     let dead = dead.filter(|node| other_rotations::using_node(context, claim, node).is_none());
     let dead = dead.map(|node| context.dispensable(cordon(node)).gone_is_fine());
     std::iter::once(begin(context, claim, from)).chain(claim.node().map(own)).chain(dead).collect()

@@ -171,9 +171,10 @@ pub fn cleanup_writes(context: &PoolContext<'_>, claim: &str) -> Vec<Planned> {
 
 /// Returns the write that removes the anchor (the rotation's annotations on the NodePool) and counts the outcome `end`.
 /// After the last anchor, a second write removes the pass's `written-by` annotation.
-pub fn release_anchor(context: &PoolContext<'_>, claim: &str, end: End, say: impl Into<OnLanded>) -> Vec<Planned> {
+pub fn release_anchor(context: &PoolContext<'_>, claim: &str, end: End, report: impl Into<OnLanded>) -> Vec<Planned> {
     let cooldown = if context.max_surge() > 1 { context.settings().cooldown_after } else { TimeDelta::zero() };
-    let release = Planned::on_pool(context.pool, PoolWrite::Release { claim: claim.into(), end, at: context.now, cooldown }).on_landed(say);
+    let release =
+        Planned::on_pool(context.pool, PoolWrite::Release { claim: claim.into(), end, at: context.now, cooldown }).on_landed(report);
     let is_last = context.anchors.iter().all(|anchor| anchor.claim == claim);
     std::iter::once(release).chain(is_last.then(|| Planned::on_pool(context.pool, PoolWrite::ForgetWriter).gone_is_fine())).collect()
 }

@@ -17,9 +17,9 @@ pub fn expire(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let from: &'static [State] =
         if State::of(&claim.metadata) == State::Failed { &[State::Failed] } else { &[State::None, State::Pending] };
     let message = format!("NodeClaim {name} expired or was deleted by someone else while its rotation was in progress");
-    let say = context.notice_on(claim, Reason::RotationExpired, message);
-    let mark = context.dispensable(Effect::Claim(name.clone(), ClaimWrite::SetExpired { from })).on_landed(say);
-    let effects = std::iter::once(mark).chain(clean_up_and_release_anchor(context, claim, End::Expired)).collect();
+    let event = context.notice_on(claim, Reason::RotationExpired, message);
+    let set_expired = context.dispensable(Effect::Claim(name.clone(), ClaimWrite::SetExpired { from })).on_landed(event);
+    let effects = std::iter::once(set_expired).chain(clean_up_and_release_anchor(context, claim, End::Expired)).collect();
     Command {
         effects,
         ..Command::new(Action::Expire, format!("NodeClaim {name} expired or was deleted by someone else before its rotation finished"))

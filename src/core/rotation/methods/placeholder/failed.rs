@@ -37,9 +37,9 @@ pub fn count_failure(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Ti
 pub fn uncounted_failure_time(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) -> Option<Time> {
     // A NodeClaim that only backed off after a cancellation has no retry count.
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| retry_count(&claim.metadata) > 0)?;
-    let is_to_come = |time: Time| time > context.horizon();
+    let is_in_future = |time: Time| time > context.horizon();
     let counted = anchor.failures_counted_at.as_deref().map_or_else(|| last_counted_at(&context.pool.metadata), parse_annotation);
-    let counted = counted.filter(|counted| !is_to_come(*counted) || is_to_come(failed_at));
+    let counted = counted.filter(|counted| !is_in_future(*counted) || is_in_future(failed_at));
     counted.is_none_or(|counted| failed_at > counted).then_some(failed_at.min(context.now))
 }
 

@@ -41,8 +41,9 @@ pub enum UselessLaunches {
 /// Returns the NodeClaims that were launched for any placeholder after `time`, and that no other rotation uses.
 fn unassigned_claims<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
     let claims = context.claims.iter().copied();
-    let new = claims.filter(move |came| came.is_for_placeholder() && ready::came_after(came, time) && !came.metadata.is_deleting());
-    new.filter(|came| came.node().is_none_or(|node| other_rotations::using_node(context, claim, node).is_none()))
+    let new = claims
+        .filter(move |new_claim| new_claim.is_for_placeholder() && ready::came_after(new_claim, time) && !new_claim.metadata.is_deleting());
+    new.filter(|new_claim| new_claim.node().is_none_or(|node| other_rotations::using_node(context, claim, node).is_none()))
 }
 
 /// Returns the NodeClaims that may have been launched after `time` for this rotation's placeholder, and that no other
@@ -50,7 +51,7 @@ fn unassigned_claims<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Tim
 pub fn launched_after<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
     let placeholder = placeholder_of(context.view, &claim.metadata.name).filter(|_| context.has_several());
     unassigned_claims(context, claim, time)
-        .filter(move |came| placeholder.is_none_or(|placeholder| other_rotations::may_fit(came, placeholder)))
+        .filter(move |new_claim| placeholder.is_none_or(|placeholder| other_rotations::may_fit(new_claim, placeholder)))
 }
 
 /// Returns the time after which a node launched for a placeholder counts as new to this attempt. With several slots it
@@ -60,28 +61,28 @@ fn new_since(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
     if context.has_several() { later(started, -context.settings().ready_timeout) } else { started }
 }
 
-/// Returns whether `came` was launched during the attempt to replace `claim`, and no other rotation uses it.
-pub fn is_new(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> bool {
-    let since = if came.is_for_placeholder() { new_since(context, claim) } else { attempt_start(context.now, &claim.metadata) };
-    ready::came_after(came, since) && came.node().is_none_or(|node| other_rotations::using_node(context, claim, node).is_none())
+/// Returns whether `new_claim` was launched during the attempt to replace `claim`, and no other rotation uses it.
+pub fn is_new(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> bool {
+    let since = if new_claim.is_for_placeholder() { new_since(context, claim) } else { attempt_start(context.now, &claim.metadata) };
+    ready::came_after(new_claim, since) && new_claim.node().is_none_or(|node| other_rotations::using_node(context, claim, node).is_none())
 }
 
 /// Returns whether a node is still starting, or became initialized so recently that the scheduler may not have seen it.
-pub fn is_on_its_way(context: &PoolContext<'_>, came: &NodeClaim) -> bool {
-    match came.condition("Initialized") {
+pub fn is_on_its_way(context: &PoolContext<'_>, new_claim: &NodeClaim) -> bool {
+    match new_claim.condition("Initialized") {
         Some(initialized) => initialized.last_transition_time.is_some_and(|since| context.now - since < TimeDelta::seconds(30)),
-        None => came.is("Launched"),
+        None => new_claim.is("Launched"),
     }
 }
 
 /// Returns why further launches for this unscheduled placeholder are useless; `None` if they may still succeed.
 pub fn find_useless(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<UselessLaunches>, Missing> {
     let created = placeholder.metadata.creation_timestamp.unwrap_or(context.now);
-    let is_for_another = |came: &NodeClaim| is_on_its_way(context, came) && other_rotations::may_await(context, claim, came);
-    let initialized = launched_after(context, claim, created).filter(|came| came.is("Initialized") && !is_for_another(came));
-    let empty = filter_claims(initialized, |came| is_empty(context, claim, came))?;
-    let too_small = filter_claims(empty.iter().copied(), |came| is_too_small(context, came, placeholder))?;
-    Ok(match too_small.first().and_then(|came| came.node()) {
+    let is_for_another = |new_claim: &NodeClaim| is_on_its_way(context, new_claim) && other_rotations::may_await(context, claim, new_claim);
+    let initialized = launched_after(context, claim, created).filter(|new_claim| new_claim.is("Initialized") && !is_for_another(new_claim));
+    let empty = filter_claims(initialized, |new_claim| is_empty(context, claim, new_claim))?;
+    let too_small = filter_claims(empty.iter().copied(), |new_claim| is_too_small(context, new_claim, placeholder))?;
+    Ok(match too_small.first().and_then(|new_claim| new_claim.node()) {
         Some(node) => Some(UselessLaunches::TooSmall(node.into())),
         None => (empty.len() >= MOST).then_some(UselessLaunches::TooMany(empty.len())),
     })
@@ -98,10 +99,11 @@ pub fn unused<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'
         return Ok(Vec::new());
     }
     let is_draining = leaving().next().is_some();
-    let is_wanted = |came: &NodeClaim| (is_draining && came.is("Initialized")) || other_rotations::may_await(context, claim, came);
-    filter_claims(unassigned_claims(context, claim, new_since(context, claim)).filter(|came| !is_wanted(came)), |came| {
-        let is_awaited = !came.is("Initialized") && may_be_awaited(context)?;
-        Ok(!is_awaited && (came.node().is_none() || is_empty(context, claim, came)?))
+    let is_wanted =
+        |new_claim: &NodeClaim| (is_draining && new_claim.is("Initialized")) || other_rotations::may_await(context, claim, new_claim);
+    filter_claims(unassigned_claims(context, claim, new_since(context, claim)).filter(|new_claim| !is_wanted(new_claim)), |new_claim| {
+        let is_awaited = !new_claim.is("Initialized") && may_be_awaited(context)?;
+        Ok(!is_awaited && (new_claim.node().is_none() || is_empty(context, claim, new_claim)?))
     })
     .or_else(|missing| context.view.failure(missing).map(|_| Vec::new()))
 }
@@ -112,20 +114,20 @@ pub fn is_of_same_type(one: &NodeClaim, other: &NodeClaim) -> bool {
     kind.is_some() && kind == other.metadata.label(keys::INSTANCE_TYPE_LABEL)
 }
 
-/// Returns the write that deletes `came`, an unused NodeClaim that was launched for the rotation of `claim`.
-pub fn delete_unused(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> Planned {
-    let reap = Effect::Claim(came.metadata.name.clone(), ClaimWrite::Reap { uid: came.metadata.uid.clone() });
+/// Returns the write that deletes `new_claim`, an unused NodeClaim that was launched for the rotation of `claim`.
+pub fn delete_unused(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> Planned {
+    let reap = Effect::Claim(new_claim.metadata.name.clone(), ClaimWrite::Reap { uid: new_claim.metadata.uid.clone() });
     let log =
-        format!("deleted the unused NodeClaim {}, which was launched for the rotation of {}", came.metadata.name, claim.metadata.name);
+        format!("deleted the unused NodeClaim {}, which was launched for the rotation of {}", new_claim.metadata.name, claim.metadata.name);
     context.dispensable(reap).gone_is_fine().on_landed(OnLanded::Log(log))
 }
 
-/// Returns whether `came` was launched for the attempt to replace `claim`, and its Node runs only that rotation's
+/// Returns whether `new_claim` was launched for the attempt to replace `claim`, and its Node runs only that rotation's
 /// placeholder and DaemonSet, mirror or completed Pods.
-pub fn is_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> Result<bool, Missing> {
-    let Some(node) = came.node() else { return Ok(false) };
+pub fn is_empty(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> Result<bool, Missing> {
+    let Some(node) = new_claim.node() else { return Ok(false) };
     Ok(ready::reapable(
-        came,
+        new_claim,
         new_since(context, claim),
         &claim.metadata.name,
         context.view.pods_on(node)?,
@@ -144,8 +146,8 @@ fn may_be_awaited(context: &PoolContext<'_>) -> Result<bool, Missing> {
 }
 
 /// Returns whether a new node has too little CPU or memory for the placeholder in addition to its DaemonSets.
-fn is_too_small(context: &PoolContext<'_>, came: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
-    let name = came.node().unwrap_or_default();
+fn is_too_small(context: &PoolContext<'_>, new_claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
+    let name = new_claim.node().unwrap_or_default();
     let (node, pods) = Missing::both(context.view.node(name), context.view.pods_on(name))?;
     let lacks_room = || {
         let allocatable = Resources::from_raw(&node?.status.allocatable).ok()?;

@@ -30,17 +30,17 @@ pub fn with_unscheduled_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeC
 }
 
 /// Returns whether another rotation's placeholder may be scheduled on this new node.
-pub fn may_await(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> bool {
-    with_unscheduled_placeholder(context, claim).into_iter().any(|(_, placeholder)| may_fit(came, placeholder))
+pub fn may_await(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> bool {
+    with_unscheduled_placeholder(context, claim).into_iter().any(|(_, placeholder)| may_fit(new_claim, placeholder))
 }
 
 /// Returns whether a new node could run this placeholder. That is assumed until it is launched, when its labels and
 /// capacity become known.
-pub fn may_fit(came: &NodeClaim, placeholder: &Pod) -> bool {
-    let room = Resources::from_raw(&came.status.allocatable).unwrap_or_default();
+pub fn may_fit(new_claim: &NodeClaim, placeholder: &Pod) -> bool {
+    let room = Resources::from_raw(&new_claim.status.allocatable).unwrap_or_default();
     let request = effective_requests(placeholder).unwrap_or_default();
     let has_room = room.0.iter().all(|(resource, room)| request.get(resource) <= *room);
-    !came.is("Launched") || (has_room && has_labels(came, placeholder))
+    !new_claim.is("Launched") || (has_room && has_labels(new_claim, placeholder))
 }
 
 /// Returns whether a NodeClaim has the labels that this placeholder requires.

@@ -286,9 +286,12 @@ fn add_placeholder(
         next.effects.push(surge::delete(context, &placeholder_name(name), name));
     }
     if again.is_some() && reservation != next_reservation(context, placeholder_of(context.view, name)) {
-        let is_outgrown = |came: &&NodeClaim| !launches::is_of_same_type(came, claim);
+        let is_outgrown = |new_claim: &&NodeClaim| !launches::is_of_same_type(new_claim, claim);
         next.effects.extend(
-            launches::unused(context, claim)?.into_iter().filter(is_outgrown).map(|came| launches::delete_unused(context, claim, came)),
+            launches::unused(context, claim)?
+                .into_iter()
+                .filter(is_outgrown)
+                .map(|new_claim| launches::delete_unused(context, claim, new_claim)),
         );
     }
     next.effects.push(attempt::create_placeholder(context, claim, &surge));
@@ -341,15 +344,15 @@ fn adopt_replacement(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, n
     // Karpenter may not have recorded the Node in its NodeClaim yet; until then the Node's own age counts. Timestamps
     // have whole seconds, so a node created in the same second is new.
     let of_node = || context.view.node(host).ok().flatten().and_then(|node| node.metadata.creation_timestamp);
-    let came = its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= started);
-    let came = came || its_claim.is_some_and(|new| launches::is_new(context, claim, new));
+    let is_new = its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= started);
+    let is_new = is_new || its_claim.is_some_and(|new| launches::is_new(context, claim, new));
     let is_surplus = |other: &&NodeClaim| its_claim.is_some_and(|host| host.metadata.name != other.metadata.name);
     next.effects.extend(
         launches::unused(context, claim)?.into_iter().filter(is_surplus).map(|other| launches::delete_unused(context, claim, other)),
     );
-    next.effects.extend(its_claim.filter(|_| came).and_then(|new| store_original_capacity_type(context, claim, new)));
+    next.effects.extend(its_claim.filter(|_| is_new).and_then(|new| store_original_capacity_type(context, claim, new)));
     next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: claim.metadata.name.clone() })));
-    Ok(if came { SurgePath::Provisioned } else { SurgePath::Absorbed })
+    Ok(if is_new { SurgePath::Provisioned } else { SurgePath::Absorbed })
 }
 
 /// Turns `next` into the command that drains the old node, whose replacement `host` was Ready after `wait`. The

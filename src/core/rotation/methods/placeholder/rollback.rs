@@ -90,10 +90,10 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: RollbackCau
     next.effects.extend(rolling_out::revert_rollouts(context, claim)?);
     next.effects.extend(store_cause(context, claim, &why));
     next.effects.extend(failed_attempt::store_cause(context, claim, &why)?);
-    let has_node_come = context.claims.iter().any(|came| ready::came_after(came, started) && came.node().is_some());
+    let has_new_node = context.claims.iter().any(|new_claim| ready::came_after(new_claim, started) && new_claim.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);
-    if !is_noted && !has_node_come && state == PlaceholderState::Unbound && cause != RollbackCause::Operator {
+    if !is_noted && !has_new_node && state == PlaceholderState::Unbound && cause != RollbackCause::Operator {
         next.effects
             .push(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteNoNode { claim: name.clone(), at: context.now })));
     }
@@ -108,11 +108,11 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: RollbackCau
     next.effects.extend(shortage);
     clean_up_and_reap(context, claim, &state, &mut next)?;
     let message = format!("Attempt {} to replace NodeClaim {name} failed and was rolled back: {why}", next_retry_count(&claim.metadata));
-    let say = context.notice_on(claim, Reason::RotationFailed, message);
+    let event = context.notice_on(claim, Reason::RotationFailed, message);
     // A failure is only counted once it is stored on the NodeClaim.
     let mark = Effect::Claim(name.clone(), ClaimWrite::SetFailed { at: context.now });
     let if_rejected = release_anchor_as_canceled(context, claim, Cancellation::WriteRejected);
-    next.effects.push(Planned::new(mark).on_landed(say).refused(rejection_event(context, claim), if_rejected));
+    next.effects.push(Planned::new(mark).on_landed(event).refused(rejection_event(context, claim), if_rejected));
     next.effects.extend(release_anchor_and_log(context, claim, end));
     Ok(next)
 }
@@ -190,40 +190,46 @@ fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Rollba
 /// but the placeholder links to this attempt is deleted before it.
 fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &PlaceholderState, next: &mut Command) -> Result<(), Missing> {
     let unused = launches::unused(context, claim)?;
-    let new = context.claims.iter().filter(|came| launches::is_new(context, claim, came) && !came.metadata.is_deleting());
-    for came in new.filter(|came| !unused.contains(came)) {
-        if context.view.or_default(is_own_and_empty(context, claim, came, state))? {
-            next.effects.push(launches::delete_unused(context, claim, came));
+    let new = context.claims.iter().filter(|new_claim| launches::is_new(context, claim, new_claim) && !new_claim.metadata.is_deleting());
+    for new_claim in new.filter(|new_claim| !unused.contains(new_claim)) {
+        if context.view.or_default(is_own_and_empty(context, claim, new_claim, state))? {
+            next.effects.push(launches::delete_unused(context, claim, new_claim));
         } else {
-            next.events.extend(not_ready_event(context, came));
+            next.events.extend(not_ready_event(context, new_claim));
         }
     }
     next.effects.extend(cleanup_writes(context, &claim.metadata.name));
-    next.effects.extend(unused.iter().map(|came| launches::delete_unused(context, claim, came)));
+    next.effects.extend(unused.iter().map(|new_claim| launches::delete_unused(context, claim, new_claim)));
     Ok(())
 }
 
-/// Returns whether `came` runs no workload and was launched for the placeholder of `claim`: the placeholder was
+/// Returns whether `new_claim` runs no workload and was launched for the placeholder of `claim`: the placeholder was
 /// scheduled on it, or Karpenter's Event nominates it.
-fn is_own_and_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim, state: &PlaceholderState) -> Result<bool, Missing> {
-    let Some(node) = came.node() else { return Ok(false) };
-    let nominates = |event_message: &PodEvent| event_message.reason == NOMINATED && unscheduled::nominates_claim(event_message, came);
-    let is_own = claim.metadata.annotation(keys::SURGE_CLAIM) == Some(&came.metadata.name)
+fn is_own_and_empty(
+    context: &PoolContext<'_>,
+    claim: &NodeClaim,
+    new_claim: &NodeClaim,
+    state: &PlaceholderState,
+) -> Result<bool, Missing> {
+    let Some(node) = new_claim.node() else { return Ok(false) };
+    let nominates = |event: &PodEvent| event.reason == NOMINATED && unscheduled::nominates_claim(event, new_claim);
+    let is_own = claim.metadata.annotation(keys::SURGE_CLAIM) == Some(&new_claim.metadata.name)
         || state.node() == Some(node)
         || (*state == PlaceholderState::Unbound
             && context.view.events_about(&placeholder_name(&claim.metadata.name))?.values().any(nominates));
-    Ok(is_own && launches::is_empty(context, claim, came)?)
+    Ok(is_own && launches::is_empty(context, claim, new_claim)?)
 }
 
 /// Returns an Event about a registered node that has not become Ready within half of `readyTimeout`. Every healthy node
 /// is NotReady for a while.
-fn not_ready_event(context: &PoolContext<'_>, came: &NodeClaim) -> Option<Notice> {
-    let (claim, node) = (&came.metadata.name, came.node()?);
-    let is_late = context.now - came.metadata.creation_timestamp? > context.settings().ready_timeout / 2;
+fn not_ready_event(context: &PoolContext<'_>, new_claim: &NodeClaim) -> Option<Notice> {
+    let (claim, node) = (&new_claim.metadata.name, new_claim.node()?);
+    let is_late = context.now - new_claim.metadata.creation_timestamp? > context.settings().ready_timeout / 2;
     let message = format!(
         "NodeClaim {claim} (Node {node}) registered but never became Ready. It was not deleted, because other Pods may need it. \
          Karpenter only removes it if its NodeRepair feature gate is enabled: inspect the Node, and delete the NodeClaim if it is \
          unused."
     );
-    (is_late && came.is("Registered") && !came.is("Initialized")).then(|| context.notice(Reason::SurgeNodeNotReady, message).on(claim))
+    (is_late && new_claim.is("Registered") && !new_claim.is("Initialized"))
+        .then(|| context.notice(Reason::SurgeNodeNotReady, message).on(claim))
 }

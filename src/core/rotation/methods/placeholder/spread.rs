@@ -15,16 +15,16 @@ use crate::{
 /// Returns why `host` should not be the replacement: it would run all Ready Pods of a workload, and another node can be
 /// launched.
 pub fn reason_to_reject_host(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
-    let Some(gathering) = ready_replicas::colocation_blocker(context, claim, host)? else { return Ok(None) };
-    let is_to_be_had = claim.metadata.annotation(keys::SHORTAGE).is_none() && Spare::of(context.pool, context.claims).holds(claim);
-    Ok((is_to_be_had && overrides::reason_for(context, claim, gathering.code)?.is_none()).then_some(gathering.detail))
+    let Some(colocation) = ready_replicas::colocation_blocker(context, claim, host)? else { return Ok(None) };
+    let can_get_other_node = claim.metadata.annotation(keys::SHORTAGE).is_none() && Spare::of(context.pool, context.claims).holds(claim);
+    Ok((can_get_other_node && overrides::reason_for(context, claim, colocation.code)?.is_none()).then_some(colocation.detail))
 }
 
 /// Returns the Event that a drain goes ahead although `host` will then run all Ready Pods of a workload.
 pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Notice>, Missing> {
-    let Some(gathering) = ready_replicas::colocation_blocker(context, claim, host)? else { return Ok(None) };
-    Ok(Some(match overrides::reason_for(context, claim, gathering.code)? {
-        Some(urgency) => overrides::override_event(context, claim, &gathering, urgency),
-        None => overrides::override_event_because(context, claim, &gathering, "no other node is available"),
+    let Some(colocation) = ready_replicas::colocation_blocker(context, claim, host)? else { return Ok(None) };
+    Ok(Some(match overrides::reason_for(context, claim, colocation.code)? {
+        Some(urgency) => overrides::override_event(context, claim, &colocation, urgency),
+        None => overrides::override_event_because(context, claim, &colocation, "no other node is available"),
     }))
 }

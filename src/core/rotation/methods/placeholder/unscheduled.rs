@@ -27,7 +27,7 @@ const NO_OFFERING: &str = "the NodePool has no available offering, or is not Rea
 pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, next: Command) -> Result<Command, Missing> {
     let pod = &placeholder.metadata.name;
     let started = attempt_start(context.now, &claim.metadata);
-    let new = context.claims.iter().filter(|came| ready::came_after(came, started)).filter_map(|came| came.node());
+    let new = context.claims.iter().filter(|new_claim| ready::came_after(new_claim, started)).filter_map(|new_claim| new_claim.node());
     if let Some(unlisted) = unlisted_taint(context, new)? {
         // Karpenter's own message is about the next node, which may exceed the limits.
         return Ok(next.waiting_on(unlisted));
@@ -39,30 +39,27 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
             format!("The placeholder {pod} is not scheduled yet: {text}."),
         )));
     }
-    let event_message = context.view.events_about(pod)?;
-    if let Some(planned) = event_message.values().find(|event_message| event_message.reason == NOMINATED) {
+    let events = context.view.events_about(pod)?;
+    if let Some(planned) = events.values().find(|event| event.reason == NOMINATED) {
         return Ok(next.waiting(format!("Karpenter is launching a node for the placeholder {pod}: {}", planned.message)));
     }
     // In the next two cases, Karpenter's last Event is outdated.
-    if let Some(assigned) = event_message.get(SCHEDULER).filter(|event_message| event_message.reason == "Scheduled") {
+    if let Some(assigned) = events.get(SCHEDULER).filter(|event| event.reason == "Scheduled") {
         return Ok(next.waiting(assigned.message.clone()));
     }
-    if let Some(came) = launches::launched_after(context, claim, started).find(|came| launches::is_on_its_way(context, came)) {
-        return Ok(next.waiting(format!("Karpenter is launching a node for the placeholder {pod}: NodeClaim {}", came.metadata.name)));
+    if let Some(new_claim) = launches::launched_after(context, claim, started).find(|new_claim| launches::is_on_its_way(context, new_claim))
+    {
+        return Ok(next.waiting(format!("Karpenter is launching a node for the placeholder {pod}: NodeClaim {}", new_claim.metadata.name)));
     }
     // The scheduler's message is long and the least useful, so it comes last.
-    let (scheduler, others): (Vec<_>, Vec<_>) = event_message.iter().partition(|(reporter, _)| *reporter == SCHEDULER);
-    let has_failed = others.iter().any(|(_, event_message)| [FAILED_SCHEDULING, NO_CAPACITY].contains(&event_message.reason.as_str()));
-    let text = others
-        .iter()
-        .chain(&scheduler)
-        .map(|(reporter, event_message)| format!("{reporter}: {}", message_for_pool(context.name(), event_message)));
+    let (scheduler, others): (Vec<_>, Vec<_>) = events.iter().partition(|(reporter, _)| *reporter == SCHEDULER);
+    let has_failed = others.iter().any(|(_, event)| [FAILED_SCHEDULING, NO_CAPACITY].contains(&event.reason.as_str()));
+    let text = others.iter().chain(&scheduler).map(|(reporter, event)| format!("{reporter}: {}", message_for_pool(context.name(), event)));
     let text = text.collect::<Vec<_>>().join("; ");
     // Karpenter drops Events when it has many, so a new NodeClaim also counts as a reaction.
-    let is_silent = placeholder
-        .metadata
-        .creation_timestamp
-        .is_some_and(|created| context.now - created >= SILENCE && !context.claims.iter().any(|came| ready::came_after(came, created)));
+    let is_silent = placeholder.metadata.creation_timestamp.is_some_and(|created| {
+        context.now - created >= SILENCE && !context.claims.iter().any(|new_claim| ready::came_after(new_claim, created))
+    });
     let (reason, message) = if has_failed {
         (Reason::SurgeUnschedulable, format!("The placeholder {pod} is not scheduled yet. {text}"))
     } else if is_silent {
@@ -83,28 +80,28 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
 /// Karpenter reports nothing about it.
 pub fn unregistered_node_message(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
     let patience = context.settings().ready_timeout / 2;
-    let is_late = |came: &&NodeClaim| came.metadata.creation_timestamp.is_some_and(|created| context.now - created > patience);
+    let is_late = |new_claim: &&NodeClaim| new_claim.metadata.creation_timestamp.is_some_and(|created| context.now - created > patience);
     let mut launched =
-        launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).filter(|came| came.is("Launched"));
-    let name = &launched.find(|came| !came.is("Registered") && came.node().is_none() && is_late(came))?.metadata.name;
+        launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).filter(|new_claim| new_claim.is("Launched"));
+    let name = &launched.find(|new_claim| !new_claim.is("Registered") && new_claim.node().is_none() && is_late(new_claim))?.metadata.name;
     Some(format!("NodeClaim {name} was launched, but its Node has not registered. Check the instance's boot log, IAM role and network"))
 }
 
 /// Returns whether the cloud has no capacity for this placeholder. In a shortage Karpenter's latest Event changes every
 /// few minutes: it nominates a NodeClaim, fails to launch it, deletes it, and then has no offering for a while.
 pub fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
-    if launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).any(|came| came.is("Launched")) {
+    if launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).any(|new_claim| new_claim.is("Launched")) {
         return Ok(false);
     }
-    let tells_it = |event_message: &PodEvent| match event_message.reason.as_str() {
+    let shows_shortage = |event: &PodEvent| match event.reason.as_str() {
         NO_CAPACITY => true,
-        NOMINATED => !context.claims.iter().any(|came| came.is("Launched") && nominates_claim(event_message, came)),
+        NOMINATED => !context.claims.iter().any(|new_claim| new_claim.is("Launched") && nominates_claim(event, new_claim)),
         FAILED_SCHEDULING => {
-            ["offering", "filtered out all"].iter().any(|message| message_for_pool(context.name(), event_message).contains(message))
+            ["offering", "filtered out all"].iter().any(|message| message_for_pool(context.name(), event).contains(message))
         }
         _ => false,
     };
-    Ok(affinity::is_reserved(placeholder) || context.view.events_about(&placeholder.metadata.name)?.values().any(tells_it))
+    Ok(affinity::is_reserved(placeholder) || context.view.events_about(&placeholder.metadata.name)?.values().any(shows_shortage))
 }
 
 /// Returns whether Karpenter's latest Event says that it can't schedule this placeholder.
@@ -114,25 +111,25 @@ pub fn is_declined(context: &PoolContext<'_>, placeholder: &Pod) -> Result<bool,
 
 /// Returns the reason why Karpenter can't schedule this placeholder, from its latest Event.
 pub fn karpenters_error(context: &PoolContext<'_>, placeholder: &Pod) -> Result<Option<String>, Missing> {
-    let mut event_message = context.view.events_about(&placeholder.metadata.name)?.iter();
-    let error = event_message.find(|(reporter, event_message)| *reporter != SCHEDULER && event_message.reason == FAILED_SCHEDULING);
-    Ok(error.map(|(_, event_message)| message_for_pool(context.name(), event_message)))
+    let mut events = context.view.events_about(&placeholder.metadata.name)?.iter();
+    let error = events.find(|(reporter, event)| *reporter != SCHEDULER && event.reason == FAILED_SCHEDULING);
+    Ok(error.map(|(_, event)| message_for_pool(context.name(), event)))
 }
 
 /// Returns whether a nomination Event names this NodeClaim or its Node.
-pub fn nominates_claim(event_message: &PodEvent, came: &NodeClaim) -> bool {
+pub fn nominates_claim(event: &PodEvent, new_claim: &NodeClaim) -> bool {
     let names_it = |word: &str| match word.split_once('/') {
-        Some(("nodeclaim", name)) => name == came.metadata.name,
-        Some(("node", name)) => came.node() == Some(name),
+        Some(("nodeclaim", name)) => name == new_claim.metadata.name,
+        Some(("node", name)) => new_claim.node() == Some(name),
         _ => false,
     };
-    event_message.message.split([' ', ',']).any(names_it)
+    event.message.split([' ', ',']).any(names_it)
 }
 
 /// Returns an Event's message. If Karpenter lists why each NodePool can't run the Pod, only the reasons of `pool` are
 /// kept.
-fn message_for_pool(pool: &str, event_message: &PodEvent) -> String {
-    let Some(reasons) = event_message.message.strip_prefix("Failed to schedule pod, ") else { return event_message.message.clone() };
+fn message_for_pool(pool: &str, event: &PodEvent) -> String {
+    let Some(reasons) = event.message.strip_prefix("Failed to schedule pod, ") else { return event.message.clone() };
     let parts: Vec<&str> = reasons.split("; ").collect();
     // One NodePool may have several mismatches. All but the first begin with their key or label.
     let by_pool = parts.chunk_by(|_, next| next.starts_with("key ") || next.starts_with("label "));

@@ -69,7 +69,7 @@ fn required_keys_are_replicated_from_the_node_else_from_the_claim() {
 }
 
 #[test]
-fn a_key_the_pool_no_longer_allows_is_left_out_and_told() {
+fn a_key_the_pool_no_longer_allows_is_left_out_and_reported() {
     let mut pool = pool(json!([is_in(ZONE, &["a", "b"])]));
     pool.spec.template.metadata.labels.insert("tier".into(), "new".into());
     assert_eq!(
@@ -170,7 +170,7 @@ fn a_volume_binds_its_pod_to_the_zone() {
 }
 
 #[test]
-fn a_label_that_karpenter_does_not_know_is_left_out_and_told() {
+fn a_label_that_karpenter_does_not_know_is_left_out_and_reported() {
     let node = node(json!({"cpu-model": "x", "size": "4"}));
     let why = "Karpenter doesn't know this label: neither NodePool web nor the NodeClaim has it";
     let expected = [is_in("size", &["4"]), dropped("cpu-model", "x", why)];

@@ -135,7 +135,7 @@ proptest! {
 }
 
 #[test]
-fn each_state_of_the_placeholder_is_told_apart() {
+fn each_state_of_the_placeholder_is_recognized() {
     let state = |metadata: Value, node: Option<&str>, status: Value| {
         let spec = json!({"nodeName": node, "containers": [{"name": "pause", "image": "pause:3"}]});
         PlaceholderState::of(Some(&typed(&json!({"metadata": metadata, "spec": spec, "status": status}))))

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clamp_that_the_kubelet_does_not_explain_is_told() {
+    fn a_clamp_that_the_kubelet_does_not_explain_is_reported() {
         let wanted = resources(&[("memory", "2950Mi"), ("cpu", "2"), ("example.com/gpu", "3")]);
         let allocatable = resources(&[("cpu", "1930m"), ("memory", "3033Mi"), ("example.com/gpu", "2")]);
         let daemonsets = resources(&[("memory", "100Mi")]);

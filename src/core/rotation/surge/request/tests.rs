@@ -38,14 +38,14 @@ fn the_request_is_what_the_pods_need_within_what_karpenter_plans_with() {
 
 #[test]
 fn an_unreadable_quantity_names_pool_object_and_path() {
-    let told = |claim: &NodeClaim, pods: &[Pod]| request(Reservation::Pods, claim, &node(), pods, &[]).unwrap_err().to_string();
+    let error_message = |claim: &NodeClaim, pods: &[Pod]| request(Reservation::Pods, claim, &node(), pods, &[]).unwrap_err().to_string();
     assert_eq!(
-        told(&claim(json!({"memory": "3033 Mi"})), &pods()),
+        error_message(&claim(json!({"memory": "3033 Mi"})), &pods()),
         r#"NodeClaim gpu-1: status.allocatable.memory: "3033 Mi" is not a valid quantity"#
     );
     let mut broken = pods();
     broken[1].spec = typed(&json!({"containers": [], "overhead": {"cpu": "?"}}));
-    assert_eq!(told(&claim(json!({})), &broken), r#"Pod ml/agent: spec.overhead.cpu: "?" is not a valid quantity"#);
+    assert_eq!(error_message(&claim(json!({})), &broken), r#"Pod ml/agent: spec.overhead.cpu: "?" is not a valid quantity"#);
 }
 
 /// An m6g.large, of which the provider expects 7518Mi. The kubelet keeps 674Mi.

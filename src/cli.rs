@@ -168,12 +168,12 @@ impl OnCluster {
             Self::Plan(args) => plan::run(args),
             Self::Status(args) => status::run(args),
             Self::Nodes(args) => nodes::run(args),
-            Self::Freeze(args) => args.consent.run(async |reached| freeze::freeze(&args, reached).await),
-            Self::Unfreeze(args) => args.consent.run(async |reached| freeze::unfreeze(&args, reached).await),
-            Self::Open(args) => args.consent.run(async |reached| open::open(&args, reached).await),
-            Self::Close(args) => args.consent.run(async |reached| open::close(&args, reached).await),
-            Self::Rotate(args) => args.consent.run(async |reached| rotate::rotate(&args, reached).await),
-            Self::Abort(args) => args.consent.run(async |reached| abort::abort(&args, reached).await),
+            Self::Freeze(args) => args.consent.run(async |connection| freeze::freeze(&args, connection).await),
+            Self::Unfreeze(args) => args.consent.run(async |connection| freeze::unfreeze(&args, connection).await),
+            Self::Open(args) => args.consent.run(async |connection| open::open(&args, connection).await),
+            Self::Close(args) => args.consent.run(async |connection| open::close(&args, connection).await),
+            Self::Rotate(args) => args.consent.run(async |connection| rotate::rotate(&args, connection).await),
+            Self::Abort(args) => args.consent.run(async |connection| abort::abort(&args, connection).await),
         }
     }
 }

@@ -54,14 +54,16 @@ pub struct AbortArgs {
 ///
 /// The request is first written to the NodePool, so that any later pass completes the rollback. The command then takes
 /// the Lease and performs the step itself, so that it also works while no passes run.
-pub async fn abort(args: &AbortArgs, reached: &Connection) -> Result<String, CommandError> {
-    let first = reached.session().await?;
-    let config = Config { rollouts: reached.config(&first).await.rollouts, rehearse: true, ..reached.setup.config() };
+pub async fn abort(args: &AbortArgs, connection: &Connection) -> Result<String, CommandError> {
+    let first = connection.session().await?;
+    let config = Config { rollouts: connection.config(&first).await.rollouts, rehearse: true, ..connection.setup.config() };
     let shown = plan_rollback(&first, first.load().await?, &config, &args.pool).await?;
     let claims = shown.claims.join(",");
     let request = (keys::ABORT, Some(claims.as_str()));
-    let mut session =
-        args.consent.confirm_and_annotate(reached, &describe_rollback(&args.pool, &shown), (Kind::NodePool, &shown.pool), request).await?;
+    let mut session = args
+        .consent
+        .confirm_and_annotate(connection, &describe_rollback(&args.pool, &shown), (Kind::NodePool, &shown.pool), request)
+        .await?;
     if let Some(held) = session.take_lease(LEASE_WAIT).await? {
         return Ok(format!("The abort is requested, and the next pass rolls back the rotation in NodePool {}: {held}", args.pool));
     }

@@ -105,17 +105,17 @@ pub fn run(args: CheckArgs) -> ExitCode {
         (template.expire_after, template.termination_grace_period) = (Some(expire_after), args.tgp);
         pool
     });
-    let terms = CheckOptions { now: args.at.unwrap_or_else(wall), cadence: args.cadence, nodes: args.nodes, pool };
-    let verdict = validate_all(input, &terms);
+    let options = CheckOptions { now: args.at.unwrap_or_else(wall), cadence: args.cadence, nodes: args.nodes, pool };
+    let result = validate_all(input, &options);
     let printed = match args.output {
-        Format::Text => print(&summary::text(&verdict, &terms, Screen::stdout(true))),
-        Format::Wide => print(&details::text(&verdict, &terms, Screen::stdout(true))),
-        Format::Json => print(&details::json(&verdict, &terms)),
-        Format::Sarif => print(&ci::sarif(&verdict.diagnostics)),
-        Format::Github => print_workflow_commands(&ci::github(&verdict.diagnostics)),
+        Format::Text => print(&summary::text(&result, &options, Screen::stdout(true))),
+        Format::Wide => print(&details::text(&result, &options, Screen::stdout(true))),
+        Format::Json => print(&details::json(&result, &options)),
+        Format::Sarif => print(&ci::sarif(&result.diagnostics)),
+        Format::Github => print_workflow_commands(&ci::github(&result.diagnostics)),
     };
     match printed {
-        ExitCode::Done => verdict.exit_code(),
+        ExitCode::Done => result.exit_code(),
         code => code,
     }
 }

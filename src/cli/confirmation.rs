@@ -35,7 +35,7 @@ pub struct ConfirmArgs {
 impl ConfirmArgs {
     /// Connects to the cluster, runs `command`, and prints the result message that it returns.
     pub fn run(&self, command: impl AsyncFnOnce(&Connection) -> Result<String, CommandError>) -> ExitCode {
-        self.reach.run(async |reached| Ok(print(&(command(reached).await? + "\n"))))
+        self.reach.run(async |connection| Ok(print(&(command(connection).await? + "\n"))))
     }
 
     /// Asks the user to confirm `change`, then sets an annotation on the NodePool or NodeClaim. A value of `None`
@@ -44,20 +44,20 @@ impl ConfirmArgs {
     /// Fails if the user declines, if the object no longer exists, or if another client has changed the annotation.
     pub async fn confirm_and_annotate(
         &self,
-        reached: &Connection,
+        connection: &Connection,
         change: &str,
         object: (Kind, &Meta),
         annotation: (&str, Option<&str>),
     ) -> Result<Session, CommandError> {
-        self.confirm(reached, change)?;
-        annotate(reached, object, annotation).await
+        self.confirm(connection, change)?;
+        annotate(connection, object, annotation).await
     }
 
     /// Prints the cluster's name and the change, and asks the user to confirm it unless `--yes` is set.
     ///
-    /// Fails if the user declines, or without a terminal. The name comes from `reached`, so no caller can omit it.
-    pub fn confirm(&self, reached: &Connection, change: &str) -> Result<(), CommandError> {
-        let cluster = printable(&reached.cluster_label());
+    /// Fails if the user declines, or if there is no terminal. The name comes from the connection, so no caller can omit it.
+    pub fn confirm(&self, connection: &Connection, change: &str) -> Result<(), CommandError> {
+        let cluster = printable(&connection.cluster_label());
         print_to_stderr(&format!("Cluster: {cluster}\n{change}"));
         if self.yes {
             return Ok(());
@@ -79,12 +79,12 @@ impl ConfirmArgs {
 ///
 /// A conflict is retried only while the object's UID, deletion timestamp and this annotation are still as in `shown`.
 pub async fn annotate(
-    reached: &Connection,
+    connection: &Connection,
     (kind, shown): (Kind, &Meta),
     (key, value): (&str, Option<&str>),
 ) -> Result<Session, CommandError> {
     // Open a new session: the first one may have timed out while the prompt was waiting.
-    let session = reached.session().await?;
+    let session = connection.session().await?;
     let target = Target { kind, namespace: String::new(), name: shown.name.clone() };
     let facts = |object: &Meta| (object.uid.clone(), object.deletion_timestamp, object.annotation(key).map(str::to_owned));
     let mut seen = shown.clone();

@@ -158,16 +158,20 @@ impl Connection {
     /// the objects and steps, the result of reading the Lease, and the pass settings after `adjust` has changed them.
     ///
     /// The preflight check runs in parallel with the first reads, which saves one round trip.
-    pub async fn look(&self, only: &PoolFilterArgs, adjust: impl FnOnce(Config) -> Config) -> Result<(Look, Lease, Config), CommandError> {
+    pub async fn look(
+        &self,
+        filter: &PoolFilterArgs,
+        adjust: impl FnOnce(Config) -> Config,
+    ) -> Result<(Look, Lease, Config), CommandError> {
         let session = self.unchecked_session();
-        let (proven, view) = futures::join!(session.preflight(), session.load());
+        let (preflight, view) = futures::join!(session.preflight(), session.load());
         // Report the preflight's error first, because it is more specific.
-        proven.map_err(|error| self.preflight_error(&error))?;
+        preflight.map_err(|error| self.preflight_error(&error))?;
         let view = view?;
         let config = adjust(Config { look_ahead: LookAhead::OnlyPace, ..self.config(&session).await });
         let schedules = schedules(&view, session.now());
         let look = decide_with_facts(&session, view, &config, &schedules).await;
-        Ok((only.select(look)?, session.lease().await, config))
+        Ok((filter.select(look)?, session.lease().await, config))
     }
 
     /// Returns a new API session without the preflight check that the required APIs are readable.
@@ -179,9 +183,9 @@ impl Connection {
     pub fn preflight_error(&self, error: &Failure) -> CommandError {
         let is_not_installed = matches!(error, Failure::NotInstalled(_));
         let why = if is_not_installed { NOT_INSTALLED.into() } else { chain(error) };
-        let mut ended = fail(ExitCode::NotConnected, &format!("{}: {why}", self.server));
-        ended.is_not_installed = is_not_installed;
-        ended
+        let mut command_error = fail(ExitCode::NotConnected, &format!("{}: {why}", self.server));
+        command_error.is_not_installed = is_not_installed;
+        command_error
     }
 }
 
@@ -197,8 +201,8 @@ pub fn run_interactive(command: impl AsyncFnOnce(&Stop) -> Result<ExitCode, Comm
 /// unless `NODEROTATION_LOG` is set.
 pub fn start(format: LogFormat, filter: &str, command: impl AsyncFnOnce(&Stop, &LogClock) -> ExitCode) -> ExitCode {
     let clock = LogClock::default();
-    let (local, heard) = (Clock::local(), Arc::clone(&clock));
-    let now = move || heard.get().map_or_else(|| local.now(), |clock| clock.now());
+    let (local, server_clock) = (Clock::local(), Arc::clone(&clock));
+    let now = move || server_clock.get().map_or_else(|| local.now(), |clock| clock.now());
     let given = std::env::var(log::FILTER_VARIABLE).ok().filter(|given| !given.is_empty());
     if let Err(error) = log::init(format, given.as_deref().unwrap_or(filter), has_color(&std::io::stderr()), now) {
         return fail(ExitCode::Usage, &chain(&error)).report();

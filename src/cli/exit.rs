@@ -112,7 +112,7 @@ pub fn exit_with_usage(error: &clap::Error) -> ! {
 /// Returns whether the command line contains `-o json`. This reads the raw arguments, because clap returns no values
 /// for an invalid command line.
 pub fn wants_json() -> bool {
-    let message: Vec<_> = std::env::args_os().collect();
-    message.iter().any(|word| ["-ojson", "-o=json", "--output=json"].iter().any(|flag| word == flag))
-        || message.windows(2).any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json")
+    let arguments: Vec<_> = std::env::args_os().collect();
+    arguments.iter().any(|word| ["-ojson", "-o=json", "--output=json"].iter().any(|flag| word == flag))
+        || arguments.windows(2).any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json")
 }

@@ -39,14 +39,14 @@ pub enum Depth<'a> {
 
 /// Returns each NodePool's forecast of when its nodes are replaced. It first reads the Nodes and Pods that `depth`
 /// selects, to find the nodes that can't be drained (held nodes).
-pub async fn read<'a>(reached: &Connection, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Forecasts {
+pub async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Forecasts {
     let Look { view, decision, now } = look;
     let schedules = schedules(view, *now);
     let governed = decision.steps.iter().filter(|(_, step)| step.assessment.governed).map(|(pool, _)| pool);
     let pools: Vec<&String> = governed.filter(|pool| !matches!(depth(pool), Depth::None)).collect();
     let unknown = pools.iter().filter(|pool| view.nodes_of_pool(pool).is_err());
     let lists: BTreeSet<Need> = unknown.map(|pool| Need::NodesOfPool((*pool).clone())).collect();
-    reached.unchecked_session().read(view, &lists).await;
+    connection.unchecked_session().read(view, &lists).await;
 
     let wanted = |pool: &&String| {
         selected_claims(view.claims_of(pool), depth(pool)).into_iter().map(|claim| ((*pool).clone(), claim)).collect::<Vec<_>>()
@@ -54,7 +54,7 @@ pub async fn read<'a>(reached: &Connection, look: &mut Look, config: &Config, de
     let wanted: Vec<(String, String)> = pools.iter().flat_map(wanted).collect();
     let mut holds = Holds::new();
     for batch in wanted.chunks(BATCH) {
-        let session = reached.unchecked_session();
+        let session = connection.unchecked_session();
         for _ in 0..ROUNDS {
             let basis = Basis { view, now: *now, config, schedules: &schedules };
             let mut needs = BTreeSet::new();

@@ -97,26 +97,26 @@ fn indefinite_end() -> Time {
 }
 
 /// Freezes one NodePool, or all of them, after confirmation. Returns the message to print.
-pub async fn freeze(args: &FreezeArgs, reached: &Connection) -> Result<String, CommandError> {
-    let session = reached.session().await?;
+pub async fn freeze(args: &FreezeArgs, connection: &Connection) -> Result<String, CommandError> {
+    let session = connection.session().await?;
     let now = session.now();
     let until = args.until.or_else(|| args.span.map(|span| later(now, span))).unwrap_or_else(indefinite_end);
     let stamp = to_annotation(until);
     if until <= now {
         return Err(fail(ExitCode::Usage, &format!("{stamp} is in the past: choose a later end for the freeze")));
     }
-    let Some(name) = &args.pool else { return freeze_all(args, reached, &session, until).await };
+    let Some(name) = &args.pool else { return freeze_all(args, connection, &session, until).await };
     let (view, pool) = load_pool(&session, name).await?;
     let calendar = Calendar::for_pool(&view, name, now);
     let change =
         describe_freeze(&pool, until, calendar) + &expiration_warning(view.claims_of(name), until, calendar) + &drift_warning([&*pool]);
-    args.consent.confirm_and_annotate(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
+    args.consent.confirm_and_annotate(connection, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
     Ok(format!("NodePool {name} is frozen until {}.", describe_end(until, name, calendar)))
 }
 
 /// Freezes all NodePools by annotating the Lease, after confirmation. Returns the message to print.
-async fn freeze_all(args: &FreezeArgs, reached: &Connection, session: &Session, until: Time) -> Result<String, CommandError> {
-    let before = existing_lease(session, reached).await?.freeze;
+async fn freeze_all(args: &FreezeArgs, connection: &Connection, session: &Session, until: Time) -> Result<String, CommandError> {
+    let before = existing_lease(session, connection).await?.freeze;
     // An emergency stop must work even if these lists fail.
     let view = session.load_as_stored().await;
     let zone = view.iter().flat_map(|view| view.policies.values()).map(|policy| policy.settings.zone()).next();
@@ -131,19 +131,19 @@ async fn freeze_all(args: &FreezeArgs, reached: &Connection, session: &Session, 
     let end = describe_end(until, "--all", calendar);
     let earlier = describe_previous_end(before.as_deref(), calendar);
     args.consent.confirm(
-        reached,
+        connection,
         &format!("All NodePools: no rotation starts until {end}{earlier}. Drains that have already started continue.{rest}"),
     )?;
-    let session = reached.session().await?;
+    let session = connection.session().await?;
     let held = session.annotate_lease(keys::FREEZE, Some(&to_annotation(until))).await?.held(session.now());
     let pass = if held.is_some() { " A pass is running now, and may still take one step in each NodePool." } else { "" };
     Ok(format!("All NodePools are frozen until {end}.{pass}"))
 }
 
 /// Removes the freeze of one NodePool, or the cluster-wide freeze, after confirmation. Returns the message to print.
-pub async fn unfreeze(args: &UnfreezeArgs, reached: &Connection) -> Result<String, CommandError> {
-    let Some(name) = &args.pool else { return Ok(unfreeze_all(args, reached).await?.into()) };
-    let session = reached.session().await?;
+pub async fn unfreeze(args: &UnfreezeArgs, connection: &Connection) -> Result<String, CommandError> {
+    let Some(name) = &args.pool else { return Ok(unfreeze_all(args, connection).await?.into()) };
+    let session = connection.session().await?;
     let (view, pool) = load_pool(&session, name).await?;
     let calendar = Calendar::for_pool(&view, name, session.now());
     let of_all = session.lease().await.ok().flatten().and_then(|lease| lease.freeze);
@@ -156,18 +156,18 @@ pub async fn unfreeze(args: &UnfreezeArgs, reached: &Connection) -> Result<Strin
         "NodePool {name}: the freeze until {} will be removed, and rotations can start again.",
         calendar.localize_timestamps(frozen)
     );
-    let session = args.consent.confirm_and_annotate(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, None)).await?;
+    let session = args.consent.confirm_and_annotate(connection, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, None)).await?;
     forget_freezes(&session, |pool, _| pool == name).await;
     Ok(format!("NodePool {name} is no longer frozen.{but}"))
 }
 
 /// Removes the cluster-wide freeze from the Lease, after confirmation. Returns the message to print.
-async fn unfreeze_all(args: &UnfreezeArgs, reached: &Connection) -> Result<&'static str, CommandError> {
-    if existing_lease(&reached.session().await?, reached).await?.freeze.is_none() {
+async fn unfreeze_all(args: &UnfreezeArgs, connection: &Connection) -> Result<&'static str, CommandError> {
+    if existing_lease(&connection.session().await?, connection).await?.freeze.is_none() {
         return Ok("There is no freeze of all NodePools; nothing was changed.");
     }
-    args.consent.confirm(reached, "All NodePools: the freeze will be removed, and rotations can start again.")?;
-    let session = reached.session().await?;
+    args.consent.confirm(connection, "All NodePools: the freeze will be removed, and rotations can start again.")?;
+    let session = connection.session().await?;
     session.annotate_lease(keys::FREEZE, None).await?;
     forget_freezes(&session, |_, freeze| freeze.all).await;
     Ok("The freeze of all NodePools was removed. Freezes of individual NodePools remain.")
@@ -184,10 +184,10 @@ async fn forget_freezes(session: &Session, is_ended: impl Fn(&str, &Freeze) -> b
 
 /// Reads the Lease, and fails if it doesn't exist. Creating it in a wrong namespace would appear to pause passes that
 /// never read it.
-async fn existing_lease(session: &Session, reached: &Connection) -> Result<Record, CommandError> {
+async fn existing_lease(session: &Session, connection: &Connection) -> Result<Record, CommandError> {
     let missing = format!(
         "there is no Lease in namespace {}: either no pass has run yet, or noderotation is installed in another namespace (use -n)",
-        reached.terms.namespace
+        connection.terms.namespace
     );
     session.lease().await?.ok_or(missing.into())
 }
@@ -255,7 +255,7 @@ mod tests {
     use crate::fixture::{NOW, at, view};
 
     #[test]
-    fn what_a_freeze_means_is_told_for_the_pool_as_it_is() {
+    fn a_freeze_is_described_with_the_rotations_and_expirations_of_its_pool() {
         let view = view();
         let calendar = Calendar::for_pool(&view, "web", at(NOW));
         let text = |pool: &str, until: Time| describe_freeze(&view.pools[pool], until, calendar);

@@ -144,8 +144,8 @@ fn generate(args: &InitArgs, found: FleetInput, progress: candidate::SearchProgr
     let (existing, unknown_owners) = (found.policies.clone(), found.has_no_managers.clone());
     let source = found.source.clone();
     let policy = PolicyArgs { windows: args.windows.clone(), max_age: args.max_age, ..PolicyArgs::default() };
-    let trial = WhatIfArgs { from: args.from, seed: args.seed, ..WhatIfArgs::default() };
-    let mut fleet = scenario_builder::build(&ScenarioArgs { cluster: &args.cluster, policy: &policy, what_if: &trial }, found)?;
+    let what_if = WhatIfArgs { from: args.from, seed: args.seed, ..WhatIfArgs::default() };
+    let mut fleet = scenario_builder::build(&ScenarioArgs { cluster: &args.cluster, policy: &policy, what_if: &what_if }, found)?;
     for spec in fleet.pools.iter_mut().filter(|spec| unknown_owners.contains(&spec.pool.metadata.name)) {
         changes::assume_owner(&mut spec.pool);
     }

@@ -82,35 +82,35 @@ Examples:
 
 /// Connects to the cluster, prints the list of nodes, and returns the exit code.
 pub fn run(args: NodesArgs) -> ExitCode {
-    args.reach.run(async |reached| nodes(&args, reached).await)
+    args.reach.run(async |connection| nodes(&args, connection).await)
 }
 
 /// Prints the selected nodes with their age and expected replacement. Returns the failure code if a NodeClaim can't be
 /// read, or if a node is older than `--max-age`.
-async fn nodes(args: &NodesArgs, reached: &Connection) -> Result<ExitCode, CommandError> {
-    let session = reached.unchecked_session();
+async fn nodes(args: &NodesArgs, connection: &Connection) -> Result<ExitCode, CommandError> {
+    let session = connection.unchecked_session();
     let (view, lease) = futures::join!(fleet(&session), session.lease());
-    let mut view = view.map_err(|error| reached.preflight_error(&error))?;
+    let mut view = view.map_err(|error| connection.preflight_error(&error))?;
     if let Ok(Some(Record { freeze: Some(freeze), .. })) = &lease {
         freeze_all(&mut view, freeze);
     }
     let replaced = args.name.as_deref().map(|name| replaced::find(&view, name)).unwrap_or_default();
-    let only = match args.name.as_deref() {
+    let filter = match args.name.as_deref() {
         None => NodeFilter::default(),
         Some(name) => match (NodeFilter::find(&view, name), replaced.first()) {
-            (Some(only), _) => only,
+            (Some(filter), _) => filter,
             (None, Some(gone)) => NodeFilter { pool: Some(gone.pool.clone()), claim: Some(gone.claim.clone()) },
             (None, None) => return Err(replaced::not_found(&view, name, session.now()).into()),
         },
     };
-    let config = reached.config(&session).await;
+    let config = connection.config(&session).await;
     let schedules = schedules(&view, session.now());
     let mut look = decide_with_facts(&session, view, &config, &schedules).await;
-    look.decision.steps.retain(|pool, _| only.has_pool(Some(pool)));
-    let depth = |_: &str| only.claim.as_deref().map_or(Depth::All, Depth::Only);
-    let mut forecasts = forecast::read(reached, &mut look, &config, depth).await;
-    slow_drains::read_blocking_pods(reached, &mut look, &config, &mut forecasts).await;
-    let mut nodes = NodeList::new(&look, forecasts, &only, args.max_age);
+    look.decision.steps.retain(|pool, _| filter.has_pool(Some(pool)));
+    let depth = |_: &str| filter.claim.as_deref().map_or(Depth::All, Depth::Only);
+    let mut forecasts = forecast::read(connection, &mut look, &config, depth).await;
+    slow_drains::read_blocking_pods(connection, &mut look, &config, &mut forecasts).await;
+    let mut nodes = NodeList::new(&look, forecasts, &filter, args.max_age);
     nodes.replaced = replaced;
     let is_governed = look.decision.steps.values().any(|step| step.assessment.governed);
     nodes.without_passes = missed_passes_warning(&lease, look.now, config.cadence, nodes.calendar).filter(|_| is_governed);

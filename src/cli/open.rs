@@ -111,8 +111,8 @@ impl PoolSelection {
 
 /// Opens a one-off window in the selected NodePools that have a policy, after confirmation. Returns the message to
 /// print.
-pub async fn open(args: &OpenArgs, reached: &Connection) -> Result<String, CommandError> {
-    let session = reached.session().await?;
+pub async fn open(args: &OpenArgs, connection: &Connection) -> Result<String, CommandError> {
+    let session = connection.session().await?;
     let (view, now) = (session.load().await?, session.now().trunc_subsecs(0));
     let mut pools = args.pools.select(&view)?;
     pools.retain(|pool| !governing(&view.policies, &pool.metadata.labels).is_empty());
@@ -125,22 +125,22 @@ pub async fn open(args: &OpenArgs, reached: &Connection) -> Result<String, Comma
     // A window that is already open keeps its start, so it remains one entry in the history.
     let start = |pool| open_window(pool, now).map(|open| open.start).filter(|start| end - *start <= one_off_window::LONGEST).unwrap_or(now);
     let windows = Vec::from_iter(pools.iter().map(|pool| (*pool, Occurrence { start: start(pool), end })));
-    let Outlook { replaced: going, obstacles } = outlook::predict(reached, &session, view.clone(), &windows).await;
+    let Outlook { replaced: going, obstacles } = outlook::predict(connection, &session, view.clone(), &windows).await;
     let going = if going == 0 { "No node".into() } else { counted(going, "node", "nodes") };
     let change = format!("{}: a one-off window will be open from now until {until}. {going} will be replaced in it.", list_pools(&pools));
-    args.consent.confirm(reached, &[vec![change], obstacles].concat().join("\n"))?;
+    args.consent.confirm(connection, &[vec![change], obstacles].concat().join("\n"))?;
     for (pool, window) in windows {
-        write_window(reached, pool, window).await?;
+        write_window(connection, pool, window).await?;
     }
-    let (names, typed) = (list_pools(&pools), args.pools.as_argument());
+    let (names, argument) = (list_pools(&pools), args.pools.as_argument());
     Ok(format!(
-        "{names}: a one-off window is open until {until}. {going} will be replaced in it. `noderotation close {typed}` ends it early."
+        "{names}: a one-off window is open until {until}. {going} will be replaced in it. `noderotation close {argument}` ends it early."
     ))
 }
 
 /// Ends the open one-off windows of the selected NodePools now, after confirmation. Returns the message to print.
-pub async fn close(args: &CloseArgs, reached: &Connection) -> Result<String, CommandError> {
-    let session = reached.session().await?;
+pub async fn close(args: &CloseArgs, connection: &Connection) -> Result<String, CommandError> {
+    let session = connection.session().await?;
     let (view, now) = (session.load().await?, session.now().trunc_subsecs(0));
     let mut pools = args.pools.select(&view)?;
     pools.retain(|pool| open_window(pool, now).is_some());
@@ -148,12 +148,12 @@ pub async fn close(args: &CloseArgs, reached: &Connection) -> Result<String, Com
         return Ok("No one-off window is open; nothing was changed.".into());
     }
     args.consent.confirm(
-        reached,
+        connection,
         &format!("{}: the one-off window will close now. Rotations that have already started continue.", list_pools(&pools)),
     )?;
     for pool in &pools {
         let start = open_window(pool, now).map_or(now, |open| open.start);
-        write_window(reached, pool, Occurrence { start, end: now }).await?;
+        write_window(connection, pool, Occurrence { start, end: now }).await?;
     }
     Ok(format!("{}: the one-off window is closed.", list_pools(&pools)))
 }
@@ -164,8 +164,8 @@ fn open_window(pool: &NodePool, now: Time) -> Option<Occurrence> {
 }
 
 /// Stores a one-off window in the NodePool's annotation.
-async fn write_window(reached: &Connection, pool: &NodePool, window: Occurrence) -> Result<(), CommandError> {
-    annotate(reached, (Kind::NodePool, &pool.metadata), (keys::OPEN, Some(&one_off_window::annotation(window)))).await.map(drop)
+async fn write_window(connection: &Connection, pool: &NodePool, window: Occurrence) -> Result<(), CommandError> {
+    annotate(connection, (Kind::NodePool, &pool.metadata), (keys::OPEN, Some(&one_off_window::annotation(window)))).await.map(drop)
 }
 
 /// Lists the NodePools for a message, such as `NodePool web` or `NodePools api, web`.

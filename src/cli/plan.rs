@@ -85,31 +85,31 @@ pub fn run(args: PlanArgs) -> ExitCode {
         config.placeholder.priority_class.clone_from(&args.priority_class);
         config
     };
-    args.reach.run(async |reached| print_plan(reached, adjust, &args.only, args.output).await)
+    args.reach.run(async |connection| print_plan(connection, adjust, &args.only, args.output).await)
 }
 
 /// Prints what a pass with these settings would do, for `run --dry-run`, and returns the exit code.
-pub fn dry_run(reach: &ClusterAccessArgs, config: &Config) -> ExitCode {
-    reach.run(async |reached| print_plan(reached, |_| config.clone(), &PoolFilterArgs::default(), OutputArgs::default()).await)
+pub fn dry_run(access: &ClusterAccessArgs, config: &Config) -> ExitCode {
+    access.run(async |connection| print_plan(connection, |_| config.clone(), &PoolFilterArgs::default(), OutputArgs::default()).await)
 }
 
 /// Reads the cluster and prints the plan. Returns the failure code if an object can't be evaluated or a NodePool's step
 /// has an error.
 async fn print_plan(
-    reached: &Connection,
+    connection: &Connection,
     adjust: impl FnOnce(Config) -> Config,
-    only: &PoolFilterArgs,
+    filter: &PoolFilterArgs,
     output: OutputArgs,
 ) -> Result<ExitCode, CommandError> {
-    let (mut look, lease, config) = reached.look(only, adjust).await?;
-    let forecasts = read(reached, &mut look, &config, |_| if only.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
+    let (mut look, lease, config) = connection.look(filter, adjust).await?;
+    let forecasts = read(connection, &mut look, &config, |_| if filter.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
     let mut plan = Plan::new(&look, forecasts);
     let is_governed = plan.pools.iter().any(|pool| pool.policy.is_some());
     plan.without_passes = missed_passes_warning(&lease, look.now, config.cadence, plan.calendar).filter(|_| is_governed);
     // Users without permission to read Leases still get the plan.
     plan.lease_holder = lease.ok().flatten().and_then(|record| record.held(look.now)).map(|held| held.to_string());
     let screen = Screen::stdout(!output.no_headers);
-    let text = render(&plan, only.pool.is_some(), output.output, screen, TimeFormatter::at(plan.now));
+    let text = render(&plan, filter.pool.is_some(), output.output, screen, TimeFormatter::at(plan.now));
     let is_judged = plan.errors.is_empty() && plan.pools.iter().all(|pool| pool.step.error.is_none());
     Ok(match super::exit::print(&text) {
         ExitCode::Done if !is_judged => ExitCode::Failed,
@@ -118,7 +118,7 @@ async fn print_plan(
 }
 
 /// Renders the plan in the requested output format. `deep` selects the detailed view of a single NodePool.
-pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, reader: TimeFormatter) -> String {
+pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, formatter: TimeFormatter) -> String {
     let headline = if screen.headers { summary::headline(plan, screen) } else { String::new() };
     match format {
         Format::Json => to_json_or_yaml(plan, false),
@@ -126,8 +126,8 @@ pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, reader: T
         Format::Name => plan.pools.iter().map(|pool| format!("nodepool.karpenter.sh/{}\n", pool.name)).collect(),
         Format::Table if deep => headline + &summary::render_pool(plan, screen),
         Format::Table => headline + &summary::render_pools(plan, screen),
-        Format::Wide if deep => headline + &pool_detail::render(plan, screen, reader),
-        Format::Wide => headline + &wide::render(plan, screen, reader),
+        Format::Wide if deep => headline + &pool_detail::render(plan, screen, formatter),
+        Format::Wide => headline + &wide::render(plan, screen, formatter),
     }
 }
 

@@ -78,8 +78,8 @@ mod tests {
     #[test]
     fn a_policy_means_the_pools_that_it_governs_or_is_in_conflict_on() {
         let taken = |pool: Option<&str>, policy: Option<&str>| {
-            let only = PoolFilterArgs { pool: pool.map(str::to_owned), policy: policy.map(str::to_owned) };
-            only.select(fixture::look()).map(|look| look.decision.steps.into_keys().collect::<Vec<_>>().join(" "))
+            let filter = PoolFilterArgs { pool: pool.map(str::to_owned), policy: policy.map(str::to_owned) };
+            filter.select(fixture::look()).map(|look| look.decision.steps.into_keys().collect::<Vec<_>>().join(" "))
         };
         assert_eq!(taken(None, None).unwrap(), "alone api batch tied web");
         assert_eq!(taken(None, Some("nights")).unwrap(), "batch web");

@@ -86,7 +86,7 @@ mod tests {
     use crate::fixture::at;
 
     #[test]
-    fn a_moment_is_told_in_both_zones_and_from_now() {
+    fn a_time_is_shown_in_both_zones_and_relative_to_now() {
         let (now, time) = (at("2026-12-04T22:00:00Z"), at("2026-12-05T01:00:00Z"));
         let berlin = "Europe/Berlin".parse().unwrap();
         let [in_tokyo, in_berlin] = ["Asia/Tokyo".parse().ok(), Some(berlin)].map(|zone| TimeFormatter { now, zone });

@@ -68,16 +68,16 @@ pub struct RotateArgs {
 }
 
 /// Requests or cancels the rotation of a node or a whole NodePool, after confirmation. Returns the message to print.
-pub async fn rotate(args: &RotateArgs, reached: &Connection) -> Result<String, CommandError> {
+pub async fn rotate(args: &RotateArgs, connection: &Connection) -> Result<String, CommandError> {
     if let Some(name) = &args.pool {
-        return pool::restart(args, reached, name).await;
+        return pool::restart(args, connection, name).await;
     }
     let name = args.name.as_deref().unwrap_or_default();
-    let session = reached.session().await?;
+    let session = connection.session().await?;
     let mut view = session.load().await?;
     let shown = find_claim(&view, name).ok_or_else(|| format!("there is no NodeClaim or Karpenter-managed Node named {name}"))?.clone();
     if args.cancel {
-        return cancel(args, reached, &view, &shown).await;
+        return cancel(args, connection, &view, &shown).await;
     }
     let name = &shown.metadata.name;
     let now = session.now().trunc_subsecs(0);
@@ -85,20 +85,20 @@ pub async fn rotate(args: &RotateArgs, reached: &Connection) -> Result<String, C
     view.claims
         .entry(name.clone())
         .and_modify(|claim| drop(claim.metadata.annotations.insert(keys::ROTATE_REQUESTED.into(), to_annotation(now))));
-    let config = reached.config(&session).await;
+    let config = connection.config(&session).await;
     let schedules = schedules(&view, now);
     let mut look = decide_with_facts(&session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| shown.pool() == Some(pool));
-    let forecasts = forecast::read(reached, &mut look, &config, |_| Depth::Only(name)).await;
+    let forecasts = forecast::read(connection, &mut look, &config, |_| Depth::Only(name)).await;
     let change = describe_request(&look, &forecasts, &shown).map_err(with_nothing_changed)?;
     args.consent
-        .confirm_and_annotate(reached, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now))))
+        .confirm_and_annotate(connection, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now))))
         .await?;
     Ok(format!("Requested the rotation of NodeClaim {name}. To cancel, run `noderotation rotate {name} --cancel`."))
 }
 
 /// Removes the rotation request from a NodeClaim, after confirmation. A rotation that has started is not rolled back.
-async fn cancel(args: &RotateArgs, reached: &Connection, view: &View, claim: &NodeClaim) -> Result<String, CommandError> {
+async fn cancel(args: &RotateArgs, connection: &Connection, view: &View, claim: &NodeClaim) -> Result<String, CommandError> {
     let name = &claim.metadata.name;
     if claim.metadata.annotation(keys::ROTATE_REQUESTED).is_none() {
         return Ok(format!("NodeClaim {name} has no rotation request; nothing was changed."));
@@ -113,7 +113,7 @@ async fn cancel(args: &RotateArgs, reached: &Connection, view: &View, claim: &No
         String::new()
     };
     let change = format!("The rotation request for NodeClaim {name} will be canceled.{rest}");
-    args.consent.confirm_and_annotate(reached, &change, (Kind::NodeClaim, &claim.metadata), (keys::ROTATE_REQUESTED, None)).await?;
+    args.consent.confirm_and_annotate(connection, &change, (Kind::NodeClaim, &claim.metadata), (keys::ROTATE_REQUESTED, None)).await?;
     Ok(format!("Canceled the rotation request for NodeClaim {name}."))
 }
 

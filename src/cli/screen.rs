@@ -209,8 +209,8 @@ fn split_words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let after_spaces = line.match_indices(' ').map(|(space, _)| space + 1);
     let starts = after_spaces.filter(|start| !line[*start..].starts_with(' ') && !line[*start..].trim_start().starts_with("kubectl"));
     let mut start = 0;
-    let message = starts.chain([line.len()]).map(move |end| &line[std::mem::replace(&mut start, end)..end]);
-    Box::new(message.filter(|word| !word.is_empty()).map(Word::from))
+    let words = starts.chain([line.len()]).map(move |end| &line[std::mem::replace(&mut start, end)..end]);
+    Box::new(words.filter(|word| !word.is_empty()).map(Word::from))
 }
 
 /// Returns whether a stream gets colors: it must be a terminal, and `NO_COLOR` must be unset or empty.

@@ -304,17 +304,17 @@ fn forecast(args: &SimulateArgs, found: FleetInput, progress: &(dyn Fn(&str) + S
 }
 
 /// Writes the requested HTML and SVG files, and prints the forecast in the requested format.
-fn print(message: &OutputArgs, forecast: &Forecast) -> ExitCode {
+fn print(args: &OutputArgs, forecast: &Forecast) -> ExitCode {
     let report = ForecastReport::for_simulate(forecast, &CommandLine::of_this_process());
-    let page = message.html.iter().map(|path| (path, html::page(&report, None)));
-    for (path, text) in page.chain(message.picture.iter().map(|path| (path, picture::svg_file(forecast)))) {
+    let page = args.html.iter().map(|path| (path, html::page(&report, None)));
+    for (path, text) in page.chain(args.picture.iter().map(|path| (path, picture::svg_file(forecast)))) {
         if let Err(why) = std::fs::write(path, text) {
             return fail(ExitCode::Failed, &format!("writing {}: {why}", path.display())).report();
         }
     }
     let screen = Screen::stdout(true);
-    super::exit::print(&match message.output {
-        Format::Text if !message.timeline => text::summary(&report, screen),
+    super::exit::print(&match args.output {
+        Format::Text if !args.timeline => text::summary(&report, screen),
         Format::Text | Format::Wide => format!("{}\n{}", text::wide(&report, screen), text::events_table(forecast, screen)),
         Format::Json => to_json_or_yaml(forecast, false),
         Format::Yaml => to_json_or_yaml(forecast, true),

@@ -14,8 +14,8 @@ use crate::{
 };
 
 /// Reads the Pods of the nodes whose drains are stuck, and records in `forecasts` which Pods block each drain.
-pub async fn read_blocking_pods(reached: &Connection, Look { view, now, .. }: &mut Look, config: &Config, forecasts: &mut Forecasts) {
-    let (session, schedules) = (reached.unchecked_session(), schedules(view, *now));
+pub async fn read_blocking_pods(connection: &Connection, Look { view, now, .. }: &mut Look, config: &Config, forecasts: &mut Forecasts) {
+    let (session, schedules) = (connection.unchecked_session(), schedules(view, *now));
     for _ in 0..ROUNDS {
         let basis = Basis { view, now: *now, config, schedules: &schedules };
         let needs: BTreeSet<_> = forecasts.iter_mut().flat_map(|(pool, forecast)| basis.add_hanging(pool, forecast)).collect();

@@ -84,19 +84,19 @@ pub fn run(args: StatusArgs) -> ExitCode {
     if contexts.len() > 1 || contexts.iter().any(|name| name.contains('*')) {
         return connection::run_interactive(async |stop| show_clusters(&args, stop).await);
     }
-    args.reach.run(async |reached| show_cluster(&args, reached).await)
+    args.reach.run(async |connection| show_cluster(&args, connection).await)
 }
 
 /// Reads one cluster, and builds the status of the selected NodePools.
-async fn read_status(only: &PoolFilterArgs, reached: &Connection) -> Result<Status, CommandError> {
-    let (mut look, lease, config) = reached.look(only, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
+async fn read_status(filter: &PoolFilterArgs, connection: &Connection) -> Result<Status, CommandError> {
+    let (mut look, lease, config) = connection.look(filter, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
     let rolling: Vec<String> = look.view.pools.keys().filter(|pool| history::has_rollout(&look.view, pool)).cloned().collect();
     let depth = |pool: &str| if rolling.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
-    let mut forecasts = forecast::read(reached, &mut look, &config, depth).await;
-    slow_drains::read_blocking_pods(reached, &mut look, &config, &mut forecasts).await;
+    let mut forecasts = forecast::read(connection, &mut look, &config, depth).await;
+    slow_drains::read_blocking_pods(connection, &mut look, &config, &mut forecasts).await;
     if !config.rollouts {
         // No decision needs the Namespaces here, but `status` reports a label that has no effect.
-        reached.unchecked_session().read(&mut look.view, &[Need::RolloutNamespaces].into()).await;
+        connection.unchecked_session().read(&mut look.view, &[Need::RolloutNamespaces].into()).await;
     }
     Ok(Status::new(&look, &forecasts, lease.map_err(|failure| failure.to_string()), &config))
 }
@@ -107,7 +107,7 @@ async fn show_clusters(args: &StatusArgs, stop: &Stop) -> Result<ExitCode, Comma
         return Err(fail(ExitCode::Usage, "-o name requires a single context, because NodeClaim names don't identify the cluster"));
     }
     loop {
-        let all = clusters::query_all(&args.reach, stop, async |reached| read_status(&args.only, reached).await).await?;
+        let all = clusters::query_all(&args.reach, stop, async |connection| read_status(&args.only, connection).await).await?;
         let screen = Screen::stdout(!args.output.no_headers);
         let printed = print_update(args, screen, &clusters::render(&all, args.output.output, screen));
         if !args.watch || printed != ExitCode::Done || wait_for_refresh(stop).await {
@@ -128,24 +128,24 @@ fn print_update(args: &StatusArgs, screen: Screen, text: &str) -> ExitCode {
 }
 
 /// Returns the failure code if `--exit-code` is set and action is needed, and `printed` otherwise.
-fn exit_code(args: &StatusArgs, printed: ExitCode, needs_somebody: bool) -> ExitCode {
-    if args.exit_code && needs_somebody { ExitCode::Failed } else { printed }
+fn exit_code(args: &StatusArgs, printed: ExitCode, needs_action: bool) -> ExitCode {
+    if args.exit_code && needs_action { ExitCode::Failed } else { printed }
 }
 
 /// Prints the status of a single cluster, repeatedly with `--watch`, and returns the exit code.
-async fn show_cluster(args: &StatusArgs, reached: &Connection) -> Result<ExitCode, CommandError> {
-    let stop = &reached.terms.stop;
+async fn show_cluster(args: &StatusArgs, connection: &Connection) -> Result<ExitCode, CommandError> {
+    let stop = &connection.terms.stop;
     let mut shown = false;
     loop {
-        let status = match read_status(&args.only, reached).await {
+        let status = match read_status(&args.only, connection).await {
             Ok(status) => Status { context: args.reach.connection.context.first().cloned(), ..status },
             // After the first success, `--watch` prints a failure and continues.
-            Err(ended) if shown && stop.requested().is_none() => {
-                ended.report();
+            Err(error) if shown && stop.requested().is_none() => {
+                error.report();
                 wait_for_refresh(stop).await;
                 continue;
             }
-            Err(ended) => return Err(ended),
+            Err(error) => return Err(error),
         };
         // The terminal may have been resized.
         let screen = Screen::stdout(!args.output.no_headers);
@@ -164,14 +164,14 @@ async fn wait_for_refresh(stop: &Stop) -> bool {
 }
 
 /// Renders the status in the requested output format.
-pub fn render(status: &Status, format: Format, screen: Screen, reader: TimeFormatter) -> String {
+pub fn render(status: &Status, format: Format, screen: Screen, formatter: TimeFormatter) -> String {
     match format {
         Format::Json => to_json_or_yaml(status, false),
         Format::Yaml => to_json_or_yaml(status, true),
         Format::Name => status.in_flight.iter().map(|flight| format!("nodeclaim.karpenter.sh/{}\n", flight.claim)).collect(),
         Format::Table => summary::render(status, screen),
-        Format::Wide if screen.headers => summary::headline(status, screen) + "\n" + &wide::render(status, screen, reader),
-        Format::Wide => wide::render(status, screen, reader),
+        Format::Wide if screen.headers => summary::headline(status, screen) + "\n" + &wide::render(status, screen, formatter),
+        Format::Wide => wide::render(status, screen, formatter),
     }
 }
 

@@ -21,20 +21,20 @@ use crate::{
 const UPCOMING: usize = 3;
 
 /// Renders `-o wide`: the diagnostics, then each policy's next windows and blackouts and its figures per NodePool.
-pub fn text(verdict: &CheckResult, terms: &CheckOptions, screen: Screen) -> String {
-    let mut text = headline(verdict, screen);
-    for checked in &verdict.policies {
+pub fn text(result: &CheckResult, options: &CheckOptions, screen: Screen) -> String {
+    let mut text = headline(result, screen);
+    for checked in &result.policies {
         let _ = writeln!(text, "\n{}", screen.wrap(&format!("{}: {}", checked.policy.name, describe_schedule(checked)), 2));
-        for occurrence in upcoming_windows(checked, terms.now) {
+        for occurrence in upcoming_windows(checked, options.now) {
             let _ = writeln!(text, "  next    {}", format_window(checked, occurrence));
         }
-        for Closure { start, end, reason, .. } in checked.schedule.blackouts.ahead(terms.now).take(UPCOMING) {
+        for Closure { start, end, reason, .. } in checked.schedule.blackouts.ahead(options.now).take(UPCOMING) {
             let zone = checked.policy.settings.zone();
             let [start, end] = [*start, *end].map(|time| format_minute(zone, time));
             let reason = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
             let _ = writeln!(text, "  closed  {start} to {end} {zone}{reason}");
         }
-        for on in verdict.pools.iter().filter(|on| on.policy == checked.policy.name) {
+        for on in result.pools.iter().filter(|on| on.policy == checked.policy.name) {
             let _ = writeln!(text, "  {}", screen.wrap(&format_figures(on), 10));
         }
     }
@@ -42,18 +42,18 @@ pub fn text(verdict: &CheckResult, terms: &CheckOptions, screen: Screen) -> Stri
 }
 
 /// Renders the line that says whether the policies are ready to apply, followed by each diagnostic.
-pub fn headline(verdict: &CheckResult, screen: Screen) -> String {
-    let count = |severity| verdict.diagnostics.iter().filter(|diagnostic| diagnostic.severity == severity).count();
+pub fn headline(result: &CheckResult, screen: Screen) -> String {
+    let count = |severity| result.diagnostics.iter().filter(|diagnostic| diagnostic.severity == severity).count();
     let (answer, tone) = match (count(Severity::Error), count(Severity::Warning)) {
         (0, 0) => ("Ready to apply", Tone::Good),
         (0, _) => ("Ready to apply, with warnings", Tone::Warning),
         _ => ("Not ready to apply", Tone::Bad),
     };
-    let policies = counted(verdict.policies.len(), "policy", "policies");
+    let policies = counted(result.policies.len(), "policy", "policies");
     let errors = counted(count(Severity::Error), "error", "errors");
     let warnings = counted(count(Severity::Warning), "warning", "warnings");
     let mut text = format!("{}: {policies}, {errors}, {warnings}\n", screen.paint(answer, tone));
-    for diagnostic in &verdict.diagnostics {
+    for diagnostic in &result.diagnostics {
         let (place, code) = (diagnostic.location(), diagnostic.code);
         let line = format!("{place}: {}: {} [{code}]", severity_label(diagnostic.severity, screen), diagnostic.sentence());
         let _ = writeln!(text, "{}", screen.wrap(&line, 2));
@@ -119,10 +119,10 @@ fn format_figures(on: &PolicyOnPool) -> String {
 }
 
 /// Renders `-o json`: the policies, NodePools and diagnostics, as described in `docs/commands.md`.
-pub fn json(verdict: &CheckResult, terms: &CheckOptions) -> String {
-    let policies: Vec<Value> = verdict.policies.iter().map(|checked| policy_json(checked, terms.now)).collect();
-    let pools: Vec<Value> = verdict.pools.iter().map(pool_json).collect();
-    let whole = json!({"policies": policies, "pools": pools, "diagnostics": verdict.diagnostics});
+pub fn json(result: &CheckResult, options: &CheckOptions) -> String {
+    let policies: Vec<Value> = result.policies.iter().map(|checked| policy_json(checked, options.now)).collect();
+    let pools: Vec<Value> = result.pools.iter().map(pool_json).collect();
+    let whole = json!({"policies": policies, "pools": pools, "diagnostics": result.diagnostics});
     format!("{whole:#}\n")
 }
 

@@ -21,16 +21,16 @@ use crate::{
 const NAMED: usize = 3;
 
 /// Renders the diagnostics, then each policy's windows and when the nodes of its NodePools are replaced.
-pub fn text(verdict: &CheckResult, terms: &CheckOptions, screen: Screen) -> String {
-    let mut text = details::headline(verdict, screen);
-    for checked in &verdict.policies {
+pub fn text(result: &CheckResult, options: &CheckOptions, screen: Screen) -> String {
+    let mut text = details::headline(result, screen);
+    for checked in &result.policies {
         text += "\n";
-        text += &screen.lines(&[Styled::plain(format!("{}: {}", checked.policy.name, describe_windows(checked, terms)))]);
-        let pools = verdict.pools.iter().filter(|on| on.policy == checked.policy.name);
+        text += &screen.lines(&[Styled::plain(format!("{}: {}", checked.policy.name, describe_windows(checked, options)))]);
+        let pools = result.pools.iter().filter(|on| on.policy == checked.policy.name);
         for on in pools {
             let name = on.pool.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
             // Without a pool or a lifetime, only maxAge can be judged.
-            let is_known = on.pool.is_some() || terms.pool.is_some();
+            let is_known = on.pool.is_some() || options.pool.is_some();
             let life = is_known.then(|| lifetime::describe(&on.derivation, checked.schedule.always_open));
             let sentences: Vec<String> = life.into_iter().chain(describe_max_age(on)).collect();
             text.extend((!sentences.is_empty()).then(|| format!("  {}\n", screen.wrap(&(name + &sentences.join(" ")), 4))));
@@ -40,7 +40,7 @@ pub fn text(verdict: &CheckResult, terms: &CheckOptions, screen: Screen) -> Stri
 }
 
 /// Describes a policy's windows, its next window and its coming blackouts, or says that it is invalid or suspended.
-fn describe_windows(checked: &CheckedPolicy, terms: &CheckOptions) -> String {
+fn describe_windows(checked: &CheckedPolicy, options: &CheckOptions) -> String {
     let CheckedPolicy { policy, schedule, .. } = checked;
     if !policy.is_valid() {
         return "invalid, so it starts no rotations".into();
@@ -48,16 +48,16 @@ fn describe_windows(checked: &CheckedPolicy, terms: &CheckOptions) -> String {
     if policy.settings.suspend {
         return "suspended, so no rotation starts until spec.suspend is false".into();
     }
-    let calendar = Calendar { now: terms.now, zone: policy.settings.zone() };
+    let calendar = Calendar { now: options.now, zone: policy.settings.zone() };
     let mut entries: Vec<String> = policy.settings.windows.iter().map(describe_window).collect();
     entries.dedup();
     let mut text = if schedule.always_open { "always open".into() } else { first_of(entries, NAMED, ["; "; 2]) };
-    text += &match details::upcoming_windows(checked, terms.now).next() {
-        Some(next) if next.start <= terms.now => format!(". Open until {}.", calendar.date_time(next.end)),
+    text += &match details::upcoming_windows(checked, options.now).next() {
+        Some(next) if next.start <= options.now => format!(". Open until {}.", calendar.date_time(next.end)),
         Some(next) => format!(". Next window: {}.", calendar.date_time(next.start)),
         None => ".".into(),
     };
-    for closure in schedule.blackouts.ahead(terms.now).take(NAMED) {
+    for closure in schedule.blackouts.ahead(options.now).take(NAMED) {
         let reason = if closure.reason.is_empty() { String::new() } else { format!(" ({})", closure.reason) };
         text += &format!(" Blackout from {}{reason}.", calendar.time_range(closure.start, closure.end));
     }

@@ -31,25 +31,25 @@ spec:
 
 const PIPE: Screen = Screen { width: None, height: None, color: false, headers: true };
 
-fn terms() -> CheckOptions {
+fn options() -> CheckOptions {
     CheckOptions { now: parse_annotation("2026-11-30T07:00:00Z").unwrap(), cadence: TimeDelta::minutes(1), nodes: 0, pool: None }
 }
 
-fn judge(files: &[(&str, &str)], terms: &CheckOptions) -> validate::CheckResult {
+fn validate_files(files: &[(&str, &str)], options: &CheckOptions) -> validate::CheckResult {
     let mut input = Input::default();
     for (name, text) in files {
         input.add(name, FileContents::new(text.as_bytes()).unwrap()).unwrap();
     }
-    super::validate_all(input, terms)
+    super::validate_all(input, options)
 }
 
-fn told(files: &[(&str, &str)]) -> String {
-    summary::text(&judge(files, &terms()), &terms(), PIPE)
+fn rendered(files: &[(&str, &str)]) -> String {
+    summary::text(&validate_files(files, &options()), &options(), PIPE)
 }
 
 #[test]
 fn a_good_policy_tells_its_windows_and_its_pools_what_follows() {
-    insta::assert_snapshot!(told(&[("policy.yaml", POLICY), ("pools.yaml", POOL)]));
+    insta::assert_snapshot!(rendered(&[("policy.yaml", POLICY), ("pools.yaml", POOL)]));
 }
 
 #[test]
@@ -59,36 +59,39 @@ fn each_problem_has_its_place_and_what_would_be_right() {
         .replace("02:00", "2:00")
         .replace("[Wed, Sat]", "[Wed, Saturday]")
         .replace("spec:", "spec:\n  minRotationChance: 2\n  surge:\n    readyTimeout: 1,5h");
-    insta::assert_snapshot!(told(&[("policy.yaml", &text), ("broken.yaml", "a: [\n")]));
+    insta::assert_snapshot!(rendered(&[("policy.yaml", &text), ("broken.yaml", "a: [\n")]));
 }
 
 #[test]
 fn conflicts_findings_and_doubles_are_told_where_they_are_to_be_mended() {
     let saturdays = POLICY.replace("[Wed, Sat]", "[Sat]").replace("nights", "saturdays");
     let tied = format!("{POLICY}{POOL}---\n{saturdays}---\n{saturdays}");
-    insta::assert_snapshot!(told(&[("all.yaml", &tied)]));
+    insta::assert_snapshot!(rendered(&[("all.yaml", &tied)]));
     let fatal = format!("{}{}", saturdays, POOL.replace("      terminationGracePeriod: 1h\n", ""));
-    insta::assert_snapshot!(told(&[("fatal.yaml", &fatal)]));
+    insta::assert_snapshot!(rendered(&[("fatal.yaml", &fatal)]));
 }
 
 #[test]
 fn json_has_the_documented_shape() {
-    insta::assert_snapshot!(details::json(&judge(&[("p.yaml", POLICY), ("n.yaml", POOL)], &terms()), &terms()));
-    let broken = judge(&[("broken.yaml", &POLICY.replace("06:00", "6:00"))], &terms());
-    let told: serde_json::Value = serde_json::from_str(&details::json(&broken, &terms())).unwrap();
+    insta::assert_snapshot!(details::json(&validate_files(&[("p.yaml", POLICY), ("n.yaml", POOL)], &options()), &options()));
+    let broken = validate_files(&[("broken.yaml", &POLICY.replace("06:00", "6:00"))], &options());
+    let json: serde_json::Value = serde_json::from_str(&details::json(&broken, &options())).unwrap();
     let expected = serde_json::json!([{
         "file": "broken.yaml", "line": 11, "column": 12, "severity": "error", "code": "InvalidField", "object": "RotationPolicy nights",
         "path": "spec.maintenanceWindows[0].end", "message": "\"6:00\": must be \"HH:MM\" with two digits each, from \"00:00\" to \"24:00\"",
     }]);
-    assert_eq!(told["diagnostics"], expected);
+    assert_eq!(json["diagnostics"], expected);
 }
 
 #[test]
 fn ci_systems_get_each_diagnostic_with_its_place() {
-    let told = judge(&[("a,b.yaml", &format!("{POLICY}  suspend: 5%\n"))], &terms()).diagnostics;
+    let diagnostics = validate_files(&[("a,b.yaml", &format!("{POLICY}  suspend: 5%\n"))], &options()).diagnostics;
     let message = r#"RotationPolicy nights: spec.suspend: "5%": must be true or false"#;
-    assert_eq!(ci::github(&told), [format!("error file=a%2Cb.yaml,line=12,col=12,title=InvalidField::{}", message.replace('%', "%25"))]);
-    let sarif: serde_json::Value = serde_json::from_str(&ci::sarif(&told)).unwrap();
+    assert_eq!(
+        ci::github(&diagnostics),
+        [format!("error file=a%2Cb.yaml,line=12,col=12,title=InvalidField::{}", message.replace('%', "%25"))]
+    );
+    let sarif: serde_json::Value = serde_json::from_str(&ci::sarif(&diagnostics)).unwrap();
     let expected = serde_json::json!([{
         "ruleId": "InvalidField", "level": "error", "message": {"text": message},
         "locations": [{"physicalLocation": {"artifactLocation": {"uri": "a,b.yaml"}, "region": {"startLine": 12, "startColumn": 12}}}],
@@ -99,21 +102,21 @@ fn ci_systems_get_each_diagnostic_with_its_place() {
 #[test]
 fn a_lifetime_on_the_command_line_stands_for_a_pool() {
     let pool = serde_json::from_value(serde_json::json!({"spec": {"template": {"spec": {"expireAfter": "72h"}}}})).unwrap();
-    let terms = CheckOptions { pool: Some(pool), nodes: 500, ..terms() };
-    insta::assert_snapshot!(details::text(&judge(&[("policy.yaml", POLICY)], &terms), &terms, PIPE));
+    let options = CheckOptions { pool: Some(pool), nodes: 500, ..options() };
+    insta::assert_snapshot!(details::text(&validate_files(&[("policy.yaml", POLICY)], &options), &options, PIPE));
 }
 
 #[test]
 fn a_blackout_that_nodes_do_not_outlive_is_told() {
     let blackout = "  blackouts:\n    - {timezone: Europe/Berlin, from: \"2026-12-19\", to: \"2027-01-04\", reason: holidays}\n";
-    insta::assert_snapshot!(told(&[("all.yaml", &format!("{POLICY}{blackout}{POOL}"))]));
+    insta::assert_snapshot!(rendered(&[("all.yaml", &format!("{POLICY}{blackout}{POOL}"))]));
     // Without a NodePool nobody knows how long nodes live.
-    assert!(!told(&[("policy.yaml", &format!("{POLICY}{blackout}"))]).contains("BlackoutCutsChances"));
+    assert!(!rendered(&[("policy.yaml", &format!("{POLICY}{blackout}"))]).contains("BlackoutCutsChances"));
 }
 
 #[test]
 fn only_times_at_which_something_may_start_are_told() {
-    let with = |fields: &str| told(&[("policy.yaml", &format!("{POLICY}{fields}"))]);
+    let with = |fields: &str| rendered(&[("policy.yaml", &format!("{POLICY}{fields}"))]);
     // The blackout begins in the middle of the second window.
     insta::assert_snapshot!(with(
         "  blackouts:\n    - {timezone: America/New_York, from: \"2026-12-04\", to: \"2026-12-12\", reason: sale}\n"
@@ -129,8 +132,8 @@ fn only_times_at_which_something_may_start_are_told() {
 #[test]
 fn files_under_which_nothing_would_ever_rotate_end_with_2() {
     let codes = |text: &str| {
-        let verdict = judge(&[("all.yaml", text)], &terms());
-        (verdict.exit_code(), verdict.diagnostics.into_iter().map(|told| (told.code, told.line)).collect::<Vec<_>>())
+        let result = validate_files(&[("all.yaml", text)], &options());
+        (result.exit_code(), result.diagnostics.into_iter().map(|diagnostic| (diagnostic.code, diagnostic.line)).collect::<Vec<_>>())
     };
     let idle = |code, line| (ExitCode::Usage, vec![(code, line)]);
     assert_eq!(codes(POLICY), (ExitCode::Done, vec![]));
@@ -149,13 +152,13 @@ fn files_under_which_nothing_would_ever_rotate_end_with_2() {
 }
 
 #[test]
-fn a_pool_at_its_limit_is_told() {
+fn a_pool_at_its_limit_is_reported() {
     let messages = |limits: &str, used: &str, nodes| {
         let pool = format!("{POOL}status: {{resources: {{{used}}}}}\n")
             .replace("spec:\n  template", &format!("spec:\n  limits: {{{limits}}}\n  template"));
-        let terms = CheckOptions { nodes, ..terms() };
-        let verdict = judge(&[("all.yaml", &format!("{POLICY}{pool}"))], &terms);
-        verdict.diagnostics.into_iter().map(|told| told.message).collect::<Vec<_>>()
+        let options = CheckOptions { nodes, ..options() };
+        let result = validate_files(&[("all.yaml", &format!("{POLICY}{pool}"))], &options);
+        result.diagnostics.into_iter().map(|diagnostic| diagnostic.message).collect::<Vec<_>>()
     };
     let full = |room: &str| {
         vec![format!(
@@ -176,7 +179,7 @@ proptest! {
     fn no_damage_panics(at in 0..POLICY.len() + POOL.len(), remove in 0..40usize, insert in "[-a-z:\\[\\]{}&*<\"' \n0-9~!|>#%@`,.\\PC]{0,6}") {
         let text = format!("{POLICY}{POOL}");
         let damaged = format!("{}{insert}{}", &text[..at], &text[(at + remove).min(text.len())..]);
-        let verdict = judge(&[("damaged.yaml", &damaged)], &terms());
-        details::text(&verdict, &terms(), PIPE);
+        let result = validate_files(&[("damaged.yaml", &damaged)], &options());
+        details::text(&result, &options(), PIPE);
     }
 }

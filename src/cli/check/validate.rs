@@ -72,12 +72,8 @@ pub struct PolicyOnPool {
 impl CheckResult {
     /// Returns 0 without errors, 2 if policies are missing, in conflict or of an unknown kind, and otherwise 1.
     pub fn exit_code(&self) -> ExitCode {
-        let errors: Vec<&str> = self
-            .diagnostics
-            .iter()
-            .filter(|diagnostics| diagnostics.severity == Severity::Error)
-            .map(|diagnostics| diagnostics.code)
-            .collect();
+        let errors: Vec<&str> =
+            self.diagnostics.iter().filter(|diagnostic| diagnostic.severity == Severity::Error).map(|diagnostic| diagnostic.code).collect();
         match errors.as_slice() {
             [] => ExitCode::Done,
             errors if errors.iter().any(|code| ["NoPolicy", "PolicyConflict", "UnknownKind"].contains(code)) => ExitCode::Usage,
@@ -87,29 +83,29 @@ impl CheckResult {
 }
 
 /// Validates each policy on its own and on the NodePools that it selects, and collects all diagnostics.
-pub fn validate_all(input: Input, terms: &CheckOptions) -> CheckResult {
-    let Input { first_file, policies, pools, errors: mut text, flaws, .. } = input;
+pub fn validate_all(input: Input, options: &CheckOptions) -> CheckResult {
+    let Input { first_file, policies, pools, errors: mut diagnostics, flaws, .. } = input;
     let checked = |(policy, object): (Policy, FileObject)| CheckedPolicy {
-        schedule: Schedule::from_settings(&policy.settings, terms.now),
+        schedule: Schedule::from_settings(&policy.settings, options.now),
         policy,
         object,
     };
     let policies: Vec<CheckedPolicy> = policies.into_iter().map(checked).collect();
-    if policies.is_empty() && text.is_empty() {
+    if policies.is_empty() && diagnostics.is_empty() {
         let file = first_file.as_deref().unwrap_or("-");
         let message = "no RotationPolicy found, so no node would be rotated. `noderotation init` generates one";
-        text.push(Diagnostic::file_error("NoPolicy", file, Position::START, message));
+        diagnostics.push(Diagnostic::file_error("NoPolicy", file, Position::START, message));
     }
-    text.extend(flaws);
-    text.extend(duplicate_names(&policies));
-    text.extend(policies.iter().filter_map(unevaluated_query_note));
+    diagnostics.extend(flaws);
+    diagnostics.extend(duplicate_names(&policies));
+    diagnostics.extend(policies.iter().filter_map(unevaluated_query_note));
     let valid = policies.iter().filter(|checked| checked.policy.is_valid());
-    let mut checked: Vec<PolicyOnPool> = valid.map(|checked| check_policy(checked, terms, !pools.is_empty(), &mut text)).collect();
-    checked.retain(|on| terms.pool.is_some() || (pools.is_empty() && on.derivation.max_age.is_some()));
-    checked.extend(check_pools(&policies, &pools, terms, &mut text));
-    text.sort();
-    text.dedup();
-    CheckResult { diagnostics: text, policies, pools: checked }
+    let mut checked: Vec<PolicyOnPool> = valid.map(|checked| check_policy(checked, options, !pools.is_empty(), &mut diagnostics)).collect();
+    checked.retain(|on| options.pool.is_some() || (pools.is_empty() && on.derivation.max_age.is_some()));
+    checked.extend(check_pools(&policies, &pools, options, &mut diagnostics));
+    diagnostics.sort();
+    diagnostics.dedup();
+    CheckResult { diagnostics, policies, pools: checked }
 }
 
 /// Returns an error for each policy that has the name of an earlier one, which it would overwrite.
@@ -132,25 +128,25 @@ fn unevaluated_query_note(checked: &CheckedPolicy) -> Option<Diagnostic> {
 impl PolicyOnPool {
     /// Computes the age threshold, capacity and findings (configuration problems) of a policy on `pool`. `pools` are
     /// all NodePools, which some findings compare.
-    fn new(CheckedPolicy { policy, schedule, .. }: &CheckedPolicy, pool: &NodePool, pools: &[&NodePool], terms: &CheckOptions) -> Self {
-        let nodes = terms.nodes;
-        let derivation = Derivation::of_pool(&policy.settings, schedule, pool, nodes, terms.cadence);
-        let rules = Rules::new(pool, &policy.settings, schedule, terms.cadence, terms.now);
+    fn new(CheckedPolicy { policy, schedule, .. }: &CheckedPolicy, pool: &NodePool, pools: &[&NodePool], options: &CheckOptions) -> Self {
+        let nodes = options.nodes;
+        let derivation = Derivation::of_pool(&policy.settings, schedule, pool, nodes, options.cadence);
+        let rules = Rules::new(pool, &policy.settings, schedule, options.cadence, options.now);
         let found = rules.findings(policy, &derivation, Population::Count(nodes), pools);
-        let max_age_kept_for = max_age_kept_for(pool, schedule, &policy.settings, terms.now, &derivation).and_then(Result::ok);
+        let max_age_kept_for = max_age_kept_for(pool, schedule, &policy.settings, options.now, &derivation).and_then(Result::ok);
         Self { pool: None, policy: policy.name.clone(), derivation, findings: found, max_age_kept_for }
     }
 }
 
 /// Checks a policy against the NodePool that `--expire-after` describes, and appends its findings to `diagnostics`.
 /// Without that flag, it only reports findings that don't depend on a NodePool.
-fn check_policy(checked: &CheckedPolicy, terms: &CheckOptions, has_pools: bool, diagnostics: &mut Vec<Diagnostic>) -> PolicyOnPool {
-    let mut on = match &terms.pool {
-        Some(pool) => PolicyOnPool::new(checked, pool, &[], terms),
-        None => PolicyOnPool::new(checked, &NodePool::default(), &[], terms),
+fn check_policy(checked: &CheckedPolicy, options: &CheckOptions, has_pools: bool, diagnostics: &mut Vec<Diagnostic>) -> PolicyOnPool {
+    let mut on = match &options.pool {
+        Some(pool) => PolicyOnPool::new(checked, pool, &[], options),
+        None => PolicyOnPool::new(checked, &NodePool::default(), &[], options),
     };
     on.findings
-        .retain(|finding| terms.pool.is_some() || needs_no_pool(finding.code) || (finding.code == Code::MaxAgeNotKept && !has_pools));
+        .retain(|finding| options.pool.is_some() || needs_no_pool(finding.code) || (finding.code == Code::MaxAgeNotKept && !has_pools));
     // The flags can't describe disruption budgets.
     on.findings.retain(|finding| finding.code != Code::DriftBudgetMissing);
     diagnostics.extend(on.findings.iter().map(|finding| finding_to_diagnostic(checked, None, finding)));
@@ -175,7 +171,7 @@ fn needs_no_pool(code: Code) -> bool {
 fn check_pools(
     policies: &[CheckedPolicy],
     pools: &[(NodePool, FileObject)],
-    terms: &CheckOptions,
+    options: &CheckOptions,
     diagnostics: &mut Vec<Diagnostic>,
 ) -> Vec<PolicyOnPool> {
     let by_name: BTreeMap<String, Policy> = policies.iter().map(|checked| (checked.policy.name.clone(), checked.policy.clone())).collect();
@@ -195,12 +191,12 @@ fn check_pools(
             )),
             [policy] => {
                 let Some(checked) = policies.iter().find(|checked| checked.policy.name == policy.name) else { continue };
-                let on = PolicyOnPool::new(checked, pool, &all, terms);
+                let on = PolicyOnPool::new(checked, pool, &all, options);
                 // An unreadable budget was already reported when the file was parsed.
                 let new = on.findings.iter().filter(|finding| finding.code != Code::BudgetUnreadable);
                 diagnostics.extend(new.map(|finding| finding_to_diagnostic(checked, Some(object), finding)));
-                diagnostics.extend(drift_not_held_warning(checked, pool, object, terms.now));
-                diagnostics.extend(limits_diagnostic(checked, pool, &all, object, terms.nodes));
+                diagnostics.extend(drift_not_held_warning(checked, pool, object, options.now));
+                diagnostics.extend(limits_diagnostic(checked, pool, &all, object, options.nodes));
                 governed.push(PolicyOnPool { pool: Some(pool.metadata.name.clone()), ..on });
             }
             tied => {
@@ -261,11 +257,11 @@ fn drift_not_held_warning(
 }
 
 /// Returns an error for each policy whose selector equals that of an earlier one, so that neither applies. Policies in
-/// the given set are skipped, because their conflict is already reported.
-fn identical_selectors(policies: &[CheckedPolicy], diagnostics: &BTreeSet<&str>) -> Vec<Diagnostic> {
+/// `reported` are skipped, because their conflict is already reported.
+fn identical_selectors(policies: &[CheckedPolicy], reported: &BTreeSet<&str>) -> Vec<Diagnostic> {
     let (path, mut alike) = ("spec.nodePoolSelector", Vec::new());
     let mut seen: BTreeMap<Vec<Constraint>, &CheckedPolicy> = BTreeMap::new();
-    for checked in policies.iter().filter(|checked| !diagnostics.contains(checked.policy.name.as_str())) {
+    for checked in policies.iter().filter(|checked| !reported.contains(checked.policy.name.as_str())) {
         let Some(selector) = &checked.policy.selector else { continue };
         let CheckedPolicy { policy, object, .. } = *seen.entry(constraints(selector)).or_insert(checked);
         // Policies with the same name don't conflict: the later one overwrites the earlier one.

@@ -105,14 +105,14 @@ impl InitResult {
 
     /// Assembles the result from the best candidate and its forecast. `existing` are the policies that were read.
     pub fn new(
-        tried: EvaluatedCandidate,
+        best: EvaluatedCandidate,
         forecast: Forecast,
         better_windows: Option<Vec<Value>>,
         rollouts: Option<RolloutComparison>,
         existing: &BTreeMap<String, Policy>,
     ) -> Self {
         let pools = forecast.pools.iter();
-        let prices = tried
+        let prices = best
             .scenario
             .rules()
             .iter()
@@ -120,19 +120,19 @@ impl InitResult {
             .collect();
         Self {
             is_safe: forecast.is_safe(),
-            policies: tried.policies.iter().filter_map(|policy| candidate::parse_yaml(policy).ok()).collect(),
-            offers: optional_changes(&tried.scenario, &forecast),
+            policies: best.policies.iter().filter_map(|policy| candidate::parse_yaml(policy).ok()).collect(),
+            offers: optional_changes(&best.scenario, &forecast),
             rollouts,
-            rivals: interfering_policies(&tried, existing),
+            rivals: interfering_policies(&best, existing),
             exceptions: pools.clone().flat_map(exceptions).collect(),
             troubles: pools.filter_map(|pool| Some((pool.name.clone(), pool.verdict.trouble?.to_string()))).collect(),
             prices,
-            changes: tried.changes,
+            changes: best.changes,
             better_windows,
             left_out: forecast.left_out.clone(),
-            manifests: tried.policies.into_iter().map(|policy| policy.yaml).collect(),
+            manifests: best.policies.into_iter().map(|policy| policy.yaml).collect(),
             forecast,
-            image_at: tried.scenario.model.drift_at,
+            image_at: best.scenario.model.drift_at,
         }
     }
 }
@@ -161,10 +161,10 @@ fn interfering_policies(
     all.extend(new.clone());
     let mut found: BTreeMap<(&str, Interference), Vec<String>> = BTreeMap::new();
     for pool in scenario.pools.iter().map(|spec| &spec.pool.metadata) {
-        let (ours, theirs): (Vec<&Policy>, Vec<&Policy>) =
+        let (generated, others): (Vec<&Policy>, Vec<&Policy>) =
             governing(&all, &pool.labels).into_iter().partition(|policy| new.contains_key(&policy.name));
-        let outcome = if ours.is_empty() { Interference::Wins } else { Interference::Ties };
-        theirs.into_iter().for_each(|policy| found.entry((&policy.name, outcome)).or_default().push(pool.name.clone()));
+        let outcome = if generated.is_empty() { Interference::Wins } else { Interference::Ties };
+        others.into_iter().for_each(|policy| found.entry((&policy.name, outcome)).or_default().push(pool.name.clone()));
     }
     for written in policies {
         let differs = |(old, (_, new)): (&Policy, (String, Policy))| old.settings != new.settings || old.selector != new.selector;

@@ -186,9 +186,9 @@ fn max_surge_yaml(slots: u32, kept: &PreservedFields) -> String {
 
 /// Renders `matchNodeRequirements`, with the existing policy's labels or the recommended ones.
 fn node_requirements_yaml(kept: &PreservedFields) -> String {
-    let ours = (Some(vec!["kubernetes.io/arch".to_owned()]), vec![keys::ZONE_LABEL.to_owned()]);
-    let labels = kept.labels.as_ref().unwrap_or(&ours);
-    let comment = if *labels == ours { "Karpenter chooses between spot and on-demand." } else { "Kept from your existing policy." };
+    let recommended = (Some(vec!["kubernetes.io/arch".to_owned()]), vec![keys::ZONE_LABEL.to_owned()]);
+    let labels = kept.labels.as_ref().unwrap_or(&recommended);
+    let comment = if *labels == recommended { "Karpenter chooses between spot and on-demand." } else { "Kept from your existing policy." };
     // YAML may take a key without a prefix for a number.
     let word = |key: &String| if key.contains('/') { key.clone() } else { json!(key).to_string() };
     let list = |field: &str, keys: &[String]| format!("      {field}: [{}]\n", Vec::from_iter(keys.iter().map(word)).join(", "));

@@ -35,8 +35,8 @@ pub fn replaced_policy<'a>(existing: &'a BTreeMap<String, Policy>, name: &str, p
 }
 
 impl PreservedFields {
-    /// Collects the non-default fields of `settings` that are valid for `way`, the new policy's replacement method.
-    pub fn from_settings(settings: &Settings, way: ReplacementMethod) -> Self {
+    /// Collects the non-default fields of `settings` that are valid for `method`, the new policy's replacement method.
+    pub fn from_settings(settings: &Settings, method: ReplacementMethod) -> Self {
         // All fields are listed, so that a new one doesn't compile until it is handled here.
         #[rustfmt::skip]
         let Settings {
@@ -55,7 +55,7 @@ impl PreservedFields {
             (!blackouts.is_empty()).then(|| "blackouts:".into()),
         ];
         // `surge.by: Karpenter` doesn't allow the placeholder's fields.
-        let stays_by_placeholder = *by == ReplacementMethod::Placeholder && way == ReplacementMethod::Placeholder;
+        let stays_by_placeholder = *by == ReplacementMethod::Placeholder && method == ReplacementMethod::Placeholder;
         let cooldown = if stays_by_placeholder { *cooldown_after } else { default.cooldown_after };
         let surge = [
             (stays_by_placeholder && *at_once != default.at_once).then(|| format!("atOnce: {at_once}")),

@@ -45,18 +45,18 @@ struct CandidateCache<'a> {
 
 /// Raises each NodePool's concurrency until that no longer helps, and returns the best policies with their forecast.
 pub fn find_best(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchProgress<'_>) -> Result<EvaluatedCandidate, String> {
-    let mut tries = CandidateCache { fleet, input: policy_input, progress, evaluated: Vec::new() };
+    let mut cache = CandidateCache { fleet, input: policy_input, progress, evaluated: Vec::new() };
     let mut searches = initial_searches(fleet, policy_input)?;
     loop {
-        let scores = tries.scores(searches.iter().map(|search| search.current).collect())?;
-        try_fastest(&mut searches, &scores, &mut tries)?;
+        let scores = cache.scores(searches.iter().map(|search| search.current).collect())?;
+        try_fastest(&mut searches, &scores, &mut cache)?;
         let mut is_faster = false;
         for (search, score) in searches.iter_mut().zip(&scores) {
             is_faster |= search.advance(score);
         }
         if !is_faster {
-            let best = tries.evaluate(searches.iter().map(|search| search.best.1).collect())?;
-            return Ok(tries.evaluated.swap_remove(best).1);
+            let best = cache.evaluate(searches.iter().map(|search| search.best.1).collect())?;
+            return Ok(cache.evaluated.swap_remove(best).1);
         }
     }
 }
@@ -64,14 +64,14 @@ pub fn find_best(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchP
 /// Returns whether the forecast keeps every node safe under the recommended concurrency settings or the fastest ones.
 /// It evaluates at most two candidates.
 pub fn is_any_safe(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchProgress<'_>) -> Result<bool, String> {
-    let mut tries = CandidateCache { fleet, input: policy_input, progress, evaluated: Vec::new() };
+    let mut cache = CandidateCache { fleet, input: policy_input, progress, evaluated: Vec::new() };
     let mut searches = initial_searches(fleet, policy_input)?;
-    let scores = tries.scores(searches.iter().map(|search| search.current).collect())?;
+    let scores = cache.scores(searches.iter().map(|search| search.current).collect())?;
     if searches.iter().zip(&scores).any(|(search, score)| score.unsafe_nodes > 0 && search.untried_fastest(score).is_none()) {
         return Ok(false);
     }
-    try_fastest(&mut searches, &scores, &mut tries)?;
-    Ok(tries.evaluated.iter().any(|(_, tried)| tried.is_safe()))
+    try_fastest(&mut searches, &scores, &mut cache)?;
+    Ok(cache.evaluated.iter().any(|(_, candidate)| candidate.is_safe()))
 }
 
 /// Returns the initial search state of each NodePool, starting at the setting that the findings recommend.
@@ -91,10 +91,10 @@ fn initial_searches(fleet: &Scenario, input: &PolicyInput) -> Result<Vec<PoolSea
 
 /// Forecasts each unsafe NodePool once with its highest concurrency, and records in `searches` how many nodes remain
 /// unsafe. This shows whether more concurrency can help.
-fn try_fastest(searches: &mut [PoolSearch], scores: &[Score], tries: &mut CandidateCache<'_>) -> Result<(), String> {
+fn try_fastest(searches: &mut [PoolSearch], scores: &[Score], cache: &mut CandidateCache<'_>) -> Result<(), String> {
     let fastest = Vec::from_iter(searches.iter().zip(scores).map(|(search, score)| search.untried_fastest(score)));
     // If no NodePool has one, these are the current settings, whose result is cached.
-    let scores = tries.scores(searches.iter().zip(&fastest).map(|(search, fastest)| fastest.unwrap_or(search.current)).collect())?;
+    let scores = cache.scores(searches.iter().zip(&fastest).map(|(search, fastest)| fastest.unwrap_or(search.current)).collect())?;
     for ((search, score), _) in searches.iter_mut().zip(scores).zip(fastest).filter(|(_, fastest)| fastest.is_some()) {
         search.unsafe_at_fastest = Some(score.unsafe_nodes);
     }
@@ -141,8 +141,8 @@ impl CandidateCache<'_> {
             return Ok(index);
         }
         let (number, paces) = (self.evaluated.len() + 1, choice::describe_concurrency(&chosen));
-        let tried = evaluate(self.fleet, &chosen, self.input, &|day| (self.progress)(&format!("#{number} ({paces}): {day}")))?;
-        self.evaluated.push((chosen, tried));
+        let candidate = evaluate(self.fleet, &chosen, self.input, &|day| (self.progress)(&format!("#{number} ({paces}): {day}")))?;
+        self.evaluated.push((chosen, candidate));
         Ok(self.evaluated.len() - 1)
     }
 }

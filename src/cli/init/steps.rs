@@ -42,9 +42,9 @@ pub fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<NextStep> {
 
 /// Returns the step that runs `init` again with these windows.
 fn use_other_windows(windows: &[Value], command: &CommandLine) -> NextStep {
-    let typed = Vec::from_iter(windows.iter().map(windows::format_as_flag));
-    NextStep::required(format!("Run init again with windows that are long and frequent enough ({}).", typed.join(" and ")))
-        .with([Detail::Command(command.with_flag("--window", &typed))])
+    let flag_values = Vec::from_iter(windows.iter().map(windows::format_as_flag));
+    NextStep::required(format!("Run init again with windows that are long and frequent enough ({}).", flag_values.join(" and ")))
+        .with([Detail::Command(command.with_flag("--window", &flag_values))])
 }
 
 /// Returns the steps that set up what the forecast assumes: installing, applying the policies and changing NodePools.

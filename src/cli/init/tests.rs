@@ -208,7 +208,7 @@ fn the_side_without_noderotation_is_the_cluster_as_it_is() {
 }
 
 #[test]
-fn a_cluster_that_keeps_images_in_the_windows_by_itself_is_told_that_it_needs_nothing() {
+fn a_cluster_that_keeps_images_in_the_windows_by_itself_is_reported_to_need_nothing() {
     let closed = json!({"nodes": "0", "reasons": ["Drifted"], "schedule": "0 5 * * *", "duration": "20h"});
     let answer = init(&never_expiring(json!([closed, {"nodes": "10%"}])), "daily 01:00-05:00");
     let report = report(&answer);
@@ -281,19 +281,19 @@ fn single_deployment() -> Vec<Value> {
 #[test]
 fn single_deployments_get_the_offer_of_rollouts_with_a_column_in_the_table() {
     let mut fleet = single_deployment();
-    let told = report(&init(&fleet, NIGHTS));
-    let outages = told.lines().find_map(|line| line.strip_prefix("Outages inside windows")).unwrap();
-    assert_eq!(Vec::from_iter(outages.split_whitespace()), ["0", "3", "0"], "{told}");
-    assert!(told.contains("kubectl label namespace shop noderotation.io/move=rollout --field-manager=noderotation\n"), "{told}");
-    assert!(told.contains("revisionHistoryLimit") && told.contains("Recreate, which allows no rollout (shop/cart)"), "{told}");
+    let output = report(&init(&fleet, NIGHTS));
+    let outages = output.lines().find_map(|line| line.strip_prefix("Outages inside windows")).unwrap();
+    assert_eq!(Vec::from_iter(outages.split_whitespace()), ["0", "3", "0"], "{output}");
+    assert!(output.contains("kubectl label namespace shop noderotation.io/move=rollout --field-manager=noderotation\n"), "{output}");
+    assert!(output.contains("revisionHistoryLimit") && output.contains("Recreate, which allows no rollout (shop/cart)"), "{output}");
 
     fleet.push(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"}, "spec": {}}));
     fleet.push(
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": {"noderotation.io/move": "rollout"}}}),
     );
-    let told = report(&init(&fleet, NIGHTS));
-    assert!(told.contains("WITH ROLLOUTS") && told.contains("has no effect"), "{told}");
-    assert!(!told.contains("Recreate") && !told.contains("kubectl label"), "{told}");
+    let output = report(&init(&fleet, NIGHTS));
+    assert!(output.contains("WITH ROLLOUTS") && output.contains("has no effect"), "{output}");
+    assert!(!output.contains("Recreate") && !output.contains("kubectl label"), "{output}");
 }
 
 #[test]

@@ -16,10 +16,10 @@ const HOURS: [i64; 3] = [6, 8, 12];
 /// Returns the longer or more frequent windows with the least open time under which the fleet is safe, if any.
 pub fn find_safe_windows(fleet: &Scenario, input: &PolicyInput, progress: SearchProgress<'_>) -> Option<Vec<Value>> {
     let given = whatif::policy_with_windows(input.windows.clone()).ok()?.settings.windows;
-    let mut tries = alternatives(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(to_json)));
-    tries.find(|windows| {
-        let typed = Vec::from_iter(windows.iter().map(format_as_flag)).join(" and ");
-        let progress = |line: &str| progress(&format!("for {typed} {line}"));
+    let mut candidates = alternatives(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(to_json)));
+    candidates.find(|windows| {
+        let flag_values = Vec::from_iter(windows.iter().map(format_as_flag)).join(" and ");
+        let progress = |line: &str| progress(&format!("for {flag_values} {line}"));
         is_any_safe(fleet, &PolicyInput { windows: windows.clone(), ..input.clone() }, &progress).unwrap_or(false)
     })
 }
@@ -36,12 +36,12 @@ pub fn format_as_flag(window: &Value) -> String {
 fn alternatives(given: &[Window]) -> Vec<Vec<Window>> {
     let daily = Vec::from_iter(given.iter().map(|window| Window { days: WeekdaySet::ALL, ..window.clone() }));
     let longer = |windows: &[Window], hours: i64| Vec::from_iter(windows.iter().map(|window| extended_to(window, hours)));
-    let mut tries = vec![with_one_more_day(given), longer(given, HOURS[0]), longer(given, HOURS[1]), daily.clone()];
-    tries.extend(HOURS.map(|hours| longer(&daily, hours)));
-    tries.iter_mut().for_each(Vec::dedup);
-    tries.sort_by_key(|windows| windows.iter().map(|window| i64::from(window.days.len()) * length_in_minutes(window)).sum::<i64>());
+    let mut candidates = vec![with_one_more_day(given), longer(given, HOURS[0]), longer(given, HOURS[1]), daily.clone()];
+    candidates.extend(HOURS.map(|hours| longer(&daily, hours)));
+    candidates.iter_mut().for_each(Vec::dedup);
+    candidates.sort_by_key(|windows| windows.iter().map(|window| i64::from(window.days.len()) * length_in_minutes(window)).sum::<i64>());
     let mut distinct: Vec<Vec<Window>> = Vec::new();
-    for windows in tries {
+    for windows in candidates {
         if windows != given && !distinct.contains(&windows) {
             distinct.push(windows);
         }

@@ -67,7 +67,7 @@ pub struct NodeRow {
 
 impl NodeList {
     /// Builds a row for each selected NodeClaim from the forecasts. `max_age` overrides the `maxAge` of the policies.
-    pub(super) fn new(look: &Look, forecasts: Forecasts, only: &NodeFilter, max_age: Option<TimeDelta>) -> Self {
+    pub(super) fn new(look: &Look, forecasts: Forecasts, filter: &NodeFilter, max_age: Option<TimeDelta>) -> Self {
         let Look { view, decision, .. } = look;
         let calendar = Calendar { now: look.now.trunc_subsecs(0), ..forecast::calendar(look) };
         let mut ends: BTreeMap<String, (Node, TimeDelta)> = BTreeMap::new();
@@ -81,10 +81,10 @@ impl NodeList {
             let of_policy = || decision.steps.get(claim.pool()?)?.assessment.derivation?.max_age;
             NodeRow::new(claim, node, rotation, max_age.or_else(of_policy), calendar)
         };
-        let mut nodes: Vec<NodeRow> = view.claims.values().map(|claim| &**claim).filter(|claim| only.has(claim)).map(row).collect();
+        let mut nodes: Vec<NodeRow> = view.claims.values().map(|claim| &**claim).filter(|claim| filter.has(claim)).map(row).collect();
         nodes.sort_by_key(|row| row.forecast.order());
-        let unreadable = view.unreadable.iter().filter(|broken| broken.kind == "NodeClaim" && only.claim.is_none());
-        let unreadable = unreadable.filter(|broken| only.has_pool(broken.pool.as_deref()));
+        let unreadable = view.unreadable.iter().filter(|broken| broken.kind == "NodeClaim" && filter.claim.is_none());
+        let unreadable = unreadable.filter(|broken| filter.has_pool(broken.pool.as_deref()));
         let errors = unreadable.map(|broken| (format!("NodeClaim {}", broken.name), broken.why.clone())).collect();
         Self { now: calendar.now, nodes, replaced: Vec::new(), errors, calendar, without_passes: None }
     }

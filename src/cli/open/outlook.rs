@@ -33,17 +33,17 @@ pub struct Outlook {
 }
 
 /// Predicts how many nodes the one-off `windows` would replace, and what would block the others. Nothing is written.
-pub async fn predict(reached: &Connection, session: &Session, mut view: View, windows: &[(&NodePool, Occurrence)]) -> Outlook {
+pub async fn predict(connection: &Connection, session: &Session, mut view: View, windows: &[(&NodePool, Occurrence)]) -> Outlook {
     let window_of = |name: &str| windows.iter().find(|(pool, _)| pool.metadata.name == name).map(|(_, window)| *window);
     // Apply the annotations to the local copy only.
     for (name, pool) in &mut view.pools {
         pool.metadata.annotations.extend(window_of(name).map(|window| (keys::OPEN.into(), one_off_window::annotation(window))));
     }
-    let config = reached.config(session).await;
+    let config = connection.config(session).await;
     let schedules = schedules(&view, session.clock().now());
     let mut look = decide_with_facts(session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| window_of(pool).is_some());
-    let forecasts = forecast::read(reached, &mut look, &config, |_| Depth::First(CHECKED)).await;
+    let forecasts = forecast::read(connection, &mut look, &config, |_| Depth::First(CHECKED)).await;
     let mut outlook = Outlook::default();
     for (pool, window) in windows {
         let name = &pool.metadata.name;

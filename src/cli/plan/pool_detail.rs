@@ -26,8 +26,8 @@ const NAMED: usize = 6;
 const LISTED: usize = 20;
 
 /// Renders the details of each NodePool in the plan, followed by errors and the Lease's holder.
-pub fn render(plan: &Plan, screen: Screen, reader: TimeFormatter) -> String {
-    let mut text: String = plan.pools.iter().map(|pool| render_pool(pool, screen, reader)).collect();
+pub fn render(plan: &Plan, screen: Screen, formatter: TimeFormatter) -> String {
+    let mut text: String = plan.pools.iter().map(|pool| render_pool(pool, screen, formatter)).collect();
     text.push_str(&wide::render_errors(plan, screen));
     if let Some(lease) = &plan.lease_holder {
         let _ = writeln!(text, "\n{}", screen.paint(&screen.wrap(lease, 0), Tone::Faint));
@@ -36,7 +36,7 @@ pub fn render(plan: &Plan, screen: Screen, reader: TimeFormatter) -> String {
 }
 
 /// Renders one NodePool: its labeled fields, candidates, next step, headroom and next windows.
-fn render_pool(pool: &PoolPlan, screen: Screen, reader: TimeFormatter) -> String {
+fn render_pool(pool: &PoolPlan, screen: Screen, formatter: TimeFormatter) -> String {
     let mut text = String::new();
     let mut field = |name: &str, value: &str| {
         let name = screen.paint(&format!("{name:<10}"), Tone::Strong);
@@ -45,7 +45,7 @@ fn render_pool(pool: &PoolPlan, screen: Screen, reader: TimeFormatter) -> String
     let Styled(policy, _) = wide::policy_cell(pool);
     field("NodePool", &pool.name);
     field("Policy", if pool.policy.is_some() { &policy } else { "none: this NodePool is not rotated" });
-    let Styled(open, tone) = wide::window_cell(pool, false, reader);
+    let Styled(open, tone) = wide::window_cell(pool, false, formatter);
     field("Window", &screen.paint(&open, tone));
     if let Some(derived) = &pool.derivation {
         field("Threshold", &describe_derivation(derived));
@@ -76,7 +76,7 @@ fn render_pool(pool: &PoolPlan, screen: Screen, reader: TimeFormatter) -> String
         field("Last pass", &format!("pauseWhile {result}"));
     }
     for blackout in &pool.blackouts {
-        let [from, until] = [blackout.start, blackout.end].map(|time| reader.local_time(time));
+        let [from, until] = [blackout.start, blackout.end].map(|time| formatter.local_time(time));
         let reason = if blackout.reason.is_empty() { String::new() } else { format!(": {}", blackout.reason) };
         field("Blackout", &format!("{from} to {until}{reason}"));
     }
@@ -87,10 +87,10 @@ fn render_pool(pool: &PoolPlan, screen: Screen, reader: TimeFormatter) -> String
     for event in &pool.events {
         field("Event", &format!("{}: {}", screen.paint(event.reason, Tone::Warning), event.message));
     }
-    text + &render_candidates(pool, screen, reader)
+    text + &render_candidates(pool, screen, formatter)
         + &render_step(pool, screen)
         + &render_headroom(pool, screen)
-        + &render_next_windows(pool, screen, reader)
+        + &render_next_windows(pool, screen, formatter)
 }
 
 /// Formats the age threshold and the values from which it is derived.
@@ -117,10 +117,10 @@ fn render_section(name: &str, headers: &[&str], rows: Vec<Vec<Styled>>, screen: 
 }
 
 /// Renders the table of NodeClaims that could be rotated now, in the order in which they would start.
-fn render_candidates(pool: &PoolPlan, screen: Screen, reader: TimeFormatter) -> String {
-    let at = |time: Option<Time>| time.map_or("never".into(), |time| reader.local_time(time));
+fn render_candidates(pool: &PoolPlan, screen: Screen, formatter: TimeFormatter) -> String {
+    let at = |time: Option<Time>| time.map_or("never".into(), |time| formatter.local_time(time));
     let rows = pool.candidates.iter().take(LISTED).map(|due| {
-        let why = if due.asked_for { "on request".into() } else { reader.local_time(due.triggered_at) };
+        let why = if due.asked_for { "on request".into() } else { formatter.local_time(due.triggered_at) };
         [due.claim.clone(), due.node.clone(), short_duration(due.age), why, at(due.deadline), due.reason.to_string()]
             .map(Styled::plain)
             .into()
@@ -153,12 +153,12 @@ fn render_headroom(pool: &PoolPlan, screen: Screen) -> String {
 }
 
 /// Renders the table of the next windows, with the NodeClaims that each replaces, leaves due, or loses to expiration.
-fn render_next_windows(pool: &PoolPlan, screen: Screen, reader: TimeFormatter) -> String {
+fn render_next_windows(pool: &PoolPlan, screen: Screen, formatter: TimeFormatter) -> String {
     let zone = pool.window.as_ref().and_then(|window| window.zone).unwrap_or_default();
     let rows = pool.forecast.iter().map(|forecast| {
         let (opens, claims) = (forecast.window.start, &forecast.claims);
         vec![
-            Styled::plain(if opens <= reader.now { "open now".into() } else { reader.zoned_time(opens, zone) }),
+            Styled::plain(if opens <= formatter.now { "open now".into() } else { formatter.zoned_time(opens, zone) }),
             Styled::plain(if claims.is_empty() { "-".into() } else { first_of(claims, NAMED, [", ", " "]) }),
             Styled::plain(forecast.left),
             Styled::count(forecast.lost as u64, Tone::Bad),

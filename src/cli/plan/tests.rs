@@ -13,12 +13,12 @@ use crate::{
 const SCREEN: Screen = Screen { width: Some(120), height: None, color: false, headers: true };
 
 fn plan(pool: Option<&str>) -> Plan {
-    let only = PoolFilterArgs { pool: pool.map(str::to_owned), policy: None };
-    let look = only.select(fixture::look()).unwrap();
+    let filter = PoolFilterArgs { pool: pool.map(str::to_owned), policy: None };
+    let look = filter.select(fixture::look()).unwrap();
     Plan::new(&look, from_complete_view(&look, &fixture::config()))
 }
 
-fn told(pool: Option<&str>, format: Format, screen: Screen) -> String {
+fn rendered(pool: Option<&str>, format: Format, screen: Screen) -> String {
     render(
         &plan(pool),
         pool.is_some(),
@@ -31,35 +31,38 @@ fn told(pool: Option<&str>, format: Format, screen: Screen) -> String {
 #[test]
 fn the_table_has_a_line_for_every_pool_and_fits_the_terminal() {
     for width in [80, 120, 200] {
-        let text = told(None, Format::Table, Screen { width: Some(width), ..SCREEN });
+        let text = rendered(None, Format::Table, Screen { width: Some(width), ..SCREEN });
         assert!(text.lines().all(|line| line.chars().count() <= usize::from(width)), "{text}");
         insta::assert_snapshot!(format!("table_{width}"), text);
     }
-    insta::assert_snapshot!("wide_in_a_pipe", told(None, Format::Wide, Screen { width: None, headers: false, ..SCREEN }));
-    assert_eq!(told(None, Format::Name, SCREEN).lines().next(), Some("nodepool.karpenter.sh/alone"));
+    insta::assert_snapshot!("wide_in_a_pipe", rendered(None, Format::Wide, Screen { width: None, headers: false, ..SCREEN }));
+    assert_eq!(rendered(None, Format::Name, SCREEN).lines().next(), Some("nodepool.karpenter.sh/alone"));
 }
 
 #[test]
 fn a_pool_in_depth_shows_numbers_gates_candidates_and_the_writes_with_their_conditions() {
     for pool in ["web", "batch", "api"] {
-        insta::assert_snapshot!(format!("deep_{pool}"), told(Some(pool), Format::Wide, SCREEN));
+        insta::assert_snapshot!(format!("deep_{pool}"), rendered(Some(pool), Format::Wide, SCREEN));
     }
 }
 
 #[test]
-fn one_pool_is_told_in_words_with_the_day_of_each_node() {
-    insta::assert_snapshot!("words", ["web", "batch", "tied", "alone"].map(|pool| told(Some(pool), Format::Table, SCREEN)).join("\n---\n"));
+fn one_pool_is_described_in_sentences_with_the_day_of_each_node() {
+    insta::assert_snapshot!(
+        "words",
+        ["web", "batch", "tied", "alone"].map(|pool| rendered(Some(pool), Format::Table, SCREEN)).join("\n---\n")
+    );
 }
 
 #[test]
 fn json_has_the_documented_shape() {
-    insta::assert_snapshot!(told(Some("web"), Format::Json, SCREEN));
+    insta::assert_snapshot!(rendered(Some("web"), Format::Json, SCREEN));
 }
 
 #[test]
 fn colour_only_where_it_is_asked_for() {
-    assert!(!told(None, Format::Table, SCREEN).contains('\u{1b}'));
-    assert!(told(None, Format::Table, Screen { color: true, ..SCREEN }).contains("\u{1b}["));
+    assert!(!rendered(None, Format::Table, SCREEN).contains('\u{1b}'));
+    assert!(rendered(None, Format::Table, Screen { color: true, ..SCREEN }).contains("\u{1b}["));
 }
 
 #[test]

@@ -35,8 +35,8 @@ const OPTIONAL_COLUMNS: [&str; 9] =
     ["MAX ROTATION", "LEAD TIME", "PERIOD", "NODES", "MIN CHANCES", "PER WINDOW", "GATES", "AGE THRESHOLD", "POLICY"];
 
 /// Renders the table of all NodePools, followed by the objects that can't be evaluated and the pending cleanup writes.
-pub fn render(plan: &Plan, screen: Screen, reader: TimeFormatter) -> String {
-    let rows = plan.pools.iter().map(|pool| row(pool, screen.is_narrow(), reader)).collect();
+pub fn render(plan: &Plan, screen: Screen, formatter: TimeFormatter) -> String {
+    let rows = plan.pools.iter().map(|pool| row(pool, screen.is_narrow(), formatter)).collect();
     let mut text = screen.table_or_list(&HEADERS, rows, &OPTIONAL_COLUMNS);
     if plan.pools.is_empty() && plan.errors.is_empty() {
         text.push_str("The cluster has no NodePools.\n");
@@ -58,12 +58,12 @@ pub fn render_errors(plan: &Plan, screen: Screen) -> String {
 }
 
 /// Returns a NodePool's table row. `narrow` selects shorter cells.
-fn row(pool: &PoolPlan, narrow: bool, reader: TimeFormatter) -> Vec<Styled> {
+fn row(pool: &PoolPlan, narrow: bool, formatter: TimeFormatter) -> Vec<Styled> {
     let derived = pool.derivation.as_ref().map(|derived| derived.derivation);
     vec![
         Styled(pool.name.clone(), Tone::Strong),
         policy_cell(pool),
-        window_cell(pool, narrow, reader),
+        window_cell(pool, narrow, formatter),
         or_dash(derived.map(|derived| derived.age_threshold.map_or("never".into(), format_duration))),
         or_dash(derived.map(|derived| derived.min_rotation_chances)),
         or_dash(derived.map(|derived| derived.capacity)),
@@ -80,7 +80,9 @@ fn row(pool: &PoolPlan, narrow: bool, reader: TimeFormatter) -> Vec<Styled> {
             }
         })),
         if pool.policy.is_some() { Styled::count(pool.due as u64, Tone::Warning) } else { Styled::plain("-") },
-        or_dash(pool.next_deadline.map(|deadline| if narrow { relative_to(deadline, reader.now) } else { reader.local_time(deadline) })),
+        or_dash(
+            pool.next_deadline.map(|deadline| if narrow { relative_to(deadline, formatter.now) } else { formatter.local_time(deadline) }),
+        ),
         findings_cell(pool, narrow),
         or_dash(pool.derivation.as_ref().map(|derived| derived.nodes)),
         or_dash(derived.and_then(|derived| derived.period).map(format_duration)),
@@ -101,14 +103,14 @@ pub fn policy_cell(pool: &PoolPlan) -> Styled {
 }
 
 /// Returns the table cell that says when the open window closes, or when the next one opens.
-pub fn window_cell(pool: &PoolPlan, narrow: bool, reader: TimeFormatter) -> Styled {
+pub fn window_cell(pool: &PoolPlan, narrow: bool, formatter: TimeFormatter) -> Styled {
     let Some((window, zone)) = pool.window.as_ref().and_then(|window| Some((window, window.zone?))) else { return Styled::plain("-") };
     match (window.closes_at, window.next_opens_at) {
-        (Some(closes), _) if reader.is_always_open(closes) => Styled("always open".into(), Tone::Good),
-        (Some(closes), _) if narrow => Styled(format!("open for {}", short_duration(closes - reader.now)), Tone::Good),
-        (Some(closes), _) => Styled(format!("open until {}", reader.zoned_time(closes, zone)), Tone::Good),
-        (None, Some(opens)) if narrow => Styled::plain(reader.zoned_time_in_lines(opens, zone)),
-        (None, Some(opens)) => Styled::plain(reader.zoned_time(opens, zone)),
+        (Some(closes), _) if formatter.is_always_open(closes) => Styled("always open".into(), Tone::Good),
+        (Some(closes), _) if narrow => Styled(format!("open for {}", short_duration(closes - formatter.now)), Tone::Good),
+        (Some(closes), _) => Styled(format!("open until {}", formatter.zoned_time(closes, zone)), Tone::Good),
+        (None, Some(opens)) if narrow => Styled::plain(formatter.zoned_time_in_lines(opens, zone)),
+        (None, Some(opens)) => Styled::plain(formatter.zoned_time(opens, zone)),
         (None, None) => Styled("never opens".into(), Tone::Bad),
     }
 }

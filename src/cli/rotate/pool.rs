@@ -30,9 +30,9 @@ const LISTED: usize = 7;
 
 /// Requests the replacement of all current nodes of a NodePool, or cancels that request, after confirmation. Returns
 /// the message to print.
-pub async fn restart(args: &RotateArgs, reached: &Connection, name: &str) -> Result<String, CommandError> {
-    let session = reached.session().await?;
-    let config = &reached.config(&session).await;
+pub async fn restart(args: &RotateArgs, connection: &Connection, name: &str) -> Result<String, CommandError> {
+    let session = connection.session().await?;
+    let config = &connection.config(&session).await;
     let mut view = session.load().await?;
     ensure_exists(&view, "NodePool", name, &view.pools).map_err(with_nothing_changed)?;
     let calendar = Calendar::for_pool(&view, name, session.now());
@@ -44,7 +44,7 @@ pub async fn restart(args: &RotateArgs, reached: &Connection, name: &str) -> Res
         let change = format!(
             "The restart of NodePool {name} requested on {earlier} will be canceled. Rotations that have already started continue."
         );
-        args.consent.confirm_and_annotate(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, None)).await?;
+        args.consent.confirm_and_annotate(connection, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, None)).await?;
         return Ok(format!("Canceled the restart of NodePool {name}."));
     }
     // Apply the request to the local copy, to forecast its effect.
@@ -52,13 +52,13 @@ pub async fn restart(args: &RotateArgs, reached: &Connection, name: &str) -> Res
     view.pools.retain(|pool, _| pool == name);
     let schedules = schedules(&view, now);
     let mut look = decide_with_facts(&session, view, config, &schedules).await;
-    let forecasts = forecast::read(reached, &mut look, config, |_| Depth::All).await;
+    let forecasts = forecast::read(connection, &mut look, config, |_| Depth::All).await;
     let mut change = describe_restart(&look, &forecasts, name).map_err(with_nothing_changed)?;
     change.extend(earlier.map(|earlier| {
         format!("\nThe restart requested on {earlier} has not finished. The nodes that it launched will be replaced again.")
     }));
     args.consent
-        .confirm_and_annotate(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, Some(&to_annotation(now))))
+        .confirm_and_annotate(connection, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, Some(&to_annotation(now))))
         .await?;
     Ok(format!("Requested a restart of NodePool {name}. Run `noderotation status` to follow its progress."))
 }

@@ -43,17 +43,17 @@ use crate::{
 pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus) -> ExitCode {
     start(args.reporting.log_format, log::DEFAULT_FILTER, async |stop, clock| {
         let began = Instant::now();
-        let Some(ended) = connect_and_run(args, prometheus, stop, clock).await else {
+        let Some(result) = connect_and_run(args, prometheus, stop, clock).await else {
             return stop.requested().map_or(ExitCode::Done, ExitCode::from);
         };
-        let ended = ended.with_signal(stop);
+        let result = result.with_signal(stop);
         let finished = clock.get().map_or_else(|| Clock::local().now(), |clock| clock.now());
-        report(args, gateway, &ended, finished, began.elapsed()).await;
+        report(args, gateway, &result, finished, began.elapsed()).await;
         // Webhooks come last, after the Lease is released.
         if let Some(address) = &args.reporting.webhook {
-            webhook_message::send(address, &args.reporting, &ended.report.digests).await;
+            webhook_message::send(address, &args.reporting, &result.report.digests).await;
         }
-        ended.code
+        result.code
     })
 }
 
@@ -127,14 +127,14 @@ async fn connect_and_run(args: &RunArgs, prometheus: Prometheus, stop: &Stop, cl
         () = stop.wait() => return None,
     };
     let (client, server) = match connected {
-        Ok(reached) => reached,
+        Ok(connected) => connected,
         Err(error) => {
             tracing::error!("can't connect to the cluster: {}", chain(&error));
             return Some(PassResult::failed_early(ExitCode::NotConnected, Stage::Connect));
         }
     };
-    let terms = args.reach.terms(args.deadline, stop);
-    let mut session = Session::begin(client.clone(), terms.clone()).asking(prometheus);
+    let settings = args.reach.terms(args.deadline, stop);
+    let mut session = Session::begin(client.clone(), settings.clone()).asking(prometheus);
     // This is the only place that sets it, so it can't fail.
     let _ = clock.set(session.clock());
     let failure = match session.take_lease(args.wait_for_lease.unwrap_or_default()).await {
@@ -148,7 +148,7 @@ async fn connect_and_run(args: &RunArgs, prometheus: Prometheus, stop: &Stop, cl
         Err(failure @ Failure::Call { .. }) if session.clock().is_of_server() => session.preflight().await.err().unwrap_or(failure),
         Err(failure @ Failure::ClocksApart(_)) => {
             if let Err(failure) =
-                continue_without_clock(args, Session::begin(client, SessionSettings { apart: TimeDelta::MAX, ..terms }), &failure).await
+                continue_without_clock(args, Session::begin(client, SessionSettings { apart: TimeDelta::MAX, ..settings }), &failure).await
             {
                 tracing::error!(error = %failure, "rotations in flight can't continue");
             }
@@ -173,27 +173,27 @@ async fn run_with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &
         record_freezes(&session, &freezes_seen, look).await;
     }
     let queries = look.as_ref().map(|look| look.view.facts.queries.clone()).unwrap_or_default();
-    let ended = match look {
+    let result = match look {
         Err(failure @ (Failure::Preflight(_) | Failure::NotInstalled(_))) => PassResult::from_startup_failure(&failure, server),
         look => PassResult::from_report(pass::pass_over(&session, args.concurrency.get(), look).await),
     };
-    let mut ended = ended.with_signal(stop);
+    let mut result = result.with_signal(stop);
     let events_refused = session.events_refused(before.is_some_and(|before| before.events_refused.is_some())).await;
-    let looked_at = this_look.filter(|_| !ended.report.is_history_behind).or(last_look);
-    let last = LastPass { events_refused, late, looked_at, setup, ..ended.to_last_pass(session.now()).with_queries(queries) };
+    let looked_at = this_look.filter(|_| !result.report.is_history_behind).or(last_look);
+    let last = LastPass { events_refused, late, looked_at, setup, ..result.to_last_pass(session.now()).with_queries(queries) };
     if last.events_refused.is_some() {
-        ended.report.errors.insert(Stage::Events, 1);
+        result.report.errors.insert(Stage::Events, 1);
     }
     session.close(Some(last)).await;
-    ended
+    result
 }
 
 /// Returns a warning if the time since the previous pass is more than twice the cadence. Up to 2 minutes are always
 /// accepted, because a Pod can take that long to start.
-fn late_pass_warning(gap: TimeDelta, cadence: TimeDelta) -> Option<String> {
-    (gap / 2 > cadence.max(TimeDelta::minutes(1))).then(|| {
-        let (gap, cadence) = (format_duration(TimeDelta::seconds(gap.num_seconds())), format_duration(cadence));
-        format!("{gap} elapsed between two passes, but --cadence is {cadence}: check the CronJob's schedule, and that no sidecar keeps Jobs running")
+fn late_pass_warning(elapsed: TimeDelta, cadence: TimeDelta) -> Option<String> {
+    (elapsed / 2 > cadence.max(TimeDelta::minutes(1))).then(|| {
+        let (elapsed, cadence) = (format_duration(TimeDelta::seconds(elapsed.num_seconds())), format_duration(cadence));
+        format!("{elapsed} elapsed between two passes, but --cadence is {cadence}: check the CronJob's schedule, and that no sidecar keeps Jobs running")
     })
 }
 
@@ -228,18 +228,18 @@ async fn continue_without_clock(args: &RunArgs, mut session: Session, why: &Fail
 
 /// Logs the result, and delivers the metrics to the file and the Pushgateway. A failure here doesn't change the exit
 /// code: totals are stored in the cluster, so the next pass delivers them again.
-async fn report(args: &RunArgs, gateway: Option<&Gateway>, ended: &PassResult, finished: Time, took: Duration) {
+async fn report(args: &RunArgs, gateway: Option<&Gateway>, result: &PassResult, finished: Time, took: Duration) {
     let facts = PassFacts {
         finished,
         duration: TimeDelta::from_std(took).unwrap_or(TimeDelta::MAX),
-        errors: ended.report.errors.clone(),
-        extent: ended.extent,
+        errors: result.report.errors.clone(),
+        extent: result.extent,
         version: env!("CARGO_PKG_VERSION"),
     };
-    let pools: Vec<_> = ended.report.pools.values().collect();
+    let pools: Vec<_> = result.report.pools.values().collect();
     let failed = pools.iter().filter(|pool| pool.failed).count();
     let milliseconds = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
-    tracing::info!(pools = pools.len(), failed, exit = ended.code as u8, milliseconds, "the pass is done");
+    tracing::info!(pools = pools.len(), failed, exit = result.code as u8, milliseconds, "the pass is done");
     let text = text(&facts, &pools);
     if let Some(file) = &args.reporting.metrics_file
         && let Err(error) = write(file, &text)
@@ -247,7 +247,7 @@ async fn report(args: &RunArgs, gateway: Option<&Gateway>, ended: &PassResult, f
         tracing::warn!("the metrics were not written: {}", chain(&error));
     }
     if let Some(gateway) = gateway
-        && let Err(error) = gateway.push(ended.extent, text).await
+        && let Err(error) = gateway.push(result.extent, text).await
     {
         tracing::warn!("the metrics were not pushed: {}", chain(&error));
     }

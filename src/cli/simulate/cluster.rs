@@ -33,24 +33,24 @@ pub fn read_fleet(args: &ClusterArgs) -> Result<FleetInput, ExitCode> {
     if !args.fleet.from_cluster {
         return Ok(found);
     }
-    let reach = ClusterAccessArgs { setup: args.setup.clone(), connection: args.connection.clone() };
-    let code = reach.run(async |reached| {
+    let access = ClusterAccessArgs { setup: args.setup.clone(), connection: args.connection.clone() };
+    let code = access.run(async |connection| {
         progress::show("Reading the cluster ");
-        let loaded = load(reached).await;
+        let loaded = load(connection).await;
         progress::clear();
-        found = FleetInput { source: Some(format!("Cluster {}", cluster_name(&reach.target()))), ..loaded? };
+        found = FleetInput { source: Some(format!("Cluster {}", cluster_name(&access.target()))), ..loaded? };
         Ok(ExitCode::Done)
     });
     if code == ExitCode::Done { Ok(found) } else { Err(code) }
 }
 
 /// Reads the policies, the CronJob's settings and all objects that a forecast needs. Fails if there is no NodePool.
-async fn load(reached: &Connection) -> Result<FleetInput, CommandError> {
-    let session = reached.unchecked_session();
-    let View { policies, pools, claims, unreadable, .. } = fleet(&session).await.map_err(|error| reached.preflight_error(&error))?;
-    let config = reached.config(&session).await;
+async fn load(connection: &Connection) -> Result<FleetInput, CommandError> {
+    let session = connection.unchecked_session();
+    let View { policies, pools, claims, unreadable, .. } = fleet(&session).await.map_err(|error| connection.preflight_error(&error))?;
+    let config = connection.config(&session).await;
     let left_out = unreadable.iter().map(|Unreadable { kind, name, why, .. }| format!("{kind} {name} can't be read: {why}")).collect();
-    let mut reader = FleetReader { reached, objects: Objects { pools, claims, left_out, ..Objects::default() } };
+    let mut reader = FleetReader { reached: connection, objects: Objects { pools, claims, left_out, ..Objects::default() } };
     reader.read_nodes_and_pods().await?;
     reader.read_workloads().await?;
     reader.read_deployments().await?;
@@ -93,9 +93,9 @@ impl FleetReader<'_> {
 
     /// Reads the Deployments of the Pods. Their strategies decide whether a rollout can prevent an outage.
     async fn read_deployments(&mut self) -> Result<(), CommandError> {
-        let reached = self.reached;
+        let connection = self.reached;
         let namespaces = namespaces_with_deployments(&self.objects.pods);
-        let read = async |namespace| (namespace, fleet::deployments(&reached.unchecked_session(), namespace).await);
+        let read = async |namespace| (namespace, fleet::deployments(&connection.unchecked_session(), namespace).await);
         let mut lists = stream::iter(namespaces.iter().map(String::as_str)).map(read).buffered(AT_ONCE);
         while let Some((namespace, list)) = lists.next().await {
             match list {
@@ -108,7 +108,7 @@ impl FleetReader<'_> {
 
     /// Reads the requested objects concurrently, each request in its own session, and stores them.
     async fn read_each(&mut self, needs: BTreeSet<Need>) -> Result<(), CommandError> {
-        let reached = self.reached;
+        let connection = self.reached;
         let claims = Vec::from_iter(self.objects.claims.values().cloned());
         let claim_on = BTreeMap::from_iter(claims.iter().filter_map(|claim| Some((claim.node()?, claim))));
         let read = async |need: Need| {
@@ -116,7 +116,7 @@ impl FleetReader<'_> {
             let claim = if let Need::PodsOn(node) = &need { claim_on.get(node.as_str()).copied() } else { None };
             let mut view = View::default();
             view.claims.extend(claim.map(|claim| (claim.metadata.name.clone(), claim.clone())));
-            reached.unchecked_session().read(&mut view, &[need].into()).await;
+            connection.unchecked_session().read(&mut view, &[need].into()).await;
             view.facts
         };
         let mut answers = stream::iter(needs).map(read).buffered(AT_ONCE);

@@ -57,7 +57,7 @@ pub fn read_or(paths: &[PathBuf], found: FleetInput) -> Result<FleetInput, Strin
 /// Reads the fleet and policies in these files. Fails with the first problem that makes an object unusable.
 pub fn read(paths: &[PathBuf]) -> Result<FleetInput, String> {
     let Input { policies, pools, fleet, errors, flaws, .. } = Input::with_fleet().read(paths)?;
-    let line = |text: &Diagnostic| format!("{}: {}", text.location(), text.sentence());
+    let line = |diagnostic: &Diagnostic| format!("{}: {}", diagnostic.location(), diagnostic.sentence());
     let all = policies.iter().map(|(_, object)| object).chain(pools.iter().map(|(_, object)| object));
     let mut nameless = all.filter(|object| object.name().is_none());
     let nameless =

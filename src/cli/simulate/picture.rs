@@ -193,8 +193,14 @@ impl<'a> Plot<'a> {
     }
 
     /// Builds the panel for one timeline, with a summary line and a marker for each group of drains.
-    fn panel(&self, name: &'static str, forecast: &Forecast, timeline: &[Entry], gaps: fn(&PoolForecast) -> &Vec<WorkloadOutage>) -> Panel {
-        let drains = drains(&forecast.pools, timeline, gaps);
+    fn panel(
+        &self,
+        name: &'static str,
+        forecast: &Forecast,
+        timeline: &[Entry],
+        outages_of: fn(&PoolForecast) -> &Vec<WorkloadOutage>,
+    ) -> Panel {
+        let drains = drains(&forecast.pools, timeline, outages_of);
         Panel { name, summary: summary(&drains, most_at_once(timeline)), markers: self.markers(&drains) }
     }
 
@@ -238,10 +244,10 @@ impl<'a> Plot<'a> {
 
 /// Returns the first drain of each NodeClaim in the timeline, with its outages and whether it was in a window or
 /// forced.
-fn drains<'a>(pools: &[PoolForecast], timeline: &'a [Entry], gaps: fn(&PoolForecast) -> &Vec<WorkloadOutage>) -> Vec<DrainBar<'a>> {
+fn drains<'a>(pools: &[PoolForecast], timeline: &'a [Entry], outages_of: fn(&PoolForecast) -> &Vec<WorkloadOutage>) -> Vec<DrainBar<'a>> {
     let forced = BTreeSet::from_iter(timeline.iter().filter(|entry| entry.event == Event::Forced).map(|entry| &entry.claim));
     let mut outages: BTreeMap<&String, usize> = BTreeMap::new();
-    pools.iter().flat_map(gaps).for_each(|gap| *outages.entry(&gap.claim).or_default() += 1);
+    pools.iter().flat_map(outages_of).for_each(|outage| *outages.entry(&outage.claim).or_default() += 1);
     let mut known = BTreeSet::new();
     let drain = |Entry { at, pool, claim, .. }: &'a Entry| DrainBar {
         claim,

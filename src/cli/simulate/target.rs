@@ -12,8 +12,8 @@ pub struct ForecastTarget {
 impl FromArgMatches for ForecastTarget {
     /// Records whether `--context`, `--kubeconfig` or `--as` was given on the command line.
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        let is_typed = |flag| matches.value_source(flag) == Some(ValueSource::CommandLine);
-        Ok(Self { is_named: ["context", "kubeconfig", "impersonate"].into_iter().any(is_typed) })
+        let is_on_command_line = |flag| matches.value_source(flag) == Some(ValueSource::CommandLine);
+        Ok(Self { is_named: ["context", "kubeconfig", "impersonate"].into_iter().any(is_on_command_line) })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {

@@ -83,14 +83,14 @@ fn rare_windows_have_a_price_and_the_answer_ends_with_the_remedy() {
 }
 
 #[test]
-fn a_long_forecast_is_told_by_the_week() {
+fn a_long_forecast_is_summarized_by_week() {
     let forecast = small("--days 60 --nodes 2");
     assert!(forecast.stretches(None).len() < 10);
     assert!(text::wide(&report(&forecast), PIPE).contains("week of Mon 7 Dec 2026"));
 }
 
 #[test]
-fn the_page_is_one_file_without_network_and_escapes_what_it_tells() {
+fn the_page_is_one_file_without_network_and_escapes_its_values() {
     let pool =
         "apiVersion: karpenter.sh/v1\nkind: NodePool\nmetadata: {name: '<script>alert(1)</script>&\"'}\nspec: {limits: {nodes: 60}}\n";
     let forecast = of_yaml(pool, "--nodes 3").unwrap();
@@ -127,7 +127,7 @@ fn windows_and_times_are_read_as_people_write_them() {
 }
 
 #[test]
-fn what_ifs_are_told_with_their_times() {
+fn what_ifs_are_listed_with_their_times() {
     let told = small("--fail-capacity 02:00-03:00 --drain 45m --outage 6h").assumed;
     assert_eq!(
         told[4..],
@@ -168,7 +168,7 @@ spec:
 "#;
 
 #[test]
-fn a_pool_that_no_policy_selects_is_told_and_fares_as_without() {
+fn a_pool_that_no_policy_selects_is_reported_and_has_the_baseline_result() {
     let forecast = of_yaml(FLEET, "").unwrap();
     assert_eq!(forecast.pools[0].policy, None);
     let text = summary(&forecast);
@@ -397,7 +397,7 @@ fn a_finding_that_the_forecast_has_disproved_is_left_out() {
 }
 
 #[test]
-fn a_night_with_a_bad_image_is_told() {
+fn a_night_with_a_bad_image_is_reported() {
     let text = |flags| summary(&small(flags));
     assert!(text("--days 2 --bad-image-at 2026-12-01").contains("has not recovered from the drain"));
     assert!(!text("--days 2").contains("has not recovered"));

@@ -72,34 +72,33 @@ impl ClusterState {
 /// Calls `read` for all selected contexts in parallel, and returns the results, the most serious first. A cluster that
 /// fails or times out gets an entry with its error.
 pub async fn query_all(
-    reach: &ClusterAccessArgs,
+    access: &ClusterAccessArgs,
     stop: &Stop,
     read: impl AsyncFn(&Connection) -> Result<Status, CommandError>,
 ) -> Result<Clusters, CommandError> {
-    let connection = &reach.connection;
-    let names =
-        contexts(connection.kubeconfig.as_deref(), &connection.context).map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
-    let patience = connection.request_timeout.map_or(CLUSTER_TIMEOUT, |timeout| timeout * 2);
+    let flags = &access.connection;
+    let names = contexts(flags.kubeconfig.as_deref(), &flags.context).map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
+    let time_limit = flags.request_timeout.map_or(CLUSTER_TIMEOUT, |timeout| timeout * 2);
     let status_of = async |context: &String| {
-        let mut reach = reach.clone();
-        reach.connection.context = vec![context.clone()];
+        let mut access = access.clone();
+        access.connection.context = vec![context.clone()];
         // Without this, each exec plugin that is still queued would need its own Ctrl-C.
-        let reached = tokio::select! {
+        let connection = tokio::select! {
             biased;
             () = stop.wait() => return Err("interrupted".to_owned().into()),
-            reached = reach.reach(stop) => reached?,
+            connection = access.reach(stop) => connection?,
         };
         // Let the other clients be built first, on this thread, so that their time doesn't count against this cluster.
         tokio::task::yield_now().await;
-        let answer = tokio::time::timeout(patience, read(&reached)).await;
-        answer.unwrap_or_else(|_| Err(format!("no complete response within {patience:?}").into()))
+        let answer = tokio::time::timeout(time_limit, read(&connection)).await;
+        answer.unwrap_or_else(|_| Err(format!("no complete response within {time_limit:?}").into()))
     };
     let answers = join_all(names.iter().map(status_of)).await;
     let cluster = |(context, answer): (String, Result<Status, CommandError>)| match answer {
         Ok(status) => ClusterStatus { context, state: ClusterState::from_status(&status), error: None, status: Some(status) },
-        Err(ended) => {
-            let state = if ended.is_not_installed { ClusterState::NotInstalled } else { ClusterState::NoAnswer };
-            ClusterStatus { context, state, error: Some(ended.why), status: None }
+        Err(error) => {
+            let state = if error.is_not_installed { ClusterState::NotInstalled } else { ClusterState::NoAnswer };
+            ClusterStatus { context, state, error: Some(error.why), status: None }
         }
     };
     let mut clusters = Vec::from_iter(names.into_iter().zip(answers).map(cluster));

@@ -22,24 +22,24 @@ fn lease(holder: &str, clock: &str, last: Option<LastPass>) -> Result<Option<Rec
     Ok(Some(Record { last, ..Record::read(&json!({"spec": spec})) }))
 }
 
-fn told(status: &Status, format: Format, screen: Screen) -> String {
+fn rendered(status: &Status, format: Format, screen: Screen) -> String {
     render(status, format, screen, TimeFormatter { now: fixture::at(fixture::NOW), zone: "America/New_York".parse().ok() })
 }
 
 #[test]
-fn what_is_in_flight_is_told_with_what_it_waits_for() {
+fn rotations_in_flight_are_shown_with_what_they_wait_for() {
     let status = status(lease("", "01:59:20", None));
     for width in [80, 120] {
-        let text = told(&status, Format::Table, Screen { width: Some(width), ..SCREEN });
+        let text = rendered(&status, Format::Table, Screen { width: Some(width), ..SCREEN });
         assert!(text.lines().all(|line| line.chars().count() <= usize::from(width)), "{text}");
         insta::assert_snapshot!(format!("status_{width}"), text);
     }
-    insta::assert_snapshot!("status_wide", told(&status, Format::Wide, SCREEN));
-    insta::assert_snapshot!("status_json", told(&status, Format::Json, SCREEN));
+    insta::assert_snapshot!("status_wide", rendered(&status, Format::Wide, SCREEN));
+    insta::assert_snapshot!("status_json", rendered(&status, Format::Json, SCREEN));
 }
 
 #[test]
-fn the_lease_tells_of_passes_that_work_fail_or_stay_away() {
+fn the_lease_shows_whether_passes_work_fail_or_are_missing() {
     let last = |clock, code, failed: &[&str], why| {
         Some(LastPass::new(at(&format!("2026-12-05T{clock}Z")), code, failed.iter().map(ToString::to_string), why))
     };
@@ -70,7 +70,7 @@ fn the_lease_tells_of_passes_that_work_fail_or_stay_away() {
             &format!("Pass cron was terminated without releasing the Lease (started 1h ago). {overdue}"),
         ),
     ] {
-        assert_eq!(told(&status(lease), Format::Wide, Screen { width: None, ..SCREEN }).lines().last(), Some(words));
+        assert_eq!(rendered(&status(lease), Format::Wide, Screen { width: None, ..SCREEN }).lines().last(), Some(words));
     }
 }
 
@@ -81,7 +81,7 @@ fn a_freeze_is_shown_either_as_indefinite_or_with_its_date() {
         view.pools.get_mut("web").unwrap().metadata.annotations.insert(keys::FREEZE.into(), until.into());
         let look = Look { decision: decide(&view, now, &config, &schedules(&view, now)), view, now };
         let status = Status::new(&look, &forecast::from_complete_view(&look, &config), lease("", "01:59:20", None), &config);
-        told(&status, Format::Table, Screen { width: None, ..SCREEN })
+        rendered(&status, Format::Table, Screen { width: None, ..SCREEN })
     };
     for until in ["2099-01-01T00:00:00Z", "9999-12-31T23:59:59Z"] {
         let text = frozen_until(until);
@@ -100,8 +100,8 @@ fn ec2_node_names_stay_whole_at_80_columns() {
     for pool in ["batch", "general-purpose-arm64-spot-large-memory"] {
         status.in_flight[0].pool = pool.into();
         for format in [Format::Table, Format::Wide] {
-            let text = told(&status, format, Screen { width: Some(80), ..SCREEN });
-            let unwrapped = told(&status, format, Screen { width: None, ..SCREEN });
+            let text = rendered(&status, format, Screen { width: Some(80), ..SCREEN });
+            let unwrapped = rendered(&status, format, Screen { width: None, ..SCREEN });
             assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
             assert_eq!(text.matches(NODE).count(), unwrapped.matches(NODE).count(), "{text}");
         }

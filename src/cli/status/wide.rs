@@ -18,13 +18,13 @@ use crate::{
 
 /// Renders the wide output below the headline: rotations in flight, failed NodeClaims, notes, freezes, totals and
 /// passes.
-pub fn render(status: &Status, screen: Screen, reader: TimeFormatter) -> String {
+pub fn render(status: &Status, screen: Screen, formatter: TimeFormatter) -> String {
     let now = status.now;
     // A narrow terminal only gets relative times.
-    let reader = Some(reader).filter(|_| !screen.is_narrow());
+    let formatter = Some(formatter).filter(|_| !screen.is_narrow());
     let mut text = String::new();
     let headers = ["NODEPOOL", "NODECLAIM", "NODE", "STATE", "SINCE", "ATTEMPT", "TIMEOUT", "DEADLINE", "NEXT", "REASON"];
-    let rows = status.in_flight.iter().map(|one| rotation_row(one, now, reader)).collect();
+    let rows = status.in_flight.iter().map(|one| rotation_row(one, now, formatter)).collect();
     text.push_str(&screen.table_or_list(&headers, rows, &["ATTEMPT", "NEXT", "REASON"]));
     for flight in &status.in_flight {
         let line = format!(
@@ -35,7 +35,7 @@ pub fn render(status: &Status, screen: Screen, reader: TimeFormatter) -> String 
         let _ = writeln!(text, "{}", screen.wrap(&line, 2));
     }
     if !status.failed.is_empty() {
-        let rows = status.failed.iter().map(|one| failed_row(one, now, reader)).collect();
+        let rows = status.failed.iter().map(|one| failed_row(one, now, formatter)).collect();
         let headers = ["NODEPOOL", "FAILED NODECLAIM", "STATE", "ATTEMPTS", "LAST FAILED", "RETRY", "DEADLINE"];
         let _ = write!(text, "\n{}", screen.table_or_list(&headers, rows, &[]));
     }
@@ -86,7 +86,7 @@ fn drain_warning(flight: &RotationStatus) -> (&'static str, Tone) {
 }
 
 /// Returns the table row for a rotation in flight.
-fn rotation_row(flight: &RotationStatus, now: Time, reader: Option<TimeFormatter>) -> Vec<Styled> {
+fn rotation_row(flight: &RotationStatus, now: Time, formatter: Option<TimeFormatter>) -> Vec<Styled> {
     let (trouble, tone) = drain_warning(flight);
     let state = if flight.replaced { "replaced" } else { flight.state.name() };
     vec![
@@ -96,19 +96,19 @@ fn rotation_row(flight: &RotationStatus, now: Time, reader: Option<TimeFormatter
         Styled(format!("{state}{trouble}"), if tone == Tone::Plain { Tone::Good } else { tone }),
         time_cell(flight.since, now, None),
         Styled::plain(flight.attempt),
-        time_cell(flight.until, now, reader),
-        time_cell(flight.deadline, now, reader),
+        time_cell(flight.until, now, formatter),
+        time_cell(flight.deadline, now, formatter),
         Styled::plain(flight.next),
         or_dash(flight.reason),
     ]
 }
 
 /// Returns the table row for a failed NodeClaim, including when it is retried.
-fn failed_row(failed: &FailedClaim, now: Time, reader: Option<TimeFormatter>) -> Vec<Styled> {
+fn failed_row(failed: &FailedClaim, now: Time, formatter: Option<TimeFormatter>) -> Vec<Styled> {
     let again = match (failed.backoff_until, failed.state) {
         (None, State::Failed) => Styled::plain("at the next opportunity"),
         (None, _) => Styled::plain("never"),
-        (until, _) => time_cell(until, now, reader),
+        (until, _) => time_cell(until, now, formatter),
     };
     vec![
         Styled(failed.pool.clone(), Tone::Strong),
@@ -117,7 +117,7 @@ fn failed_row(failed: &FailedClaim, now: Time, reader: Option<TimeFormatter>) ->
         Styled::plain(failed.attempts),
         time_cell(failed.failed_at, now, None),
         again,
-        time_cell(failed.deadline, now, reader),
+        time_cell(failed.deadline, now, formatter),
     ]
 }
 
@@ -137,9 +137,9 @@ fn totals_row(of: &PoolTotals, now: Time) -> Vec<Styled> {
     ]
 }
 
-/// Returns a table cell with a time in the user's zone, or only relative to now if `reader` is `None`.
-fn time_cell(time: Option<Time>, now: Time, reader: Option<TimeFormatter>) -> Styled {
-    or_dash(time.map(|time| reader.map_or_else(|| relative_to(time, now), |reader| reader.local_time(time))))
+/// Returns a table cell with a time in the user's zone, or only relative to now if `formatter` is `None`.
+fn time_cell(time: Option<Time>, now: Time, formatter: Option<TimeFormatter>) -> Styled {
+    or_dash(time.map(|time| formatter.map_or_else(|| relative_to(time, now), |formatter| formatter.local_time(time))))
 }
 
 /// Describes whether a pass is running, how the last one ended, and whether the next one is overdue.

@@ -35,9 +35,9 @@ pub fn parse_window(text: &str) -> Result<Value, String> {
 /// Splits a range such as `1:00-5:00` into its start and end as `HH:MM`. Fails if a one-digit end could mean the
 /// afternoon.
 fn parse_hours(hours: &str) -> Result<(String, String), String> {
-    let typed = hours.split_once('-').ok_or(FORM)?;
-    let [start, end] = [typed.0, typed.1].map(|time| if time.find(':') == Some(1) { format!("0{time}") } else { time.to_owned() });
-    let may_be_afternoon = end != typed.1 && end < start && start.as_str() < "13:00";
+    let input = hours.split_once('-').ok_or(FORM)?;
+    let [start, end] = [input.0, input.1].map(|time| if time.find(':') == Some(1) { format!("0{time}") } else { time.to_owned() });
+    let may_be_afternoon = end != input.1 && end < start && start.as_str() < "13:00";
     if may_be_afternoon {
         return Err(format!("{hours} could end in the afternoon or on the next day: use two digits for the end hour, from 00:00 to 24:00"));
     }
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn a_window_with_one_meaning_is_read() {
-        for (typed, meant) in [
+        for (input, meant) in [
             ("Wed,Sat 02:00-06:00 Europe/Berlin", "Wed,Sat 02:00-06:00 Europe/Berlin"),
             ("daily 1:00-5:00", "Mon-Sun 01:00-05:00 UTC"),
             ("Sat, Sun 22:00 - 5:30 utc", "Sat,Sun 22:00-05:30 UTC"),
@@ -83,7 +83,7 @@ mod tests {
             ("every day 10:00 to 24:00 UTC", "Mon-Sun 10:00-24:00 UTC"),
             ("Tue, Wed, Thu 02:00 to 06:00 Asia/Tokyo", "Tue,Wed,Thu 02:00-06:00 Asia/Tokyo"),
         ] {
-            assert_eq!(read(typed), meant);
+            assert_eq!(read(input), meant);
         }
     }
 

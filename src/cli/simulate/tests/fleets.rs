@@ -223,7 +223,7 @@ fn a_node_that_expired_weeks_ago_and_still_drains_is_no_yes() {
 }
 
 #[test]
-fn a_workload_with_one_pod_is_named_and_moves_without_a_gap_once_it_has_opted_in() {
+fn a_workload_with_one_pod_is_listed_and_moves_without_an_outage_once_it_has_opted_in() {
     let fleet = |annotations: Value, flags| {
         let single = pods("api", "web", [0], |pod| {
             pod["metadata"]["annotations"] = annotations.clone();

@@ -13,7 +13,7 @@ fn owned_by(kind: &'static str) -> impl Fn(&mut Value) {
 }
 
 #[test]
-fn each_service_with_a_gap_is_listed_with_the_remedy_that_fits_it() {
+fn each_workload_with_an_outage_is_listed_with_the_remedy_that_fits_it() {
     let deployment = pods("cart-5d", "web", [0], |pod| pod["metadata"]["labels"]["pod-template-hash"] = json!("5d"));
     let job = pods("import", "web", [0], |pod| pod["spec"]["restartPolicy"] = json!("Never"));
     let small = |pod: &mut Value| pod["spec"]["containers"][0]["resources"] = json!({});
@@ -34,7 +34,7 @@ fn each_service_with_a_gap_is_listed_with_the_remedy_that_fits_it() {
 }
 
 #[test]
-fn statefulsets_for_each_zone_under_one_budget_are_one_service() {
+fn statefulsets_for_each_zone_under_one_pdb_are_one_workload() {
     let zone = |name, node| {
         pods(name, "web", [node], |pod| {
             owned_by("StatefulSet")(pod);
@@ -47,7 +47,7 @@ fn statefulsets_for_each_zone_under_one_budget_are_one_service() {
 }
 
 #[test]
-fn a_rollout_is_advised_exactly_where_the_label_ends_the_gap() {
+fn a_rollout_is_advised_exactly_where_the_label_prevents_the_outage() {
     let spread = json!([{"maxSkew": 1, "topologyKey": "topology.kubernetes.io/zone", "whenUnsatisfiable": "DoNotSchedule"}]);
     let kinds = [
         ("plain", json!({})),

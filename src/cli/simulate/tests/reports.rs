@@ -55,15 +55,15 @@ fn a_safe_forecast_advises_nothing_against_a_risk_that_it_has_not_met() {
 #[test]
 fn a_namespace_is_labeled_only_once_and_a_label_without_the_component_is_reported() {
     let deployment = pods("cart-5d", "web", [0], |pod| pod["metadata"]["labels"]["pod-template-hash"] = json!("5d"));
-    let told = |labels: Value, flags| {
+    let advice = |labels: Value, flags| {
         let shop = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": labels}});
         let forecast = forecast(&[pool("web", &life(), [250]), deployment.clone(), vec![shop]], flags);
         let text = text::wide(&report(&forecast), PIPE);
         ["label namespace shop", "label its namespace", "with the component `rollouts`", "has no effect"].map(|words| text.contains(words))
     };
     let labeled = json!({"noderotation.io/move": "rollout"});
-    assert_eq!(told(json!({}), "3"), [true, true, true, false]);
-    assert_eq!(told(json!({}), "3 --rollouts"), [true, true, false, false]);
-    assert_eq!(told(labeled.clone(), "3"), [false, false, true, true]);
-    assert_eq!(told(labeled, "3 --rollouts"), [false; 4]);
+    assert_eq!(advice(json!({}), "3"), [true, true, true, false]);
+    assert_eq!(advice(json!({}), "3 --rollouts"), [true, true, false, false]);
+    assert_eq!(advice(labeled.clone(), "3"), [false, false, true, true]);
+    assert_eq!(advice(labeled, "3 --rollouts"), [false; 4]);
 }

@@ -182,10 +182,10 @@ mod tests {
 
     #[test]
     fn a_claim_keeps_the_used_fields_and_shares_equal_ones_with_others() {
-        let slimmer = Compactor::default();
+        let compactor = Compactor::default();
         let annotations = json!({"annotations": {"noderotation.io/state": "pending", "karpenter.sh/nodepool-hash": "1"}});
         let [a, b, c] =
-            [("a", "8"), ("b", "8"), ("c", "16")].map(|(name, cpu)| slimmer.compact_claim(claim(name, cpu, annotations.clone())));
+            [("a", "8"), ("b", "8"), ("c", "16")].map(|(name, cpu)| compactor.compact_claim(claim(name, cpu, annotations.clone())));
         assert_eq!((a.pool(), a.metadata.labels.len()), (Some("web"), 2));
         assert_eq!(a.metadata.annotations.keys().collect::<Vec<_>>(), ["karpenter.sh/nodepool-hash", "noderotation.io/state"]);
         assert_eq!(a.status.conditions.len(), 5, "a rule may read any of them");
@@ -202,11 +202,11 @@ mod tests {
 
     #[test]
     fn siblings_share_their_containers_and_a_resize_still_counts() {
-        let slimmer = Compactor::default();
+        let compactor = Compactor::default();
         let pod = |asked: &str, has: &str| {
             let container = |cpu| json!([{"name": "app", "resources": {"requests": {"cpu": cpu}}}]);
             let pod = json!({"spec": {"containers": container(asked)}, "status": {"containerStatuses": container(has)}});
-            let Pod { spec, status, .. } = slimmer.compact_pod(serde_json::from_value(pod).unwrap());
+            let Pod { spec, status, .. } = compactor.compact_pod(serde_json::from_value(pod).unwrap());
             (spec.unwrap().containers, status.unwrap().container_statuses.unwrap().len())
         };
         let [first, same, resized] = [pod("2", "2"), pod("2", "2"), pod("1", "2")];

@@ -74,17 +74,17 @@ impl Clock {
     /// Updates the clock from a `Date` header. The first one sets the clock, and later ones only move it forward. A
     /// malformed header is ignored.
     pub fn update_from_date_header(&self, date: &str) {
-        let Ok(heard) = DateTime::parse_from_rfc2822(date).map(Time::from) else { return };
+        let Ok(server_time) = DateTime::parse_from_rfc2822(date).map(Time::from) else { return };
         let mut reading = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = reading.now();
-        if reading.of_server && heard <= now {
+        if reading.of_server && server_time <= now {
             return;
         }
         let again = reading.of_server;
-        *reading = Reading { time: heard, taken: Instant::now(), local: wall(), of_server: true };
+        *reading = Reading { time: server_time, taken: Instant::now(), local: wall(), of_server: true };
         // Logging reads this clock, so the lock must be released first.
         drop(reading);
-        let leap = heard - now;
+        let leap = server_time - now;
         if leap.abs() > SKEW {
             let (off, direction) = (format_duration(leap.abs()), if leap > TimeDelta::zero() { "behind" } else { "ahead of" });
             if again {
@@ -123,8 +123,8 @@ mod tests {
         let clock = Clock::local();
         clock.update_from_date_header("yesterday");
         assert!(!clock.is_of_server());
-        for (heard, now) in [("07:00:00", "07:00:00"), ("06:59:58", "07:00:00"), ("08:00:00", "08:00:00")] {
-            clock.update_from_date_header(&format!("Thu, 01 Jan 1998 {heard} GMT"));
+        for (server_time, now) in [("07:00:00", "07:00:00"), ("06:59:58", "07:00:00"), ("08:00:00", "08:00:00")] {
+            clock.update_from_date_header(&format!("Thu, 01 Jan 1998 {server_time} GMT"));
             assert_eq!((clock.now(), clock.is_of_server()), (at(&format!("1998-01-01T{now}Z")), true));
         }
     }

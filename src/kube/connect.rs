@@ -294,8 +294,8 @@ fn validate_config(config: &Config) -> Result<(), ConnectError> {
         tracing::warn!("insecure-skip-tls-verify is set: traffic to {server} can be intercepted and modified");
     }
     let has_credentials = token.is_some() || token_file.is_some() || username.is_some() || password.is_some() || auth_provider.is_some();
-    let stays_here = is_loopback(host) && config.proxy_url.as_ref().is_none_or(|proxy| is_loopback(proxy.host().unwrap_or_default()));
-    if has_credentials && server.scheme_str() == Some("http") && !stays_here {
+    let is_local = is_loopback(host) && config.proxy_url.as_ref().is_none_or(|proxy| is_loopback(proxy.host().unwrap_or_default()));
+    if has_credentials && server.scheme_str() == Some("http") && !is_local {
         return Err(ConnectError::Unencrypted(server.clone()));
     }
     Ok(())
@@ -336,22 +336,22 @@ mod tests {
         assert_eq!(all.current_context.as_deref(), Some("red"));
         let why = read(&["gone", "lost"]).unwrap_err().to_string();
         assert_eq!(why, format!("no kubeconfig at {}, {}: set KUBECONFIG or --kubeconfig", path("gone").display(), path("lost").display()));
-        let reached = |file: &str, context: Option<&str>| Target {
+        let target_in = |file: &str, context: Option<&str>| Target {
             kubeconfig: Some(path(file)),
             context: context.map(Into::into),
             ..Target::default()
         };
         let text = async |target: Target| from_kubeconfig(&target).await.unwrap_err().to_string();
-        assert_eq!(text(reached("one", Some("red"))).await, "no context \"red\" in the kubeconfig; available contexts: blue, green");
+        assert_eq!(text(target_in("one", Some("red"))).await, "no context \"red\" in the kubeconfig; available contexts: blue, green");
         assert_eq!(
-            text(reached("one", None)).await,
+            text(target_in("one", None)).await,
             "the kubeconfig has no current context: set --context; available contexts: blue, green"
         );
         std::fs::write(path("broken"), "users:\n- user:\n    token: secret\n   name: [").unwrap();
-        let broken = text(reached("broken", None)).await;
+        let broken = text(target_in("broken", None)).await;
         assert!(broken.contains("line 4") && !broken.contains("secret"), "{broken}");
         std::fs::write(path("none"), "kind: Config").unwrap();
-        assert_eq!(text(reached("none", Some("red"))).await, "no context \"red\" in the kubeconfig; available contexts: none");
+        assert_eq!(text(target_in("none", Some("red"))).await, "no context \"red\" in the kubeconfig; available contexts: none");
     }
 
     #[tokio::test]

@@ -26,11 +26,11 @@ const TRIES: u32 = 3;
 pub async fn dry_run(api: &Api, pass: &str, effect: &Effect, mut known: Option<Fresh>) -> Answer {
     let target = effect.target();
     let mut last = String::new();
-    for tried in 0..TRIES {
+    for attempt in 0..TRIES {
         let found = match known.take() {
             Some(known) => Some(known),
             // The View has all placeholders.
-            None if tried == 0 && matches!(effect, Effect::Placeholder(_)) => None,
+            None if attempt == 0 && matches!(effect, Effect::Placeholder(_)) => None,
             None => match read(api, &target).await {
                 Ok(found) => found,
                 Err(failure) => return Answer::Unknown(failure.to_string()),

@@ -62,8 +62,8 @@ impl EventPublisher {
         let named: BTreeMap<String, &Notice> = named.collect();
         named.values().for_each(|notice| log(notice));
         let lasts = notices.iter().any(|notice| notice.lasting == Lasting::Condition);
-        let event_message = if lasts { self.names.get_or_init(|| existing_event_names(api)).await.clone() } else { BTreeSet::new() };
-        let due = named.into_iter().filter(|(name, _)| !event_message.contains(name));
+        let existing = if lasts { self.names.get_or_init(|| existing_event_names(api)).await.clone() } else { BTreeSet::new() };
+        let due = named.into_iter().filter(|(name, _)| !existing.contains(name));
         stream::iter(due).for_each_concurrent(AT_ONCE, |(name, notice)| self.write(api, name, notice, now)).await;
     }
 

@@ -50,32 +50,32 @@ struct UncertainWrite {
 /// race, not as a failure.
 pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, Failure> {
     let target = &effect.target();
-    let mut doubt: Option<UncertainWrite> = None;
+    let mut uncertain: Option<UncertainWrite> = None;
     for _ in 0..MAX_ATTEMPTS {
         let fresh = read(api, target).await?;
-        if let Some(outcome) = doubt.as_ref().and_then(|doubt| doubt.outcome_if_deleted(fresh.as_ref())) {
+        if let Some(outcome) = uncertain.as_ref().and_then(|uncertain| uncertain.outcome_if_deleted(fresh.as_ref())) {
             return Ok(outcome);
         }
         let verdict = match apply(effect, fresh.as_ref(), pass) {
-            Verdict::Already => return Ok(outcome_if_in_desired_state(pass, fresh, doubt)),
+            Verdict::Already => return Ok(outcome_if_in_desired_state(pass, fresh, uncertain)),
             Verdict::NotMine(why) => return Ok(Outcome::Raced(why)),
             Verdict::Gone => return Ok(Outcome::Gone),
             write => write,
         };
-        if let Some(doubt) = doubt.take_if(|doubt| doubt.lost >= UNCLEAR_TRIES) {
-            return Err(doubt.failure());
+        if let Some(uncertain) = uncertain.take_if(|uncertain| uncertain.lost >= UNCLEAR_TRIES) {
+            return Err(uncertain.failure());
         }
         let new = match write_with_label_fallback(api, target, verdict, fresh).await? {
             Sent::Clear(outcome) => return Ok(outcome),
-            Sent::Doubtful(new) => new.merge_with_earlier(doubt.take()),
+            Sent::Doubtful(new) => new.merge_with_earlier(uncertain.take()),
         };
         api.pause(UNCLEAR_PAUSE * new.lost).await;
-        doubt = Some(new);
+        uncertain = Some(new);
     }
-    match doubt {
-        Some(doubt) if doubt.lost > 0 => Err(doubt.failure()),
-        doubt => {
-            let last = doubt.map(|doubt| doubt.why).unwrap_or_default();
+    match uncertain {
+        Some(uncertain) if uncertain.lost > 0 => Err(uncertain.failure()),
+        uncertain => {
+            let last = uncertain.map(|uncertain| uncertain.why).unwrap_or_default();
             Ok(Outcome::Raced(format!("{MAX_ATTEMPTS} conflicts in a row, the last: {last}")))
         }
     }
@@ -83,14 +83,14 @@ pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, 
 
 /// Returns `Landed` if this pass put the object in its desired state, and `Already` otherwise. NodePools and NodeClaims
 /// record their last writer. For other objects, a lost response counts as a write, and so does a Pod that is new.
-fn outcome_if_in_desired_state(pass: &str, fresh: Option<Fresh>, doubt: Option<UncertainWrite>) -> Outcome {
-    let (Some(found), Some(doubt)) = (&fresh, doubt) else { return Outcome::Already };
-    let ours = match found {
+fn outcome_if_in_desired_state(pass: &str, fresh: Option<Fresh>, uncertain: Option<UncertainWrite>) -> Outcome {
+    let (Some(found), Some(uncertain)) = (&fresh, uncertain) else { return Outcome::Already };
+    let is_own_write = match found {
         Fresh::NodePool(_) | Fresh::NodeClaim(_) => found.meta().is_signed(pass),
-        Fresh::Node(_) | Fresh::Deployment(_) => doubt.lost > 0,
-        Fresh::Pod(_) => doubt.lost > 0 || doubt.before.is_none(),
+        Fresh::Node(_) | Fresh::Deployment(_) => uncertain.lost > 0,
+        Fresh::Pod(_) => uncertain.lost > 0 || uncertain.before.is_none(),
     };
-    if ours { Outcome::landed(doubt.before, fresh) } else { Outcome::Already }
+    if is_own_write { Outcome::landed(uncertain.before, fresh) } else { Outcome::Already }
 }
 
 /// Sends a write. If the API server rejects a patch that protects a Node, tries again without its optional label.
@@ -163,8 +163,8 @@ impl UncertainWrite {
     /// deleted.
     fn outcome_if_deleted(&self, found: Option<&Fresh>) -> Option<Outcome> {
         let uid = self.deletes.as_ref()?;
-        let ours = found.map(Fresh::meta).filter(|meta| meta.uid == *uid);
-        match ours {
+        let same_object = found.map(Fresh::meta).filter(|meta| meta.uid == *uid);
+        match same_object {
             None => Some(Outcome::landed(self.before.clone(), None)),
             Some(meta) if meta.is_deleting() => Some(Outcome::landed(self.before.clone(), found.cloned())),
             Some(_) => None,

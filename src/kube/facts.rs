@@ -176,11 +176,11 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
         }
         Need::ClaimEvents(reason) => {
             let list = super::events::list(format!("regarding.kind=NodeClaim,reason={reason}"));
-            let event_message = |event: Event| Some((last_seen(&event), event.regarding?.uid?, one_line(&event.note?).into_owned()));
-            let mut event_message = read_all_items(api, &list, |raw| json::from_slice(raw).map(event_message)).await?;
-            event_message.sort();
+            let to_entry = |event: Event| Some((last_seen(&event), event.regarding?.uid?, one_line(&event.note?).into_owned()));
+            let mut entries = read_all_items(api, &list, |raw| json::from_slice(raw).map(to_entry)).await?;
+            entries.sort();
             Box::new(move |facts| {
-                drop(facts.claim_events.insert(reason, event_message.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
+                drop(facts.claim_events.insert(reason, entries.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
             })
         }
         // The session queries Prometheus, and workloads are read in batches.
@@ -227,8 +227,8 @@ async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread>
     let pool = view.claims.values().find(|claim| claim.node() == Some(node)).and_then(|claim| claim.pool());
     let list = List::new("Pod", PODS).with_field_selector(format!("spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed"));
     let list = list.limited(pool.map_or_else(|| "the Pods outside of NodePools".into(), |pool| format!("NodePool {pool}")), SMALL_PAGE);
-    let slimmer = Compactor::default();
-    let read = |raw: &[u8]| json::direct(raw).map(|pod| slimmer.compact_pod(pod));
+    let compactor = Compactor::default();
+    let read = |raw: &[u8]| json::direct(raw).map(|pod| compactor.compact_pod(pod));
     let listed =
         list.read_weighed(api, read, |pod| Some((&pod.metadata.namespace, estimate_memory(&(&pod.metadata, &pod.spec, &pod.status)))));
     require_all_items(&list, listed.await)
@@ -264,12 +264,12 @@ fn require_all_items<T>(list: &List, listed: Result<Listed<T>, Failure>) -> Resu
 /// deprecated fields.
 fn newest_by_reporter(mut events: Vec<Event>) -> BTreeMap<String, PodEvent> {
     events.sort_by_key(last_seen);
-    let event_message = |event: Event| {
+    let with_reporter = |event: Event| {
         let source = event.deprecated_source.and_then(|source| source.component);
         let reporter = event.reporting_controller.filter(|name| !name.is_empty()).or(source).unwrap_or_else(|| "unknown".into());
         (reporter, PodEvent { reason: event.reason.unwrap_or_default(), message: one_line(&event.note.unwrap_or_default()).into_owned() })
     };
-    events.into_iter().map(event_message).collect()
+    events.into_iter().map(with_reporter).collect()
 }
 
 /// Returns when an Event last occurred: the latest of all its timestamps.

@@ -42,8 +42,8 @@ pub async fn load(api: &Api) -> Result<View, Failure> {
 
 /// Lists the NodePools and NodeClaims, and returns a View that contains only those.
 pub async fn karpenter(api: &Api) -> Result<View, Failure> {
-    let (pools, claims, slimmer) = (List::new("NodePool", NODEPOOLS), List::new("NodeClaim", NODECLAIMS), Compactor::default());
-    let claim = |raw: &[u8]| json::direct::<NodeClaim>(raw).map(|claim| Shared::from(slimmer.compact_claim(claim)));
+    let (pools, claims, compactor) = (List::new("NodePool", NODEPOOLS), List::new("NodeClaim", NODECLAIMS), Compactor::default());
+    let claim = |raw: &[u8]| json::direct::<NodeClaim>(raw).map(|claim| Shared::from(compactor.compact_claim(claim)));
     let (pools, claims) = futures::join!(pools.read(api, json::direct::<Shared<NodePool>>), claims.read(api, claim));
     let mut unreadable = Vec::new();
     Ok(View {

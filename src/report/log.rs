@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn text_lines_carry_time_level_words_and_fields() {
+    fn text_lines_carry_time_level_message_and_fields() {
         let text = lines(LogFormat::Text, || {
             tracing::info!(pool = "web", claim = "web-1", "rotation started");
             tracing::debug!("not told by default");

@@ -70,9 +70,9 @@ pub struct OutageCounts {
 
 impl OutageCounts {
     /// Counts the outages that began inside and outside of `windows`.
-    pub fn of(gaps: &[WorkloadOutage], windows: &[Occurrence]) -> Self {
+    pub fn of(outages: &[WorkloadOutage], windows: &[Occurrence]) -> Self {
         let mut sum = Self::default();
-        gaps.iter().for_each(|gap| sum.add(gap, windows));
+        outages.iter().for_each(|outage| sum.add(outage, windows));
         sum
     }
 
@@ -82,8 +82,8 @@ impl OutageCounts {
     }
 
     /// Counts one outage, as inside or outside of `windows`.
-    pub fn add(&mut self, gap: &WorkloadOutage, windows: &[Occurrence]) {
-        *if is_open(windows, gap.at) { &mut self.inside } else { &mut self.outside } += 1;
+    pub fn add(&mut self, outage: &WorkloadOutage, windows: &[Occurrence]) {
+        *if is_open(windows, outage.at) { &mut self.inside } else { &mut self.outside } += 1;
     }
 }
 

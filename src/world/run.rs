@@ -39,11 +39,11 @@ pub fn run(world: &RefCell<World>, passes: Option<&Passes>, until: Time) {
 
 /// Runs the simulation until `until` for a forecast, caching data between passes. The callback gets the time of each
 /// pass, and then `until`.
-pub fn run_reporting(world: &RefCell<World>, passes: Option<&Passes>, until: Time, reached: impl FnMut(Time)) {
+pub fn run_reporting(world: &RefCell<World>, passes: Option<&Passes>, until: Time, on_progress: impl FnMut(Time)) {
     if let Some(passes) = passes {
         note_pace_limits(world, &passes.config).now_or_never();
         let kept = FactCache::new(&world.borrow());
-        passes.run(world, until, wait_after, Some(kept), reached);
+        passes.run(world, until, wait_after, Some(kept), on_progress);
     }
     world.borrow_mut().advance(until);
 }
@@ -72,7 +72,7 @@ impl Passes {
         until: Time,
         wait_after: fn(Step) -> Wait,
         mut kept: Option<FactCache>,
-        mut reached: impl FnMut(Time),
+        mut on_progress: impl FnMut(Time),
     ) {
         let client = FakeClient(world);
         let mut waits = BTreeMap::new();
@@ -84,11 +84,11 @@ impl Passes {
                 // Simulated clusters answer at once.
                 let steps = self.pass(&client, &mut calendar, kept.as_mut()).now_or_never().flatten().unwrap_or_default();
                 waits = steps.into_iter().map(|(pool, step)| (pool, wait_after(step))).collect();
-                reached(now);
+                on_progress(now);
             }
             now = self.next(later(now, TimeDelta::seconds(1)));
         }
-        reached(until);
+        on_progress(until);
     }
 
     /// Returns the time of the first pass at or after `moment`, skipping the periods in which no pass runs.

@@ -227,7 +227,7 @@ impl Scenario {
     fn play_pools(&self, rules: &[Rule<'_>], passes: Option<&Passes>, on_day: OnDay<'_>) -> Vec<Played> {
         let world = RefCell::new(self.world(rules, passes.is_some()));
         let mut days = 0;
-        let reached = |now: Time| {
+        let on_progress = |now: Time| {
             let played = usize::try_from((now - self.from).num_days()).unwrap_or_default();
             if std::mem::replace(&mut days, played) < played {
                 on_day(played);
@@ -235,7 +235,7 @@ impl Scenario {
         };
         // The forecast already contains everything that passes would log.
         tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::default(), || {
-            run_reporting(&world, passes, self.until, reached)
+            run_reporting(&world, passes, self.until, on_progress)
         });
         Played::from_world(world.into_inner())
     }

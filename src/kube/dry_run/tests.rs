@@ -46,8 +46,8 @@ async fn meeting(method: &'static str, faults: Vec<Fault>, effect: Effect) -> An
 }
 
 #[track_caller]
-fn assert_unknown(answer: Answer, words: &str) {
-    assert!(matches!(&answer, Answer::Unknown(why) if why.contains(words)), "no {words:?} in {answer:?}");
+fn assert_unknown(answer: Answer, message: &str) {
+    assert!(matches!(&answer, Answer::Unknown(why) if why.contains(message)), "no {message:?} in {answer:?}");
 }
 
 /// The answer of a session that does not hold the Lease.
@@ -100,11 +100,14 @@ async fn a_write_that_is_not_ours_to_do_is_unknown_and_not_sent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_the_real_write_would_meet_is_refused_with_the_servers_words() {
+async fn what_the_real_write_would_meet_is_refused_with_the_servers_message() {
     // A webhook that has to be asked (`failurePolicy: Fail`) doesn't answer.
     let webhook = (500, "Internal error occurred: failed calling webhook \"guard.example\": connection refused");
-    for (status, words) in [400, 403, 405, 413, 422].map(|status| (status, "exceeded quota")).into_iter().chain([webhook]) {
-        assert_eq!(meeting("PATCH", times(3, || refuse(status, words)), stamp()).await, Answer::Refused { status, words: words.into() });
+    for (status, message) in [400, 403, 405, 413, 422].map(|status| (status, "exceeded quota")).into_iter().chain([webhook]) {
+        assert_eq!(
+            meeting("PATCH", times(3, || refuse(status, message)), stamp()).await,
+            Answer::Refused { status, words: message.into() }
+        );
     }
     assert_eq!(
         meeting("POST", vec![refuse(404, "no namespace")], create()).await,
@@ -114,7 +117,7 @@ async fn what_the_real_write_would_meet_is_refused_with_the_servers_words() {
 
 #[tokio::test(start_paused = true)]
 async fn what_refuses_only_the_dry_run_says_nothing_of_the_write() {
-    for (status, words) in [
+    for (status, message) in [
         (400, "admission webhook \"x.example\" does not support dry run"),
         (400, "dryRun is not supported"),
         (403, "this proxy forbids dry-run requests"),
@@ -123,6 +126,6 @@ async fn what_refuses_only_the_dry_run_says_nothing_of_the_write() {
         (500, "failed calling webhook \"x\": dry run is not supported here"),
         (404, "no such object"),
     ] {
-        assert_unknown(meeting("PATCH", times(3, || refuse(status, words)), freeze()).await, words);
+        assert_unknown(meeting("PATCH", times(3, || refuse(status, message)), freeze()).await, message);
     }
 }

@@ -38,7 +38,7 @@ async fn an_event_says_everything_that_the_api_wants() {
 }
 
 #[tokio::test]
-async fn a_condition_is_told_once_while_the_server_remembers_it_and_a_transition_each_time() {
+async fn a_condition_is_published_once_while_the_server_remembers_it_and_a_transition_each_time() {
     let fake = server();
     let mut posts = Vec::new();
     for _ in 0..2 {
@@ -68,7 +68,7 @@ fn conditions_differ_by_object_reason_and_subject_but_not_by_message() {
 }
 
 #[test]
-fn an_expired_rotation_has_one_name_whoever_tells_it() {
+fn an_expired_rotation_has_one_name_whichever_pass_publishes_it() {
     let expired = |uid| notice(Reason::RotationExpired, "NodeClaim", "web-a", uid);
     assert_eq!(named(&expired("claim-1"), "1"), named(&expired(""), "2"));
 }
@@ -97,7 +97,7 @@ fn long_texts_and_names_are_cut_to_what_the_api_takes() {
 }
 
 #[tokio::test]
-async fn a_list_of_events_that_is_too_large_is_left_and_the_condition_is_told() {
+async fn a_list_of_events_that_is_too_large_is_left_and_the_condition_is_published() {
     let fake = server();
     let large = |number: usize| {
         json!({

@@ -100,16 +100,16 @@ async fn each_fault_of_a_patch_has_its_outcome_after_so_many_tries() {
         ("throttled beyond the deadline", vec![Fault::Throttle(3600)], 1, "patch NodePool web: HTTP 429: slow down"),
     ] {
         let (fake, session) = meeting("PATCH", faults).await;
-        let (told, sent) = (run(&session, &anchor()).await, fake.sent("PATCH").len());
-        assert!(told.starts_with(outcome) && sent == tries, "{case}: {told}, after {sent} tries");
+        let (actual, sent) = (run(&session, &anchor()).await, fake.sent("PATCH").len());
+        assert!(actual.starts_with(outcome) && sent == tries, "{case}: {actual}, after {sent} tries");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_delete_lands_whichever_way_its_answer_goes() {
     for fault in [None, Some(Fault::LoseAnswer), Some(Fault::LoseRequest), Some(refuse(504, "timeout"))] {
-        let told = run(&meeting("DELETE", fault).await.1, &delete()).await;
-        assert!(told.starts_with("landed - > ") && told.ends_with(" deleting"), "{told}");
+        let actual = run(&meeting("DELETE", fault).await.1, &delete()).await;
+        assert!(actual.starts_with("landed - > ") && actual.ends_with(" deleting"), "{actual}");
     }
     let (_, session) = meeting("DELETE", [Fault::First(Box::new(|store| store.objects.clear()))]).await;
     for (effect, outcome) in [(delete(), "landed - > -"), (delete(), "Gone"), (anchor(), "Gone")] {
@@ -188,7 +188,7 @@ async fn a_late_first_delivery_that_makes_the_second_conflict_has_landed() {
 }
 
 #[test]
-fn a_rehearsed_delete_says_so_in_its_address() {
+fn a_dry_run_of_a_delete_has_the_parameter_in_its_url() {
     let address = |mode| {
         let verdict = Verdict::Delete { uid: "claim-1".into() };
         request(&delete().target(), &verdict, mode).1.unwrap().uri().to_string()

@@ -85,7 +85,7 @@ async fn large_pods_are_read_in_smaller_pages_until_a_limit_fails_their_node_alo
 }
 
 #[test]
-fn the_newest_message_of_each_reporter_is_told() {
+fn the_newest_message_of_each_reporter_is_kept() {
     let event = |fields: serde_json::Value| serde_json::from_value::<Event>(fields).unwrap();
     let events = vec![
         event(json!({
@@ -105,8 +105,8 @@ fn the_newest_message_of_each_reporter_is_told() {
         })),
     ];
     let newest = newest_by_reporter(events);
-    let told: Vec<_> = newest.iter().map(|(reporter, said)| (reporter.as_str(), said.message.as_str())).collect();
-    assert_eq!(told, [("default-scheduler", "0/3 nodes"), ("karpenter", "no instance type")]);
+    let actual: Vec<_> = newest.iter().map(|(reporter, event)| (reporter.as_str(), event.message.as_str())).collect();
+    assert_eq!(actual, [("default-scheduler", "0/3 nodes"), ("karpenter", "no instance type")]);
 }
 
 #[tokio::test(start_paused = true)]

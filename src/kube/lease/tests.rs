@@ -112,7 +112,7 @@ async fn taking_it_survives_a_lost_answer_and_a_rival() {
 }
 
 #[tokio::test]
-async fn a_refused_lease_names_it_and_the_servers_words() {
+async fn a_refused_lease_names_it_and_the_servers_message() {
     let fake = server();
     fake.fault("POST", refuse(404, "namespaces \"ns\" not found"));
     let failure = lease("alice").take(&api(&fake), LENGTH, Duration::ZERO).await.err().unwrap();

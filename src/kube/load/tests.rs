@@ -38,16 +38,16 @@ async fn a_page_that_breaks_off_is_read_again_and_no_part_of_it_counts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_no_list_is_told_with_its_beginning() {
+async fn what_is_no_list_is_reported_with_its_beginning() {
     let cases = [
         ("<html>Sign in</html>", "expected value at line 1 column 1; it starts with \"<html>Sign in</html>\""),
         ("{}", "missing field `items` at line 1 column 2; it starts with \"{}\""),
         (r#"{"items":{}}"#, "invalid type: map, expected a sequence at line 1 column 9; it starts with \"{\\\"items\\\":{}}\""),
     ];
-    for (body, words) in cases {
+    for (body, message) in cases {
         assert_eq!(
             listed(times(3, || Fault::Answer(200, body.into()))).await,
-            format!("list NodeClaims: the response can't be parsed: {words}")
+            format!("list NodeClaims: the response can't be parsed: {message}")
         );
     }
 }
@@ -71,12 +71,12 @@ async fn an_object_that_cannot_be_read_harms_only_itself() {
         .with(&format!("{NODEPOOLS}/web"), json!({"metadata": {"name": "web"}, "spec": {"replicas": "many"}}));
     let view = load(&api(fake.client())).await.unwrap();
     assert_eq!(String::from_iter(view.claims.into_keys()), "abcde");
-    let told = view.unreadable.iter().map(|one| (one.kind, &*one.name, one.pool.as_deref(), one.why.split(" at line").next().unwrap()));
+    let actual = view.unreadable.iter().map(|one| (one.kind, &*one.name, one.pool.as_deref(), one.why.split(" at line").next().unwrap()));
     let expected = [
         ("NodePool", "web", Some("web"), "spec.replicas: invalid type: string \"many\", expected i64"),
         ("NodeClaim", "f", Some("web"), "spec.expireAfter: invalid type: integer `3`, expected a string"),
     ];
-    assert_eq!(Vec::from_iter(told), expected);
+    assert_eq!(Vec::from_iter(actual), expected);
 }
 
 #[tokio::test(start_paused = true)]
@@ -102,8 +102,9 @@ async fn of_several_lists_that_are_refused_the_same_one_is_named_whichever_answe
             Ok::<_, std::io::Error>(answer.unwrap())
         });
         let api = api(kube::Client::new(refused, "default"));
-        let words = "the API server does not serve nodepools.karpenter.sh/v1: is Karpenter v1 installed? (API server: 404 page not found)";
-        assert_eq!(load(&api).await.unwrap_err(), Failure::Preflight(words.into()), "{first} answers first");
+        let message =
+            "the API server does not serve nodepools.karpenter.sh/v1: is Karpenter v1 installed? (API server: 404 page not found)";
+        assert_eq!(load(&api).await.unwrap_err(), Failure::Preflight(message.into()), "{first} answers first");
     }
 }
 

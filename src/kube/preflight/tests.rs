@@ -18,7 +18,7 @@ async fn a_cluster_that_serves_everything_passes_with_one_short_list_each() {
 }
 
 #[tokio::test]
-async fn a_missing_crd_a_missing_verb_and_bad_credentials_are_named_with_the_servers_words() {
+async fn a_missing_crd_a_missing_verb_and_bad_credentials_are_named_with_the_servers_message() {
     let cases = [
         (
             Fault::Answer(404, "404 page not found".into()),
@@ -31,15 +31,15 @@ async fn a_missing_crd_a_missing_verb_and_bad_credentials_are_named_with_the_ser
         (refuse(401, "Unauthorized"), "the API server rejected the credentials: Unauthorized"),
         (refuse(406, "odd"), "list nodepools.karpenter.sh/v1: HTTP 406: odd"),
     ];
-    for (fault, words) in cases {
+    for (fault, message) in cases {
         let fake = server();
         fake.fault("GET", fault);
-        assert_eq!(open(&fake).await, Err(words.into()));
+        assert_eq!(open(&fake).await, Err(message.into()));
     }
 }
 
 #[tokio::test]
-async fn a_server_that_cannot_be_reached_is_told_with_the_cause() {
+async fn a_server_that_cannot_be_reached_is_reported_with_the_cause() {
     let fake = server();
     for _ in 0..9 {
         fake.fault("GET", Fault::LoseRequest);

@@ -84,8 +84,8 @@ async fn missing_settings_are_failures_that_show_no_password() {
     let folder = tempfile::tempdir().unwrap();
     let no_token = Credentials { token_file: Some(folder.path().join("token")), ..Credentials::default() };
     let no_colon = Credentials { headers: Some("A: b\nX-Key secret".into()), ..Credentials::default() };
-    for (credentials, words) in [(no_token, "reading the token in"), (no_colon, "line 2 of --prometheus-headers")] {
+    for (credentials, message) in [(no_token, "reading the token in"), (no_colon, "line 2 of --prometheus-headers")] {
         let result = Prometheus::new(Some(&address), credentials).unwrap().ask("up", TIMEOUT).await.to_string();
-        assert!(result.contains(words) && !result.contains("secret"), "{result}");
+        assert!(result.contains(message) && !result.contains("secret"), "{result}");
     }
 }

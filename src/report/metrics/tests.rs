@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Renders the metrics of a pass over one NodePool.
-fn told(extent: Extent, assessment: Assessment, totals: Totals) -> String {
+fn render(extent: Extent, assessment: Assessment, totals: Totals) -> String {
     let (finished, duration) = (at("2030-01-02T02:00:03Z"), TimeDelta::milliseconds(1250));
     let pass = PassFacts { finished, duration, errors: [(Stage::Execute, 2)].into(), extent, version: "0.0.0" };
     text(&pass, &[&PoolOutcome { assessment, totals, failed: false }])
@@ -23,7 +23,7 @@ fn told(extent: Extent, assessment: Assessment, totals: Totals) -> String {
 
 /// Renders the metrics of a pass over one idle NodePool.
 fn of_idle(derivation: Option<Derivation>) -> String {
-    told(Extent::Complete, Assessment { pool: "web".into(), governed: true, derivation, ..Assessment::default() }, Totals::default())
+    render(Extent::Complete, Assessment { pool: "web".into(), governed: true, derivation, ..Assessment::default() }, Totals::default())
 }
 
 fn derivation() -> Derivation {
@@ -95,13 +95,13 @@ fn value<'a>(text: &'a str, series: &str) -> Option<&'a str> {
 
 #[test]
 fn everything_that_a_pass_saw_is_told() {
-    let text = told(Extent::Complete, busy(), totals());
+    let text = render(Extent::Complete, busy(), totals());
     insta::assert_snapshot!(text);
 }
 
 #[test]
 fn a_pool_that_nothing_happened_to_has_every_series_at_zero() {
-    let (idle, busy) = (of_idle(None), told(Extent::Complete, busy(), totals()));
+    let (idle, busy) = (of_idle(None), render(Extent::Complete, busy(), totals()));
     for (series, _) in samples(&busy).iter().filter(|line| line.contains("nodepool=")).filter_map(|line| line.split_once(' ')) {
         assert_eq!(value(&idle, series), Some("0"), "{series}");
     }
@@ -131,20 +131,20 @@ fn a_template_that_never_expires_has_derived_gauges_of_zero() {
 
 #[test]
 fn a_pool_that_nothing_governs_has_no_series() {
-    let text = told(Extent::Complete, Assessment { governed: false, ..busy() }, totals());
+    let text = render(Extent::Complete, Assessment { governed: false, ..busy() }, totals());
     assert!(!text.contains("nodepool="), "{text}");
 }
 
 #[test]
 fn a_failed_pool_costs_only_the_time_of_success() {
-    let [complete, failed] = [Extent::Complete, Extent::PoolsFailed].map(|extent| told(extent, busy(), totals()));
+    let [complete, failed] = [Extent::Complete, Extent::PoolsFailed].map(|extent| render(extent, busy(), totals()));
     let lost: Vec<&str> = samples(&complete).into_iter().filter(|line| !samples(&failed).contains(line)).collect();
     assert_eq!(lost, ["noderotation_pass_success_timestamp_seconds 1893549603"]);
 }
 
 #[test]
-fn a_pass_without_a_view_tells_only_of_itself() {
-    let text_without_view = told(Extent::NoView, busy(), totals());
+fn a_pass_without_a_view_exports_only_its_own_metrics() {
+    let text_without_view = render(Extent::NoView, busy(), totals());
     let names: Vec<&str> = samples(&text_without_view).into_iter().map(|line| line.split(['{', ' ']).next().unwrap()).collect();
     let mut expected = vec!["noderotation_pass_timestamp_seconds", "noderotation_pass_duration_seconds"];
     expected.extend(["noderotation_pass_errors"; Stage::ALL.len()]);

@@ -149,8 +149,8 @@ impl World {
             }
             Need::EventsAbout(pod) => {
                 let answer = self.placeholders.get(pod).and_then(|id| self.pods.get(id)?.answer.clone());
-                let event_message = answer.map(|event_message| ("karpenter".into(), *event_message));
-                facts.events.insert(pod.clone(), event_message.into_iter().collect());
+                let by_reporter = answer.map(|event| ("karpenter".into(), *event));
+                facts.events.insert(pod.clone(), by_reporter.into_iter().collect());
             }
             Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, self.claim_events(reason).into_iter().collect())),
             Need::Query(query) => drop(facts.queries.insert(query.clone(), QueryResult::Empty)),

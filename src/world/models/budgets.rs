@@ -103,7 +103,7 @@ impl Pdbs {
         match indices {
             _ if phase(pod) == "Pending" => false,
             [] => false,
-            [only] => refusal(pod, &self.all[*only]).is_some(),
+            [index] => refusal(pod, &self.all[*index]).is_some(),
             _ => true,
         }
     }

@@ -19,8 +19,8 @@ impl World {
         let workload = &self.workloads[*index];
         let is_served = || workload.ready > 0 || self.workloads.iter().any(|other| other.ready > 0 && back_each_other_up(workload, other));
         if let Some(name) = workload.name.clone().filter(|_| !is_served()) {
-            let gap = WorkloadOutage { at: self.now, claim: host.claim.clone(), workload: name, remedy: self.remedy(workload) };
-            self.pools[host.pool].gaps.push(gap);
+            let outage = WorkloadOutage { at: self.now, claim: host.claim.clone(), workload: name, remedy: self.remedy(workload) };
+            self.pools[host.pool].gaps.push(outage);
         }
     }
 

@@ -141,7 +141,7 @@ impl World {
     /// nodes. If none has room, plans it in the highest-weight one, where it will get no instance.
     fn new_node_for(&self, id: u32, pod: &Pod, planned: &mut Vec<PlannedNode>) -> Option<PlannedNode> {
         let sum = pod.origin.request;
-        let mut heaviest = None;
+        let mut highest_weight = None;
         for &pool in &pod.origin.pools {
             let Some(shape) = self.shape_for(pod, pool).filter(|shape| self.is_offered(pool, shape, sum)) else { continue };
             planned.push(PlannedNode { pool, shape, sum, pods: vec![id] });
@@ -150,9 +150,9 @@ impl World {
             if is_taken {
                 return new;
             }
-            heaviest = heaviest.or(new);
+            highest_weight = highest_weight.or(new);
         }
-        heaviest
+        highest_weight
     }
 
     /// Chooses the labels of a new node for a Pod in the NodePool at `index`, staying close to its last node. Returns

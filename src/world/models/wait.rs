@@ -41,6 +41,6 @@ impl World {
         let placeholder = self.placeholders.get(&placeholder_name(claim)).and_then(|id| self.pods.get(id));
         let answer = placeholder.filter(|pod| pod.phase == Phase::Pending).and_then(|pod| pod.answer.as_ref());
         let stays = self.host(claim).is_some_and(|host| host.deleting.is_none() && !host.disrupted);
-        stays && answer.is_some_and(|event_message| event_message.reason == NOMINATED)
+        stays && answer.is_some_and(|event| event.reason == NOMINATED)
     }
 }

@@ -34,11 +34,11 @@ pub fn by_workload<'a>(pools: impl Iterator<Item = (&'a [Occurrence], [&'a [Work
         remedy: *remedy,
     };
     for (windows, [with, without]) in pools {
-        for gap in with {
-            all.entry(&gap.workload).or_insert_with(|| none(gap)).with.add(gap, windows);
+        for outage in with {
+            all.entry(&outage.workload).or_insert_with(|| none(outage)).with.add(outage, windows);
         }
-        for gap in without {
-            all.entry(&gap.workload).or_insert_with(|| none(gap)).without.add(gap, windows);
+        for outage in without {
+            all.entry(&outage.workload).or_insert_with(|| none(outage)).without.add(outage, windows);
         }
     }
     all.into_values().collect()

@@ -278,7 +278,7 @@ fn nodes(given: &Given) -> Vec<&str> {
 }
 
 #[test]
-fn objects_become_a_fleet_and_what_is_left_out_is_told() {
+fn objects_become_a_fleet_and_what_is_left_out_is_reported() {
     let Fleet { pools, given, assumed } = fleet_of(objects());
     let [pool] = pools.as_slice() else { panic!("{pools:?}") };
     assert_eq!(Vec::from_iter(pool.claims().map(|(name, _)| name)), ["a", "b"]);
@@ -302,7 +302,7 @@ fn what_an_operator_wrote_counts_in_the_forecast() {
 }
 
 #[test]
-fn missing_kinds_are_filled_in_and_told() {
+fn missing_kinds_are_filled_in_and_reported() {
     let bare = Objects { claims: BTreeMap::new(), pods: Vec::new(), nodes: BTreeMap::new(), budgets: None, ..objects() };
     let Fleet { pools, assumed, .. } = fleet_of(bare);
     assert_eq!(pools[0].nodes.len(), 8);

@@ -103,9 +103,9 @@ pub(super) fn evaluate(scenario: &Scenario, rule: &Rule<'_>, played: &Played, fi
 pub(super) fn disproves(scenario: &Scenario, rule: &Rule<'_>, verdict: &Verdict, finding: &str) -> bool {
     let life = rule.derivation.expire_after.into_iter().chain(rule.derivation.max_age).min();
     let lasts_a_life = |since: Time| life.is_some_and(|life| later(since, life) <= scenario.until);
-    let is_tried = (finding == Code::ThroughputBelowArrival.name() && lasts_a_life(scenario.from))
+    let is_simulated = (finding == Code::ThroughputBelowArrival.name() && lasts_a_life(scenario.from))
         || (finding == Code::ThroughputBurstShortfall.name() && scenario.model.drift_at.is_some_and(lasts_a_life));
-    is_tried && verdict.trouble.is_none()
+    is_simulated && verdict.trouble.is_none()
 }
 
 /// Returns the period in which each NodeClaim exists, cut off at `until`.

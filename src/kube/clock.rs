@@ -35,7 +35,7 @@ struct Reading {
 }
 
 impl Reading {
-    /// Returns the observed time plus the time that has elapsed since.
+    /// Returns the recorded time plus the time that has elapsed since it was recorded.
     fn now(&self) -> Time {
         later(self.time, TimeDelta::from_std(self.taken.elapsed()).unwrap_or(TimeDelta::MAX))
     }

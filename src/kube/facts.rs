@@ -234,7 +234,7 @@ async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread>
     require_all_items(&list, listed.await)
 }
 
-/// Lists the PodDisruptionBudgets of a namespace, within the size limits.
+/// Lists the PodDisruptionBudgets of a namespace.
 async fn budgets_in(api: &Api, namespace: &str) -> Result<Vec<PodDisruptionBudget>, Unread> {
     let list = List::new("PodDisruptionBudget", pod_disruption_budgets(namespace)).limited(format!("namespace {namespace}"), SMALL_PAGE);
     let read = |raw: &[u8]| json::direct::<PartialPdb>(raw).map(PodDisruptionBudget::from);

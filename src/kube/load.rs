@@ -54,7 +54,7 @@ pub async fn karpenter(api: &Api) -> Result<View, Failure> {
     })
 }
 
-/// Lists and parses all RotationPolicies.
+/// Lists and parses the RotationPolicies.
 pub async fn policies(api: &Api) -> Result<Listed<Policy>, Failure> {
     List::new("RotationPolicy", POLICIES).read(api, |raw| json::direct(raw).map(|object| read::policy(&object))).await
 }

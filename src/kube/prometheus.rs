@@ -143,7 +143,8 @@ fn header(line: &str) -> Option<(HeaderName, HeaderValue)> {
     Some((name.trim().parse().ok()?, value.trim().parse().ok()?))
 }
 
-/// Parses a query response. Fails for errors, scalars, and empty results that may be partial.
+/// Interprets a query response as empty or as having series. Fails on errors, scalars, and empty results that may be
+/// partial.
 fn parse_response(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
     let (data, warnings) = match serde_json::from_slice(body) {
         Ok(QueryResponse::Success { data, mut warnings, is_partial }) if status.is_success() => {

@@ -35,6 +35,7 @@ impl Performed {
         Totals::read(self.counted.as_deref()?).ok()
     }
 
+    /// Whether any write failed, or the pass was aborted.
     pub fn failed(&self) -> bool {
         !self.errors.is_empty() || self.aborted.is_some()
     }

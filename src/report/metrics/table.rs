@@ -228,7 +228,7 @@ fn flag(holds: bool) -> f64 {
     f64::from(u8::from(holds))
 }
 
-/// Returns the time in Unix seconds; 0 for `None`.
+/// Converts a time to Unix seconds, or to 0 if there is none.
 fn unix_seconds(time: Option<Time>) -> f64 {
     time.map_or(0, |time| time.timestamp()) as f64
 }
@@ -244,7 +244,7 @@ fn derived_seconds(pool: &Assessment, read: impl Fn(&Derivation) -> Option<TimeD
     seconds(derivation(pool).and_then(read))
 }
 
-/// Returns the duration in whole seconds; 0 for `None`.
+/// Converts a duration to seconds, or to 0 if there is none.
 fn seconds(span: Option<TimeDelta>) -> f64 {
     span.map_or(0, |span| span.num_seconds()) as f64
 }

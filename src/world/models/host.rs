@@ -205,7 +205,7 @@ impl Hosts {
         oldest
     }
 
-    /// Adds a host, and returns its ID.
+    /// Adds a host and returns its ID.
     pub fn push(&mut self, host: Host) -> u32 {
         self.pools[host.pool].add(self.by_id.next_id(), Counted::from_host(&host));
         self.by_id.push(host)

@@ -225,6 +225,7 @@ impl World {
         id
     }
 
+    /// Returns the Pods that are planned for the new node.
     fn planned_pods(&self, new: &PlannedNode) -> impl Iterator<Item = &Pod> {
         new.pods.iter().filter_map(|id| self.pods.get(id))
     }

@@ -255,7 +255,7 @@ fn labels_matching(selector: &LabelSelector) -> StringMap {
     labels
 }
 
-/// Returns the name of the synthetic NodePool with this index.
+/// Returns the name of the example NodePool number `index`.
 fn pool_name(index: usize) -> String {
     NAMES.get(index).map_or_else(|| format!("pool-{:02}", index + 1), |name| (*name).to_owned())
 }

@@ -287,7 +287,7 @@ fn has_expired(claim: &NodeClaim, from: Time) -> bool {
     claim.deadline().is_some_and(|deadline| deadline <= from)
 }
 
-/// Returns whether a NodeClaim has expired, and has been terminating for more than an hour at `from`.
+/// Whether a NodeClaim has expired, and has been terminating for more than an hour at `from`.
 fn is_stuck_after_expiration(claim: &NodeClaim, from: Time) -> bool {
     has_expired(claim, from) && claim.metadata.deletion_timestamp.is_some_and(|deleted| from - deleted > TimeDelta::hours(1))
 }

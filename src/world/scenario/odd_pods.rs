@@ -194,7 +194,8 @@ impl Cluster for AsGiven {
     }
 }
 
-/// The first step with its writes, Events and findings, and the holds of all nodes.
+/// Returns the Debug text of the first step, with its writes, Events and findings, and the reasons for which nodes are
+/// held.
 async fn decision(cluster: &impl Cluster) -> (String, Holds) {
     let config = scenario().config;
     let Look { mut view, decision, now } = look(cluster, &config).await.unwrap();

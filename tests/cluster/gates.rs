@@ -173,7 +173,7 @@ async fn a_pending_rotation_meets_a_freeze(passes: &Passes) {
     passes.wait_for("the surge of held is there", async || placeholder_runs(passes, &claim).await).await;
     freeze(passes, "held", Some(&in_hours(1))).await;
     for pass in passes.idle(3).await {
-        pass.assert_step("held", "await-surge", &format!("the drain of {claim} is held (frozen)"));
+        pass.assert_step("held", "await-surge", &format!("the drain of {claim} is blocked (frozen)"));
     }
     let old = passes.claim(&claim).await.unwrap();
     assert!(old["metadata"]["deletionTimestamp"].is_null());

@@ -82,7 +82,7 @@ fn no_drain_begins_after_the_window() {
     });
     night.until("03:30");
     assert!(night.times(Event::Draining).iter().all(|time| time.as_str() < "02:40"), "{:?}", night.times(Event::Draining));
-    assert!(night.told("MarkRemoved", "the window closes") > 0 && night.settled()[0] > 3);
+    assert!(night.told("MarkRemoved", "the maintenance window is about to close") > 0 && night.settled()[0] > 3);
 }
 
 /// Full nodes that take 5 minutes to start.
@@ -263,7 +263,7 @@ fn silence() -> Night {
 fn attempts_that_karpenter_gives_up_pause_the_pool() {
     let night = bad_image();
     night.until("02:20");
-    assert_eq!((night.marked().len(), night.told("RotationFailed", "Attempt 1 on NodeClaim web-0")), (0, 1));
+    assert_eq!((night.marked().len(), night.told("RotationFailed", "Attempt 1 to replace NodeClaim web-0")), (0, 1));
     night.until("04:20");
     assert_eq!(night.settled(), [0, night.count(Event::Launched) as u64, 0]);
 }

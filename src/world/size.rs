@@ -108,7 +108,7 @@ impl Size {
         }
     }
 
-    /// Parses a Kubernetes resource list. A missing resource is 0.
+    /// Parses a Kubernetes resource list. A missing resource is 0, and all are 0 if any quantity is malformed.
     pub fn of_raw(raw: &RawResources) -> Self {
         Resources::from_raw(raw).map(|resources| Self::of(&resources)).unwrap_or_default()
     }

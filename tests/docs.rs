@@ -176,6 +176,17 @@ fn every_link_leads_to_a_file() {
     assert!(broken.is_empty(), "\ncorrect the link, or write the file:\n  {}\n", broken.join("\n  "));
 }
 
+#[test]
+fn each_function_that_the_architecture_page_links_to_is_in_that_file() {
+    let page = fs::read_to_string("docs/architecture.md").unwrap();
+    let links = page.split("[`").filter_map(|rest| rest.split_once(')')?.0.split_once("`](../"));
+    let functions = Vec::from_iter(links.filter(|(name, file)| !file.ends_with(&format!("/{}.rs", name.trim_end_matches(".rs")))));
+    assert!(functions.len() > 10, "{functions:?}");
+    for (name, file) in functions {
+        assert!(fs::read_to_string(file).unwrap().contains(&format!("fn {name}")), "{file} has no function {name}");
+    }
+}
+
 fn links(text: &str) -> impl Iterator<Item = &str> {
     text.match_indices("](").filter_map(|(start, opening)| text[start + opening.len()..].split(')').next())
 }

@@ -372,7 +372,9 @@ fn with_the_at_once_of_the_finding_no_node_expires() {
     let (_, advised) = one.findings[0].message.split_once("set surge.atOnce to ").unwrap();
     assert!(one.conditions.iter().any(|condition| condition.message == one.findings[0].message), "passes advise the same: {one:?}");
     let enough = play(advised);
-    assert!(one.with.expired > 0 && enough.with.expired == 0 && enough.findings.is_empty(), "{enough:?}");
+    assert!(one.with.expired > 0 && enough.with.expired == 0, "{enough:?}");
+    // The throughput finding is gone. The remaining one says that a PDB now limits the pace.
+    assert_eq!(Vec::from_iter(enough.findings.iter().map(|finding| finding.code.name())), ["PaceLimited"]);
 }
 
 #[test]

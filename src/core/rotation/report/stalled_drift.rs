@@ -15,6 +15,7 @@ use crate::{
         state::retry_count,
         time::{Time, later, to_annotation},
     },
+    candidates::is_opted_out,
     effect::PoolWrite,
     headroom::headroom,
     policy::drift::{is_forbidden, remedy},
@@ -191,8 +192,7 @@ fn gate_against_drift<'a>(context: &PoolContext<'_>, state: &'a PoolState) -> Op
 fn node_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
     let object = context.view.node(claim.node().unwrap_or_default());
     let Some(object) = object?.filter(|node| node.is_ready()) else { return Ok(Some("its Node is missing or not Ready".into())) };
-    let metadata = &object.metadata;
-    if metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true") && metadata.annotation(keys::DO_NOT_DISRUPT_OWNED).is_none() {
+    if is_opted_out(object) {
         return Ok(Some(format!("its Node has the annotation {}", keys::DO_NOT_DISRUPT)));
     }
     if let Some(hold) = node::hold(context, claim)? {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Removes all marks of noderotation from the cluster of the current context, and restores your own. Needs kubectl and jq.
+# Removes noderotation's changes from the cluster of the current context, and restores your own values. Needs kubectl and jq.
 # Run it after an uninstall (uninstall.md).
 set -euo pipefail
 

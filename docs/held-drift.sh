@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Names the NodePools whose budgets forbid drift at all times, each with the command that ends this. It changes nothing.
-# Without passes, no new machine image reaches their nodes (uninstall.md). Needs kubectl and jq.
+# Lists the NodePools whose disruption budgets always block drift, each with the command that unblocks it. Read-only.
+# Without passes, their nodes get a new AMI only when they expire (uninstall.md). Needs kubectl and jq.
 set -euo pipefail
 
 # Removing the last entry would lift every limit. Without the list, Karpenter's default applies.

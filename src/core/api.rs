@@ -1,5 +1,5 @@
-//! Defines the data that noderotation reads and writes: the fields that it uses of Kubernetes and Karpenter objects,
-//! its own annotations and labels, times and quantities.
+//! Types for the data that noderotation reads and writes: the fields it uses of Kubernetes and Karpenter objects, its
+//! own annotations and labels, times and quantities.
 
 pub mod anchors;
 pub mod budget;

@@ -1,5 +1,5 @@
-//! Decides the next steps of node rotations from the cluster's objects and the current time. The crate is pure: it has
-//! no client, clock, logging or randomness.
+//! The rules of a rotation. They compute the next steps from the cluster's state and the current time, and use no API
+//! client, clock, logging or randomness.
 
 pub mod api;
 pub mod candidates;

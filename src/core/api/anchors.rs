@@ -1,8 +1,8 @@
 //! Reads and writes anchors: the annotations on a NodePool that record its rotations by placeholder. A NodeClaim may be
 //! gone before the next pass, so its anchor holds everything needed to count the outcome.
 //!
-//! The oldest anchor has one annotation per field, and the others are in [`keys::FURTHER_ROTATIONS`]. When the oldest
-//! is removed, the next takes its place. So [`keys::ACTIVE_ROTATION`] is set as long as any rotation is in flight.
+//! The oldest anchor has one annotation per field, and the others are stored in [`keys::FURTHER_ROTATIONS`]. When it is
+//! released, the next takes its place, so a NodePool has [`keys::ACTIVE_ROTATION`] while any rotation is in flight.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,10 +16,10 @@ use crate::api::{
     time::{Time, parse_annotation},
 };
 
-/// The most rotations by placeholder in a NodePool. The annotations of an object are limited to 256 KiB in total.
+/// The maximum number of rotations by placeholder in a NodePool. An object's annotations are limited to 256 KiB.
 pub const MOST: usize = 100;
 
-/// The record of one rotation by placeholder. Fields hold raw annotation values, so an invalid one affects no other.
+/// A NodePool's record of one rotation in flight. Values stay unparsed, so an invalid one doesn't affect the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Anchor {
@@ -40,7 +40,7 @@ pub struct Anchor {
 }
 
 impl Anchor {
-    /// Returns the NodePool's anchors, oldest first.
+    /// Returns the records of all rotations by placeholder that are in flight in the NodePool, oldest first.
     pub fn all(pool: &Meta) -> Vec<Self> {
         let Some(claim) = anchor(pool) else { return Vec::new() };
         let note = |key| pool.annotation(key).map(str::to_owned);
@@ -58,7 +58,7 @@ impl Anchor {
         all.filter(|anchor| named.insert(anchor.claim.clone())).collect()
     }
 
-    /// Returns the anchors after the oldest one, or `None` if their annotation is invalid.
+    /// Returns the NodePool's rotation records after the oldest one, or `None` if their annotation is invalid.
     pub fn further(pool: &Meta) -> Option<Vec<Self>> {
         let Some(text) = pool.annotation(keys::FURTHER_ROTATIONS) else { return Some(Vec::new()) };
         // Messages quote the names, and anybody who may annotate can write them.
@@ -66,12 +66,12 @@ impl Anchor {
         serde_json::from_str(text).ok().filter(|further: &Vec<Self>| further.len() < MOST && further.iter().all(is_name))
     }
 
-    /// Returns the anchor of this NodeClaim's rotation, if it is in flight.
+    /// Returns the NodePool's record of this NodeClaim's rotation, if that is in flight.
     pub fn of(pool: &Meta, claim: &str) -> Option<Self> {
         Self::all(pool).into_iter().find(|anchor| anchor.claim == claim)
     }
 
-    /// Returns the annotations that store these anchors on a NodePool. A value of `None` removes the key.
+    /// Returns the NodePool annotations that store these anchors. A value of `None` means that the key is removed.
     pub fn annotations(anchors: &[Self]) -> impl Iterator<Item = (&'static str, Option<String>)> + use<> {
         let first = anchors.first().cloned().unwrap_or_default();
         let further = anchors.get(1..).filter(|further| !further.is_empty());
@@ -93,11 +93,12 @@ impl Anchor {
         self.state.as_deref() == Some(State::Draining.as_str())
     }
 
-    /// Returns whether this is a forceful fallback, which drains without a replacement node.
+    /// Whether the rotation is a forceful fallback, which drains the node without launching a replacement first.
     pub fn is_fallback(&self) -> bool {
         self.mode.as_deref() == Some(keys::MODE_FORCEFUL_FALLBACK)
     }
 
+    /// Returns when the drain began, if a valid time is recorded.
     pub fn drains_since(&self) -> Option<Time> {
         parse_annotation(self.draining_at.as_deref()?)
     }
@@ -108,8 +109,8 @@ pub fn aborted(pool: &Meta) -> impl Iterator<Item = &str> {
     pool.annotation(keys::ABORT).into_iter().flat_map(|names| names.split(','))
 }
 
-/// Returns the times of the recent successes whose cooldowns occupy a slot, by NodeClaim. An invalid annotation counts
-/// as empty.
+/// Returns when each recent rotation succeeded, by NodeClaim, to time the cooldowns of a NodePool with several slots.
+/// An invalid annotation counts as empty.
 pub fn cooldowns(pool: &Meta) -> BTreeMap<String, Time> {
     pool.annotation(keys::COOLDOWNS).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }

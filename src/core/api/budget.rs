@@ -18,10 +18,10 @@ mod owner;
 pub use ours::{closing_at, for_drift, has_ours, lookalikes, of_others, ours};
 pub use owner::{Obstacle, PutBack, obstacle};
 
-/// The budget entry that blocks drift, in the YAML form that users write.
+/// The entry that forbids drift, as users write it in a manifest.
 pub const NO_DRIFT: &str = "{nodes: \"0\", reasons: [Drifted]}";
 
-/// The most entries that Karpenter's CRD accepts.
+/// The maximum number of budgets that Karpenter's CRD accepts.
 pub const ENTRIES: usize = 50;
 
 /// A number of nodes, or a percentage of a NodePool.
@@ -35,7 +35,7 @@ impl Nodes {
     /// The default of Karpenter's budgets.
     pub const DEFAULT: Self = Self::Percent(10);
 
-    /// Returns the number of nodes that this stands for in a NodePool of size `pool`. Percentages round up, as in
+    /// Returns the number of nodes that this means in a NodePool of `pool` nodes. Percentages round up, as in
     /// Karpenter.
     pub fn count_in(self, pool: usize) -> usize {
         match self {
@@ -62,12 +62,12 @@ impl fmt::Display for Nodes {
     }
 }
 
-/// Returns the NodePool's disruption budgets, or the CRD's default if it has no list.
+/// Returns all of the NodePool's disruption budgets, or the CRD's default if it has no list.
 pub fn all(pool: &NodePool) -> &[Value] {
     pool.spec.disruption["budgets"].as_array().map_or(default(), Vec::as_slice)
 }
 
-/// Returns Karpenter's default list of disruption budgets.
+/// Returns the CRD's default list of budgets: one entry that allows 10% of the nodes.
 fn default() -> &'static [Value] {
     static DEFAULT: LazyLock<[Value; 1]> = LazyLock::new(|| [json!({"nodes": Nodes::DEFAULT.to_string()})]);
     &*DEFAULT
@@ -84,16 +84,16 @@ fn is_default(entries: &[Value]) -> bool {
     has_all_reasons && [Value::Object(entry)] == default()
 }
 
-/// A parsed disruption budget.
+/// A parsed NodePool disruption budget.
 struct Budget {
     nodes: Nodes,
     limits_drift: bool,
-    /// The cron schedule and how long the budget is active after each hit, or `None` if it is always active.
+    /// The budget is active for this duration after each time the schedule fires. `None` means always.
     schedule: Option<(Cron, TimeDelta)>,
 }
 
 impl Budget {
-    /// Parses a budget entry, or returns `None` if Karpenter couldn't.
+    /// Parses a budget entry. Returns `None` if it is invalid.
     fn read(entry: &Value) -> Option<Self> {
         let nodes = match &entry["nodes"] {
             Value::Null => Nodes::DEFAULT,
@@ -107,37 +107,37 @@ impl Budget {
         Some(Self { nodes, limits_drift, schedule })
     }
 
-    /// Returns the start and duration of the budget's current or next active period. Returns `None` if it is always
-    /// active, which for Karpenter includes a schedule that never hits.
+    /// Returns the start and duration of the budget's active period at `at`, or else of the next one. `None` means
+    /// always active, which for Karpenter includes a schedule that never fires.
     fn hit(&self, at: Time) -> Option<(Time, TimeDelta)> {
         let (cron, duration) = self.schedule?;
         Some((cron.next(later(at, -duration))?, duration))
     }
 
-    /// Returns whether the budget is active at this time.
+    /// Whether the budget is active at this time.
     fn holds(&self, at: Time) -> bool {
         self.hit(at).is_none_or(|(hit, _)| hit <= at)
     }
 
-    /// Returns the next time at which the budget may become active or inactive.
+    /// Returns the next time at which the budget may become active or inactive, or `None` if it is always active.
     fn next_change(&self, at: Time) -> Option<Time> {
         self.hit(at).map(|(hit, duration)| if hit <= at { later(hit, duration) } else { hit })
     }
 }
 
-/// Returns the first entry that Karpenter can't parse. Karpenter then allows no disruption, for any reason.
+/// Returns the first entry that Karpenter can't parse. It then allows no disruption, whatever the entry's reasons.
 pub fn unreadable(entries: &[Value]) -> Option<&Value> {
     entries.iter().find(|entry| Budget::read(entry).is_none())
 }
 
-/// Returns the first entry that blocks drift at all times.
+/// Returns the first entry that forbids replacing drifted nodes at all times.
 pub fn forbidding(entries: &[Value]) -> Option<&Value> {
     let forbids = |budget: Budget| budget.limits_drift && budget.schedule.is_none() && budget.nodes.count_in(1) == 0;
     entries.iter().find(|entry| Budget::read(entry).is_some_and(forbids))
 }
 
-/// Returns how many nodes the budgets allow to be replaced for drift at this time, with the entry that sets the limit.
-/// `nodes` is the size of the NodePool. Returns `None` if no entry applies.
+/// Returns how many of a NodePool's `nodes` the strictest active budget lets Karpenter replace for drift at `at`, and
+/// that budget. Returns `None` if no budget limits drift then.
 pub fn strictest(entries: &[Value], nodes: usize, at: Time) -> Option<(usize, &Value)> {
     let limit = |entry| match Budget::read(entry) {
         Some(budget) => (budget.limits_drift && budget.holds(at)).then(|| (budget.nodes.count_in(nodes), entry)),
@@ -146,12 +146,12 @@ pub fn strictest(entries: &[Value], nodes: usize, at: Time) -> Option<(usize, &V
     entries.iter().filter_map(limit).min_by_key(|(allowed, _)| *allowed)
 }
 
-/// Returns how many nodes the budgets allow to be replaced for drift at this time, or `usize::MAX` without a limit.
+/// Returns how many of a NodePool's `nodes` Karpenter may replace for drift at `at`; `usize::MAX` if unlimited.
 pub fn allowed(entries: &[Value], nodes: usize, at: Time) -> usize {
     strictest(entries, nodes, at).map_or(usize::MAX, |(allowed, _)| allowed)
 }
 
-/// Splits a period into intervals within which the result of [`strictest`] doesn't change.
+/// Splits a time span into intervals within which the same budgets for drift are active.
 pub fn stretches(entries: &[Value], span: Range<Time>) -> Vec<Range<Time>> {
     let budgets: Vec<Budget> = entries.iter().filter_map(Budget::read).filter(|budget| budget.limits_drift).collect();
     let mut stretches = Vec::new();

@@ -1,6 +1,6 @@
-//! Parses and evaluates the cron schedules of Karpenter's disruption budgets: five fields, in UTC. It follows
-//! Karpenter's cron library, including its quirks, and a test compares the two. The usual crate would bring the system
-//! clock into the core.
+//! Parses and evaluates the schedules of NodePool disruption budgets: five cron fields, in UTC. It follows Karpenter's
+//! cron library, quirks included, and a test compares the two. The usual crate would bring the system clock into the
+//! core.
 
 use std::ops::RangeInclusive;
 
@@ -10,7 +10,7 @@ use crate::api::time::{Time, later};
 
 const MONTHS: &[&str] = &["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const WEEKDAYS: &[&str] = &["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
-/// The library looks for a hit in this many further years.
+/// How many years ahead Karpenter's cron library searches for a match.
 const YEARS: i32 = 5;
 
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +31,7 @@ struct Field {
 }
 
 impl Cron {
-    /// Parses a schedule, or returns `None` if Karpenter couldn't.
+    /// Parses a cron schedule. Returns `None` if Karpenter would reject it.
     pub fn parse(schedule: &str) -> Option<Self> {
         let schedule = match schedule.trim() {
             "@annually" | "@yearly" => "0 0 1 1 *",
@@ -52,7 +52,7 @@ impl Cron {
         })
     }
 
-    /// Returns the first time after `after` that matches the schedule, or `None` if none does, as for 30 February.
+    /// Returns the first time after `after` at which the schedule fires, or `None` if it never does, as on 30 February.
     pub fn next(&self, after: Time) -> Option<Time> {
         let first = later(after, TimeDelta::seconds(1));
         let earliest = |date| if date == first.date_naive() { first.time() } else { NaiveTime::MIN };
@@ -61,12 +61,12 @@ impl Cron {
         dates.find_map(|date| self.times(earliest(date)).map(|time| date.and_time(time).and_utc()).find(|hit| after < *hit))
     }
 
-    /// Returns the next date to check: the next day, or the first of the next month if this month never matches.
+    /// Returns the next date to try: the following day, or the first of the next month if this month doesn't match.
     fn date_after(&self, date: NaiveDate) -> Option<NaiveDate> {
         if self.months.has(date.month()) { date.succ_opt() } else { date.with_day(1)?.checked_add_months(Months::new(1)) }
     }
 
-    /// Returns whether the date matches the month, day and weekday fields.
+    /// Whether the schedule fires on this date.
     fn has_day(&self, date: NaiveDate) -> bool {
         let by_day = self.days.has(date.day());
         let by_weekday = self.weekdays.has(date.weekday().num_days_from_sunday());
@@ -75,7 +75,7 @@ impl Cron {
         self.months.has(date.month()) && if needs_both { by_day && by_weekday } else { by_day || by_weekday }
     }
 
-    /// Returns the matching times of a day, from the minute of `earliest` on.
+    /// Returns the times of day at which the schedule fires, from the minute of `earliest` on.
     fn times(&self, earliest: NaiveTime) -> impl Iterator<Item = NaiveTime> {
         let first_minute = move |hour| if hour == earliest.hour() { earliest.minute() } else { 0 };
         let in_hour = move |hour| self.minutes.from(first_minute(hour)).filter_map(move |minute| NaiveTime::from_hms_opt(hour, minute, 0));
@@ -84,7 +84,7 @@ impl Cron {
 }
 
 impl Field {
-    /// Parses one cron field with its lists, ranges and steps. `names` are aliases for the values, such as `jan`.
+    /// Parses one cron field, or returns `None` if it is invalid. `names` are aliases for the values in `bounds`.
     fn parse(text: &str, bounds: RangeInclusive<u32>, names: &[&str]) -> Option<Self> {
         let number = |text: &str| {
             let named = bounds.clone().zip(names).find(|(_, name)| name.eq_ignore_ascii_case(text));
@@ -118,7 +118,7 @@ impl Field {
         self.values & (1 << value) != 0
     }
 
-    /// Returns the field's values from `first` upward.
+    /// Returns the values that the field matches, in ascending order from `first`.
     fn from(self, first: u32) -> impl Iterator<Item = u32> {
         (first..60).filter(move |value| self.has(*value))
     }

@@ -1,4 +1,4 @@
-//! Defines the fields that noderotation uses of a Deployment, and decides whether a rollout can move its Pods.
+//! The fields of a Deployment that noderotation uses, and whether a rollout can safely move its Pods.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +47,7 @@ pub struct Strategy {
     pub rolling_update: RollingUpdate,
 }
 
-/// The limits of a rolling update. Both are 25% by default.
+/// A Deployment's `spec.strategy.rollingUpdate`. Both fields default to 25%.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RollingUpdate {
@@ -66,7 +66,7 @@ pub struct Status {
     pub conditions: Vec<Condition>,
 }
 
-/// The Deployment controller sets these in `pkg/controller/deployment/progress.go` of Kubernetes.
+/// A condition of a Deployment. Its controller sets them in `pkg/controller/deployment/progress.go` of Kubernetes.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Condition {
@@ -76,7 +76,7 @@ pub struct Condition {
     pub last_transition_time: Option<Time>,
 }
 
-/// The way in which a Deployment is opted in to rollouts.
+/// How a Deployment has opted in to rollouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OptIn {
     /// [`keys::MOVE`] on its Pods.
@@ -94,16 +94,17 @@ pub enum MoveAnnotation {
     Other,
 }
 
-/// A summary of a Pod template. Only these facts are kept, because a template can be large.
+/// A summary of a Deployment's Pod template. The template may be large, so it isn't kept.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(from = "Value")]
 pub struct Template {
+    /// What the template's [`keys::MOVE`] annotation requests.
     pub wish: MoveAnnotation,
     /// The value of [`keys::MOVED_AT`].
     pub moved_at: Option<String>,
-    /// A hash of the template without that annotation.
+    /// A hash of the template without [`keys::MOVED_AT`].
     pub digest: String,
-    /// A description of something in the template that may prevent a second Pod from running.
+    /// Describes a part of the template that may prevent two Pods from running at once.
     pub exclusive: Option<String>,
 }
 
@@ -111,7 +112,7 @@ impl From<Value> for Template {
     fn from(mut template: Value) -> Self {
         let annotations = template.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut);
         let moved_at = annotations.and_then(|annotations| annotations.remove(keys::MOVED_AT));
-        // Our annotation may be the only one. The digest must be the same before and after our write.
+        // `moved-at` may be the only annotation. The digest must be the same before and after it is written.
         if let Some(metadata) = template.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata.retain(|key, value| key != "annotations" || value.as_object().is_some_and(|annotations| !annotations.is_empty()));
         }
@@ -130,25 +131,25 @@ impl From<Value> for Template {
 }
 
 impl Template {
-    /// Returns the value of [`keys::MOVED_AT`] for a rollout that begins at `at`. Its digest later shows whether the
-    /// owner has deployed since.
+    /// Returns the [`keys::MOVED_AT`] value for a rollout that starts at `at`. Its digest reveals later template
+    /// changes.
     pub fn stamp(&self, at: Time) -> String {
         format!("{} {}", to_annotation(at), self.digest)
     }
 
-    /// Returns whether our annotation is the last change to the template.
+    /// Whether noderotation's `moved-at` annotation is the last change to the template.
     pub fn is_unchanged_since_move(&self) -> bool {
         self.moved_at.as_ref().is_some_and(|value| value.ends_with(&self.digest))
     }
 
-    /// Returns whether the template has the annotation of the rollout that we started at `at`.
+    /// Whether the template's `moved-at` annotation is that of the rollout which noderotation started at `at`.
     pub fn was_moved_at(&self, at: Time) -> bool {
         self.moved_at.as_ref().is_some_and(|value| value.starts_with(&to_annotation(at)))
     }
 }
 
-/// Describes what in this Pod spec may prevent an old and a new Pod from running at once. The new Pod runs on another
-/// node, so per-node constraints don't count.
+/// Describes the first part of a Pod spec that may prevent an old and a new Pod from running at once. The new Pod runs
+/// on another node, so per-node rules don't count.
 fn exclusive(pod: &Value) -> Option<&'static str> {
     let list = |path: &str| pod.pointer(path).and_then(Value::as_array).into_iter().flatten();
     let spans_nodes = |term: &Value| term["topologyKey"] != keys::HOSTNAME_LABEL;
@@ -171,8 +172,8 @@ impl Deployment {
         ((self.metadata.namespace.clone(), self.metadata.name.clone()), self)
     }
 
-    /// Returns why the Deployment can't be moved by a rollout, or `None` if it can. It must be opted in, and the
-    /// rollout must be able to finish while keeping a Ready Pod.
+    /// Returns why a rollout must not be used to move this Deployment's Pods, or `None` if it can be. For example, it
+    /// could leave no Ready Pod, or never finish.
     pub fn obstacle(&self, opt_in: OptIn) -> Option<String> {
         let Spec { paused, template, .. } = &self.spec;
         let owner = self.metadata.owner_references.iter().find(|owner| owner.controller == Some(true));
@@ -209,8 +210,7 @@ impl Deployment {
         !self.metadata.owner_references.is_empty()
     }
 
-    /// Returns whether the status is outdated, or not exactly the desired replicas exist, are updated and are
-    /// available.
+    /// Whether the status is outdated, or the numbers of existing, updated and available Pods aren't all as desired.
     pub fn is_rolling_out(&self) -> bool {
         let Status { replicas, updated_replicas, available_replicas, .. } = self.status;
         self.is_status_stale() || [replicas, updated_replicas, available_replicas] != [self.replicas(); 3]
@@ -247,12 +247,12 @@ impl Deployment {
         if self.surge() == 0 { most.max(1) } else { most }
     }
 
-    /// Returns `maxSurge` as a number of Pods. Percentages round up.
+    /// Returns the effective `maxSurge` in Pods. Kubernetes rounds a percentage up.
     fn surge(&self) -> u32 {
         self.hundredths(self.spec.strategy.rolling_update.max_surge.as_ref()).map_or(0, |hundredths| hundredths.div_ceil(100))
     }
 
-    /// Returns the number of batches in which a rollout replaces the Pods.
+    /// Returns the number of batches in which a rolling update replaces all Pods.
     pub fn rounds(&self) -> u32 {
         self.replicas().div_ceil(self.surge().saturating_add(self.unavailable()))
     }

@@ -1,4 +1,5 @@
-//! Caches the JSON of a value. Records in annotations have thousands of entries, so each is serialized only once.
+//! Caches a value's JSON next to the value. Records in annotations have thousands of entries, so each is serialized
+//! once.
 
 use std::{
     ops::Deref,
@@ -14,16 +15,16 @@ pub struct Encoded<T>(Arc<(T, Text)>);
 
 #[derive(Debug)]
 enum Text {
-    /// The value was built in memory, and is serialized on first use.
+    /// The JSON of a new value, serialized on first use.
     Own(OnceLock<Option<Box<RawValue>>>),
-    /// The value was read from this annotation text.
+    /// The text of the annotation from which the value was parsed.
     Found(Option<String>),
-    /// The annotation text is invalid, and the value is the default.
+    /// The text of an annotation that can't be parsed. The value is the default.
     Broken(Option<String>),
 }
 
 impl<T: Clone + Default + PartialEq + Serialize> Encoded<T> {
-    /// Wraps a value that was read from the annotation `text`. `value` is `None` if the text is invalid.
+    /// Pairs an annotation's text with the value parsed from it. `value` is `None` if parsing failed.
     pub fn found(text: Option<&str>, value: Option<T>) -> Self {
         let text = text.map(str::to_owned);
         Self(Arc::new(match value {
@@ -32,7 +33,7 @@ impl<T: Clone + Default + PartialEq + Serialize> Encoded<T> {
         }))
     }
 
-    /// Returns the text to store in an annotation, or `None` if none is needed, as for the default value.
+    /// Returns the annotation text for this value, or `None` if it needs no annotation, as with a new default value.
     pub fn text(&self) -> Option<&str> {
         match &self.0.1 {
             Text::Own(_) if **self == T::default() => None,
@@ -41,19 +42,19 @@ impl<T: Clone + Default + PartialEq + Serialize> Encoded<T> {
         }
     }
 
-    /// Returns whether the annotation text was invalid.
+    /// Whether the annotation could not be parsed.
     pub fn is_broken(&self) -> bool {
         matches!(self.0.1, Text::Broken(_))
     }
 
-    /// Returns `value` in encoded form if it differs from this one or this one is invalid, and `None` otherwise.
+    /// Returns an `Encoded` for the new `value`, or `None` if this one already holds it and isn't broken.
     pub fn changed_to(&self, value: &T) -> Option<Self> {
         (self.is_broken() || **self != *value).then(|| value.clone().into())
     }
 }
 
 impl<T: Serialize> Encoded<T> {
-    /// Returns the cached JSON of a value that was built in memory, serializing it on first use.
+    /// Returns the cached JSON of a new value, serializing it on first use. A value from an annotation has none.
     fn written(&self) -> Option<&RawValue> {
         let (value, Text::Own(text)) = &*self.0 else { return None };
         text.get_or_init(|| to_raw_value(value).ok()).as_deref()

@@ -7,12 +7,12 @@ pub enum Kind {
     Warning,
 }
 
-/// Whether an Event reports a single change or an ongoing condition.
+/// Whether an Event reports a one-time change or a lasting condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lasting {
-    /// It is reported once, by the pass whose write succeeded.
+    /// Reported once, by the pass whose write succeeded.
     Transition,
-    /// It is reported again only after the last Event has expired, by default after an hour.
+    /// Reported again only after the API server has dropped the last Event (its TTL, 1h by default).
     Condition,
 }
 
@@ -20,7 +20,7 @@ pub enum Lasting {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct About {
     pub name: &'static str,
-    /// The kind of object that the Event is about.
+    /// The kind of object that the Event is recorded on.
     pub on: &'static str,
     pub kind: Kind,
     pub lasting: Lasting,
@@ -117,7 +117,7 @@ reasons! {
 }
 
 impl Reason {
-    /// Returns this reason's row of [`REASONS`].
+    /// Returns the reason's entry in [`REASONS`]: its name, object kind, type and meaning.
     pub fn about(self) -> &'static About {
         // REASONS is generated from the variants in their order.
         &REASONS[self as usize]

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::{keys, meta::Meta, safe_text, state::retry_count};
 
-/// The number of failed attempts from which the next one is not expected to succeed.
+/// From this many failed attempts on, the next one is no longer expected to succeed.
 pub const REPEATED: u32 = 2;
-/// The most characters that are kept of the cause.
+/// The maximum number of characters stored of the cause.
 const CAUSE_LENGTH: usize = 500;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,4 +1,5 @@
-//! Defines the history annotation of a NodePool: its last windows, rollouts and replaced nodes. No rotation depends on it.
+//! The short history on a NodePool: its last windows and rollouts. It is only for display, so no rotation depends on
+//! it.
 //! `rotation/report/history.rs` keeps it up to date.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,11 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::{keys, meta::Meta, state::Due, time::Time};
 
-/// The size limit of the annotation. All annotations of an object share 256 KiB, and rotations need the rest.
+/// The size limit of the history. An object's annotations are limited to 256 KiB, and rotations need some of that.
 pub const MOST_BYTES: usize = 32 * 1024;
-/// How many windows, rollouts and periods of missed passes are kept.
+/// How many windows, rollouts and periods of missed passes are kept, each.
 pub const KEPT: usize = 7;
-/// How many nodes of a list are stored by name. The others are only counted.
+/// How many NodeClaims a list names. The rest are only counted.
 const NAMED: usize = 10;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,12 +21,12 @@ const NAMED: usize = 10;
 pub struct History {
     /// `UID/generation` of the policy whose windows these are.
     pub policy: String,
-    /// The time up to which closed windows are recorded in `windows`, or predate this policy.
+    /// Windows that closed by this time are in `windows`, or predate this policy.
     pub since: Time,
     /// The outcomes after the last of `windows`.
     #[serde(default)]
     pub current: Tally,
-    /// The closed windows. This list and the following ones begin with the oldest entry.
+    /// The recent windows, oldest first. `rollouts` and `gaps` have the same order.
     #[serde(default)]
     pub windows: Vec<Window>,
     #[serde(default)]
@@ -36,7 +37,7 @@ pub struct History {
     /// Due NodeClaims that were held when a pass last looked at their Pods.
     #[serde(default)]
     pub held: BTreeSet<String>,
-    /// The NodeClaims whose forced drains are already counted. They stay here until they are gone.
+    /// NodeClaims whose forced drains have been counted. They are listed until they are gone.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub forced: BTreeSet<String>,
     /// The nearest deadlines, by NodeClaim. An expired NodeClaim may be gone before the next pass.
@@ -96,7 +97,7 @@ pub enum NodeOutcome {
 pub struct Window {
     pub opens_at: Time,
     pub closes_at: Time,
-    /// Whether it was a one-off window.
+    /// Whether it is a one-off window.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub once: bool,
     #[serde(flatten)]
@@ -105,17 +106,18 @@ pub struct Window {
     pub held: u32,
 }
 
+/// The outcomes of the nodes in one period.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Tally {
     pub replaced: Nodes,
     pub failed: Nodes,
     pub aborted: Nodes,
-    /// Nodes that Karpenter expired.
+    /// Nodes that Karpenter expired at their deadlines.
     pub expired: Nodes,
-    /// Nodes that disappeared during missed passes, and whose deadlines have passed.
+    /// Nodes that disappeared while no pass ran, and whose deadlines have passed.
     pub unseen: Nodes,
-    /// Nodes whose drains Karpenter ended by force.
+    /// Nodes whose drains Karpenter forced.
     #[serde(skip_serializing_if = "Nodes::is_empty")]
     pub forced: Nodes,
     /// The most recent overrides of safeguards.
@@ -123,19 +125,21 @@ pub struct Tally {
     pub yielded: Vec<Yield>,
 }
 
-/// A safeguard that was overridden to replace a node.
+/// A safeguard that was overridden for a NodeClaim.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Yield {
     pub claim: String,
     pub safeguard: String,
 }
 
+/// The nodes that had one kind of outcome.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Nodes {
     pub count: u32,
     /// The names of the first few NodeClaims.
     pub claims: Vec<String>,
+    /// When the most recent one was added.
     pub last: Option<Time>,
 }
 
@@ -156,11 +160,11 @@ pub struct Rollout {
     pub joined_at: Time,
     pub nodes: u32,
     pub ended_at: Option<Time>,
-    /// Nodes that were left at its end, because the request was withdrawn or made anew.
+    /// How many nodes were left at its end, because the request was withdrawn or repeated.
     pub left: u32,
 }
 
-/// A period of missed passes.
+/// A period in which no pass ran.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Gap {
     pub from: Time,
@@ -168,7 +172,7 @@ pub struct Gap {
 }
 
 impl Tally {
-    /// Records an overridden safeguard once, and keeps only the most recent ones.
+    /// Records an overridden safeguard, unless it is already listed. Only the most recent ones are kept.
     pub fn add_yield(&mut self, new: Yield) {
         if !self.yielded.contains(&new) {
             self.yielded.push(new);
@@ -182,7 +186,7 @@ impl Nodes {
         self.count == 0
     }
 
-    /// Counts a NodeClaim, and stores its name if the list has room.
+    /// Counts a NodeClaim that had this outcome at `at`. Only the first few are stored by name.
     pub fn add(&mut self, claim: &str, at: Time) {
         self.count = self.count.saturating_add(1);
         self.last = self.last.max(Some(at.trunc_subsecs(0)));
@@ -193,7 +197,7 @@ impl Nodes {
 }
 
 impl History {
-    /// Parses a NodePool's history. Returns `None` if the annotation is missing or invalid.
+    /// Parses the NodePool's history annotation. Returns `None` if it is absent or invalid.
     pub fn of(pool: &Meta) -> Option<Self> {
         // Screens quote the names, and anybody who may annotate can write them. Real names need no escapes.
         let text = pool.annotation(keys::HISTORY).filter(|text| text.len() <= MOST_BYTES && !text.contains('\\'))?;
@@ -230,8 +234,7 @@ impl History {
         self.nodes_since = self.nodes_since.map(|since| since.max(time));
     }
 
-    /// Serializes the history. If it exceeds [`MOST_BYTES`], the oldest node entries are dropped first, and the oldest
-    /// windows only when no node entry is left.
+    /// Serializes the history for its annotation, dropping the oldest windows until it fits the size limit.
     pub fn into_annotation(mut self) -> String {
         loop {
             let text = serde_json::to_string(&self).unwrap_or_default();
@@ -247,7 +250,7 @@ impl History {
     }
 }
 
-/// Converts a node count to the type in which it is stored.
+/// Converts a count to the `u32` that the history stores, saturating on overflow.
 pub fn stored(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }

@@ -11,22 +11,24 @@ use serde_path_to_error::{Path, Track};
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{path}: {why}")]
 pub struct Unreadable {
-    /// The path of the field, or `.` if the text is not JSON.
+    /// The path of the invalid field; `.` if the text isn't JSON.
     pub path: Path,
     pub why: String,
 }
 
+/// Deserializes JSON text by way of a [`Value`]. The error has the path of the invalid field.
 pub fn from_slice<T: DeserializeOwned>(text: &[u8]) -> Result<T, Unreadable> {
     let value = serde_json::from_slice(text).map_err(|error| Unreadable { path: Track::new().path(), why: error.to_string() });
     from_value(&value?)
 }
 
+/// Deserializes a JSON value. The error has the path of the invalid field.
 pub fn from_value<T: DeserializeOwned>(value: &Value) -> Result<T, Unreadable> {
     serde_path_to_error::deserialize(value).map_err(|error| Unreadable { path: error.path().clone(), why: error.into_inner().to_string() })
 }
 
-/// Deserializes straight from text, without building a [`Value`]. Use it only for types that are read so often that the
-/// extra code is worth its size.
+/// Deserializes JSON text without an intermediate [`Value`]. This is faster but generates more code, so use it only for
+/// types that are read in bulk.
 pub fn direct<T: DeserializeOwned>(text: &[u8]) -> Result<T, Unreadable> {
     // One check for UTF-8 is quicker than one for each string.
     str::from_utf8(text).ok().and_then(|text| serde_json::from_str(text).ok()).map_or_else(|| from_slice(text), Ok)

@@ -1,6 +1,7 @@
-//! Defines the fields that noderotation uses of NodePools, NodeClaims and Nodes. Writes are merge patches of single
-//! keys, so other fields survive. Quantities stay raw JSON until they are needed: Karpenter's CRDs also allow numbers,
-//! and an invalid one must not affect anything else.
+//! The fields of NodePool, NodeClaim and Node that noderotation uses. Writes are merge patches, so other fields
+//! survive.
+//! Quantities stay raw JSON until they are needed: in Karpenter's CRDs they may be numbers, and one that can't be read
+//! must harm nothing else.
 
 use std::{cmp::Ordering, collections::BTreeMap};
 
@@ -27,7 +28,7 @@ pub const REPLACEMENT_TIMEOUT: TimeDelta = TimeDelta::minutes(10);
 /// The longest life of a node in EKS Auto Mode, including its drain.
 pub const AUTO_MODE_CAP: TimeDelta = TimeDelta::days(21);
 
-/// Unparsed resource quantities by name.
+/// Unparsed quantities by resource name.
 pub type RawResources = BTreeMap<String, Value>;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -52,7 +53,7 @@ struct StoredNodePool {
     status: Shared<NodePoolStatus>,
 }
 
-/// Metadata with `managedFields`. That list is large, so it is read only for NodePools.
+/// Metadata with `managedFields`. That field is large, so it is only read for NodePools.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Managed {
@@ -80,14 +81,14 @@ impl From<StoredNodePool> for NodePool {
 #[serde(default)]
 pub struct NodePoolSpec {
     pub template: NodeClaimTemplate,
-    /// The most that the NodePool may provision, per resource. `nodes` counts NodeClaims.
+    /// The most that the NodePool may provision, per resource (`nodes` counts NodeClaims).
     pub limits: Option<RawResources>,
     /// The fixed number of nodes of a static NodePool.
     pub replicas: Option<i64>,
-    /// The NodePool's priority: Karpenter launches a node in the NodePool with the highest weight that fits the Pod.
+    /// Karpenter launches a node in the NodePool with the highest weight that fits the Pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<i64>,
-    /// The raw `spec.disruption`, which [`crate::api::budget`] reads.
+    /// The raw `spec.disruption`, which [`crate::api::budget`] parses.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub disruption: Value,
 }
@@ -117,7 +118,7 @@ pub struct NodeClaimSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeClassRef {
-    /// The API group of the node class, which identifies the cloud provider.
+    /// The API group of the NodeClass, which identifies the cloud provider.
     pub group: String,
 }
 
@@ -128,7 +129,7 @@ pub struct Requirement {
     /// `In`, `NotIn`, `Exists`, `DoesNotExist`, `Gt`, `Lt`, `Gte` or `Lte`.
     pub operator: String,
     pub values: Vec<String>,
-    /// The number of values that a Pod must leave open. Only a NodePool has it.
+    /// A Pod must leave at least this many values possible. Only NodePools set it.
     pub min_values: Option<usize>,
 }
 
@@ -148,11 +149,11 @@ pub struct NodeClaim {
     pub status: Shared<NodeClaimStatus>,
 }
 
-/// The most values of a requirement that is kept. A NodeClaim lists every instance type that it could have become,
-/// often over a hundred, and its Node's label has the actual one.
+/// A NodeClaim's requirements with more values than this are dropped. A NodeClaim lists every instance type that it
+/// could have become, often more than a hundred; its Node's label has the actual one.
 const CHOICES: usize = 16;
 
-/// Deserializes a NodeClaim's spec, and drops requirements with more than [`CHOICES`] values.
+/// Deserializes a NodeClaim's spec, dropping requirements with more than [`CHOICES`] values.
 fn claim_spec<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<NodeClaimSpec>, D::Error> {
     let mut spec = NodeClaimSpec::deserialize(deserializer)?;
     spec.requirements.retain(|requirement| requirement.values.len() <= CHOICES);
@@ -168,7 +169,7 @@ pub struct NodeClaimStatus {
     /// `Launched`, `Registered`, `Initialized`, `Ready`, `Drained`, `VolumesDetached`, …
     pub conditions: Vec<Condition>,
     pub capacity: Shared<RawResources>,
-    /// The allocatable resources that Karpenter assumes when it schedules.
+    /// The allocatable resources that Karpenter uses in its scheduling simulation.
     pub allocatable: Shared<RawResources>,
 }
 
@@ -204,7 +205,7 @@ pub struct NodeSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeStatus {
-    /// The allocatable resources that the kubelet reports. They may be more than Karpenter assumes.
+    /// The allocatable resources that the kubelet reports. They may exceed Karpenter's estimate.
     pub allocatable: Shared<RawResources>,
     pub conditions: Vec<Condition>,
 }
@@ -220,7 +221,7 @@ impl Node {
         true_condition(&self.status.conditions, "Ready").is_some()
     }
 
-    /// Returns whether the Node has Karpenter's taint `karpenter.sh/disrupted`, so is being replaced or terminated.
+    /// Whether the Node has the taint `karpenter.sh/disrupted`: Karpenter has begun to replace or terminate it.
     pub fn is_disrupted(&self) -> bool {
         self.spec.taints.iter().any(|taint| taint.key == keys::DISRUPTED_TAINT)
     }
@@ -240,12 +241,12 @@ impl NodePool {
         rank(other).cmp(&rank(self)).then_with(|| other.metadata.name.cmp(&self.metadata.name))
     }
 
-    /// Returns whether this NodePool has a lower weight than `other`, and can take the Pods that don't fit there.
+    /// Whether this NodePool has a lower weight than `other`, and may take the Pods for which `other` has no room.
     pub fn takes_overflow_of(&self, other: &Self) -> bool {
         self.spec.weight.unwrap_or_default() < other.spec.weight.unwrap_or_default() && self.may_take_pods_of(other)
     }
 
-    /// Returns whether Karpenter could launch a node here for Pods of `other`, judging by taints and architectures.
+    /// Whether Karpenter may launch a node in this NodePool for Pods of `other`, judging by taints and architectures.
     pub fn may_take_pods_of(&self, other: &Self) -> bool {
         let [own, others] = [self, other].map(|pool| &pool.spec.template.spec);
         let is_arch = |rule: &&Requirement| rule.key == "kubernetes.io/arch" && rule.operator == "In";
@@ -255,7 +256,7 @@ impl NodePool {
             && archs.all(|(own, others)| own.values.iter().any(|arch| others.values.contains(arch)))
     }
 
-    /// Returns the highest `minValues` that the NodePool requires for a label, or 0 if it has none.
+    /// Returns the NodePool's `minValues` for a label, or 0 if it sets none.
     pub fn min_values(&self, key: &str) -> usize {
         let requirements = self.spec.template.spec.requirements.iter().filter(|requirement| requirement.key == key);
         requirements.filter_map(|requirement| requirement.min_values).max().unwrap_or_default()
@@ -268,17 +269,17 @@ impl NodeClaim {
         self.metadata.label(keys::NODEPOOL_LABEL)
     }
 
-    /// Returns the name of the NodeClaim's Node, if it has one.
+    /// Returns the name of the NodeClaim's Node, once it has one.
     pub fn node(&self) -> Option<&str> {
         self.status.node_name.as_deref().filter(|name| !name.is_empty())
     }
 
-    /// Returns whether the condition of this type is `True`.
+    /// Whether the condition of this type is `True`.
     pub fn is(&self, condition: &str) -> bool {
         self.condition(condition).is_some()
     }
 
-    /// Returns the condition of this type if it is `True`.
+    /// Returns the condition of this type, but only if its status is `True`.
     pub fn condition(&self, kind: &str) -> Option<&Condition> {
         true_condition(&self.status.conditions, kind)
     }
@@ -288,45 +289,46 @@ impl NodeClaim {
         self.metadata.is_deleting() || self.is("DisruptionReason")
     }
 
-    /// Returns whether Karpenter has begun to replace the NodeClaim as drifted, with or without a mark.
+    /// Whether Karpenter has begun to replace it as drifted, whether noderotation marked it or it really drifted.
     pub fn is_disrupted_for_drift(&self) -> bool {
         self.condition("DisruptionReason").is_some_and(|attempt| attempt.reason == DRIFTED)
     }
 
-    /// Returns whether noderotation has changed the NodeClaim's hash, so that Karpenter replaces it as drifted.
+    /// Whether noderotation has changed its NodePool hash, so that Karpenter replaces it as drifted.
     pub fn is_marked(&self) -> bool {
         self.metadata.annotation(keys::HASH_WAS).is_some()
     }
 
-    /// Returns whether Karpenter launched the NodeClaim for a placeholder. Karpenter copies a Pod's requirements into
-    /// the NodeClaim that it creates, and only placeholders have the requirement [`keys::SURGE_FOR`].
+    /// Whether Karpenter launched it for a placeholder Pod. Karpenter copies a Pod's requirements into the NodeClaim
+    /// that it creates, and only placeholders have the one checked here.
     pub fn is_for_placeholder(&self) -> bool {
         self.spec.requirements.iter().any(|requirement| requirement.key == keys::SURGE_FOR)
     }
 
-    /// Returns the capacity type of the node that this one replaced, if that rotation had to switch to another type.
+    /// Returns the capacity type of the node that this one replaced, if the rotation couldn't keep that type.
     pub fn original_capacity_type(&self) -> Option<&str> {
         self.metadata.annotation(keys::ORIGINAL_CAPACITY_TYPE).filter(|value| [keys::SPOT, keys::ON_DEMAND].contains(value))
     }
 
-    /// Returns since when the NodeClaim is drifted, or `None` if it isn't, or only because of our mark.
+    /// Returns when the NodeClaim became `Drifted`, or `None` if it isn't drifted or noderotation has marked it.
     pub fn drifted_at(&self) -> Option<Time> {
         self.condition(DRIFTED).filter(|_| !self.is_marked())?.last_transition_time.or(self.metadata.creation_timestamp)
     }
 
-    /// Returns when Karpenter will expire the NodeClaim: its creation time plus `expireAfter`.
+    /// Returns when Karpenter will expire the NodeClaim (creation + `expireAfter`), or `None` if it never expires.
     pub fn deadline(&self) -> Option<Time> {
         Some(later(self.metadata.creation_timestamp?, self.spec.expire_after()?))
     }
 }
 
 impl NodeClaimSpec {
-    /// Returns `expireAfter`, or `None` if it is `Never`, unset or invalid.
+    /// Returns the parsed `expireAfter`, or `None` if it is `Never`, unset or invalid.
     pub fn expire_after(&self) -> Option<TimeDelta> {
         self.expire_after.as_deref().and_then(parse_duration)
     }
 
-    /// Returns `terminationGracePeriod`, or `None` if it is unset or invalid. On EKS Auto Mode, unset means 24 hours.
+    /// Returns the parsed `terminationGracePeriod`, or `None` if it is unset or invalid. In EKS Auto Mode, it defaults
+    /// to 24 hours.
     pub fn grace(&self) -> Option<TimeDelta> {
         match &self.termination_grace_period {
             Some(text) => parse_duration(text),
@@ -334,12 +336,12 @@ impl NodeClaimSpec {
         }
     }
 
-    /// Returns the longest `expireAfter` that the cloud provider allows, or `None` if it has no limit.
+    /// Returns the longest `expireAfter` that EKS Auto Mode allows, or `None` for other providers, which have no limit.
     pub fn longest_life(&self) -> Option<TimeDelta> {
         self.is_auto_mode().then(|| (AUTO_MODE_CAP - self.grace().unwrap_or_default()).max(TimeDelta::zero()))
     }
 
-    /// Sets the CRD's default `expireAfter`, for an object that no API server has seen.
+    /// Sets the default `expireAfter` if it is unset, for a manifest that no API server has defaulted.
     pub fn fill_defaults(&mut self) {
         let default = if self.is_auto_mode() { "336h" } else { "720h" };
         self.expire_after.get_or_insert_with(|| default.into());

@@ -1,4 +1,4 @@
-//! Lists noderotation's annotations, labels and names. A test compares `docs/state.md` with [`ANNOTATIONS`].
+//! The annotations, labels and names that noderotation uses. A test compares `docs/state.md` with [`ANNOTATIONS`].
 
 pub const PREFIX: &str = "noderotation.io/";
 /// A value of [`MOVE`].
@@ -8,7 +8,7 @@ pub const BY_DRAIN: &str = "drain";
 /// A value of [`MOVE`].
 pub const BY_EVICTION: &str = "evict";
 
-/// An annotation or label of ours: its key, the kinds that carry it, the form of its value, and its purpose.
+/// One of noderotation's annotations or labels: its key, the kinds that carry it, its value's format, and its purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Key {
     pub key: &'static str,
@@ -21,7 +21,7 @@ pub struct Key {
 macro_rules! keys {
     ($($name:ident = $key:literal, $on:literal, $value:literal, $purpose:literal;)*) => {
         $(#[doc = $purpose] pub const $name: &str = $key;)*
-        /// All annotations and labels of ours, in the order of the docs' table.
+        /// All of noderotation's annotations and labels, in the order of the docs' table.
         pub const ANNOTATIONS: &[Key] = &[$(Key { key: $key, on: $on, value: $value, purpose: $purpose }),*];
     };
 }
@@ -84,7 +84,7 @@ keys! {
     FREEZES_SEEN = "noderotation.io/freezes-seen", "Lease", "JSON", "Lets the next pass notice a removed freeze.";
 }
 
-/// Indicates that a NodePool's [`FREEZE`] was copied from the Lease. It exists only in a View, and is never stored.
+/// Indicates that the NodePool's [`FREEZE`] was copied from the Lease. It only exists in a View, and is never stored.
 pub const FROZEN_BY_LEASE: &str = "noderotation.io/frozen-by-lease";
 
 /// Karpenter's own annotation that blocks voluntary disruption of a Node or Pod.
@@ -95,7 +95,7 @@ pub const HASH: &str = "karpenter.sh/nodepool-hash";
 pub const HASH_VERSION: &str = "karpenter.sh/nodepool-hash-version";
 /// Set by the kubelet on the copy of a static Pod.
 pub const MIRROR: &str = "kubernetes.io/config.mirror";
-/// Karpenter's label with the NodePool of a NodeClaim or Node. Placeholders use it too.
+/// Karpenter's label that names the NodePool of a NodeClaim or Node. Placeholders use it too.
 pub const NODEPOOL_LABEL: &str = "karpenter.sh/nodepool";
 /// Karpenter's taint on a Node that is being drained.
 pub const DISRUPTED_TAINT: &str = "karpenter.sh/disrupted";

@@ -1,10 +1,10 @@
-//! Matches labels against selectors and requirements, as Kubernetes does.
+//! Evaluates label selectors and requirements as Kubernetes does.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use super::meta::StringMap;
 
-/// Returns whether a label's value satisfies an operator with these values, or `None` if the operator is unknown.
+/// Whether a label's `value` (`None` if absent) meets a requirement. Returns `None` if the operator is unknown.
 pub fn admits(operator: &str, values: &[String], value: Option<&String>) -> Option<bool> {
     let listed = || value.is_some_and(|value| values.contains(value));
     let compares = |holds: fn(i64, i64) -> bool| {

@@ -1,12 +1,12 @@
-//! Stores the cause of a NodePool's last failed attempt, because its Event expires after an hour and users ask in the
-//! morning. No rotation depends on it.
+//! Stores the cause of a NodePool's last failed attempt, because its Event expires after an hour. No rotation depends
+//! on it.
 
 use chrono::SubsecRound;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{keys, meta::Meta, safe_text, time::Time};
 
-/// The most characters that are kept of a cause. The scheduler's messages can fill pages.
+/// The maximum number of characters stored of the cause. The scheduler's messages can be very long.
 const MAX_MESSAGE_CHARS: usize = 500;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ impl LastFailure {
         Self { at: at.trunc_subsecs(0), claim: claim.into(), why: why.chars().take(MAX_MESSAGE_CHARS).collect() }
     }
 
-    /// Reads the last failure from a NodePool's annotation. Returns `None` if it is absent or invalid.
+    /// Parses the NodePool's `last-failure` annotation. Returns `None` if it is absent or invalid.
     pub fn of(pool: &Meta) -> Option<Self> {
         let Self { at, claim, why } = serde_json::from_str(pool.annotation(keys::LAST_FAILURE)?).ok()?;
         Some(Self::new(at, &claim, &why))

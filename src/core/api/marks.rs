@@ -1,5 +1,6 @@
-//! Defines the record, stored on a NodePool, of the NodeClaims that Karpenter is asked to replace. A NodeClaim may be
-//! gone before the next pass, so the record holds everything needed to count the outcome.
+//! The record on a NodePool of the NodeClaims that Karpenter is to replace, either because they drifted or because
+//! noderotation marked them as drifted. A NodeClaim may be gone before the next pass, so the record holds everything
+//! needed to count the outcome.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +18,13 @@ use crate::api::{
     time::{StoredTime, Time},
 };
 
-/// The most NodeClaims in a record. The annotations of an object are limited to 256 KiB in total.
+/// The maximum number of NodeClaims in a record. An object's annotations are limited to 256 KiB.
 pub const MOST: usize = 500;
-/// The number of marks that can wait while Karpenter launches one node at a time. Further ones get placeholders.
+/// How many marked NodeClaims may wait while Karpenter launches nodes one at a time. Further ones get placeholders.
 pub const QUEUE: usize = 3;
 /// The value of [`keys::HASH`] on a marked NodeClaim. Karpenter's hashes are numbers.
 pub const HASH: &str = keys::PROGRAM;
-/// The reason stored for a drain by placeholder that has released its slot.
+/// The reason stored for the drain of a rotation by placeholder that has released its slot.
 const PLACEHOLDER: &str = "Placeholder";
 
 /// The content of the annotation [`keys::MARKS`].
@@ -32,35 +33,36 @@ const PLACEHOLDER: &str = "Placeholder";
 pub struct Marks {
     /// The entries by NodeClaim. A name is added before its NodeClaim is marked, and stays until the mark is gone.
     pub claims: Shared<BTreeMap<String, Encoded<Mark>>>,
-    /// Whether a Node of the NodePool may have our taint. It is true as long as any has.
+    /// Invariant: true while a Node of the NodePool has noderotation's taint.
     pub tainted: bool,
     /// When a mark was last ignored or refused. The next success of a mark removes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignored_at: Option<Time>,
 }
 
-/// The progress of one NodeClaim that Karpenter replaces.
+/// The entry of one NodeClaim in [`Marks`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredMark", into = "StoredMark")]
 pub struct Mark {
     pub uid: String,
-    /// The reason why it is due. With [`Due::Drift`], the NodeClaim has no mark, because it is really drifted.
+    /// Why the node is due. With [`Due::Drift`], it really drifted and the NodeClaim isn't marked.
     pub due: Due,
+    /// When the entry was created.
     pub at: Time,
     pub deadline: Option<Time>,
-    /// Whether a placeholder was to launch a node for it. Each mark gets one at most.
+    /// Whether a placeholder was requested to launch its replacement. Each mark gets at most one.
     pub is_prelaunched: bool,
     /// When a pass first saw that a launch for it had failed.
     pub launch_failed: Option<Time>,
     pub phase: Phase,
 }
 
-/// The stage of a replacement by Karpenter. `rotation/methods/karpenter/phase.rs` has the transitions.
+/// How far Karpenter is with replacing a NodeClaim. `rotation/methods/karpenter/phase.rs` has the transitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Phase {
-    /// It waits for Karpenter without a mark, and is not in flight.
+    /// The NodeClaim has drifted and waits for Karpenter. It isn't marked, and doesn't count as in flight.
     Drifted,
-    /// It is marked, and waits for Karpenter.
+    /// The NodeClaim is marked, and waits for Karpenter.
     Marked,
     /// Karpenter is launching the replacement node.
     Launching(Attempt),
@@ -74,7 +76,7 @@ pub enum Phase {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
     pub begun: Time,
-    /// The disruption reason. Old versions of Karpenter don't report one.
+    /// The disruption reason. Old versions of Karpenter report none.
     pub reason: Option<String>,
 }
 
@@ -124,18 +126,19 @@ impl Attempt {
         self.reason.as_deref() == Some(DRIFTED)
     }
 
-    /// Returns whether the attempt is for drift, or its reason is unknown.
+    /// Whether the disruption reason is drift or unknown.
     pub fn may_be_for_drift(&self) -> bool {
         self.reason.is_none() || self.is_for_drift()
     }
 }
 
 impl Phase {
-    /// Returns the phase before any attempt: `Drifted` for a drifted NodeClaim, and `Marked` otherwise.
+    /// Returns the phase before Karpenter acts: `Drifted` for a node that really drifted, otherwise `Marked`.
     fn waiting(due: Due) -> Self {
         if due == Due::Drift { Self::Drifted } else { Self::Marked }
     }
 
+    /// Returns Karpenter's attempt to disrupt the node, or `None` if it hasn't begun.
     pub fn attempt(&self) -> Option<&Attempt> {
         match self {
             Self::Drifted | Self::Marked => None,
@@ -150,6 +153,7 @@ impl Phase {
 }
 
 impl Mark {
+    /// Creates the entry for a NodeClaim that starts waiting for Karpenter at `now`.
     pub fn new(claim: &NodeClaim, due: Due, now: Time) -> Self {
         Self {
             uid: claim.metadata.uid.clone(),
@@ -162,31 +166,31 @@ impl Mark {
         }
     }
 
-    /// Creates the entry for a drain by placeholder that began at `deleted` and has released its slot.
+    /// Creates the entry for a rotation by placeholder whose drain began at `deleted`, and which releases its slot.
     pub fn of_drain(claim: &NodeClaim, due: Due, deleted: Time) -> Self {
         let begun = claim.metadata.stamp(keys::STARTED_AT).time().map_or(deleted, |started| started.min(deleted));
         let attempt = Attempt { begun, reason: Some(PLACEHOLDER.into()) };
         Self { phase: Phase::Draining { attempt, deleted }, ..Self::new(claim, due, begun) }
     }
 
-    /// Returns whether the entry tracks a drain by placeholder, and not a replacement by Karpenter.
+    /// Whether the entry tracks the drain of a rotation by placeholder, rather than a replacement by Karpenter.
     pub fn is_by_placeholder(&self) -> bool {
         matches!(&self.phase, Phase::Draining { attempt, .. } if attempt.reason.as_deref() == Some(PLACEHOLDER))
     }
 
-    /// Returns the phase that this entry has while Karpenter makes no attempt.
+    /// Returns the phase that this entry has while Karpenter isn't disrupting the node.
     pub fn waiting(&self) -> Phase {
         Phase::waiting(self.due)
     }
 
-    /// Returns a copy in the given phase. A drifted NodeClaim without a mark stays `Drifted` unless the attempt is for
-    /// drift.
+    /// Returns a copy of the entry in `phase`. An unmarked, drifted NodeClaim stays `Drifted` unless Karpenter disrupts
+    /// it for drift.
     pub fn entering(&self, phase: Phase) -> Self {
         let is_ours = self.due != Due::Drift || phase.attempt().is_some_and(Attempt::is_for_drift);
         Self { phase: if is_ours { phase } else { Phase::Drifted }, uid: self.uid.clone(), ..*self }
     }
 
-    /// Returns when the current phase began.
+    /// Returns when the current phase began. A failed launch restarts the waiting phase.
     pub fn since(&self) -> Time {
         match &self.phase {
             Phase::Drifted | Phase::Marked => self.launch_failed.unwrap_or(self.at),
@@ -195,34 +199,37 @@ impl Mark {
         }
     }
 
+    /// Whether the NodeClaim is marked or being replaced, rather than just drifted and waiting.
     pub fn is_in_flight(&self) -> bool {
         self.phase != Phase::Drifted
     }
 }
 
 impl Marks {
-    /// Reads the record from a NodePool's annotation. It is empty if that is absent, and `None` if it is invalid.
+    /// Parses the NodePool's `marks` annotation. Returns an empty record if it is absent, and `None` if it is invalid.
     pub fn of(pool: &Meta) -> Option<Self> {
         let Some(text) = pool.annotation(keys::MARKS) else { return Some(Self::default()) };
         // Messages quote the names, and anybody who may annotate can write them.
         serde_json::from_str(text).ok().filter(|marks: &Self| marks.claims.keys().all(|name| one_line(name) == *name))
     }
 
+    /// Whether the record lists this NodeClaim as marked or being replaced.
     pub fn has_in_flight(&self, claim: &str) -> bool {
         self.claims.get(claim).is_some_and(|mark| mark.is_in_flight())
     }
 
-    /// Returns the entries whose NodeClaims were marked, without real drift and drains by placeholder.
+    /// Returns the entries of the NodeClaims that noderotation marked, so that Karpenter treats them as drifted.
     pub fn marked(&self) -> impl Iterator<Item = &Mark> {
         self.claims.values().map(|mark| &**mark).filter(|mark| mark.due != Due::Drift && !mark.is_by_placeholder())
     }
 
-    /// Returns the names of the NodeClaims for which a placeholder was to launch a node in advance.
+    /// Returns the names of the NodeClaims for which a placeholder was requested to launch the replacement early.
     pub fn prelaunched(&self) -> impl Iterator<Item = &String> {
         self.claims.iter().filter(|(_, mark)| mark.is_prelaunched).map(|(name, _)| name)
     }
 
-    /// Returns the number of replacements by Karpenter that are in flight.
+    /// Counts the NodeClaims that are marked or that Karpenter is replacing. Drains of rotations by placeholder don't
+    /// count.
     pub fn in_flight(&self) -> usize {
         self.claims.values().filter(|mark| mark.is_in_flight() && !mark.is_by_placeholder()).count()
     }

@@ -1,4 +1,4 @@
-//! Defines the fields that noderotation uses of an object's `metadata`.
+//! The fields of `metadata` that noderotation uses.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -12,7 +12,7 @@ use super::{
     time::{Time, parse_annotation},
 };
 
-/// A string that is usually one of our constants. A forecast has millions of them, so they aren't copied.
+/// A string that is usually a constant. A forecast uses millions of them, so constants aren't copied.
 pub type Key = Cow<'static, str>;
 /// Labels or annotations, as a sorted list.
 pub type StringMap = LiteMap<Key, String>;
@@ -23,9 +23,9 @@ pub struct Meta {
     #[serde(deserialize_with = "safe_text::read")]
     pub name: String,
     pub namespace: String,
-    /// The UID, which a delete uses as a precondition.
+    /// The precondition of a deletion, so that it can't hit another object with the same name.
     pub uid: String,
-    /// The version, which a conditional write uses to detect concurrent changes.
+    /// The precondition of a patch, so that it fails if the object has changed since it was read.
     pub resource_version: String,
     pub generation: Option<i64>,
     pub creation_timestamp: Option<Time>,
@@ -34,7 +34,7 @@ pub struct Meta {
     pub labels: Shared<StringMap>,
     #[serde(deserialize_with = "read_annotations", serialize_with = "write_map")]
     pub annotations: Shared<StringMap>,
-    /// The grace period of a deletion. This field and the next two are only used for Pods.
+    /// This field, `finalizers` and `owner_references` are mainly used for Pods.
     pub deletion_grace_period_seconds: Option<i64>,
     #[serde(deserialize_with = "read_finalizers")]
     pub finalizers: Vec<String>,
@@ -42,7 +42,7 @@ pub struct Meta {
     pub owner_references: Shared<Vec<OwnerReference>>,
 }
 
-/// Deserializes a value, and treats `null` as its default.
+/// Deserializes `null` as the type's default value.
 pub fn null_is_empty<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
@@ -51,8 +51,8 @@ fn read_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<StringM
     null_is_empty::<_, BTreeMap<Key, String>>(deserializer).map(Shared::from_iter)
 }
 
-/// Deserializes annotations, and sanitizes the values of ours: messages quote them, and anyone who can annotate can
-/// write them. The user's saved `do-not-disrupt` value is kept as is, because it is only restored.
+/// Deserializes annotations, and sanitizes the values of noderotation's own: messages quote them, and anybody who may
+/// annotate can write them. A user's saved `do-not-disrupt` value stays unchanged, because it is only restored.
 fn read_annotations<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<StringMap>, D::Error> {
     let mut annotations = read_map(deserializer)?;
     for (_, value) in annotations.iter_mut().filter(|(key, _)| key.starts_with(keys::PREFIX) && *key != keys::DO_NOT_DISRUPT_WAS) {
@@ -61,14 +61,14 @@ fn read_annotations<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared
     Ok(annotations)
 }
 
-/// Deserializes finalizers, and sanitizes them for messages.
+/// Deserializes finalizers, and sanitizes them for use in messages.
 fn read_finalizers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     let mut finalizers: Vec<String> = null_is_empty(deserializer)?;
     finalizers.iter_mut().for_each(safe_text::clean);
     Ok(finalizers)
 }
 
-/// Deserializes owner references, and sanitizes their kinds and names. The API server accepts any text there.
+/// Deserializes owner references, and sanitizes their kinds and names, for which the API server accepts any text.
 fn read_owners<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<Vec<OwnerReference>>, D::Error> {
     let mut owners: Vec<OwnerReference> = null_is_empty(deserializer)?;
     owners.iter_mut().flat_map(|owner| [&mut owner.kind, &mut owner.name]).for_each(safe_text::clean);
@@ -86,7 +86,7 @@ fn find<'a>(map: &'a StringMap, key: &str) -> Option<&'a str> {
     value.map(String::as_str)
 }
 
-/// The state of an annotation that should hold a timestamp.
+/// The parsed value of an annotation that should hold a timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stamp {
     Absent,
@@ -120,12 +120,12 @@ impl Meta {
         }
     }
 
-    /// Returns whether the object has any `noderotation.io/` annotation.
+    /// Whether the object has any `noderotation.io/` annotation.
     pub fn is_annotated(&self) -> bool {
         self.annotations.keys().any(|key| key.starts_with(keys::PREFIX))
     }
 
-    /// Returns whether the pass with this ID was the last to write the object.
+    /// Whether the `written-by` annotation names the pass with this ID.
     pub fn is_signed(&self, pass: &str) -> bool {
         self.annotation(keys::WRITTEN_BY) == Some(pass)
     }

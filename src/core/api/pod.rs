@@ -1,6 +1,5 @@
-//! Defines the fields that noderotation uses of a Pod, named as in Kubernetes. Pods are read by the hundred, and by
-//! `size_of`, the Pod of `k8s-openapi` is 3 times as large and its container 11 times. No existing Pod is ever written
-//! back from this type, so the other fields can't get lost.
+//! The fields of a Pod that noderotation uses, named as in the Kubernetes API. Pods are never written back whole, so no
+//! other field is lost. By `size_of`, the Pod of `k8s-openapi` is 3 times as large, and its container 11 times.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +43,7 @@ pub struct PodSpec {
     pub priority_class_name: Option<String>,
     pub resources: Option<ResourceRequirements>,
     pub restart_policy: Option<String>,
-    /// The security context, which is only written for placeholders and never read.
+    /// Set on placeholders, and never read.
     #[serde(skip_deserializing)]
     pub security_context: Option<Box<PodSecurityContext>>,
     pub termination_grace_period_seconds: Option<i64>,
@@ -70,7 +69,7 @@ pub struct Container {
     pub resources: Option<ResourceRequirements>,
     /// `Always` for a sidecar: an init container that keeps running.
     pub restart_policy: Option<String>,
-    /// The security context, which is only written for placeholders and never read.
+    /// Set on placeholders, and never read.
     #[serde(skip_deserializing)]
     pub security_context: Option<Box<SecurityContext>>,
 }
@@ -78,7 +77,7 @@ pub struct Container {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Volume {
-    /// The name, which is only written and never read.
+    /// Serialized, but never read.
     #[serde(skip_deserializing)]
     pub name: Option<String>,
     pub persistent_volume_claim: Option<VolumeClaim>,

@@ -32,7 +32,7 @@ pub struct UnreadableQuantity {
 }
 
 impl UnreadableQuantity {
-    /// Prefixes the error's path with the location of the resource list.
+    /// Prefixes the error's path with `place`, the location of the resource list in its object.
     pub fn within(self, place: impl fmt::Display) -> Self {
         Self { path: format!("{place}{}", self.path), ..self }
     }
@@ -41,12 +41,12 @@ impl UnreadableQuantity {
 impl Quantity {
     pub const ZERO: Self = Self(0);
 
-    /// Returns a quantity of whole units, such as CPUs or bytes.
+    /// Creates a quantity of this many whole units, such as CPUs or bytes.
     pub fn units(units: i64) -> Self {
         Self::saturated(i128::from(units) * UNIT)
     }
 
-    /// Returns a quantity of nano-units, clamped to the supported range.
+    /// Creates a quantity from nano-units, clamped to the range that Kubernetes supports.
     fn saturated(nanos: i128) -> Self {
         Self(nanos.clamp(-MAX, MAX))
     }
@@ -78,7 +78,7 @@ impl Quantity {
         }
     }
 
-    /// Returns the quantity in whole units, rounded away from zero.
+    /// Returns the quantity in whole units, rounded up (away from zero).
     pub fn value(self) -> i64 {
         let whole = self.0 / UNIT + (self.0 % UNIT).signum();
         i64::try_from(whole).unwrap_or(if whole < 0 { i64::MIN } else { i64::MAX })
@@ -96,8 +96,8 @@ impl Quantity {
         self.0 > 0
     }
 
-    /// Formats the quantity for a resource: bytes with a binary suffix where they are divisible (`2933Mi`), and
-    /// everything else in decimal (`1500m`, `2`, `1k`). Parsing the result gives the same quantity.
+    /// Formats the quantity for a resource: bytes with a binary suffix where they are divisible (`2933Mi`), everything
+    /// else decimal (`1500m`, `2`, `1k`). Parsing the result gives the same quantity.
     pub fn canonical(self, resource: &str) -> String {
         let bytes = matches!(resource, "memory" | "ephemeral-storage" | "storage") || resource.starts_with("hugepages-");
         if !bytes || self.0 % UNIT != 0 {
@@ -131,7 +131,7 @@ impl fmt::Display for Quantity {
     }
 }
 
-/// Returns `number * 10^shift`, rounded up to a whole number.
+/// Returns `number * 10^shift`, rounded up to a whole number, or [`MAX`] on overflow.
 fn scale(number: i128, shift: i64) -> i128 {
     let power = u32::try_from(shift.unsigned_abs()).ok().and_then(|power| 10_i128.checked_pow(power));
     match power {
@@ -143,12 +143,12 @@ fn scale(number: i128, shift: i64) -> i128 {
     }
 }
 
-/// Splits the text after its leading digits.
+/// Splits a text into its leading digits and the rest.
 fn split_digits(text: &str) -> (&str, &str) {
     text.split_at(text.bytes().take_while(u8::is_ascii_digit).count())
 }
 
-/// Parses a suffix such as `Mi`, `m` or `e3` into a factor and a power of ten, in nano-units.
+/// Parses a suffix such as `Mi`, `m` or `e3` into the factor and the power of ten that convert to nano-units.
 fn read_suffix(suffix: &str) -> Option<(i128, i64)> {
     if let Some((_, power)) = DECIMAL.iter().find(|(name, _)| *name == suffix) {
         return Some((1, i64::from(*power)));
@@ -175,7 +175,8 @@ impl Resources {
         Self::try_collect(raw.iter().map(read))
     }
 
-    /// Parses a Pod's resource list. A negative value is an error, because it would cancel the requests of other Pods.
+    /// Parses a Pod's resource requests. A negative one is an error, because it would cancel the requests of other
+    /// Pods.
     pub fn from_api(list: &BTreeMap<String, ApiQuantity>) -> Result<Self, UnreadableQuantity> {
         let read = |(resource, ApiQuantity(text)): (&String, &ApiQuantity)| match Quantity::parse(text) {
             Some(quantity) if quantity < Quantity::ZERO => Err(unreadable(resource, format!("{} (below 0)", quantity.canonical(resource)))),
@@ -185,7 +186,7 @@ impl Resources {
         Self::try_collect(list.iter().map(read))
     }
 
-    /// Collects parsed entries, and stops at the first error. `collect` would first copy them into a list and sort it.
+    /// Collects the entries, or returns the first error. `collect` would first copy them into a list and sort it.
     fn try_collect(entries: impl Iterator<Item = Result<(String, Quantity), UnreadableQuantity>>) -> Result<Self, UnreadableQuantity> {
         let mut resources = Self::default();
         for entry in entries {
@@ -221,18 +222,18 @@ impl Resources {
         }
     }
 
-    /// Subtracts `other` from each resource of this list. Results may be negative.
+    /// Subtracts `other` from each resource that `self` has. Results may be negative.
     pub fn saturating_sub(&self, other: &Self) -> Self {
         Self(self.0.iter().map(|(resource, quantity)| (resource.clone(), quantity.saturating_sub(other.get(resource)))).collect())
     }
 
-    /// Returns whether no resource exceeds its amount in `room`.
+    /// Whether no quantity exceeds that of the same resource in `room`.
     pub fn fits(&self, room: &Self) -> bool {
         self.0.iter().all(|(resource, quantity)| *quantity <= room.get(resource))
     }
 }
 
-/// Builds the error for a resource's invalid quantity, with the resource as its path.
+/// Builds the error for an invalid quantity, with the resource name as its JSON path.
 fn unreadable(resource: &str, value: String) -> UnreadableQuantity {
     let path = if resource.contains(['/', '.']) { format!("['{resource}']") } else { format!(".{resource}") };
     UnreadableQuantity { path, value }

@@ -10,17 +10,17 @@ pub enum QueryResult {
     Empty,
     Found {
         series: usize,
-        /// The first of their alerts or metrics, as one text. Empty if no series has a name.
+        /// The first few alert or metric names, as one text. Empty if no series has a name.
         names: String,
     },
     Failed {
         why: String,
     },
-    /// The query wasn't evaluated. Only passes query Prometheus, so commands get this if the last pass didn't need to.
+    /// The last pass didn't need to run the query. Only passes query Prometheus, so other commands have no result.
     NotAsked,
 }
 
-/// Writes the predicate of a sentence whose subject, such as `pauseWhile`, the caller supplies.
+/// Writes the part of a sentence that follows a subject such as `pauseWhile`.
 impl fmt::Display for QueryResult {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -16,7 +16,7 @@ pub fn is_full(error: &str) -> bool {
 
 type Amounts<'a> = BTreeMap<&'a str, Quantity>;
 
-/// Extracts the used and the limited amounts from an "exceeded quota" error.
+/// Extracts the `used` and `limited` amounts from a quota error. Returns `None` for any other message.
 fn usage_and_limits(error: &str) -> Option<(Amounts<'_>, Amounts<'_>)> {
     let (_, details) = error.split_once("exceeded quota: ")?;
     let (_, details) = details.split_once(", used: ")?;

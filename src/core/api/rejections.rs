@@ -9,9 +9,9 @@ use crate::api::{keys, meta::Meta, safe_text};
 
 /// The size limit of the annotation.
 const MOST_BYTES: usize = 16 * 1024;
-/// Characters that are kept of each message.
+/// The maximum number of characters stored of each message.
 const MESSAGE_LENGTH: usize = 600;
-/// Further nodes are stored without their messages. They mostly have the same cause.
+/// How many nodes are stored with their messages. The rest usually have the same cause.
 const WITH_MESSAGES: usize = 5;
 
 /// The rejected dry runs of a NodePool, by NodeClaim.
@@ -39,7 +39,7 @@ pub enum RejectionKind {
 }
 
 impl Rejections {
-    /// Reads the rejections from a NodePool's annotation. The result is empty if that is absent or invalid.
+    /// Parses the NodePool's `rejections` annotation. The result is empty if it is absent or invalid.
     pub fn read(pool: &Meta) -> Self {
         let text = pool.annotation(keys::REJECTIONS).filter(|text| text.len() <= MOST_BYTES);
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()

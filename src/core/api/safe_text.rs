@@ -1,4 +1,5 @@
-//! Sanitizes text from the cluster when it is read, and escapes it for terminals, shells, chats and CI runners.
+//! Sanitizes text from the cluster when it is read, and escapes it for terminals, shells and chats that could interpret
+//! it.
 
 use std::{borrow::Cow, fmt::Display};
 
@@ -20,8 +21,9 @@ pub fn one_line(text: &str) -> Cow<'_, str> {
     Cow::Owned(plain.replacen("::", ": :", usize::from(is_command)).replace("##[", "## ["))
 }
 
-/// Escapes control characters and GitHub Actions commands in a whole screen, after it is wrapped. `is_ours` gets the
-/// text from an unprintable character on, and says whether to keep that character. The escapes are valid in JSON.
+/// Escapes unprintable characters and GitHub Actions commands in already wrapped output. JSON escapes are used, so JSON
+/// keeps its meaning. `is_ours` gets the text from an unprintable character on, and returns true to keep that
+/// character.
 pub fn for_screen(text: &str, is_ours: impl Fn(&str) -> bool) -> String {
     let mut safe = String::with_capacity(text.len());
     let mut is_start_of_line = true;
@@ -45,19 +47,19 @@ pub fn shell_word(text: &str) -> Cow<'_, str> {
     if !text.is_empty() && text.chars().all(is_plain) { text.into() } else { format!("'{}'", text.replace('\'', r"'\''")).into() }
 }
 
-/// Escapes text so that it mentions nobody and links to nothing in a chat. Slack interprets `<` even without `mrkdwn`.
-/// Compatible receivers also interpret `@everyone` and Markdown, unless a zero-width space breaks them.
+/// Escapes text so that it creates no mentions or links in a chat. Slack interprets `<` even without `mrkdwn`.
+/// Compatible receivers also interpret `@everyone` and Markdown, unless a zero-width space breaks them up.
 pub fn for_chat(text: &str) -> String {
     let escapes = [("&", "&amp;"), ("<", "&lt;"), (">", "&gt;"), ("@", "@\u{200b}"), ("](", "]\u{200b}("), ("://", ":\u{200b}//")];
     escapes.iter().fold(one_line(text).into_owned(), |text, (sign, escape)| text.replace(sign, escape))
 }
 
-/// Returns whether this is a control character, a Unicode line break, or a mark that changes the text direction.
+/// Whether it is a control character, a Unicode line break, or a mark that changes the text direction.
 fn is_unprintable(letter: char) -> bool {
     letter.is_control() || matches!(letter, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Joins the first `most` items and counts the rest, as in `a, b, and 3 more`. `last` goes before the `and`.
+/// Lists the first `most` items and counts the rest: `a, b, and 3 more`. The separator `last` precedes the `and`.
 pub fn first_of(items: impl IntoIterator<Item: Display, IntoIter: ExactSizeIterator>, most: usize, [between, last]: [&str; 2]) -> String {
     let mut items = items.into_iter();
     let first = items.by_ref().take(most).map(|item| item.to_string()).collect::<Vec<_>>().join(between);
@@ -67,12 +69,12 @@ pub fn first_of(items: impl IntoIterator<Item: Display, IntoIter: ExactSizeItera
     }
 }
 
-/// Joins the non-empty parts with colons.
+/// Joins the non-empty parts with `: `.
 pub fn with_colons(parts: &[&str]) -> String {
     parts.iter().copied().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ")
 }
 
-/// Applies [`one_line`] in place.
+/// Sanitizes a string in place, with [`one_line`].
 pub fn clean(text: &mut String) {
     if let Cow::Owned(plain) = one_line(text) {
         *text = plain;

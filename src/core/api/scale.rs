@@ -7,8 +7,7 @@ use serde::Deserialize;
 
 use super::meta::Meta;
 
-/// The annotations with the owner's desired replicas. During a rollout, its ReplicaSets together have more Pods than
-/// that.
+/// Annotations with the desired replicas of a ReplicaSet's owner. During a rollout, the ReplicaSets together have more.
 const DESIRED: [&str; 2] = ["deployment.kubernetes.io/desired-replicas", "rollout.argoproj.io/desired-replicas"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,7 +17,7 @@ pub enum Controller {
 }
 
 impl Controller {
-    /// Returns the controller that creates the Pods for a workload of this kind, or `None` for other kinds.
+    /// Returns the controller that directly owns the Pods of a workload of this kind, or `None` for an unknown kind.
     pub fn of(kind: &str) -> Option<Self> {
         match kind {
             "Deployment" | "Rollout" | "ReplicaSet" => Some(Self::ReplicaSet),
@@ -43,7 +42,7 @@ pub type Scales = BTreeMap<(String, String), usize>;
 pub struct MinReady(pub BTreeMap<(String, String, String), u32>);
 
 impl MinReady {
-    /// Returns a workload's `minReadySeconds`, or 0 if it is unset or unknown.
+    /// Returns the workload's `minReadySeconds`, or 0 if none is known.
     pub fn get(&self, namespace: &str, kind: &str, name: &str) -> u32 {
         if self.0.is_empty() {
             return 0;
@@ -51,8 +50,8 @@ impl MinReady {
         self.0.get(&(namespace.into(), kind.into(), name.into())).copied().unwrap_or_default()
     }
 
-    /// Records the `minReadySeconds` of an object, also for the Deployment or Rollout that owns it. An object without
-    /// replicas is ignored, because its value may be outdated.
+    /// Records the object's `minReadySeconds` for it and for the Deployment or Rollout that owns it. An object without
+    /// replicas is skipped, because its value may be outdated.
     pub fn add(&mut self, kind: &str, object: &Scalable) {
         let Some(seconds) = object.spec.min_ready_seconds.filter(|seconds| *seconds > 0 && object.replicas() > 0) else { return };
         let owner = object.owner().map(|owner| (owner.kind.as_str(), &owner.name));
@@ -94,7 +93,8 @@ impl Scalable {
         controllers.find(|owner| ["Deployment", "Rollout"].contains(&owner.kind.as_str()))
     }
 
-    /// Records the desired replicas of this object, and of the Deployment or Rollout that owns it, in `scales`.
+    /// Records the desired replicas of this ReplicaSet or StatefulSet in `scales`. A ReplicaSet counts for the
+    /// Deployment or Argo Rollout that owns it.
     pub fn add_to(self, scales: &mut Scales, controller: Controller) {
         let replicas = self.replicas();
         let above = self.owner().filter(|_| controller == Controller::ReplicaSet);
@@ -103,7 +103,7 @@ impl Scalable {
         }
         let Some(above) = above else { return };
         let wanted = scales.entry((above.kind.clone(), above.name.clone())).or_default();
-        // An old ReplicaSet without Pods keeps an outdated annotation.
+        // A scaled-down ReplicaSet keeps an outdated annotation.
         let desired = DESIRED.iter().find_map(|key| self.metadata.annotation(key)?.parse().ok()).filter(|_| replicas > 0);
         *wanted = desired.map_or(wanted.saturating_add(replicas), |desired: usize| desired.max(*wanted));
     }

@@ -1,5 +1,5 @@
-//! Provides a copy-on-write value. Most objects of a fleet have equal parts, and few copies are changed. A plain `Arc`
-//! can't be written through.
+//! A copy-on-write pointer. Most objects of a fleet have equal parts, and few copies are changed. A plain `Arc` can't
+//! be written through.
 
 use std::{
     fmt,

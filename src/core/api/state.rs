@@ -1,4 +1,4 @@
-//! Reads the rotation state of a NodeClaim or NodePool from its annotations.
+//! Reads the state of a NodeClaim's rotation from annotations.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,16 +12,16 @@ pub enum State {
     None,
     /// The rotation waits for its replacement node.
     Pending,
-    /// noderotation has deleted the NodeClaim, and it is draining.
+    /// noderotation has deleted the NodeClaim, or is about to, so that Karpenter drains the node.
     Draining,
     /// An attempt failed; it may be tried again after its backoff.
     Failed,
-    /// Something other than noderotation deleted the NodeClaim.
+    /// Something other than noderotation deleted the NodeClaim during the rotation.
     Expired,
 }
 
 impl State {
-    /// Reads the state from a NodeClaim's annotation.
+    /// Reads the rotation state from a NodeClaim's `state` annotation. An absent or unknown value is `State::None`.
     pub fn of(claim: &Meta) -> Self {
         match claim.annotation(keys::STATE) {
             Some("pending") => Self::Pending,
@@ -32,12 +32,12 @@ impl State {
         }
     }
 
-    /// Returns the state's name for messages, which is `none` for `None`.
+    /// Returns the state's name for messages: the annotation's value, or `none`.
     pub fn name(self) -> &'static str {
         if self == Self::None { "none" } else { self.as_str() }
     }
 
-    /// Returns the annotation's value, which is empty for `None`.
+    /// Returns the value of the `state` annotation; empty for `None`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::None => "",
@@ -52,19 +52,19 @@ impl State {
 /// A retry count above this changes no backoff (which is capped at 8x) and only risks overflow.
 const RETRY_COUNT_MAX: u32 = 1_000_000;
 
-/// Returns how often the NodeClaim's rotation has failed. An invalid count is 0.
+/// Returns how often the NodeClaim's rotation has failed. An invalid annotation counts as 0.
 pub fn retry_count(claim: &Meta) -> u32 {
     let text = claim.annotation(keys::RETRY_COUNT).unwrap_or_default();
     text.trim().parse::<u128>().map_or(0, |count| u32::try_from(count).unwrap_or(RETRY_COUNT_MAX).min(RETRY_COUNT_MAX))
 }
 
-/// Returns the retry count after one more failure.
+/// Returns the NodeClaim's retry count after one more failure.
 pub fn next_retry_count(claim: &Meta) -> u32 {
     (retry_count(claim) + 1).min(RETRY_COUNT_MAX)
 }
 
-/// Returns the NodeClaim of the NodePool's oldest rotation by placeholder. An empty value counts as none, because some
-/// tools can't remove an annotation.
+/// Returns the NodeClaim name of the NodePool's oldest rotation by placeholder that is in flight. An empty annotation
+/// counts as absent, because some tools can't remove one.
 pub fn anchor(pool: &Meta) -> Option<&str> {
     pool.annotation(keys::ACTIVE_ROTATION).filter(|claim| !claim.trim().is_empty())
 }
@@ -73,16 +73,16 @@ pub fn anchor(pool: &Meta) -> Option<&str> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Due {
-    /// A user has requested this node.
+    /// A user requested the rotation of this node.
     #[serde(rename = "request")]
     Asked,
-    /// A user has requested all nodes of its NodePool.
+    /// A user requested a restart of the whole NodePool.
     Restart,
-    /// It is older than the age threshold, or its turn has come among many of its age.
+    /// It is older than the age threshold, or is replaced early because many nodes have the same age.
     Age,
-    /// A blackout would leave it too few windows.
+    /// A blackout would leave it too few windows before it expires.
     Blackout,
-    /// Karpenter reports it as drifted. Without `replaceDrifted`, Karpenter replaces it on its own.
+    /// It has the condition `Drifted`. Without `replaceDrifted`, Karpenter replaces it, and no rotation is started.
     Drift,
 }
 

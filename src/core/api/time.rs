@@ -1,5 +1,5 @@
-//! Parses, formats and converts times and durations. The program uses `chrono`, and only this module converts the
-//! timestamps of the Kubernetes API.
+//! Parses, formats and converts times and durations. The program uses `chrono`, and only this module converts the API's
+//! timestamps.
 
 use std::fmt;
 
@@ -17,7 +17,7 @@ pub fn from_micro(time: &meta::MicroTime) -> Time {
     from_timestamp(time.0)
 }
 
-/// Converts a time to the Kubernetes API type, truncated to whole seconds.
+/// Converts a time to the API's timestamp, truncated to whole seconds.
 pub fn to_api(time: Time) -> meta::Time {
     meta::Time(jiff::Timestamp::from_second(time.timestamp()).unwrap_or(jiff::Timestamp::MAX))
 }
@@ -26,12 +26,12 @@ fn from_timestamp(timestamp: jiff::Timestamp) -> Time {
     DateTime::from_timestamp_nanos(i64::try_from(timestamp.as_nanosecond()).unwrap_or(i64::MAX))
 }
 
-/// Formats a time as RFC 3339 in UTC with whole seconds, as annotations and messages have it.
+/// Formats a time for annotations and messages: RFC 3339 in UTC, with whole seconds.
 pub fn to_annotation(time: Time) -> String {
     time.to_rfc3339_opts(SecondsFormat::Secs, true)
 }
 
-/// Formats a time as a Kubernetes `MicroTime`, with exactly the six fractional digits that apimachinery requires.
+/// Formats a time as the API's `MicroTime`, with exactly the six fractional digits that apimachinery requires.
 pub fn to_micro(time: Time) -> String {
     time.to_rfc3339_opts(SecondsFormat::Micros, true)
 }
@@ -78,12 +78,13 @@ pub fn parse_duration(text: &str) -> Option<TimeDelta> {
     Some(TimeDelta::nanoseconds(if negative { -nanoseconds } else { nanoseconds }))
 }
 
-/// Splits the text after its leading digits.
+/// Splits a text into its leading digits and the rest.
 fn digits(text: &str) -> (&str, &str) {
     text.split_at(text.find(|next: char| !next.is_ascii_digit()).unwrap_or(text.len()))
 }
 
-/// Converts one component of a Go duration, such as `1.5h`, to nanoseconds.
+/// Converts one component of a Go duration, `whole.fraction` and `unit`, to nanoseconds. Returns `None` for an unknown
+/// unit or on overflow.
 fn part(whole: &str, fraction: &str, unit: &str) -> Option<i64> {
     let scale: i64 = match unit {
         "ns" => 1,
@@ -106,12 +107,12 @@ fn part(whole: &str, fraction: &str, unit: &str) -> Option<i64> {
     nanoseconds.checked_add(i64::try_from(decimals).ok()?)
 }
 
-/// Formats a duration in Go's syntax without empty units: `119h41m`, `1h19m`, `45s`, `0s`.
+/// Formats a duration in Go's syntax, without zero units: `119h41m`, `1h19m`, `45s`, `0s`.
 pub fn format_duration(span: TimeDelta) -> String {
     show(span).to_string()
 }
 
-/// Formats a duration like [`format_duration`], but lazily and without allocating.
+/// Displays a duration in Go's syntax, without zero units, such as `1h19m`. It is only formatted when it is printed.
 pub fn show(span: TimeDelta) -> impl fmt::Display {
     fmt::from_fn(move |formatter| {
         let seconds = span.num_seconds();
@@ -125,7 +126,7 @@ pub fn show(span: TimeDelta) -> impl fmt::Display {
     })
 }
 
-/// Formats a duration in words, with its two largest units: `21 days`, `11 days 20 hours`, `1 hour 19 minutes`.
+/// Displays a duration's two largest units in words: `21 days`, `11 days 20 hours`, `1 hour 19 minutes`.
 pub fn duration_in_words(span: TimeDelta) -> impl fmt::Display {
     fmt::from_fn(move |formatter| {
         let seconds = span.num_seconds().abs();
@@ -146,7 +147,7 @@ pub fn duration<S: Serializer>(span: &(impl Into<Option<TimeDelta>> + Copy), ser
     span.map(format_duration).serialize(serializer)
 }
 
-/// Adds a span, which may be negative, to a time. The result saturates instead of overflowing.
+/// Returns `instant + span`, saturating at the earliest or latest representable time.
 pub fn later(instant: Time, span: TimeDelta) -> Time {
     instant.checked_add_signed(span).unwrap_or(if span < TimeDelta::zero() { Time::MIN_UTC } else { Time::MAX_UTC })
 }

@@ -16,7 +16,7 @@ pub struct Outcomes {
     pub success: u64,
     /// Attempts that failed, for example at `readyTimeout`.
     pub failure: u64,
-    /// NodeClaims that something else deleted during their rotation.
+    /// Rotations whose NodeClaim something other than noderotation deleted first.
     pub expired: u64,
     /// Rotations started without a surge.
     pub fallback: u64,
@@ -30,10 +30,10 @@ pub struct Totals {
     pub outcomes: Outcomes,
     /// Windows in which nothing could be started though something was due.
     pub window_missed: u64,
-    /// Nodes that Karpenter ended at their deadlines, with or without a rotation in flight.
+    /// Nodes that Karpenter expired at their deadlines, with or without a rotation in flight.
     #[serde(skip_serializing_if = "is_zero")]
     pub nodes_expired: u64,
-    /// Drains of ours in which Karpenter ended Pods by force.
+    /// Drains of rotations in which Karpenter deleted Pods by force.
     #[serde(skip_serializing_if = "is_zero")]
     pub drains_forced: u64,
     pub surge_wait: Histogram,
@@ -49,7 +49,7 @@ fn is_zero(count: &u64) -> bool {
 #[serde(default)]
 pub struct Histogram {
     pub count: u64,
-    /// The sum of the samples in seconds.
+    /// The sum of the samples, in seconds.
     pub sum: u64,
     /// Samples per bucket, not cumulative.
     pub buckets: [u64; BUCKETS.len()],
@@ -68,16 +68,18 @@ impl Histogram {
 }
 
 impl Totals {
-    /// Reads the counters from a NodePool's annotation, or zeros if it is absent. On an error, callers restart at 0.
+    /// Parses the NodePool's `totals` annotation; all counters are 0 if it is absent. After an error, callers restart
+    /// at 0.
     pub fn of(pool: &Meta) -> Result<Self, String> {
         pool.annotation(keys::TOTALS).map_or(Ok(Self::default()), Self::read)
     }
 
-    /// Parses the counters from the annotation's JSON.
+    /// Parses the JSON of a `totals` annotation. The error is the parser's message.
     pub fn read(text: &str) -> Result<Self, String> {
         serde_json::from_str(text).map_err(|error| error.to_string())
     }
 
+    /// Serializes the counters as JSON, for the NodePool's `totals` annotation.
     pub fn to_annotation(&self) -> String {
         // Plain numbers under fixed keys: serialization has no way to fail.
         serde_json::to_string(self).unwrap_or_default()

@@ -31,7 +31,7 @@ static ZONES: LazyLock<BTreeMap<&str, OnceLock<Option<TimeZone>>>> =
 impl Zone {
     pub const UTC: Self = Self(&UTC);
 
-    /// Looks up a time zone by name, ignoring case. It is for the command line; a policy needs the exact name.
+    /// Looks up a time zone by name, ignoring case. This is for the command line: a policy needs the exact name.
     pub fn in_any_case(name: &str) -> Option<Self> {
         ZONES.keys().find(|known| known.eq_ignore_ascii_case(name))?.parse().ok()
     }
@@ -40,14 +40,14 @@ impl Zone {
         self.0.iana_name().unwrap_or_default()
     }
 
-    /// Returns the wall-clock time in this zone at an instant.
+    /// Converts an instant to the zone's wall-clock time.
     pub fn local(self, time: Time) -> DateTime<FixedOffset> {
         let offset = Timestamp::from_second(time.timestamp()).map_or(0, |timestamp| self.0.to_offset(timestamp).seconds());
         time.with_timezone(&FixedOffset::east_opt(offset).unwrap_or_else(|| Utc.fix()))
     }
 
     /// Returns the first and the last instant at which the clock shows `local`. They differ when the clock is put back.
-    /// A time that the clock skips maps to the instant after the skip.
+    /// For a time that the clock skips, both are the instant after the jump.
     pub fn instants(self, local: NaiveDateTime) -> Option<(Time, Time)> {
         let at = |offset: jiff::tz::Offset| Some((local - FixedOffset::east_opt(offset.seconds())?).and_utc());
         match self.0.to_ambiguous_timestamp(to_civil(local)?).offset() {
@@ -68,7 +68,7 @@ impl Zone {
     }
 }
 
-/// Converts a wall-clock time from `chrono` to `jiff`.
+/// Converts a wall-clock time from `chrono` to `jiff`. Returns `None` if it is out of range.
 fn to_civil(local: NaiveDateTime) -> Option<civil::DateTime> {
     let small = |number: u32| i8::try_from(number).ok();
     let (year, month, day) = (i16::try_from(local.year()).ok()?, small(local.month())?, small(local.day())?);

@@ -1,5 +1,5 @@
-//! Builds and recognizes noderotation's entries in a NodePool's disruption budgets. They are recognized by their form,
-//! whoever wrote the list last. The admission policy in `kustomize/` checks the same forms.
+//! Builds and recognizes noderotation's own entries in a NodePool's disruption budgets. They are recognized by their
+//! form, whoever wrote the list last. The admission policy in `kustomize/` checks for the same forms.
 
 use serde_json::{Value, json};
 
@@ -10,48 +10,48 @@ use crate::api::{
     time::Time,
 };
 
-/// The duration that identifies our entries, because no user would write it. It is 333 days, so an entry stays active
-/// that long if passes stop. It is in Go's canonical form, so it is unchanged if Karpenter writes the NodePool back.
+/// The unusual duration that identifies noderotation's entries. It is 333 days, so a yearly schedule stays active that
+/// long if passes stop. It is in Go's format, so an entry stays equal if Karpenter writes the NodePool back.
 const DURATION: &str = "7997h37m0s";
 /// Earlier versions closed a window with this duration. Their other entries had no schedule.
 const EARLIER_DURATION: &str = "8000h0m0s";
 
-/// Builds our budget entry that limits drift to `nodes` at all times.
+/// Builds noderotation's budget entry that limits drift to `nodes` at all times.
 pub fn for_drift(nodes: Nodes) -> Value {
     entry(nodes, "* * * * *")
 }
 
-/// Builds our budget entry that blocks drift from this minute on.
+/// Builds noderotation's budget entry that forbids drift from the minute of `time` on.
 pub fn closing_at(time: Time) -> Value {
     entry(Nodes::Count(0), &time.format("%-M %-H %-d %-m *").to_string())
 }
 
-/// Builds a budget entry for drift in the form that identifies it as ours.
+/// Builds a budget entry for drift with the duration that identifies it as noderotation's.
 fn entry(nodes: Nodes, schedule: &str) -> Value {
     json!({"nodes": nodes.to_string(), "reasons": [DRIFTED], "schedule": schedule, "duration": DURATION})
 }
 
-/// Returns whether the NodePool's disruption budgets contain an entry of noderotation.
+/// Whether the NodePool's disruption budgets contain an entry that noderotation wrote.
 pub fn has_ours(pool: &NodePool) -> bool {
     entries(pool, true).next().is_some()
 }
 
-/// Returns the disruption budget entries that noderotation wrote.
+/// Returns the entries that noderotation wrote in the NodePool's disruption budgets.
 pub fn ours(pool: &NodePool) -> Vec<Value> {
     entries(pool, true).cloned().collect()
 }
 
-/// Returns the disruption budget entries that noderotation didn't write.
+/// Returns the NodePool's disruption budgets that noderotation didn't write.
 pub fn of_others(pool: &NodePool) -> Vec<Value> {
     entries(pool, false).cloned().collect()
 }
 
-/// Returns the entries that have the form of an earlier version, but aren't recorded as ours.
+/// Returns the entries that look like those of an earlier noderotation version, but aren't recorded as such.
 pub fn lookalikes(pool: &NodePool) -> Vec<&Value> {
     entries(pool, false).filter(|entry| has_earlier_form(entry)).collect()
 }
 
-/// Returns either our budget entries or all others, depending on `are_ours`.
+/// Returns the NodePool's disruption budgets that noderotation wrote (`are_ours`), or else all the others.
 fn entries(pool: &NodePool, are_ours: bool) -> impl Iterator<Item = &Value> {
     let all = all(pool);
     let record = pool.metadata.annotation(keys::DRIFT_BUDGETS).unwrap_or_default();
@@ -63,10 +63,12 @@ fn entries(pool: &NodePool, are_ours: bool) -> impl Iterator<Item = &Value> {
     all.iter().enumerate().filter(move |(index, entry)| is_ours(*index, entry) == are_ours).map(|(_, entry)| entry)
 }
 
+/// Whether the entry is for drift only, and has the duration that identifies noderotation's entries.
 fn has_our_form(entry: &Value) -> bool {
     entry["duration"] == DURATION && is_for_drift_alone(entry)
 }
 
+/// Whether the entry looks like one that an earlier noderotation version wrote.
 fn has_earlier_form(entry: &Value) -> bool {
     is_for_drift_alone(entry) && (entry["duration"].is_null() || entry["duration"] == EARLIER_DURATION)
 }

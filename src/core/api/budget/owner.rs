@@ -1,4 +1,4 @@
-//! Determines whether noderotation may write a NodePool's disruption budgets. The list is atomic, so it has one owner,
+//! Decides whether noderotation may write a NodePool's disruption budgets. The list is atomic, so it has one owner,
 //! which is often a deployment tool.
 
 use std::fmt;
@@ -12,15 +12,15 @@ use super::{
 };
 use crate::api::{karpenter::NodePool, keys, safe_text::one_line};
 
-/// How many times in a row passes overwrite the same restored entries before they give up.
+/// How many times in a row passes overwrite the same restored entries before they stop.
 const OVERWRITES: u32 = 2;
 
-/// The reason why noderotation can't maintain its two entries in the list.
+/// The reason why noderotation can't maintain its two entries in a NodePool's disruption budgets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Obstacle {
     /// This field manager owns the list, and would revert a write to it.
     Owned(String),
-    /// This field manager keeps restoring the same outdated entries of ours.
+    /// This field manager keeps restoring the same outdated entries of noderotation.
     PutBack(String),
     /// The list has no room for two more entries.
     Full,
@@ -38,7 +38,7 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// Returns why noderotation can't maintain its entries in this NodePool's disruption budgets, or `None` if it can.
+/// Returns why noderotation can't maintain its entries in the NodePool's disruption budgets, or `None` if it can.
 pub fn obstacle(pool: &NodePool) -> Option<Obstacle> {
     if !has_ours(pool) {
         if let Some(owner) = owner(pool) {
@@ -50,7 +50,7 @@ pub fn obstacle(pool: &NodePool) -> Option<Obstacle> {
     (of_others(pool).len() + 2 > ENTRIES).then_some(Obstacle::Full)
 }
 
-/// Returns the other field manager that owns the disruption budgets, unless it only got them as a default.
+/// Returns another field manager that deliberately sets the NodePool's disruption budgets, if there is one.
 fn owner(pool: &NodePool) -> Option<&str> {
     let is_in_manifest = || {
         let applied = pool.metadata.annotation("kubectl.kubernetes.io/last-applied-configuration");
@@ -63,22 +63,23 @@ fn owner(pool: &NodePool) -> Option<&str> {
     owner.map(|(name, _)| name.as_str())
 }
 
-/// Returns the field manager that has changed the list since our last write. A tool that applies the list unchanged
-/// only shares ownership with us, and doesn't count.
+/// Returns the field manager that has changed the budgets since noderotation last wrote them. A tool that applies the
+/// list unchanged only shares ownership, and doesn't count.
 fn last_writer(pool: &NodePool) -> Option<&str> {
     pool.budget_managers.first().filter(|_| !pool.shares_budgets()).map(|(name, _)| name.as_str())
 }
 
-/// The record of our entries that another tool restored, and that passes overwrote.
+/// A record of noderotation's entries that another tool restored, and that passes then overwrote.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct PutBack {
     entries: Vec<Value>,
-    /// The number of consecutive overwrites.
+    /// How often in a row these entries were overwritten.
     times: u32,
 }
 
 impl PutBack {
-    /// Returns the record as it would be after overwriting the list once more, or `None` if our last write is intact.
+    /// Returns the record to store if a pass overwrites the budgets now. Returns `None` unless another tool wrote the
+    /// list last and included noderotation's entries.
     pub fn after_overwrite(pool: &NodePool) -> Option<Self> {
         last_writer(pool).filter(|_| has_ours(pool))?;
         let entries = ours(pool);
@@ -87,7 +88,7 @@ impl PutBack {
         Some(Self { entries, times: before.saturating_add(1) })
     }
 
-    /// Returns whether another tool has applied a list without our entries, which makes the record obsolete.
+    /// Whether another tool has written the list without noderotation's entries, which makes the record obsolete.
     pub fn is_over(pool: &NodePool) -> bool {
         last_writer(pool).is_some() && !has_ours(pool)
     }

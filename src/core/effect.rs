@@ -1,5 +1,5 @@
-//! Represents single writes to the cluster as data. Each kind of object has one file with the description, precondition
-//! and patch of its writes. [`apply`] evaluates a write against a fresh copy of its object, and preconditions are
+//! Represents single writes to the cluster as data. The file for each kind of object defines its writes' descriptions,
+//! preconditions and changes. [`apply`] evaluates a write against a fresh copy of its object, and preconditions are
 //! checked nowhere else.
 
 use std::fmt;
@@ -29,7 +29,7 @@ pub use patch::Patch;
 pub use placeholder::PlaceholderWrite;
 pub use pool::{End, Ended, PoolWrite, Record, SurgePath};
 
-/// One write to a named object. `Unprotect` removes `karpenter.sh/do-not-disrupt` from a Pod.
+/// One write to the named object.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     Pool(String, PoolWrite),
@@ -49,7 +49,7 @@ pub enum Kind {
     Deployment,
 }
 
-/// The object that a write changes.
+/// The object that a write applies to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Target {
     pub kind: Kind,
@@ -59,14 +59,14 @@ pub struct Target {
 }
 
 impl fmt::Display for Target {
-    /// Writes the kind and name, such as `NodePool web` or `Pod shop/cart`.
+    /// Writes the kind and the name, such as `NodePool web` or `Pod shop/cart`.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kind, namespace, name } = self;
         if namespace.is_empty() { write!(formatter, "{kind:?} {name}") } else { write!(formatter, "{kind:?} {namespace}/{name}") }
     }
 }
 
-/// A current copy of the object that a write changes.
+/// The most recently read copy of the object that a write applies to.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Fresh {
     NodePool(Shared<NodePool>),
@@ -76,7 +76,7 @@ pub enum Fresh {
     Deployment(Shared<Deployment>),
 }
 
-/// The request, if any, that a write needs for the current state of its object.
+/// The result of evaluating a write against a fresh copy of its object.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Verdict {
     /// Send this merge patch; it carries `metadata.resourceVersion`.
@@ -88,7 +88,7 @@ pub enum Verdict {
     },
     /// The object is already in the desired state.
     Already,
-    /// The precondition doesn't hold, for this reason.
+    /// The write's precondition fails, for this reason.
     NotMine(String),
     Gone,
 }
@@ -99,14 +99,14 @@ impl From<Patch> for Verdict {
     }
 }
 
-/// The result of executing a write.
+/// The result of trying to carry out a write.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Outcome {
-    /// This pass made the change.
+    /// This pass has changed the object.
     Landed {
-        /// The NodePool before the write, so that an Event can report the outcome that was counted.
+        /// The NodePool before the write, so that an Event can report which outcome was counted.
         before: Option<Shared<NodePool>>,
-        /// The object after; `None` when it is gone.
+        /// The object after the write; `None` if it is gone.
         after: Option<Fresh>,
     },
     /// The object was already in the desired state.
@@ -114,7 +114,7 @@ pub enum Outcome {
     /// The precondition no longer holds, for this reason.
     Raced(String),
     Gone,
-    /// The API server rejected the write, and a retry wouldn't help.
+    /// The API server rejects the write, and a retry wouldn't help.
     Refused {
         status: u16,
         words: String,
@@ -122,7 +122,8 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Builds the outcome of a successful write. `before` is kept only if it is a NodePool.
+    /// Builds the outcome of a successful write that turned `before` into `after`. `before` is only kept for a
+    /// NodePool.
     pub fn landed(before: Option<Fresh>, after: Option<Fresh>) -> Self {
         let before = before.and_then(|before| if let Fresh::NodePool(pool) = before { Some(pool) } else { None });
         Self::Landed { before, after }
@@ -141,8 +142,8 @@ impl Fresh {
     }
 }
 
-/// Checks a write's precondition against a fresh copy of its object, and returns the request to send. It sends nothing
-/// itself. `fresh` is `None` if the object doesn't exist, and `pass` is the ID of this pass.
+/// Evaluates a write against a fresh copy of its object (`None` if it doesn't exist), and returns the request to send
+/// or why none is sent. `pass` is the ID of the current pass.
 pub fn apply(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
     match (effect, fresh) {
         (Effect::Pool(_, write), Some(Fresh::NodePool(pool))) => write.evaluate(pool, pass),
@@ -157,8 +158,8 @@ pub fn apply(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
     }
 }
 
-/// Returns the request for a dry run before the rotation has begun. It is like [`apply`], except that a NodeClaim need
-/// not be `draining` for its deletion to be tried.
+/// Evaluates a write like [`apply`], for a dry run before the rotation has begun: a NodeClaim need not be `draining`
+/// yet for its deletion to be tried.
 pub fn apply_for_dry_run(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
     match (effect, fresh) {
         (Effect::Claim(_, ClaimWrite::Delete { uid }), Some(Fresh::NodeClaim(claim)))
@@ -195,7 +196,7 @@ impl Effect {
         self.describe().1
     }
 
-    /// Returns the descriptions of the write and of its precondition.
+    /// Returns descriptions of the write and of its precondition.
     fn describe(&self) -> (String, String) {
         match self {
             Self::Pool(name, write) => write.describe(name),

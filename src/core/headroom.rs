@@ -11,7 +11,7 @@ use crate::api::{
 /// The resource by which a pool limits its number of nodes.
 const NODES: &str = "nodes";
 
-/// A limited resource and its remaining room.
+/// A resource in `spec.limits`, with the requested and the remaining amount.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shortfall {
     pub resource: String,
@@ -46,8 +46,8 @@ impl fmt::Display for Doubt {
     }
 }
 
-/// Returns the NodePool's limits that the request would exceed, so an empty list means that it fits. `claims` is the
-/// number of its NodeClaims, which is used if the status has no node count.
+/// Returns the NodePool's limits that the request would exceed. `claims` is the number of its NodeClaims, which is used
+/// if the status has no node count.
 ///
 /// A resource that is over its limit already has no room even for a request of 0: Karpenter then provisions nothing at
 /// all.
@@ -57,20 +57,20 @@ pub fn headroom(pool: &NodePool, request: &Resources, claims: usize) -> Result<V
     Ok(limited)
 }
 
-/// Returns a limit that leaves no room for even the smallest additional node, if the NodePool has one.
+/// Returns a limit that leaves a NodePool of `nodes` nodes no room for another node, however small.
 pub fn full(pool: &NodePool, nodes: usize) -> Option<Shortfall> {
     let used = Resources::from_raw(&pool.status.resources).ok()?.0;
     let one_of_each = used.into_iter().filter(|(_, used)| used.is_positive()).map(|(resource, _)| (resource, Quantity::units(1)));
     headroom(pool, &Resources(one_of_each.collect()), nodes).ok()?.into_iter().next()
 }
 
-/// Returns the NodePool with a lower weight that gets the Pods for which this one's limits have no room.
+/// Returns the NodePool of lower weight that gets the Pods when `pool` reaches its limits, if there is one.
 pub fn overflow<'a>(pool: &NodePool, pools: &[&'a NodePool]) -> Option<&'a NodePool> {
     pool.spec.limits.as_ref().filter(|limits| !limits.is_empty())?;
     pools.iter().copied().filter(|other| other.takes_overflow_of(pool)).min_by(|one, other| one.cmp_by_weight(other))
 }
 
-/// Returns the advice for replacing nodes in a NodePool that is at its limits.
+/// Returns advice on how to get a replacement node in a NodePool that is at its limits.
 pub fn remedy(pool: &NodePool, pools: &[&NodePool]) -> String {
     let name = &pool.metadata.name;
     match overflow(pool, pools) {
@@ -83,9 +83,9 @@ pub fn remedy(pool: &NodePool, pools: &[&NodePool]) -> String {
     }
 }
 
-/// Returns the limits that fit the request, but probably not the whole node that Karpenter would launch for it. That is
-/// the case if every NodeClaim large enough for the request exceeds the remaining room. The smallest of them (by CPU,
-/// then memory) is reported. Karpenter may know a smaller instance type, so this is not certain.
+/// Returns the limits that have room for the request, but probably not for a whole node. Karpenter charges the whole
+/// instance, and each of the NodePool's NodeClaims that would fit the request exceeds the remaining room. The smallest
+/// (by cpu, then memory) is named. Karpenter may know a smaller instance type, so this isn't certain.
 ///
 /// Claims whose capacity is unknown, or can't be read, are left out.
 pub fn doubts(pool: &NodePool, request: &Resources, claims: &[&NodeClaim]) -> Result<Vec<Doubt>, UnreadableQuantity> {
@@ -108,7 +108,7 @@ pub fn doubts(pool: &NodePool, request: &Resources, claims: &[&NodeClaim]) -> Re
 pub struct Spare(Resources);
 
 impl Spare {
-    /// Computes the room that the NodePool's limits leave after subtracting these NodeClaims.
+    /// Computes what is left of the NodePool's limits after subtracting the capacity of all these NodeClaims.
     pub fn of(pool: &NodePool, claims: &[&NodeClaim]) -> Self {
         let spare = pool.spec.limits.iter().flatten().map(|(resource, limit)| {
             // A NodeClaim has its capacity only when it is launched.
@@ -129,7 +129,7 @@ impl Spare {
         self.0.0.iter().all(|(resource, spare)| usage(claim, resource).unwrap_or_default() <= *spare)
     }
 
-    /// Subtracts the capacity of one more node like this one.
+    /// Subtracts one more node like this one from the remaining room.
     pub fn take(&mut self, claim: &NodeClaim) {
         for (resource, spare) in &mut self.0.0 {
             *spare = spare.saturating_sub(usage(claim, resource).unwrap_or_default());
@@ -137,7 +137,7 @@ impl Spare {
     }
 }
 
-/// Returns how much of a resource a NodeClaim counts against the limits, or `None` if its capacity isn't known yet.
+/// Returns how much of a limited resource a NodeClaim uses, or `None` if its capacity isn't known yet.
 fn usage(claim: &NodeClaim, resource: &str) -> Option<Quantity> {
     if resource == NODES {
         return Some(Quantity::units(1));
@@ -146,7 +146,7 @@ fn usage(claim: &NodeClaim, resource: &str) -> Option<Quantity> {
     Some(capacity.get(resource).and_then(Quantity::parse_value).unwrap_or_default())
 }
 
-/// Returns every resource in `spec.limits` with its requested amount and remaining room.
+/// Returns every resource in `spec.limits` with its requested and remaining amount, whether or not the request fits.
 fn limited(pool: &NodePool, request: &Resources, claims: usize) -> Result<Vec<Shortfall>, UnreadableQuantity> {
     let Some(limits) = &pool.spec.limits else { return Ok(Vec::new()) };
     let name = &pool.metadata.name;

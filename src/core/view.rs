@@ -1,5 +1,5 @@
-//! Defines the View: everything that a pass has read from the cluster. Rules ask it for additional facts, and get
-//! [`Missing`] if the pass has to read them first.
+//! The immutable View: everything that a pass has read from the cluster. Data beyond the initial lists ("facts") is
+//! read on demand: an accessor returns [`Missing`], and the caller reads it and decides again.
 
 use std::{
     cmp::Ordering,
@@ -35,19 +35,19 @@ pub struct View {
     pub policies: BTreeMap<String, Policy>,
     pub pools: BTreeMap<String, Shared<NodePool>>,
     pub claims: BTreeMap<String, Shared<NodeClaim>>,
-    /// The placeholder Pods: those in noderotation's namespace that have its label.
+    /// The placeholder Pods in noderotation's namespace.
     pub placeholders: BTreeMap<String, Shared<Pod>>,
     /// Metadata of the Nodes that carry [`crate::api::keys::MARKED`].
     pub marked: BTreeMap<String, Shared<Node>>,
     pub unreadable: Vec<Unreadable>,
-    /// The additional facts that rules have asked for.
+    /// The data that was read on demand.
     pub facts: Facts,
 }
 
-/// The reason why a fact can't be read in this pass.
+/// The reason why requested data can't be read in this pass.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unread {
-    /// A tenant's objects are too many, too large or broken. Such a fact doesn't fail the pass.
+    /// A tenant's objects are too many, too large or invalid. This doesn't fail the pass.
     #[error("{0} (the list is skipped)")]
     OverLimit(String),
     #[error("{0}")]
@@ -65,7 +65,7 @@ pub struct Unreadable {
     pub why: String,
 }
 
-/// A fact that a step needs and the View lacks.
+/// Data that a step needs and that hasn't been read yet.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Need {
     /// The metadata of all Nodes of a pool; with [`NO_POOL`], of those that have none.
@@ -78,19 +78,20 @@ pub enum Need {
     PodsOn(String),
     /// The Pods of a workload, on all nodes.
     PodsOf(Workload),
-    /// The desired replicas of these controllers in a namespace. None is known without permission to list them.
+    /// The desired replicas of these controllers in a namespace. None are known without permission to list them.
     Scales(String, Controller),
     /// The desired replicas of one workload, if its namespace has too many to list.
     Scale(Workload),
     /// One Deployment, by namespace and name.
     Deployment(String, String),
-    /// The namespaces whose label opts their Deployments in to rollouts. None is known without permission to list them.
+    /// The namespaces whose label opts their Deployments in to rollouts. None are known without permission to list
+    /// them.
     RolloutNamespaces,
     /// The PodDisruptionBudgets of a namespace.
     BudgetsIn(String),
     /// The PersistentVolume of a PersistentVolumeClaim, by namespace and name.
     Volume(String, String),
-    /// The newest Event of each reporter about a Pod of ours.
+    /// The newest Event of each reporter about a placeholder Pod.
     EventsAbout(String),
     /// Karpenter's Events about NodeClaims with this reason.
     ClaimEvents(&'static str),
@@ -123,7 +124,7 @@ impl fmt::Display for Need {
     }
 }
 
-/// A write to try as a dry run before anything is changed. Two are equal if they have the same object and verb.
+/// A write to try by dry run before anything is changed. Dry runs are compared only by their object and verb.
 #[derive(Debug, Clone)]
 pub struct DryRun(pub Effect);
 
@@ -151,14 +152,14 @@ impl Ord for DryRun {
 /// The API server's answer to a dry run.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Answer {
-    /// It would accept the write.
+    /// The write would succeed.
     Agreed {
         /// The new object as it would be, where the answer carries it.
         after: Option<Box<Fresh>>,
     },
-    /// It would reject the write.
+    /// The write would be rejected.
     Refused { status: u16, words: String },
-    /// The result is unknown: dry runs aren't supported or allowed, or the object has changed. The real write decides.
+    /// The result is unknown: dry runs aren't supported or allowed, or the object has changed.
     Unknown(String),
 }
 
@@ -180,7 +181,7 @@ pub const NO_POOL: &str = "";
 /// The PersistentVolume behind a PersistentVolumeClaim.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Volume {
-    /// The volume is bound, and has these node affinity terms.
+    /// The claim is bound to this volume. `terms` are those of the volume's node affinity.
     Bound {
         name: String,
         terms: Vec<NodeSelectorTerm>,
@@ -190,14 +191,14 @@ pub enum Volume {
     Forbidden,
 }
 
-/// An Event that another component reported about a Pod.
+/// An Event about a Pod, reported by another component such as Karpenter or the scheduler.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PodEvent {
     pub reason: String,
     pub message: String,
 }
 
-/// The answers to each [`Need`] that the pass has read so far.
+/// The data that a pass has read on demand, to answer each [`Need`].
 #[derive(Debug, Clone, Default)]
 pub struct Facts {
     pub nodes_of_pool: BTreeMap<String, Arc<BTreeMap<String, Shared<Node>>>>,
@@ -209,29 +210,29 @@ pub struct Facts {
     pub pods_of: BTreeMap<Workload, Replicas>,
     /// The Pods that were read before the list of their workload went over a limit.
     pub some_pods_of: BTreeMap<Workload, Replicas>,
-    /// The desired replicas, by namespace and controller.
+    /// The desired replicas of workloads, by namespace and controller kind.
     pub scales: BTreeMap<(String, Controller), Scales>,
     pub scale: BTreeMap<Workload, Option<usize>>,
-    /// The workloads' `minReadySeconds`, which are read together with `scales` and `scale`.
+    /// The `minReadySeconds` of workloads, read together with `scales` and `scale`.
     pub min_ready: MinReady,
     /// By namespace and name; `None` for one that does not exist.
     pub deployments: BTreeMap<(String, String), Option<Shared<Deployment>>>,
     pub rollout_namespaces: Option<BTreeSet<String>>,
     pub budgets: BTreeMap<String, Budgets>,
-    /// By namespace and name of the claim.
+    /// PersistentVolumes, by namespace and name of their PersistentVolumeClaim.
     pub volumes: BTreeMap<(String, String), Volume>,
     /// By Pod: the newest Event of each reporter, by reporter.
     pub events: BTreeMap<String, BTreeMap<String, PodEvent>>,
     /// By reason: the newest message about each NodeClaim, by UID.
     pub claim_events: BTreeMap<&'static str, BTreeMap<String, String>>,
-    /// By query. A failure is a result, too.
+    /// The results of Prometheus queries, including failures, by query.
     pub queries: BTreeMap<String, QueryResult>,
     pub rehearsals: BTreeMap<DryRun, Answer>,
-    /// The facts that couldn't be read, with the reason. A node or NodePool that needs one can't be evaluated.
+    /// The reads that failed, with the reason. A node or NodePool that depends on one can't be evaluated.
     pub failed: BTreeMap<Need, Unread>,
 }
 
-/// The facts that a step still needs. Read them, then decide again.
+/// The data that a step needs and the View lacks. The caller reads it, then decides again.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Missing(pub BTreeSet<Need>);
 
@@ -249,7 +250,7 @@ impl View {
         self.claims.get(claim).is_none_or(|claim| claim.metadata.is_deleting())
     }
 
-    /// Returns the parse error of an object that exists but can't be read.
+    /// Returns the parse error of a listed object, or `None` if it was parsed or doesn't exist.
     pub fn why_unreadable(&self, kind: &str, name: &str) -> Option<&str> {
         self.unreadable.iter().find(|broken| broken.kind == kind && broken.name == name).map(|broken| broken.why.as_str())
     }
@@ -259,12 +260,12 @@ impl View {
         self.facts.nodes_of_pool.get(pool).map(AsRef::as_ref).ok_or_else(|| Missing::one(Need::NodesOfPool(pool.into())))
     }
 
-    /// Returns the names of a NodePool's Nodes that are not Ready.
+    /// Returns the names of the NodePool's Nodes that are not Ready.
     pub fn unready_nodes(&self, pool: &str) -> Result<&BTreeSet<String>, Missing> {
         self.facts.unready_nodes.get(pool).ok_or_else(|| Missing::one(Need::UnreadyNodes(pool.into())))
     }
 
-    /// Returns a whole Node, or `None` if it doesn't exist.
+    /// Returns the full Node, or `None` if it doesn't exist.
     pub fn node(&self, name: &str) -> Result<Option<&Node>, Missing> {
         self.facts.nodes.get(name).map(Option::as_deref).ok_or_else(|| Missing::one(Need::Node(name.into())))
     }
@@ -273,7 +274,7 @@ impl View {
         self.facts.pods_on.get(node).map(Deref::deref).ok_or_else(|| Missing::one(Need::PodsOn(node.into())))
     }
 
-    /// Returns the Pods on a NodeClaim's Node. A NodeClaim without a Node has none.
+    /// Returns the Pods on the NodeClaim's Node; empty if it has no Node.
     pub fn pods_of_claim(&self, claim: &NodeClaim) -> Result<&OnNode, Missing> {
         claim.node().map_or(Ok(Default::default()), |node| self.pods_on(node))
     }
@@ -283,7 +284,7 @@ impl View {
         self.facts.pods_of.get(workload).ok_or_else(|| Missing::one(Need::PodsOf(workload.clone())))
     }
 
-    /// Returns a workload's desired replicas, or `None` if its controller doesn't report them.
+    /// Returns the workload's desired replicas, or `None` if they are unknown, as for a custom controller.
     pub fn scale(&self, workload: &Workload) -> Result<Option<usize>, Missing> {
         let Some(controller) = Controller::of(workload.kind()) else { return Ok(None) };
         let key = (workload.namespace().to_owned(), controller);
@@ -299,6 +300,7 @@ impl View {
         Ok(self.facts.min_ready.get(workload.namespace(), workload.kind(), workload.name()))
     }
 
+    /// Returns the Deployment, or `None` if it doesn't exist.
     pub fn deployment(&self, namespace: &str, name: &str) -> Result<Option<&Deployment>, Missing> {
         let key = (namespace.to_owned(), name.to_owned());
         self.facts.deployments.get(&key).map(Option::as_deref).ok_or_else(|| Missing::one(Need::Deployment(key.0, key.1)))
@@ -314,7 +316,7 @@ impl View {
         self.facts.budgets.get(namespace).ok_or_else(|| Missing::one(Need::BudgetsIn(namespace.into())))
     }
 
-    /// Succeeds if the PDBs of all these Pods' namespaces have been read, and asks for the missing ones otherwise.
+    /// Checks that the PDBs of all these Pods' namespaces have been read. The error lists those that are missing.
     pub fn budgets_of<'a>(&self, pods: impl IntoIterator<Item = &'a Pod>) -> Result<(), Missing> {
         Missing::all(pods.into_iter().map(|pod| self.budgets_in(&pod.metadata.namespace).map(drop))).map(drop)
     }
@@ -325,7 +327,7 @@ impl View {
         self.facts.volumes.get(&key).ok_or_else(|| Missing::one(Need::Volume(key.0, key.1)))
     }
 
-    /// Returns the message of Karpenter's newest Event with this reason for each NodeClaim, by UID.
+    /// Returns the newest message of Karpenter's Events with this reason, by NodeClaim UID.
     pub fn claim_events(&self, reason: &'static str) -> Result<&BTreeMap<String, String>, Missing> {
         self.facts.claim_events.get(reason).ok_or_else(|| Missing::one(Need::ClaimEvents(reason)))
     }
@@ -335,17 +337,18 @@ impl View {
         self.facts.queries.get(query).ok_or_else(|| Missing::one(Need::Query(query.into())))
     }
 
-    /// Returns the first missing fact that failed to be read, with the reason. If none has failed, they stay `Missing`.
+    /// Returns the first of the `missing` items whose read has failed, with the cause. If none has, they stay missing.
     pub fn unread(&self, missing: Missing) -> Result<(&Need, &Unread), Missing> {
         missing.0.iter().find_map(|need| self.facts.failed.get_key_value(need)).ok_or(missing)
     }
 
-    /// Describes the first missing fact that failed to be read. If none has failed, they stay `Missing`.
+    /// Returns a message about the first of the `missing` items whose read has failed. If none has, they stay missing.
     pub fn failure(&self, missing: Missing) -> Result<String, Missing> {
         self.unread(missing).map(|(need, why)| format!("{need}: {why}"))
     }
 
-    /// Turns an answer into `None` if one of its facts exceeded a size limit. Any other failure leaves it `Missing`.
+    /// Turns `answer` into `Ok(None)` if it needs a list that exceeded noderotation's size limits. Other errors are
+    /// kept.
     pub fn within_limits<T>(&self, answer: Result<T, Missing>) -> Result<Option<T>, Missing> {
         let is_over_limit = |need: &Need| matches!(self.facts.failed.get(need), Some(Unread::OverLimit(_)));
         match answer {
@@ -354,17 +357,17 @@ impl View {
         }
     }
 
-    /// Replaces an answer by the default value if one of its facts failed to be read. Use it for optional facts.
+    /// Returns `answer`, or the default value if a read that it needs has failed. Data not yet requested stays missing.
     pub fn or_default<T: Default>(&self, answer: Result<T, Missing>) -> Result<T, Missing> {
         answer.or_else(|missing| self.failure(missing).map(|_| T::default()))
     }
 
-    /// Returns the newest Event of each reporting component about one of our Pods, by component.
+    /// Returns the newest Event of each reporter about a placeholder Pod, by reporter.
     pub fn events_about(&self, pod: &str) -> Result<&BTreeMap<String, PodEvent>, Missing> {
         self.facts.events.get(pod).ok_or_else(|| Missing::one(Need::EventsAbout(pod.into())))
     }
 
-    /// Returns the View's copy of an object, if it was read whole.
+    /// Returns the View's copy of an object, if the full object has been read.
     pub fn copy_of(&self, target: &Target) -> Option<Fresh> {
         let name = &target.name;
         match target.kind {
@@ -394,13 +397,13 @@ impl Missing {
         Self(BTreeSet::from([need]))
     }
 
-    /// Adds the needs of `other`, if it is missing too.
+    /// Adds the needs of `other`, if that is an error.
     pub fn and<T>(mut self, other: Result<T, Self>) -> Self {
         self.0.extend(other.err().into_iter().flat_map(|Self(needs)| needs));
         self
     }
 
-    /// Returns both facts, or the combined needs of those that are missing.
+    /// Returns both values, or everything that either of them still needs.
     pub fn both<A, B>(one: Result<A, Self>, other: Result<B, Self>) -> Result<(A, B), Self> {
         match one {
             Ok(one) => other.map(|other| (one, other)),
@@ -408,7 +411,7 @@ impl Missing {
         }
     }
 
-    /// Returns all facts, or the combined needs of those that are missing.
+    /// Returns all values, or everything that any of them still needs.
     pub fn all<T>(facts: impl IntoIterator<Item = Result<T, Self>>) -> Result<Vec<T>, Self> {
         let (mut known, mut missing) = (Vec::new(), Self::default());
         for fact in facts {

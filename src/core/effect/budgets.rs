@@ -1,4 +1,4 @@
-//! Builds the patches of a NodePool's `spec.disruption.budgets`. Entries of other owners are never changed.
+//! Builds the patches for a NodePool's `spec.disruption.budgets`. Only noderotation's own entries are ever changed.
 
 use serde_json::Value;
 
@@ -9,8 +9,8 @@ use crate::api::{
     keys,
 };
 
-/// Builds the patch that replaces our budget entries with `entries`. The list is left unchanged if another field
-/// manager owns it, or if it is full.
+/// Builds the patch that replaces noderotation's entries in the NodePool's disruption budgets with `entries`. The list
+/// stays unchanged if another field manager controls it, or if they don't fit.
 pub fn replace(pool: &NodePool, entries: &[Value]) -> Patch {
     let meta = &pool.metadata;
     let present = budget::ours(pool);
@@ -31,9 +31,9 @@ pub fn replace(pool: &NodePool, entries: &[Value]) -> Patch {
     patch.note(meta, keys::BUDGETS_PUT_BACK, put_back).budgets(all)
 }
 
-/// Builds the patch that gives up our field ownership of the budgets, once none of our entries is left. Otherwise a
-/// later server-side apply would conflict with us. It is a separate write, because each change of the list makes us its
-/// owner again.
+/// Builds the patch that gives up noderotation's field ownership of the budgets, once it has no entries there.
+/// Otherwise a later server-side apply would conflict. This is a separate write, because each change of the list takes
+/// ownership again.
 pub fn disown(pool: &NodePool) -> Patch {
     let patch = Patch::of(&pool.metadata);
     if !pool.shares_budgets() || budget::has_ours(pool) {

@@ -11,10 +11,10 @@ use crate::api::{
     time::{Time, to_annotation},
 };
 
-/// A write to a NodeClaim. `from` lists the states that it may have before.
+/// A write to a NodeClaim. `from` lists the rotation states in which the write is allowed.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ClaimWrite {
-    /// Sets the state `pending`, and the start time of the attempt.
+    /// Sets the state to `pending`, and records the start of the attempt.
     BeginAttempt {
         from: &'static [State],
         at: Time,
@@ -25,7 +25,7 @@ pub enum ClaimWrite {
     },
     /// Records that the attempt found no capacity.
     NoteShortage,
-    /// Records on a replacement the capacity type that it should have had.
+    /// Records on a replacement NodeClaim the capacity type that it should have had.
     NoteOriginal {
         capacity_type: String,
     },
@@ -43,17 +43,17 @@ pub enum ClaimWrite {
     SetDraining {
         from: &'static [State],
     },
-    /// Sets the state `failed` at the end of a rollback, and increments the retry count.
+    /// Sets the state to `failed` at the end of a rollback, and increments the retry count.
     SetFailed {
         at: Time,
     },
-    /// Sets the state `expired`, because something else is deleting the NodeClaim.
+    /// Sets the state to `expired`, because something other than noderotation deleted the NodeClaim.
     SetExpired {
         from: &'static [State],
     },
     /// Removes the rotation state.
     Clear,
-    /// Sets the state `failed` without counting a retry, so that other nodes are replaced first.
+    /// Sets the state to `failed` without counting a retry, so that other nodes are replaced first during the backoff.
     BackOff {
         from: &'static [State],
         at: Time,
@@ -62,7 +62,7 @@ pub enum ClaimWrite {
     Delete {
         uid: String,
     },
-    /// Deletes a replacement NodeClaim that is unused.
+    /// Deletes an unused replacement NodeClaim.
     Reap {
         uid: String,
     },
@@ -71,7 +71,7 @@ pub enum ClaimWrite {
     Mark {
         hash: String,
     },
-    /// Restores this hash in place of the mark. `failed` also sets the state `failed`, with its time and retry count.
+    /// Restores this hash in place of the mark. `failed` also sets that state, with its time and retry count.
     Unmark {
         hash: String,
         failed: Option<(Time, u32)>,
@@ -79,7 +79,7 @@ pub enum ClaimWrite {
 }
 
 impl ClaimWrite {
-    /// Returns the descriptions of the write and of its precondition.
+    /// Returns descriptions of the write and of its precondition.
     pub(super) fn describe(&self, claim: &str) -> (String, String) {
         let message = match self {
             Self::BeginAttempt { .. } => "set the state to pending, and record the start time",
@@ -123,7 +123,7 @@ impl ClaimWrite {
         }
     }
 
-    /// Returns whether the write has already been applied. A retried request then skips the preconditions.
+    /// Whether the NodeClaim already shows this write, as after a retried request. The guards then need not hold.
     fn is_done(&self, claim: &Meta, pass: &str) -> bool {
         match self {
             Self::SetDraining { .. } => State::of(claim) == State::Draining,
@@ -140,7 +140,8 @@ impl ClaimWrite {
         }
     }
 
-    /// Checks the preconditions against the NodeClaim, and returns the request to send.
+    /// Returns the request that applies this write to the NodeClaim, or why none is sent. `pass` is the current pass's
+    /// ID.
     pub(super) fn evaluate(&self, claim: &Meta, pass: &str) -> Verdict {
         if self.is_done(claim, pass) {
             return Verdict::Already;
@@ -173,8 +174,8 @@ impl ClaimWrite {
     }
 }
 
-/// Returns the patch that sets `pending` and `started-at`, unless the attempt has already begun. A start time that is
-/// invalid or in the future is reset, so that the attempt still times out. So is that of an earlier attempt.
+/// Sets the state to `pending` and records `at` as the attempt's start, unless it has already begun. An invalid or
+/// future start is overwritten, so that the attempt still times out. So is the start of an earlier attempt.
 fn begin(claim: &Meta, at: Time, patch: Patch) -> Verdict {
     let state = State::of(claim);
     let is_started = matches!(claim.stamp(keys::STARTED_AT), Stamp::At(started) if started <= at);
@@ -185,8 +186,8 @@ fn begin(claim: &Meta, at: Time, patch: Patch) -> Verdict {
     Verdict::Patch(if state == State::Pending { patch } else { patch.set(keys::STATE, State::Pending.as_str()) })
 }
 
-/// Builds the patch that removes the mark, and optionally records a failure. A hash that another writer has set in the
-/// meantime is kept.
+/// Builds the patch that restores a marked NodeClaim's `hash`, unless another writer has changed it since. `failed`
+/// also sets that state, with its time and retry count.
 fn unmark(claim: &Meta, hash: &str, failed: Option<(Time, u32)>) -> Patch {
     let patch = Patch::of(claim).note(claim, keys::HASH_WAS, None);
     let patch = if claim.annotation(keys::HASH) == Some(marks::HASH) { patch.set(keys::HASH, hash) } else { patch };
@@ -196,12 +197,12 @@ fn unmark(claim: &Meta, hash: &str, failed: Option<(Time, u32)>) -> Patch {
     notes.fold(patch, |patch, (key, value)| patch.note(claim, key, Some(value)))
 }
 
-/// Adds the state `failed` and the time of the failure to the patch.
+/// Extends the patch to set the state to `failed`, with `at` as the time of the failure.
 fn failed(patch: Patch, at: Time) -> Patch {
     patch.set(keys::STATE, State::Failed.as_str()).set(keys::FAILED_AT, to_annotation(at))
 }
 
-/// Adds the removal of the annotations that belong to a single attempt to the patch.
+/// Extends the patch to remove the annotations that belong to a single attempt.
 fn end_attempt(claim: &Meta, patch: Patch) -> Patch {
     patch.clear_all(claim, &[keys::STARTED_AT, keys::SURGE_CLAIM, keys::ROLLOUTS])
 }

@@ -15,7 +15,7 @@ pub enum DeploymentWrite {
 }
 
 impl DeploymentWrite {
-    /// Returns the descriptions of the write and of its precondition.
+    /// Returns descriptions of the write and of its precondition.
     pub(super) fn describe(&self, namespace: &str, name: &str) -> (String, String) {
         let (message, condition) = match self {
             Self::RollOut { .. } => ("start a rollout", "it has opted in, and a rollout keeps a Ready Pod"),
@@ -24,7 +24,7 @@ impl DeploymentWrite {
         (format!("Deployment {namespace}/{name}: {message}"), condition.into())
     }
 
-    /// Checks the preconditions against the Deployment, and returns the request to send.
+    /// Returns the patch that applies this write to the Deployment, or why none is sent.
     pub(super) fn evaluate(&self, deployment: &Deployment) -> Verdict {
         let template = &deployment.spec.template;
         let write = |value| Verdict::Patch(Patch::of(&deployment.metadata).template(value));
@@ -33,7 +33,7 @@ impl DeploymentWrite {
             Self::RollOut { .. } if deployment.is_rolling_out() => Verdict::NotMine("a rollout is in progress".into()),
             Self::RollOut { at, opt_in } => deployment.obstacle(*opt_in).map_or_else(|| write(Some(template.stamp(*at))), Verdict::NotMine),
             Self::Restore { at, to } if template.moved_at == Some(template.stamp(*at)) => write(to.clone()),
-            // Any change of ours would roll out once more.
+            // Changing the template now would start another rollout.
             Self::Restore { .. } => Verdict::Already,
         }
     }

@@ -1,5 +1,4 @@
-//! Defines the preconditions of writes to NodePools and NodeClaims. One list of guards gives a write both its
-//! description and its check.
+//! The preconditions of writes to NodePools and NodeClaims. One list of guards both describes and checks them.
 
 use super::Verdict;
 use crate::api::{
@@ -17,23 +16,23 @@ use crate::api::{
 pub enum Guard<'a> {
     /// The NodePool has no rotation by placeholder in flight.
     Unanchored,
-    /// No NodeClaim other than these has a rotation by placeholder in flight.
+    /// The NodePool has no rotation in flight other than those of these NodeClaims.
     OnlyBeside(&'a [String]),
-    /// This NodeClaim's rotation is in flight.
+    /// The NodePool records a rotation of this NodeClaim.
     AnchoredOn(&'a str),
     /// The NodePool is neither being deleted nor frozen at this time.
     Open(Time),
-    /// The annotation `window-settled-at` has this value.
+    /// `window-settled-at` still has this value.
     Settled(Option<&'a str>),
-    /// The NodeClaim is in one of these states.
+    /// The NodeClaim's rotation is in one of these states.
     In(&'a [State]),
     Deleting,
     /// The object is not being deleted.
     NotDeleting,
-    /// The NodeClaim is neither expired nor already deleted for its drain.
+    /// The NodeClaim is not `expired`, and its drain hasn't begun.
     Reversible,
     Uid(&'a str),
-    /// The annotation with this key still has this value.
+    /// This annotation still has this value.
     Unchanged(&'a str, Option<&'a str>),
     /// The NodePool's record of marks is still this one.
     Recorded(&'a Encoded<Marks>),
@@ -58,7 +57,7 @@ impl Guard<'_> {
         }
     }
 
-    /// Returns why the object doesn't meet the precondition, or `None` if it does.
+    /// Returns why the precondition fails for this object, or `None` if it holds.
     fn violation(self, meta: &Meta) -> Option<String> {
         let is_deleting = meta.is_deleting();
         let found = || {
@@ -98,7 +97,7 @@ impl Guard<'_> {
     }
 }
 
-/// Describes a list of preconditions in one phrase.
+/// Describes all preconditions in one phrase.
 pub fn describe_all(guards: &[Guard<'_>]) -> String {
     if guards.is_empty() {
         return "it exists".into();
@@ -106,7 +105,7 @@ pub fn describe_all(guards: &[Guard<'_>]) -> String {
     guards.iter().map(Guard::describe).collect::<Vec<_>>().join(", and ")
 }
 
-/// Returns [`Verdict::NotMine`] for the first precondition that the object doesn't meet, or `None` if it meets all.
+/// Returns `Verdict::NotMine` with the reason of the first precondition that fails, or `None` if all hold.
 pub fn check(guards: &[Guard<'_>], meta: &Meta) -> Option<Verdict> {
     guards.iter().find_map(|guard| guard.violation(meta)).map(Verdict::NotMine)
 }

@@ -1,5 +1,5 @@
-//! Defines the writes to a Node: protection from voluntary disruption, cordon, taint, and their removal. Only what
-//! noderotation has set is ever removed.
+//! Writes on a Node: protection from voluntary disruption, cordon, taint, and their removal. Only noderotation's own
+//! changes are ever reverted.
 
 use std::collections::BTreeSet;
 
@@ -12,15 +12,15 @@ use crate::api::{karpenter::Node, keys, meta::Meta};
 pub enum NodeWrite {
     /// Sets `karpenter.sh/do-not-disrupt` for the rotation of `claim`.
     Protect { claim: String },
-    /// Protects the Node, and cordons it unless it is already cordoned.
+    /// Protects it, and cordons it unless it is cordoned.
     Cordon { claim: String },
-    /// Removes the annotations, cordon and protection that this owner's rotation has set.
+    /// Removes the annotations, the cordon and the protection that this owner set.
     Restore { owner: Owner },
-    /// Adds or removes our taint. A label goes with it, because lists of metadata show no taints.
+    /// Adds or removes the `due` taint. A label goes with it, because metadata-only lists show no taints.
     Taint { is_due: bool },
 }
 
-/// The rotation that a Node is marked for.
+/// The rotations whose changes to a Node are reverted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Owner {
     Claim(String),
@@ -29,13 +29,13 @@ pub enum Owner {
 }
 
 const TRUE: &str = "true";
-/// The value of [`keys::MARKED`] on a Node that has only our taint. With it, one list finds all Nodes with something of ours.
+/// The value of [`keys::MARKED`] on a Node that only has the `due` taint, so that one list finds all changed Nodes.
 const ONLY_TAINTED: &str = "due";
 /// The annotations of this program on a Node.
 const MARKS: [&str; 4] = [keys::SURGE_FOR, keys::DO_NOT_DISRUPT_OWNED, keys::DO_NOT_DISRUPT_WAS, keys::CORDONED];
 
 impl NodeWrite {
-    /// Returns the descriptions of the write and of its precondition.
+    /// Returns descriptions of the write and of its precondition.
     pub(super) fn describe(&self, node: &str) -> (String, String) {
         let (message, condition) = match self {
             Self::Protect { claim } => ("protect from voluntary disruption", format!("only the rotation of {claim} uses it")),
@@ -47,7 +47,7 @@ impl NodeWrite {
         (format!("Node {node}: {message}"), condition)
     }
 
-    /// Checks the preconditions against the Node, and returns the request to send.
+    /// Returns the patch that applies this write to the Node, or why none is sent.
     pub(super) fn evaluate(&self, node: &Node) -> Verdict {
         match self {
             Self::Protect { claim } => foreign_rotation(&node.metadata, claim).unwrap_or_else(|| protect(node, claim).into()),
@@ -58,17 +58,17 @@ impl NodeWrite {
     }
 }
 
-/// Returns whether the Node has the annotations or the label of a rotation.
+/// Whether the Node has the annotations or the label that a rotation sets when it protects or cordons it.
 pub fn is_marked(node: &Meta) -> bool {
     node.annotations.keys().any(|key| MARKS.contains(&key.as_ref())) || node.label(keys::MARKED) == Some(TRUE)
 }
 
-/// Returns whether the Node's labels show that it has our taint.
+/// Whether the Node's labels show that it has noderotation's `due` taint.
 pub fn is_tainted(node: &Meta) -> bool {
     node.label(keys::DUE).is_some() || node.label(keys::MARKED) == Some(ONLY_TAINTED)
 }
 
-/// Returns [`Verdict::NotMine`] if the Node belongs to the rotation of another NodeClaim than `claim`.
+/// Returns `Verdict::NotMine` if the Node belongs to the rotation of a NodeClaim other than `claim`.
 fn foreign_rotation(meta: &Meta, claim: &str) -> Option<Verdict> {
     match meta.annotation(keys::SURGE_FOR) {
         Some(other) if other != claim => Some(Verdict::NotMine(format!("the Node belongs to the rotation of {other}"))),
@@ -76,7 +76,7 @@ fn foreign_rotation(meta: &Meta, claim: &str) -> Option<Verdict> {
     }
 }
 
-/// Builds the patch that assigns the Node to a rotation, and sets `do-not-disrupt` while saving the user's value.
+/// Builds the patch that assigns the Node to the rotation of `claim`, and sets `karpenter.sh/do-not-disrupt`.
 fn protect(node: &Node, claim: &str) -> Patch {
     let meta = &node.metadata;
     let mut patch = Patch::of(meta).note(meta, keys::SURGE_FOR, Some(claim.into()));
@@ -85,8 +85,7 @@ fn protect(node: &Node, claim: &str) -> Patch {
     }
     match meta.annotation(keys::DO_NOT_DISRUPT) {
         Some(TRUE) => patch,
-        // Any other value is the user's, and is restored afterwards. One that was removed in the meantime stays
-        // removed.
+        // Any other value is a user's, and is restored afterwards. One that was removed meanwhile stays removed.
         was => patch.set(keys::DO_NOT_DISRUPT, TRUE).set(keys::DO_NOT_DISRUPT_OWNED, TRUE).note(
             meta,
             keys::DO_NOT_DISRUPT_WAS,
@@ -95,13 +94,13 @@ fn protect(node: &Node, claim: &str) -> Patch {
     }
 }
 
-/// Builds the patch that protects and cordons the Node. An existing cordon is not recorded as ours.
+/// Builds the patch that protects the Node and cordons it. An existing cordon isn't recorded as noderotation's.
 fn cordon(node: &Node, claim: &str) -> Patch {
     let patch = protect(node, claim);
     if node.spec.unschedulable { patch } else { patch.set(keys::CORDONED, TRUE).cordon(true) }
 }
 
-/// Returns the patch that adds or removes our `PreferNoSchedule` taint and its labels, if one is needed.
+/// Returns the patch that adds (`is_due`) or removes noderotation's `PreferNoSchedule` taint and its labels.
 fn taint(node: &Node, is_due: bool) -> Verdict {
     let (ours, mut taints): (Vec<_>, Vec<_>) = node.spec.taints.iter().cloned().partition(|taint| taint.key == keys::DUE);
     let meta = &node.metadata;
@@ -121,7 +120,7 @@ fn taint(node: &Node, is_due: bool) -> Verdict {
     patch.label(keys::MARKED, is_due.then_some(ONLY_TAINTED)).into()
 }
 
-/// Returns the patch that undoes a rotation's annotations, cordon and protection, if the Node belongs to `owner`.
+/// Returns the patch that reverts a rotation's annotations, protection and cordon, if they belong to `owner`.
 fn restore(node: &Node, owner: &Owner) -> Verdict {
     let meta = &node.metadata;
     if !is_marked(meta) {

@@ -29,12 +29,12 @@ pub struct Patch {
 }
 
 impl Patch {
-    /// Creates an empty patch that applies only to this version of the object.
+    /// Creates an empty patch that only applies to the object's current `resourceVersion`.
     pub fn of(meta: &Meta) -> Self {
         Self { version: meta.resource_version.clone(), ..Self::default() }
     }
 
-    /// Creates a conditional patch that records this pass in `written-by`.
+    /// Creates a patch for the object's current `resourceVersion` that sets `written-by` to the ID of this pass.
     pub fn signed(meta: &Meta, pass: &str) -> Self {
         Self::of(meta).set(keys::WRITTEN_BY, pass)
     }
@@ -68,7 +68,7 @@ impl Patch {
         self
     }
 
-    /// Sets (`Some`) or removes (`None`) an annotation, unless the object is already in that state.
+    /// Sets (`Some`) or removes (`None`) an annotation, unless that wouldn't change the object.
     pub fn note(mut self, meta: &Meta, key: &'static str, value: Option<String>) -> Self {
         if meta.annotation(key) != value.as_deref() {
             self.annotations.insert(key.into(), value);
@@ -76,17 +76,17 @@ impl Patch {
         self
     }
 
-    /// Sets (`Some`) or removes (`None`) [`keys::MOVED_AT`] on a Deployment's Pod template.
+    /// Sets (`Some`) or removes (`None`) [`keys::MOVED_AT`] in a Deployment's Pod template.
     pub fn template(self, moved_at: Option<String>) -> Self {
         Self { template: [(keys::MOVED_AT, moved_at)].into(), ..self }
     }
 
-    /// Replaces all taints of a Node.
+    /// Replaces all of the Node's taints.
     pub fn taints(self, taints: Vec<Taint>) -> Self {
         Self { taints: Some(taints), ..self }
     }
 
-    /// Replaces all disruption budgets of a NodePool.
+    /// Replaces all of the NodePool's disruption budgets.
     pub fn budgets(self, budgets: Vec<Value>) -> Self {
         Self { budgets: Some(budgets), ..self }
     }
@@ -96,8 +96,8 @@ impl Patch {
         Self { managed_fields: Some(entries), ..self }
     }
 
-    /// Returns a copy without label changes if the patch protects a Node, and `None` otherwise. The label only makes
-    /// such Nodes cheap to find, and some clusters forbid all changes to a Node's labels.
+    /// Returns a copy without label changes if the patch protects a Node, otherwise `None`. The label only makes such
+    /// Nodes cheap to find, and some clusters forbid all changes to a Node's labels.
     pub fn without_label(&self) -> Option<Self> {
         let protects = self.labels.get(keys::MARKED).is_some_and(|value| value.as_deref() == Some("true"));
         protects.then(|| Self { labels: LiteMap::new(), ..self.clone() })
@@ -113,7 +113,7 @@ impl Patch {
             && self.managed_fields.is_none()
     }
 
-    /// Returns the JSON body of the merge patch.
+    /// Returns the JSON merge patch to send.
     pub fn to_value(&self) -> Value {
         let mut patch = json!({"metadata": {"resourceVersion": self.version}});
         for (field, changes) in [("annotations", &self.annotations), ("labels", &self.labels)] {

@@ -25,7 +25,7 @@ impl PlaceholderWrite {
         }
     }
 
-    /// Returns the descriptions of the write and of its precondition.
+    /// Returns descriptions of the write and of its precondition.
     pub(super) fn describe(&self) -> (String, String) {
         match self {
             Self::Create { claim, .. } => (format!("Pod: create the placeholder for {claim}"), "there is no Pod of this name".into()),
@@ -35,7 +35,7 @@ impl PlaceholderWrite {
         }
     }
 
-    /// Checks the write against an existing Pod with the placeholder's name, and returns the request to send.
+    /// Decides what to do about this write, given the existing Pod that has the placeholder's name.
     pub(super) fn evaluate(&self, pod: &Pod) -> Verdict {
         let meta = &pod.metadata;
         let (Self::Create { claim, .. } | Self::Delete { claim, .. }) = self;

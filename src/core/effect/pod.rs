@@ -3,12 +3,12 @@
 use super::{Patch, Verdict};
 use crate::api::{keys, pod::Pod};
 
-/// Returns the descriptions of the write and of its precondition.
+/// Returns descriptions of the removal of the Pod's `do-not-disrupt`, and of its precondition.
 pub(super) fn describe(namespace: &str, name: &str) -> (String, String) {
     (format!("Pod {namespace}/{name}: remove {}", keys::DO_NOT_DISRUPT), "it is the same Pod, and has opted in".into())
 }
 
-/// Returns the patch that removes `do-not-disrupt`, if the Pod still has this UID and is still opted in.
+/// Returns the patch that removes the Pod's `do-not-disrupt`, if it still has this UID and has opted in.
 pub(super) fn evaluate(uid: &str, pod: &Pod) -> Verdict {
     let meta = &pod.metadata;
     // The successor in a StatefulSet has the same name, and must stay protected.

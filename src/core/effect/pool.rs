@@ -1,5 +1,4 @@
-//! Defines the writes to a NodePool: the anchors of rotations, the record of marks, outcomes, history and disruption
-//! budgets.
+//! Writes on a NodePool: anchors (its records of rotations in flight), the record of marks, outcomes, and budgets.
 
 use chrono::{SubsecRound, TimeDelta};
 use serde_json::Value;
@@ -25,8 +24,8 @@ use crate::api::{
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum PoolWrite {
-    /// Records the start of a rotation. If the NodeClaim had failed at `failed_at`, the pause after that failure is
-    /// kept. A forceful fallback is also counted, and is draining from now on.
+    /// Records the start of a rotation. If the NodeClaim had failed at `failed_at`, the pause after that failure stays.
+    /// A forceful fallback is also counted, and recorded as draining.
     Anchor {
         claim: String,
         at: Time,
@@ -42,7 +41,7 @@ pub enum PoolWrite {
         claim: String,
         end: End,
         at: Time,
-        /// How long a success keeps its slot occupied. It is zero in a NodePool with only one slot.
+        /// How long the slot stays occupied after a success. Zero in a NodePool with one slot.
         cooldown: TimeDelta,
     },
     /// Moves `window-settled-at` from `from` to `to`, and counts the missed windows.
@@ -51,7 +50,7 @@ pub enum PoolWrite {
     NoteNoNode { claim: String, at: Time },
     /// Records why the attempt on `claim` failed. It replaces any earlier cause, so several rollbacks can share a pass.
     NoteFailure { claim: String, record: String },
-    /// Removes rotation annotations that have no anchor.
+    /// Removes leftover annotations of a rotation when none is in flight.
     DropOrphans,
     /// Removes `written-by`.
     ForgetWriter,
@@ -59,7 +58,7 @@ pub enum PoolWrite {
     Record(Shared<Record>),
     /// Replaces our entries in `spec.disruption.budgets`, unless another field manager keeps the list.
     Budgets { entries: Vec<Value> },
-    /// Ends our ownership of that list, if it has none of our entries.
+    /// Gives up field ownership of `spec.disruption.budgets`, if noderotation has no entries there.
     DisownBudgets,
     /// Replaces the history, and counts the nodes that Karpenter has expired or ended by force since `from`.
     History { from: Option<String>, to: String, expired: u32, forced: u32 },
@@ -67,23 +66,23 @@ pub enum PoolWrite {
     Note { key: &'static str, from: Option<String>, to: Option<String> },
 }
 
-/// A change to the record of marks, with the outcomes that it counts. Both happen in one write, so each counts once.
+/// A change to the record of marks, with the outcomes to count. One write does both, so each outcome counts once.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Record {
     pub from: Encoded<Marks>,
     pub to: Encoded<Marks>,
-    /// The outcomes, each with the name of its NodeClaim and its entry.
+    /// The replacements that ended, each with its NodeClaim's name, its outcome and its last entry.
     pub outcomes: Vec<(String, Ended, Mark)>,
     pub at: Time,
 }
 
 impl Record {
-    /// Returns whether the change adds a newly marked NodeClaim, which starts a rotation.
+    /// Whether the change adds a newly marked NodeClaim, which starts a rotation.
     fn starts(&self) -> bool {
         self.to.claims.iter().any(|(name, mark)| mark.phase == Phase::Marked && !self.from.claims.contains_key(name))
     }
 
-    /// Builds the patch that stores the new record, and adds its outcomes to the counters and the history.
+    /// Builds the NodePool patch that stores the new record, and adds the outcomes to the totals and the history.
     fn patch(&self, meta: &Meta) -> Patch {
         let (mut patch, mut totals) =
             (Patch::of(meta).note(meta, keys::MARKS, self.to.text().map(str::to_owned)), Totals::of(meta).unwrap_or_default());
@@ -126,16 +125,16 @@ impl SurgePath {
 /// Why a rotation ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// The NodeClaim is gone. That is a success if the anchor says `draining`, and an expiration otherwise.
+    /// The NodeClaim is gone: a success if the anchor says `draining`, otherwise expired.
     Gone,
-    /// The NodeClaim is marked `expired`.
+    /// The NodeClaim has the state `expired`.
     Expired,
     /// The NodeClaim is `failed`, and that is not counted yet.
     Failed {
         /// Its `failed-at`.
         failed_at: Time,
     },
-    /// The attempt failed for lack of capacity, in a NodePool with several slots. This starts no pause.
+    /// The attempt failed for lack of capacity, in a NodePool with several slots. It is counted, but starts no pause.
     Shortage { failed_at: Time },
     /// The NodeClaim is `failed`, that is counted, and no retry is due.
     NoRetry,
@@ -151,14 +150,13 @@ pub enum Ended {
     Failure,
     /// Something other than noderotation deleted the NodeClaim.
     Expired,
-    /// The NodeClaim disappeared for an unknown reason while no pass ran. Neither a missed window nor an expiration
-    /// counts.
+    /// It disappeared for an unknown reason while no pass ran. This counts neither as a missed window nor as expired.
     Unseen,
     Nothing,
 }
 
 impl End {
-    /// Returns the outcome to count when this anchor's rotation ends in this way.
+    /// Returns the outcome to count when the rotation that `anchor` records ends for this reason.
     pub fn counts(self, anchor: &Anchor) -> Ended {
         match self {
             Self::Failed { .. } | Self::Shortage { .. } => Ended::Failure,
@@ -170,7 +168,7 @@ impl End {
 }
 
 impl PoolWrite {
-    /// Returns the descriptions of the write and of its precondition.
+    /// Returns descriptions of the write and of its precondition.
     pub(super) fn describe(&self, pool: &str) -> (String, String) {
         let message = match self {
             Self::Anchor { claim, is_fallback, beside, .. } => {
@@ -218,7 +216,7 @@ impl PoolWrite {
         }
     }
 
-    /// Returns whether the write has already been applied. A retried request then skips the preconditions.
+    /// Whether the NodePool already shows this write, as after a retried request. The guards then need not hold.
     fn is_done(&self, meta: &Meta, pass: &str) -> bool {
         match self {
             Self::Anchor { claim, is_fallback, .. } => Anchor::of(meta, claim).is_some_and(|anchor| anchor.is_fallback() == *is_fallback),
@@ -234,12 +232,12 @@ impl PoolWrite {
         }
     }
 
-    /// Returns whether the write would change this NodePool.
+    /// Whether applying this write would patch the NodePool.
     pub fn changes(&self, pool: &NodePool) -> bool {
         matches!(self.evaluate(pool, ""), Verdict::Patch(_))
     }
 
-    /// Checks the preconditions against the NodePool, and returns the request to send.
+    /// Returns the patch that applies this write to the NodePool, or why none is sent. `pass` is the current pass's ID.
     pub(super) fn evaluate(&self, pool: &NodePool, pass: &str) -> Verdict {
         let meta = &pool.metadata;
         if self.is_done(meta, pass) {
@@ -273,13 +271,13 @@ impl PoolWrite {
     }
 }
 
-/// Builds the patch that stores these anchors on the NodePool, signed by the pass.
+/// Builds the patch that makes `anchors` the NodePool's list of rotations in flight.
 fn store(meta: &Meta, anchors: &[Anchor], pass: &str) -> Patch {
     Anchor::annotations(anchors).fold(Patch::signed(meta, pass), |patch, (key, value)| patch.note(meta, key, value))
 }
 
-/// Builds the patch that adds an anchor. It also removes leftovers of earlier rotations, which would falsify the
-/// outcome.
+/// Builds the patch that adds a rotation to the NodePool. It also removes leftovers of earlier rotations, which would
+/// falsify the outcome.
 fn start(meta: &Meta, new: Anchor, pass: &str) -> Patch {
     let mut anchors = Anchor::all(meta);
     let still_aborted = aborted_among(meta, &anchors);
@@ -287,13 +285,13 @@ fn start(meta: &Meta, new: Anchor, pass: &str) -> Patch {
     store(meta, &anchors, pass).note(meta, keys::ABORT, still_aborted)
 }
 
-/// Returns the value of the annotation `abort`, reduced to the NodeClaims of these anchors.
+/// Returns the `abort` annotation reduced to the NodeClaims of these rotations, or `None` if it names none of them.
 fn aborted_among(meta: &Meta, anchors: &[Anchor]) -> Option<String> {
     let names = Vec::from_iter(aborted(meta).filter(|name| anchors.iter().any(|anchor| anchor.claim == *name)));
     (!names.is_empty()).then(|| names.join(","))
 }
 
-/// Builds the patch that anchors a forceful fallback as already draining, and counts it.
+/// Builds the patch that records and counts a forceful fallback: a rotation that drains at `at`, without a surge.
 fn start_fallback(meta: &Meta, claim: &str, at: Time, pass: &str) -> Patch {
     let mut totals = Totals::of(meta).unwrap_or_default();
     totals.outcomes.fallback = totals.outcomes.fallback.saturating_add(1);
@@ -307,7 +305,7 @@ fn start_fallback(meta: &Meta, claim: &str, at: Time, pass: &str) -> Patch {
     start(meta, new, pass).set(keys::TOTALS, totals.to_annotation())
 }
 
-/// Adds `last-failure-at` to the patch if the NodeClaim failed earlier, so that the pause after that failure is kept.
+/// Extends the patch so that the NodePool's `failurePause` covers the NodeClaim's failure at `failed_at`, if any.
 fn keep_pause(meta: &Meta, patch: Patch, failed_at: Option<Time>, at: Time) -> Patch {
     match failed_at {
         None => patch,
@@ -315,13 +313,14 @@ fn keep_pause(meta: &Meta, patch: Patch, failed_at: Option<Time>, at: Time) -> P
     }
 }
 
-/// Returns the later of `failed_at` and the stored `last-failure-at`. A stored time after `at` comes from a wrong
-/// clock, and is ignored because it would disable the pause.
+/// Returns when `failurePause` starts: the later of `failed_at` and the stored time. A stored time after `at` (now)
+/// comes from a wrong clock, and is ignored.
 fn last_failure(meta: &Meta, failed_at: Time, at: Time) -> Time {
     meta.stamp(keys::LAST_FAILURE_AT).time().filter(|stored| *stored <= at).map_or(failed_at, |stored| stored.max(failed_at))
 }
 
-/// Builds the patch that records on a NodeClaim's anchor that it is draining, since when, and how long the surge took.
+/// Builds the patch that records in the NodePool that `claim` is draining since `at`, with its surge's duration and
+/// path.
 fn record_draining(meta: &Meta, claim: &str, at: Time, surge: Option<(TimeDelta, SurgePath)>, pass: &str) -> Patch {
     let mut anchors = Anchor::all(meta);
     let Some(anchor) = anchors.iter_mut().find(|anchor| anchor.claim == claim) else { return Patch::of(meta) };
@@ -340,8 +339,8 @@ fn record_draining(meta: &Meta, claim: &str, at: Time, surge: Option<(TimeDelta,
     store(meta, &anchors, pass)
 }
 
-/// Builds the patch that removes a rotation's anchor and counts its outcome. Both happen in one write, so each outcome
-/// counts once.
+/// Builds the patch that removes the rotation of `claim` from the NodePool and counts its outcome. One write does both,
+/// so each outcome counts once.
 fn release(meta: &Meta, claim: &str, end: End, (at, cooldown): (Time, TimeDelta), pass: &str) -> Patch {
     let mut anchors = Anchor::all(meta);
     let Some(released) = anchors.extract_if(.., |anchor| anchor.claim == claim).next() else { return Patch::of(meta) };
@@ -367,7 +366,7 @@ fn release(meta: &Meta, claim: &str, end: End, (at, cooldown): (Time, TimeDelta)
     add_outcomes_to_history(meta, patch, [(claim, ended)], at)
 }
 
-/// Returns the annotation `cooldowns` with this success added, and with those whose cooldown has ended removed.
+/// Returns the `cooldowns` annotation with this success added and finished cooldowns removed, or `None` if it is empty.
 fn cooldowns_with(meta: &Meta, claim: &str, at: Time, cooldown: TimeDelta) -> Option<String> {
     let mut successes = cooldowns(meta);
     successes.insert(claim.into(), at.trunc_subsecs(0));
@@ -375,8 +374,8 @@ fn cooldowns_with(meta: &Meta, claim: &str, at: Time, cooldown: TimeDelta) -> Op
     serde_json::to_string(&successes).ok().filter(|_| !successes.is_empty())
 }
 
-/// Adds an outcome to `totals` and to the patch. For a success, the wait for the replacement and the start of the drain
-/// feed the histograms.
+/// Adds an outcome to `totals` and to the patch. A success also records the surge's duration (`wait`), and the time
+/// since the drain began (`drain`).
 fn count_outcome(
     meta: &Meta,
     mut patch: Patch,
@@ -422,8 +421,8 @@ fn add_outcomes_to_history<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIte
     patch.note(meta, keys::HISTORY, Some(history.into_annotation()))
 }
 
-/// Builds the patch that stores a new history, and counts expired nodes and forced drains. Both happen in one write, so
-/// each counts once.
+/// Builds the patch that replaces the history with `to`, and adds the expired nodes and forced drains to the totals.
+/// One write does both, so each counts once.
 fn add_to_history(meta: &Meta, to: &str, expired: u32, forced: u32) -> Patch {
     let patch = Patch::of(meta).set(keys::HISTORY, to);
     if expired == 0 && forced == 0 {
@@ -435,8 +434,8 @@ fn add_to_history(meta: &Meta, to: &str, expired: u32, forced: u32) -> Patch {
     patch.set(keys::TOTALS, totals.to_annotation())
 }
 
-/// Builds the patch that advances `window-settled-at`, and counts the missed windows. Both happen in one write, so each
-/// window counts once.
+/// Builds the patch that sets `window-settled-at`, and adds the missed windows to the totals. One write does both, so
+/// each window counts once.
 fn settle_windows(meta: &Meta, to: &str, missed: u64) -> Patch {
     let patch = Patch::of(meta).set(keys::WINDOW_SETTLED_AT, to);
     if missed == 0 {

@@ -36,7 +36,7 @@ pub fn is_mirror(pod: &Pod) -> bool {
     is_owned_by(pod, "v1", "Node") || pod.metadata.annotation(keys::MIRROR).is_some()
 }
 
-/// Returns the Pod's phase, or an empty string if it has none yet.
+/// Returns the Pod's `status.phase`, or an empty string if it has none yet.
 pub fn phase(pod: &Pod) -> &str {
     pod.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default()
 }
@@ -56,7 +56,7 @@ pub fn is_placeholder(pod: &Pod, namespace: &str) -> bool {
     pod.metadata.namespace == namespace && pod.metadata.label(keys::SURGE_FOR).is_some()
 }
 
-/// Returns the name of the node that the Pod is bound to.
+/// Returns the name of the Node that the Pod is scheduled on, if any.
 pub fn node_of(pod: &Pod) -> Option<&str> {
     pod.spec.as_ref()?.node_name.as_deref().filter(|name| !name.is_empty())
 }
@@ -68,7 +68,7 @@ pub fn required_terms(pod: &Pod) -> &[NodeSelectorTerm] {
     required.map(|required| required.node_selector_terms.as_slice()).unwrap_or_default()
 }
 
-/// Returns whether the Pod uses a PersistentVolumeClaim.
+/// Whether the Pod uses a PersistentVolumeClaim.
 pub fn has_volume(pod: &Pod) -> bool {
     volume_claims(pod).next().is_some()
 }
@@ -79,7 +79,7 @@ pub fn volume_claims(pod: &Pod) -> impl Iterator<Item = &str> {
     volumes.filter_map(|volume| Some(volume.persistent_volume_claim.as_ref()?.claim_name.as_str()))
 }
 
-/// Returns whether the Pod has no owner, so that nothing recreates it after a drain. Mirror Pods don't count.
+/// Whether the Pod has no owner and is no mirror Pod, so that nothing recreates it after a drain.
 pub fn is_ownerless(pod: &Pod) -> bool {
     pod.metadata.owner_references.is_empty() && !is_mirror(pod)
 }

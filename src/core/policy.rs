@@ -37,14 +37,14 @@ pub struct Problem {
     pub message: String,
 }
 
-/// The replacement method: `spec.surge.by`.
+/// How a node's replacement is launched (`surge.by`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 pub enum ReplacementMethod {
     Placeholder,
     Karpenter,
 }
 
-/// The age at which a NodeClaim becomes due: `spec.ageThreshold`.
+/// The age at which a node is due for replacement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AgeThreshold {
     /// The age is derived from the NodeClaim's own lifetime.
@@ -56,16 +56,16 @@ pub enum AgeThreshold {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
     pub age_threshold: AgeThreshold,
-    /// The maximum node age. It only makes nodes due; safeguards are overridden only for `expireAfter`.
+    /// `spec.maxAge`. It only makes nodes due; anything forced depends on `expireAfter`.
     pub max_age: Option<TimeDelta>,
-    /// The number of windows that each node should get before it expires.
+    /// How many windows a node should have between becoming due and expiring.
     pub min_rotation_chances: i64,
     /// The valid entries of `spec.maintenanceWindows`.
     pub windows: Vec<Window>,
     /// The valid entries of `spec.blackouts`.
     pub blackouts: Vec<Blackout>,
     pub suspend: bool,
-    /// A PromQL query that pauses rotations while it has a result.
+    /// A PromQL query. No rotation starts while it has a result.
     pub pause_while: Option<String>,
     pub drift_in_windows: bool,
     pub replace_drifted: bool,
@@ -75,13 +75,13 @@ pub struct Settings {
     pub max_surge: Nodes,
     pub ready_timeout: TimeDelta,
     pub cooldown_after: TimeDelta,
-    /// The longest wait for moved Pods to recover. Zero disables all recovery checks.
+    /// How long to wait for moved Pods to recover. With zero, they are not watched.
     pub settle_timeout: TimeDelta,
     pub failure_pause: TimeDelta,
     pub retry_backoff: TimeDelta,
     pub provisioning_estimate: Option<TimeDelta>,
     pub drain_estimate: Option<TimeDelta>,
-    /// The substitute for an unset `terminationGracePeriod`.
+    /// The longest expected drain if `terminationGracePeriod` is unset.
     pub drain_timeout: TimeDelta,
     /// The label keys in `spec.surge.matchNodeRequirements.required`.
     pub required: Vec<String>,
@@ -105,7 +105,7 @@ pub struct Window {
 }
 
 impl Window {
-    /// Returns the minutes from midnight of the window's first day to its end. It exceeds 1440 for an overnight window.
+    /// Returns the minutes from midnight of the window's first day to its end; 1440 or more if it ends on the next day.
     pub fn end_minutes(&self) -> i64 {
         i64::from(self.end) + if self.end <= self.start { 24 * 60 } else { 0 }
     }
@@ -116,7 +116,8 @@ pub fn open_days(windows: &[Window]) -> WeekdaySet {
     windows.iter().fold(WeekdaySet::EMPTY, |days, window| days.union(window.days))
 }
 
-/// Returns the weekday that is farthest from all `open` days, which is the best day for an additional window.
+/// Returns the weekday that is farthest from all `open` days, as the best one for another window. `None` if all are
+/// open.
 pub fn farthest_day(open: WeekdaySet) -> Option<Weekday> {
     let distance = |day: &Weekday| open.iter(Weekday::Mon).map(|other| day.days_since(other).min(other.days_since(*day))).min();
     WeekdaySet::ALL.difference(open).iter(Weekday::Mon).max_by_key(distance)
@@ -129,12 +130,12 @@ pub struct Blackout {
     pub from: NaiveDate,
     /// The last day, which is part of the blackout.
     pub to: NaiveDate,
-    /// The user's reason, which may be empty.
+    /// A free-text reason, which may be empty.
     pub reason: String,
 }
 
 impl Settings {
-    /// Returns the time zone in which times are shown: that of the first window.
+    /// Returns the time zone in which times are shown: that of the first window, or UTC.
     pub fn zone(&self) -> Zone {
         self.windows.first().map(|window| window.timezone).unwrap_or_default()
     }
@@ -144,18 +145,18 @@ impl Settings {
         self.by == ReplacementMethod::Karpenter || self.holds_drift()
     }
 
-    /// Returns whether `maxSurge` can allow more than one rotation by placeholder at a time.
+    /// Whether `maxSurge` allows several rotations by placeholder at a time, in a large enough NodePool.
     pub fn allows_several(&self) -> bool {
         self.by == ReplacementMethod::Placeholder && self.max_surge != Nodes::Count(1)
     }
 
-    /// Returns whether drifted nodes are replaced only in the windows, by `driftInWindows` or `replaceDrifted`.
+    /// Whether the policy has drifted nodes replaced in the windows, by `driftInWindows` or `replaceDrifted`.
     pub fn holds_drift(&self) -> bool {
         self.drift_in_windows || self.replace_drifted
     }
 
-    /// Returns the settings that determine how fast drifted nodes are replaced in a NodePool with `nodes` nodes. With
-    /// `driftInWindows`, Karpenter replaces them regardless of `surge.by`, and no placeholder launches nodes for them.
+    /// Returns the settings that determine how fast drifted nodes are replaced in a NodePool of this size. With
+    /// `driftInWindows`, Karpenter replaces them regardless of `surge.by`, and without placeholders.
     pub fn for_drift(&self, nodes: usize) -> Self {
         let mut settings = self.clone();
         if self.drift_in_windows {
@@ -170,7 +171,7 @@ impl Settings {
         (self.by, self.at_once, self.cooldown_after) = (ReplacementMethod::Karpenter, at_once, TimeDelta::zero());
     }
 
-    /// Returns the default of `failurePause`: the cooldown, but at least ten minutes.
+    /// Returns the default of `failurePause`: as long as the cooldown, but at least ten minutes.
     pub fn default_failure_pause(cooldown_after: TimeDelta) -> TimeDelta {
         cooldown_after.max(TimeDelta::minutes(10))
     }

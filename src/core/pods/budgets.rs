@@ -1,5 +1,4 @@
-//! Indexes the PodDisruptionBudgets of a namespace. It may have hundreds, and a pass looks them up for every Pod of
-//! many nodes.
+//! Indexes the PDBs of one namespace by label. A namespace may have hundreds, and a pass looks up many Pods.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,9 +14,9 @@ use crate::api::{labels, pod::Pod, shared::Shared};
 #[derive(Debug, Clone, Default)]
 pub struct Budgets {
     all: Vec<Shared<PodDisruptionBudget>>,
-    /// Indexes into `all`, keyed by the hash of one label that the selector requires.
+    /// Indices into `all`, each with the hash of the first entry of the PDB's `matchLabels`.
     by_label: BTreeSet<(u64, usize)>,
-    /// The indexes of the PDBs whose selectors have no `matchLabels`.
+    /// Indices of the PDBs whose selectors have no `matchLabels`.
     others: Vec<usize>,
     entries: usize,
 }
@@ -44,13 +43,13 @@ impl Budgets {
         labelled.chain(others).filter(|budget| selects(budget, pod))
     }
 
-    /// Returns the PDBs whose first required label has this hash.
+    /// Returns the PDBs whose first `matchLabels` entry has this hash.
     fn by_hash(&self, hash: u64) -> impl Iterator<Item = &PodDisruptionBudget> {
         let alike = self.by_label.range((hash, 0)..).take_while(move |(other, _)| *other == hash);
         alike.map(|(_, index)| &*self.all[*index])
     }
 
-    /// Returns the total number of labels and values in the PDBs' selectors.
+    /// Returns the total number of labels and values in the PDBs' selectors, which measures the cost of matching a Pod.
     pub fn entries(&self) -> usize {
         self.entries
     }
@@ -68,19 +67,19 @@ impl FromIterator<PodDisruptionBudget> for Budgets {
     }
 }
 
-/// Returns the PDBs in the Pod's namespace.
+/// Returns the PDBs of the Pod's namespace; empty if none are known.
 pub fn in_namespace_of<'a>(pod: &Pod, by_namespace: &'a BTreeMap<String, Budgets>) -> &'a Budgets {
     static NONE: Budgets = Budgets { all: Vec::new(), by_label: BTreeSet::new(), others: Vec::new(), entries: 0 };
     by_namespace.get(&pod.metadata.namespace).unwrap_or(&NONE)
 }
 
-/// Returns whether a PDB applies to a Pod, by its namespace and selector.
+/// Whether the PDB is in the Pod's namespace, and its selector matches the Pod.
 pub fn selects(budget: &PodDisruptionBudget, pod: &Pod) -> bool {
     selector(budget).is_some_and(|selector| labels::selects(selector, &pod.metadata.labels))
         && budget.metadata.namespace.as_deref().unwrap_or_default() == pod.metadata.namespace
 }
 
-/// Returns whether a PDB's `matchLabels` requires this label and value.
+/// Whether the PDB's `matchLabels` require this label.
 pub fn demands(budget: &PodDisruptionBudget, (key, value): (&str, &str)) -> bool {
     selector(budget).and_then(|selector| selector.match_labels.as_ref()?.get(key)).is_some_and(|demanded| demanded == value)
 }
@@ -93,12 +92,12 @@ fn selector(budget: &PodDisruptionBudget) -> Option<&LabelSelector> {
     budget.spec.as_ref()?.selector.as_ref()
 }
 
-/// Returns the first entry of a PDB's `matchLabels`, under which it is indexed.
+/// Returns the first key and value of the PDB's `matchLabels`.
 fn first_label(budget: &PodDisruptionBudget) -> Option<(&String, &String)> {
     selector(budget)?.match_labels.as_ref()?.first_key_value()
 }
 
-/// Returns the number of labels and values in a selector.
+/// Counts the labels and expression values in a selector. An expression without values counts as one.
 pub(super) fn size(selector: &LabelSelector) -> usize {
     let expressions =
         selector.match_expressions.iter().flatten().map(|expression| expression.values.as_ref().map_or(1, |values| values.len().max(1)));

@@ -1,11 +1,11 @@
-//! Finds the DaemonSet Pods of a node. A bad AMI may break only these.
+//! Finds the DaemonSet Pods of a node. A bad node image (AMI) may break only these.
 
 use std::collections::BTreeMap;
 
 use super::{is_daemonset, workload::is_serving};
 use crate::api::{pod::Pod, safe_text::one_line};
 
-/// Returns the DaemonSet Pods among `pods`, keyed by the DaemonSet's `namespace/name`.
+/// Returns the DaemonSet Pods among one node's Pods, by `namespace/name` of their DaemonSet.
 pub fn by_name(pods: &[Pod]) -> BTreeMap<String, &Pod> {
     let named = pods.iter().filter(|pod| is_daemonset(pod)).filter_map(|pod| {
         let owner = pod.metadata.owner_references.iter().find(|owner| owner.kind == "DaemonSet")?;
@@ -21,7 +21,7 @@ pub fn by_name(pods: &[Pod]) -> BTreeMap<String, &Pod> {
     by_name
 }
 
-/// Returns the Ready DaemonSet Pods among `pods`, each with its DaemonSet's `namespace/name`.
+/// Returns the Ready DaemonSet Pods among one node's Pods, each with `namespace/name` of its DaemonSet.
 pub fn ready(pods: &[Pod]) -> impl Iterator<Item = (String, &Pod)> {
     by_name(pods).into_iter().filter(|(_, pod)| is_serving(pod))
 }

@@ -22,15 +22,15 @@ use crate::api::{
 /// How long Karpenter still waits for a Pod after its grace period: `IsStuckTerminating` in its
 /// `pkg/utils/pod/scheduling.go`.
 const STUCK_AFTER: TimeDelta = TimeDelta::minutes(1);
-/// The most Pods that a summary lists, because an Event's message is short.
+/// How many Pods a summary lists. An Event's message must be short.
 const NAMED_MAX: usize = 3;
-/// The most Pods that a summary lists if each is blocked for a different reason.
+/// How many Pods a summary lists at most if each is blocked for a different reason.
 const REASONS_MAX: usize = 8;
 
 /// What a drain is still waiting for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Remaining {
-    /// The Pods that are being evicted now, blocked ones first.
+    /// The Pods that Karpenter is evicting now. Blocked ones come first.
     pub pods: Vec<RemainingPod>,
     pub summary: String,
 }
@@ -39,7 +39,7 @@ pub struct Remaining {
 pub struct RemainingPod {
     /// `namespace/name`.
     pub pod: String,
-    /// The reasons why it isn't gone. It is empty if its eviction is only a matter of time.
+    /// What blocks the Pod's eviction. Empty if it is only a matter of time.
     pub held_by: Vec<String>,
 }
 
@@ -58,15 +58,15 @@ impl fmt::Display for RemainingPod {
 }
 
 impl Remaining {
-    /// Lists every remaining Pod with its reasons, or returns the summary if no Pod is left.
+    /// Describes every remaining Pod, without the summary's length limit. Returns the summary if no Pod is left.
     pub fn all(&self) -> String {
         let pods: Vec<String> = self.pods.iter().map(ToString::to_string).collect();
         if pods.is_empty() { self.summary.clone() } else { pods.join("; ") }
     }
 }
 
-/// Returns what a NodeClaim's drain is still waiting for. `pods` are those on its Node, and `budgets` must include the
-/// PDBs of their [`first_tier`].
+/// Returns what the NodeClaim's drain is still waiting for. `pods` are those on its Node, and `budgets` must include
+/// the PDBs of their [`first_tier`].
 pub fn remaining(pods: &[Pod], budgets: &BTreeMap<String, Budgets>, claim: &NodeClaim, now: Time) -> Remaining {
     let mut blocking: Vec<RemainingPod> =
         first_tier(pods, now).into_iter().map(|pod| RemainingPod::new(pod, &holds(pod, in_namespace_of(pod, budgets), now))).collect();
@@ -78,7 +78,7 @@ pub fn remaining(pods: &[Pod], budgets: &BTreeMap<String, Budgets>, claim: &Node
     Remaining { summary: summary(&blocking), pods: blocking }
 }
 
-/// Lists a few of the blocking Pods and counts the rest. One Pod for each distinct reason comes first.
+/// Lists the first few Pods with what blocks them, starting with one Pod for each distinct reason.
 fn summary(blocking: &[RemainingPod]) -> String {
     let is_first = |index: &usize| !blocking[..*index].iter().any(|earlier| earlier.held_by == blocking[*index].held_by);
     let (first, others): (Vec<usize>, Vec<usize>) = (0..blocking.len()).partition(is_first);
@@ -86,10 +86,10 @@ fn summary(blocking: &[RemainingPod]) -> String {
     first_of([first, others].concat().into_iter().map(|index| &blocking[index]), most, ["; "; 2])
 }
 
-/// The grace period above which a terminating Pod is assumed to have work to finish.
+/// A terminating Pod with a longer grace period than this is assumed to have work to finish, and blocks a drain.
 const SLOW_STOP_SECONDS: i64 = 300;
 
-/// A Pod that would block a drain.
+/// A Pod that would block a drain, with the reasons.
 pub struct HeldPod<'a> {
     pub pod: &'a Pod,
     pub holds: Vec<Hold>,
@@ -113,7 +113,7 @@ pub enum Cause {
     BudgetUnjudged,
     /// The PDB allows no further disruption at the moment.
     BudgetUsedUp,
-    /// The PDB allows no disruption although all its Pods are healthy.
+    /// The PDB allows no disruption even when all its Pods are healthy.
     BudgetAllowsNothing,
     LocalVolume,
 }
@@ -125,8 +125,7 @@ impl Hold {
 }
 
 impl HeldPod<'_> {
-    /// Returns whether all holds end without intervention, because the Pod terminates, finishes or loses its
-    /// protection.
+    /// Whether the Pod will stop blocking the drain without intervention, for example when its Job completes.
     pub fn ends_by_itself(&self) -> bool {
         self.holds.iter().all(|hold| match hold.cause {
             Cause::Terminating | Cause::ProtectedForAWhile => true,
@@ -136,8 +135,8 @@ impl HeldPod<'_> {
     }
 }
 
-/// Returns the Pods that would block a drain if it began now, sorted by name. Each Pod comes with a message about its
-/// local volume, if it has one. `budgets` must include the PDBs of all their namespaces.
+/// Returns the Pods that would block a drain if it began now, sorted by name. Each Pod in `pods` comes with a message
+/// about its local volume, if it has one. `budgets` has the PDBs of all their namespaces.
 pub fn holding<'a>(
     pods: impl Iterator<Item = (&'a Pod, Option<String>)>,
     budgets: &BTreeMap<String, Budgets>,
@@ -154,30 +153,30 @@ pub fn holding<'a>(
     held
 }
 
-/// Summarizes the blocking Pods and their reasons for a message.
+/// Lists the first few blocking Pods with their reasons, for a message.
 pub fn describe(held: &[HeldPod<'_>]) -> String {
     summary(&Vec::from_iter(held.iter().map(|held| RemainingPod::new(held.pod, &held.holds))))
 }
 
-/// Returns whether the Pod has `noderotation.io/move: drain`, which lets a rotation evict it despite its protection and
+/// Whether the Pod has `noderotation.io/move: drain`, which lets a rotation evict it despite its protection and its
 /// PDB.
 pub fn has_opted_in(pod: &Pod) -> bool {
     pod.metadata.annotation(keys::MOVE) == Some(keys::BY_DRAIN)
 }
 
-/// Returns whether the Pod has an active `karpenter.sh/do-not-disrupt` annotation.
+/// Whether the Pod has a `karpenter.sh/do-not-disrupt` annotation that is in effect at `now`.
 pub fn is_protected(pod: &Pod, now: Time) -> bool {
     do_not_disrupt(pod, now).is_some()
 }
 
-/// Returns the Pods that a drain evicts now. Karpenter evicts in priority tiers, each after the previous one is gone.
+/// Returns the Pods that Karpenter evicts next. It evicts tier by tier, each after the previous one is gone.
 pub fn first_tier(pods: &[Pod], now: Time) -> Vec<&Pod> {
     let waited_for: Vec<&Pod> = pods.iter().filter(|pod| is_waited_for(pod, now)).collect();
     let first = waited_for.iter().map(|pod| tier(pod)).min();
     waited_for.into_iter().filter(|pod| Some(tier(pod)) == first).collect()
 }
 
-/// Returns the sort key of a Pod's eviction tier. The order is: ordinary, DaemonSet, critical, critical DaemonSet.
+/// Returns the sort key (is critical, is DaemonSet) of the order in which Karpenter evicts Pods.
 fn tier(pod: &Pod) -> (bool, bool) {
     let class = pod.spec.as_ref().and_then(|spec| spec.priority_class_name.as_deref());
     (matches!(class, Some("system-cluster-critical" | "system-node-critical")), is_daemonset(pod))
@@ -200,7 +199,7 @@ pub fn tolerates_disrupted(pod: &Pod) -> bool {
     untolerated(&*DISRUPTED, Some(pod)).is_none()
 }
 
-/// Returns the reasons why a Pod can't be evicted or isn't gone yet. For a terminating Pod, that is the only one.
+/// Returns everything that blocks the Pod's eviction. For a terminating Pod, that is only its termination.
 fn holds(pod: &Pod, budgets: &Budgets, now: Time) -> Vec<Hold> {
     if pod.metadata.is_deleting() {
         return vec![Hold::new(Cause::Terminating, terminating_since(pod))];
@@ -208,7 +207,7 @@ fn holds(pod: &Pod, budgets: &Budgets, now: Time) -> Vec<Hold> {
     do_not_disrupt(pod, now).into_iter().chain(pdb_hold(pod, budgets)).collect()
 }
 
-/// Describes since when a Pod has been terminating, with its finalizers.
+/// Returns the phrase "terminating since TIME" for a deleted Pod, with its finalizers.
 fn terminating_since(pod: &Pod) -> String {
     let grace = TimeDelta::try_seconds(pod.metadata.deletion_grace_period_seconds.unwrap_or_default()).unwrap_or_default();
     let finalizers = &pod.metadata.finalizers;
@@ -217,8 +216,8 @@ fn terminating_since(pod: &Pod) -> String {
     format!("terminating since {}{held}", asked.map(to_annotation).unwrap_or_default())
 }
 
-/// Returns a hold if the Pod's `karpenter.sh/do-not-disrupt` is active: `true`, or a duration since the Pod's start
-/// that hasn't elapsed. A duration also protects a Pod that hasn't started. Other values are ignored.
+/// Returns the hold from the Pod's `karpenter.sh/do-not-disrupt` if that is `true`, or a duration since the Pod's start
+/// that hasn't elapsed. A Pod that hasn't started yet is held. Other values are ignored.
 fn do_not_disrupt(pod: &Pod, now: Time) -> Option<Hold> {
     let value = pod.metadata.annotation(keys::DO_NOT_DISRUPT)?;
     if value == "true" {
@@ -232,7 +231,7 @@ fn do_not_disrupt(pod: &Pod, now: Time) -> Option<Hold> {
     (now < until).then(|| Hold::new(Cause::ProtectedForAWhile, format!("{}={value} until {}", keys::DO_NOT_DISRUPT, to_annotation(until))))
 }
 
-/// Returns a hold if the Pod's PDBs would make the Eviction API reject its eviction.
+/// Returns why the Eviction API would refuse to evict the Pod because of its PDBs, or `None` if it wouldn't.
 fn pdb_hold(pod: &Pod, budgets: &Budgets) -> Option<Hold> {
     if phase(pod) == "Pending" {
         return None;
@@ -248,7 +247,7 @@ fn pdb_hold(pod: &Pod, budgets: &Budgets) -> Option<Hold> {
     Some(Hold::new(Cause::SeveralBudgets, message))
 }
 
-/// Returns the disruption controller's error message if it can't compute the PDB's status.
+/// Returns the disruption controller's error message if it failed to compute the PDB's status.
 pub fn has_failed_to_sync(budget: &PodDisruptionBudget) -> Option<&str> {
     let mut conditions = budget.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let failed = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.reason == "SyncFailed")?;
@@ -259,7 +258,7 @@ fn budget_name(budget: &PodDisruptionBudget) -> &str {
     budget.metadata.name.as_deref().unwrap_or_default()
 }
 
-/// Returns a hold if this one PDB would make the Eviction API reject the Pod's eviction.
+/// Returns why this PDB prevents the Pod's eviction, or `None` if it allows it.
 pub fn refusal(pod: &Pod, budget: &PodDisruptionBudget) -> Option<Hold> {
     let unjudged = Default::default();
     let status = budget.status.as_ref().unwrap_or(&unjudged);
@@ -286,9 +285,8 @@ pub fn refusal(pod: &Pod, budget: &PodDisruptionBudget) -> Option<Hold> {
         .then(|| Hold::new(cause, format!("PodDisruptionBudget {name} allows no disruption ({healthy} healthy, {wanted} desired)")))
 }
 
-/// Describes what a NodeClaim waits for after its last Pod is evicted, such as attached volumes or instance
-/// termination. It also lists Pods that are stuck terminating: Karpenter no longer waits for them, but they may hold a
-/// volume.
+/// Describes what a NodeClaim still waits for after its last Pod is evicted, such as volumes or instance termination.
+/// Pods stuck in termination are listed too: Karpenter no longer waits for them, but they may hold a volume.
 fn claim_waits(claim: &NodeClaim, pods: &[Pod], now: Time) -> Vec<String> {
     let condition = |kind: &str, wanted: bool| {
         let found = claim.status.conditions.iter().find(|condition| condition.kind == kind);

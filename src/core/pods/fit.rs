@@ -1,5 +1,5 @@
-//! Checks whether Pods can be scheduled on a node, using the scheduler's filters as far as the node and its Pods allow.
-//! Resource requests are left to the scheduler itself.
+//! Checks whether a node can take Pods, with those scheduler filters that only need the node and its Pods. Resource
+//! requests are left to the scheduler.
 
 use k8s_openapi::{
     api::core::v1::{ContainerPort, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, Taint, Toleration},
@@ -15,8 +15,8 @@ use crate::api::{
     quantity::Resources,
 };
 
-/// Returns the first reason why `host` can't take all `moving` Pods, or `None` if it can. `there` are the Pods that it
-/// already has, and `namespace` is that of the placeholders.
+/// Returns the first reason why `host` can't take all `moving` Pods, or `None` if it can. `there` are its current Pods,
+/// and `namespace` is noderotation's.
 pub fn misfit(moving: &[&Pod], host: &Node, there: &[Pod], namespace: &str) -> Option<String> {
     let there: Vec<&Pod> = there.iter().filter(|pod| !is_completed(pod) && !is_placeholder(pod, namespace)).collect();
     let slots = Resources::from_raw(&host.status.allocatable).map_or(0, |allocatable| allocatable.get("pods").value());
@@ -30,13 +30,13 @@ pub fn misfit(moving: &[&Pod], host: &Node, there: &[Pod], namespace: &str) -> O
     })
 }
 
-/// Returns why a Pod can't run on `host`: a taint, a label, or a conflict with a Pod that is already `there`.
+/// Returns why a Pod can't run on `host`: one of `taints`, a label, or a conflict with one of the Pods `there`.
 fn refusal(pod: &Pod, host: &Node, taints: &[Taint], there: &[&Pod]) -> Option<String> {
     let on_node = placement_obstacle(pod, taints, |requirement| requirement.admits(host.metadata.labels.get(requirement.key)));
     on_node.or_else(|| there.iter().find_map(|other| conflict(pod, other)))
 }
 
-/// Returns the Pods of a node that need room on its replacement. A Pod that doesn't fit its own node has bypassed the
+/// Returns the Pods of a node that need room on its replacement. A Pod that doesn't fit its own node bypassed the
 /// scheduler, and is left out.
 pub fn moving<'a>(pods: &'a [Pod], claim: &NodeClaim, node: &Node) -> Vec<&'a Pod> {
     let daemons: Vec<&Pod> = pods.iter().filter(|pod| is_daemonset(pod)).collect();
@@ -60,14 +60,14 @@ pub struct LabelRequirement<'a> {
 }
 
 impl LabelRequirement<'_> {
-    /// Returns whether a node with this value of the label meets the requirement.
+    /// Whether a node label's `value` (`None` if absent) meets this requirement.
     pub fn admits(&self, value: Option<&String>) -> bool {
         admits(self.operator, self.values, value)
     }
 }
 
-/// Describes the taint or node requirement that keeps a Pod off a node, or returns `None`. `is_met` says whether the
-/// node, or a NodePool's template, meets one requirement.
+/// Describes the taint or label requirement that keeps a Pod off a node or a NodePool's template, if there is one.
+/// `is_met` decides whether the labels meet a requirement.
 pub fn placement_obstacle(pod: &Pod, taints: &[Taint], is_met: impl Fn(&LabelRequirement<'_>) -> bool) -> Option<String> {
     if let Some(taint) = untolerated(taints, Some(pod)) {
         return Some(format!("doesn't tolerate the taint {}:{}", taint.key, taint.effect));
@@ -90,7 +90,7 @@ pub fn placement_obstacle(pod: &Pod, taints: &[Taint], is_met: impl Fn(&LabelReq
     selected.or_else(|| required_terms(pod).iter().map(of_term).reduce(|first, other| other.and(first))?)
 }
 
-/// Returns the ports of a Pod's containers and sidecars that bind a host port.
+/// Returns the ports of the Pod's containers and sidecars that bind a host port.
 pub fn host_ports(pod: &Pod) -> impl Iterator<Item = &ContainerPort> {
     let first = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
     let sidecars = first.filter(|container| container.restart_policy.as_deref() == Some("Always"));
@@ -98,7 +98,7 @@ pub fn host_ports(pod: &Pod) -> impl Iterator<Item = &ContainerPort> {
     containers.flat_map(|container| container.ports.iter().flatten()).filter(|port| port.host_port.unwrap_or_default() > 0)
 }
 
-/// Returns whether two host ports have the same number and protocol, and overlapping addresses.
+/// Whether two ports bind the same host port and protocol on overlapping addresses.
 fn collide(one: &ContainerPort, other: &ContainerPort) -> bool {
     let protocol = |port: &ContainerPort| port.protocol.clone().unwrap_or_else(|| "TCP".into());
     let address = |port: &ContainerPort| port.host_ip.clone().filter(|address| !address.is_empty() && address != "0.0.0.0");
@@ -106,9 +106,8 @@ fn collide(one: &ContainerPort, other: &ContainerPort) -> bool {
     one.host_port == other.host_port && protocol(one) == protocol(other) && same_address()
 }
 
-/// Describes a topology spread over hostnames that moving the Pods to this node would violate. While the old node
-/// drains, it counts as a hostname without such Pods, so every other node can have only `maxSkew` of them. A node that
-/// has none yet is as good as any other.
+/// Describes the Pod's per-hostname spread constraint that adding `moving` to the Pods `there` would violate, if any.
+/// The draining node counts as an empty domain, so other nodes may have `maxSkew` Pods. A node with none always passes.
 fn skew(pod: &Pod, moving: &[&Pod], there: &[&Pod]) -> Option<String> {
     let constraints = pod.spec.iter().flat_map(|spec| spec.topology_spread_constraints.iter().flatten());
     let strict = constraints.filter(|one| one.topology_key == keys::HOSTNAME_LABEL && one.when_unsatisfiable == "DoNotSchedule");
@@ -123,13 +122,13 @@ fn skew(pod: &Pod, moving: &[&Pod], there: &[&Pod]) -> Option<String> {
     })
 }
 
-/// Returns whether the required anti-affinity of `pod` keeps `other` off its node. Larger topologies, such as zones,
-/// aren't checked, because that needs the Pods of all their nodes.
+/// Whether the required anti-affinity of `pod` keeps `other` off its node. Larger topologies, such as zones, aren't
+/// checked, because they need the Pods of all their nodes.
 pub fn repels(pod: &Pod, other: &Pod) -> bool {
     anti_affinity(pod).iter().any(|term| term.topology_key == keys::HOSTNAME_LABEL && selects(term, pod, other))
 }
 
-/// Returns the Pod's required anti-affinity terms.
+/// Returns the terms of the Pod's required anti-affinity.
 pub fn anti_affinity(pod: &Pod) -> &[PodAffinityTerm] {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_anti_affinity.as_ref());
     affinity.and_then(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_deref()).unwrap_or_default()
@@ -149,7 +148,7 @@ pub fn depends_on_zone(pod: &Pod) -> bool {
     selector.chain(requirements).chain(spread).chain(neighbours).any(|key| is_zone(key))
 }
 
-/// Returns whether a Pod requires or prefers to be spread over zones.
+/// Whether a Pod has a spread constraint or anti-affinity over zones, required or preferred.
 pub fn spreads_over_zones(pod: &Pod) -> bool {
     spread_keys(pod).any(is_zone)
 }
@@ -164,12 +163,12 @@ pub(super) fn spread_keys(pod: &Pod) -> impl Iterator<Item = &str> {
     spread.chain(terms.map(|term| term.topology_key.as_str()))
 }
 
-/// Returns whether a label key names a zone or zone ID.
+/// Whether a label key denotes an availability zone.
 pub(super) fn is_zone(key: &str) -> bool {
     key.ends_with("/zone") || key.ends_with("/zone-id")
 }
 
-/// Returns whether an affinity term of the Pod `owner` matches `other`, by namespace and labels.
+/// Whether an affinity term of the Pod `owner` matches the Pod `other`, by namespace and labels.
 fn selects(term: &PodAffinityTerm, owner: &Pod, other: &Pod) -> bool {
     let listed = term.namespaces.as_deref().unwrap_or_default();
     let in_namespace = match &term.namespace_selector {
@@ -181,7 +180,8 @@ fn selects(term: &PodAffinityTerm, owner: &Pod, other: &Pod) -> bool {
     in_namespace && term.label_selector.as_ref().is_some_and(|selector| labels::selects(selector, &other.metadata.labels))
 }
 
-/// Returns the first taint that the Pod doesn't tolerate, ignoring `PreferNoSchedule`. `None` has no tolerations.
+/// Returns the first taint that the Pod doesn't tolerate, ignoring `PreferNoSchedule`. `None` as `pod` tolerates
+/// nothing.
 pub fn untolerated<'t>(taints: &'t [Taint], pod: Option<&Pod>) -> Option<&'t Taint> {
     let tolerations = pod.and_then(|pod| pod.spec.as_ref()?.tolerations.as_deref()).map_or(&[][..], Vec::as_slice);
     taints.iter().find(|taint| taint.effect != "PreferNoSchedule" && !tolerations.iter().any(|toleration| tolerates(toleration, taint)))
@@ -197,13 +197,13 @@ fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
     by_key && by_value && (effect.is_empty() || effect == taint.effect)
 }
 
-/// Returns whether a node with these labels meets the requirement.
+/// Whether a node with these labels meets the requirement.
 pub fn holds(requirement: &NodeSelectorRequirement, labels: &StringMap) -> bool {
     admits(&requirement.operator, requirement.values.as_deref().unwrap_or_default(), labels.get(requirement.key.as_str()))
 }
 
-/// Returns whether a label's value satisfies an operator with these values. An unknown operator accepts every value: a
-/// placeholder that asks for too much only times out, while one in the wrong zone strands Pods with volumes.
+/// Whether a label's `value` meets a requirement. An unknown operator matches every value: a placeholder that asks for
+/// too much times out harmlessly, while one in the wrong zone strands Pods that have volumes.
 pub fn admits(operator: &str, values: &[String], value: Option<&String>) -> bool {
     labels::admits(operator, values, value).unwrap_or(true)
 }

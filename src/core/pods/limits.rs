@@ -1,5 +1,5 @@
-//! Enforces size limits on Pods and PDBs, which any tenant can write. The rules compare their terms with one another,
-//! so these limits bound the time of a decision. `docs/security.md` states them.
+//! Size limits on Pods and PDBs, which any tenant can write. Rules compare their terms with one another, so these
+//! limits bound the time of a decision. `docs/security.md` states them.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,15 @@ use super::{
 };
 use crate::api::pod::Pod;
 
-/// The most terms of one Pod: node selector, required affinity, topology spread and PersistentVolumeClaims.
+/// The limit on one Pod's node selector entries, required affinity terms, spread constraints and
+/// PersistentVolumeClaims.
 const TERMS_OF_A_POD: usize = 100;
-/// The most entries of all Pods of a node: their terms with their values, tolerations, containers and host ports.
+/// The limit on the terms, their values, tolerations, containers and host ports of all Pods of a node.
 const ENTRIES_OF_A_NODE: usize = 10_000;
-/// The most comparisons for a node: each Pod counts once per selector entry of the PDBs in its namespace.
+/// The limit on the selector entries of the PDBs in each Pod's namespace, summed over the Pods of a node.
 pub(super) const COMPARISONS: usize = 500_000;
 
-/// Describes the size limit that the Pods of a node exceed, or returns `None` if they are within the limits.
+/// Returns a message if a node's Pods exceed the limits on scheduling terms or entries.
 pub fn exceeded_by_pods(pods: &[Pod]) -> Option<String> {
     if let Some(pod) = pods.iter().find(|pod| terms(pod) > TERMS_OF_A_POD) {
         return Some(format!("Pod {} has {} scheduling terms, and the limit is {TERMS_OF_A_POD}", pod_name(pod), terms(pod)));
@@ -27,7 +28,7 @@ pub fn exceeded_by_pods(pods: &[Pod]) -> Option<String> {
     Some(format!("its Pods have {all} scheduling entries, and the limit is {ENTRIES_OF_A_NODE}; Pod {largest} has the most"))
 }
 
-/// Returns a message if matching these Pods against their namespaces' PDBs would take too many comparisons.
+/// Returns a message if matching these Pods against their namespaces' PDBs takes too many comparisons.
 pub fn exceeded_by_pdbs(pods: &[Pod], budgets: &BTreeMap<String, Budgets>) -> Option<String> {
     let mut comparisons = 0;
     let last = pods.iter().find(|pod| {
@@ -41,7 +42,8 @@ fn length<T>(list: &Option<Vec<T>>) -> usize {
     list.as_ref().map_or(0, Vec::len)
 }
 
-/// Counts a Pod's scheduling terms for [`TERMS_OF_A_POD`].
+/// Counts a Pod's node selector entries, required node affinity and anti-affinity terms, spread constraints and
+/// PersistentVolumeClaims.
 fn terms(pod: &Pod) -> usize {
     let Some(spec) = &pod.spec else { return 0 };
     let affinity = required_terms(pod).iter().map(|term| (length(&term.match_expressions) + length(&term.match_fields)).max(1));
@@ -49,7 +51,7 @@ fn terms(pod: &Pod) -> usize {
     affinity.sum::<usize>() + selector + anti_affinity(pod).len() + length(&spec.topology_spread_constraints) + volume_claims(pod).count()
 }
 
-/// Counts a Pod's entries for [`ENTRIES_OF_A_NODE`].
+/// Counts a Pod's scheduling terms, their values and selectors, and its tolerations, containers and host ports.
 fn entries(pod: &Pod) -> usize {
     let Some(spec) = &pod.spec else { return 0 };
     let values =

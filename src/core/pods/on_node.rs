@@ -16,12 +16,12 @@ pub struct OnNode {
 }
 
 impl OnNode {
-    /// Returns the workloads that have a Ready Pod on the node.
+    /// Returns the workloads that have a Ready Pod on this node.
     pub fn ready_workloads(&self) -> &BTreeSet<Workload> {
         self.ready.get_or_init(|| self.pods.iter().filter(|pod| is_serving(pod)).filter_map(Workload::of).collect())
     }
 
-    /// Describes the size limit that the Pods exceed, or returns `None` if they are within the limits.
+    /// Returns a message if the node's Pods exceed noderotation's size limits.
     pub fn excess(&self) -> Option<&str> {
         self.excess.get_or_init(|| limits::exceeded_by_pods(&self.pods)).as_deref()
     }

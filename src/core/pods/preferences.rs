@@ -15,8 +15,8 @@ pub fn labels_to_keep<'a>(pods: &[&'a Pod], node: &Node) -> Vec<&'a str> {
     keys
 }
 
-/// Returns the label keys for which the Pod prefers this node's value. Only the term with the highest weight counts for
-/// a label, because a Pod that has fallen back to its second choice should return to its first.
+/// Returns the label keys for which the node meets the Pod's preferred node affinity. Only the term with the highest
+/// weight counts for each key, so that a Pod on its second choice can return to its first.
 fn preferred_keys<'a>(pod: &'a Pod, node: &Node) -> Vec<&'a str> {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.node_affinity.as_ref());
     let terms = affinity.into_iter().flat_map(|affinity| affinity.preferred_during_scheduling_ignored_during_execution.iter().flatten());

@@ -19,17 +19,18 @@ pub fn moves(pod: &Pod) -> bool {
     !is_daemonset(pod) && !is_mirror(pod) && !is_completed(pod) && !is_pinned(pod)
 }
 
-/// Returns the sum of the requests of all Pods that can move (see [`moves`]).
+/// Sums the resource requests of the Pods that can move to a new node (see [`moves`]).
 pub fn requests(pods: &[Pod]) -> Result<Resources, UnreadableQuantity> {
     sum(pods.iter().filter(|pod| moves(pod)))
 }
 
-/// Returns the sum of the DaemonSet Pods' requests. It uses running Pods and not their templates, because a LimitRange
-/// may have raised them.
+/// Sums the requests of the DaemonSet Pods. It uses running Pods rather than templates, because a LimitRange may have
+/// raised the requests.
 pub fn daemonset_requests(pods: &[Pod]) -> Result<Resources, UnreadableQuantity> {
     sum(pods.iter().filter(|pod| is_daemonset(pod) && !is_completed(pod)))
 }
 
+/// Sums the effective resource requests of the Pods.
 fn sum<'a>(pods: impl Iterator<Item = &'a Pod>) -> Result<Resources, UnreadableQuantity> {
     let mut sum = Resources::default();
     for pod in pods {
@@ -72,7 +73,7 @@ pub fn effective_requests(pod: &Pod) -> Result<Resources, UnreadableQuantity> {
     Ok(running)
 }
 
-/// Returns whether the resource can be requested at Pod level.
+/// Whether the resource can be requested at the Pod level, in `spec.resources`.
 fn counts_for_whole_pod(resource: &str) -> bool {
     matches!(resource, "cpu" | "memory") || resource.starts_with("hugepages-")
 }
@@ -83,14 +84,14 @@ struct RequestReader<'a> {
 }
 
 impl RequestReader<'_> {
-    /// Parses a resource list at `path` of the Pod. A missing list is empty.
+    /// Parses one of the Pod's resource lists; empty if absent. `path` locates it in an error.
     fn list(&self, path: fmt::Arguments<'_>, list: Option<&BTreeMap<String, ApiQuantity>>) -> Result<Resources, UnreadableQuantity> {
         let Some(list) = list else { return Ok(Resources::default()) };
         Resources::from_api(list).map_err(|error| error.within(format_args!("Pod {}: {path}", pod_name(self.pod))))
     }
 
     /// Returns a container's requests. A running container (`resizable`) may be in the middle of a resize, so the
-    /// largest of its spec, allocation and actual resources counts. An infeasible resize doesn't count.
+    /// largest of its spec, its allocation and its current resources counts. An infeasible resize doesn't count.
     fn container(&self, path: &str, index: usize, container: &Container, resizable: bool) -> Result<Resources, UnreadableQuantity> {
         let requests = container.resources.as_ref().and_then(|resources| resources.requests.as_ref());
         let asked = self.list(format_args!("{path}[{index}].resources.requests"), requests)?;
@@ -102,7 +103,7 @@ impl RequestReader<'_> {
         Ok(counted)
     }
 
-    /// Returns a container's status, with its path in the Pod.
+    /// Returns the JSON path and the status of the container with this name.
     fn status_of(&self, container: &str) -> Option<(String, &ContainerStatus)> {
         let status = self.pod.status.as_ref()?;
         let lists = [("containerStatuses", &status.container_statuses), ("initContainerStatuses", &status.init_container_statuses)];
@@ -129,8 +130,8 @@ fn is_empty(term: &NodeSelectorTerm) -> bool {
     term.match_expressions.iter().flatten().next().is_none() && term.match_fields.iter().flatten().next().is_none()
 }
 
-/// Returns whether every term of a node affinity requires specific nodes by name. Storage drivers use their own keys,
-/// so a requirement whose only value is `node` counts too.
+/// Whether every term of a node affinity is limited to specific nodes by name. A term that requires `node` under any
+/// key also counts, because storage drivers use their own keys.
 pub fn pins_to_nodes(terms: &[NodeSelectorTerm], node: Option<&str>) -> bool {
     let names = |requirement: &NodeSelectorRequirement| {
         let is_this_node = node.is_some_and(|node| requirement.values.as_deref().unwrap_or_default() == [node]);

@@ -16,12 +16,12 @@ const ALIASES: [(&str, &str); 5] = [
     ("failure-domain.beta.kubernetes.io/zone", keys::ZONE_LABEL),
 ];
 
-/// Translates a deprecated label key to the one that Karpenter uses. Other keys are returned unchanged.
+/// Returns the current name of a deprecated label key, as Karpenter normalizes it. Other keys are unchanged.
 pub fn normalized_label(key: &str) -> &str {
     ALIASES.iter().find(|(alias, _)| *alias == key).map_or(key, |(_, name)| *name)
 }
 
-/// Returns why no new node of the NodePool could take the Pod, or `None` if one could. `old` is its current NodeClaim.
+/// Returns why no new node of the NodePool could take the Pod, or `None` if one could. `old` is its NodeClaim.
 pub fn refusal(pod: &Pod, pool: &NodePool, old: Option<&NodeClaim>) -> Option<String> {
     placement_obstacle(pod, &pool.spec.template.spec.taints, |requirement| {
         if requirement.key == keys::NODEPOOL_LABEL {
@@ -52,7 +52,7 @@ pub struct Rules<'a> {
 }
 
 impl<'a> Rules<'a> {
-    /// Collects the NodePool's constraints on the label `key`.
+    /// Collects the template's requirements and label value for the label `key`.
     pub fn of(pool: &'a NodePool, key: &str) -> Self {
         let template = &pool.spec.template;
         Self {
@@ -61,20 +61,20 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// Returns whether the NodePool allows this value of the label.
+    /// Whether the NodePool's nodes may have this value for the label.
     pub fn allow(&self, value: &String) -> bool {
         self.label.is_none_or(|label| label == value)
             && self.requirements.iter().all(|rule| admits(&rule.operator, &rule.values, Some(value)))
     }
 
-    /// Returns the values that the NodePool lists explicitly and allows.
+    /// Returns the label values that the NodePool explicitly lists and allows.
     pub fn choices(&self) -> impl Iterator<Item = &'a String> {
         let listed = self.requirements.iter().filter(|rule| rule.operator == "In").flat_map(|rule| &rule.values);
         self.label.into_iter().chain(listed).filter(|value| self.allow(value))
     }
 
-    /// Returns whether a new node could meet the requirement. A label without constraints is assumed to come from the
-    /// cloud provider, and may have any value.
+    /// Whether a new node may meet the requirement. A label without rules is the cloud provider's, and may have any
+    /// value.
     fn may_meet(&self, requirement: &LabelRequirement<'_>) -> bool {
         let listed = self.requirements.iter().find(|rule| rule.operator == "In").map(|rule| rule.values.as_slice());
         let choice = self.label.map(std::slice::from_ref).or(listed).or((requirement.operator == "In").then_some(requirement.values));

@@ -1,4 +1,4 @@
-//! Identifies workloads from their Pods, and counts their replicas.
+//! Identifies workloads and summarizes their replicas, using only their Pods.
 
 use std::{borrow::Cow, collections::BTreeMap, fmt, sync::Arc};
 
@@ -17,11 +17,11 @@ const LABELS: [&str; 4] = ["app.kubernetes.io/name", "app", "k8s-app", "app.kube
 /// Controllers of ReplicaSets, each with the label that ends the names of its ReplicaSets.
 const DEPLOYMENT: (&str, &str) = ("Deployment", "pod-template-hash");
 const ARGO_ROLLOUT: (&str, &str) = ("Rollout", "rollouts-pod-template-hash");
-/// The most characters that are kept of a Pod's reason.
+/// The maximum number of characters kept of the reason why a Pod isn't Ready.
 const REASON: usize = 200;
 
 /// A controller whose Pods are meant to stay Ready. A Deployment stays the same across its ReplicaSets. Each
-/// ReplicaSet of an Argo Rollout is one of its own, because a preview serves nobody.
+/// ReplicaSet of an Argo Rollout is a separate workload, because a preview serves no traffic.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "StoredWorkload<'de>")]
 pub struct Workload(Arc<Name>);
@@ -35,8 +35,7 @@ struct Name {
     label: Option<(&'static str, String)>,
 }
 
-/// The serialized form of a workload. It is short, because one annotation holds thousands: a label's value is empty if
-/// it equals the workload's name.
+/// The compact stored form of a workload; one annotation holds thousands. A label value that equals the name is empty.
 #[derive(Serialize, Deserialize)]
 struct StoredWorkload<'a>(
     #[serde(borrow)] Cow<'a, str>,
@@ -46,19 +45,20 @@ struct StoredWorkload<'a>(
 );
 
 impl Workload {
-    /// Returns the workload that a Pod belongs to, or `None` for DaemonSet, mirror, run-to-completion and unowned Pods.
+    /// Returns the workload that a Pod belongs to. Job, DaemonSet and mirror Pods, and those without a controller, have
+    /// none.
     pub fn of(pod: &Pod) -> Option<Self> {
         Self::from_controller(DEPLOYMENT, pod)
     }
 
-    /// Returns the Pod's workload, followed by its whole Argo Rollout if it has one. Stored records may name either.
+    /// Returns the Pod's workload and, if it belongs to one, its whole Argo Rollout, which stored records may name.
     pub fn all_of(pod: &Pod) -> impl Iterator<Item = Self> {
         let rollout = pod.metadata.label(ARGO_ROLLOUT.1).and_then(|_| Self::from_controller(ARGO_ROLLOUT, pod));
         Self::of(pod).into_iter().chain(rollout.filter(|rollout| rollout.kind() == ARGO_ROLLOUT.0))
     }
 
-    /// Returns the Pod's controller as a workload. A ReplicaSet whose name ends in the value of the label `hash`
-    /// resolves to its parent, of the kind `above`.
+    /// Derives the workload from the Pod's controller. A ReplicaSet whose name ends with the value of the label `hash`
+    /// stands for its owner of the kind `above`.
     fn from_controller((above, hash): (&str, &str), pod: &Pod) -> Option<Self> {
         if is_daemonset(pod) || is_mirror(pod) || runs_to_completion(pod) {
             return None;
@@ -72,8 +72,8 @@ impl Workload {
         Self::new(&meta.namespace, kind, name, label)
     }
 
-    /// Creates a workload, or returns `None` if a part isn't safe to put into requests and messages. Tenants write the
-    /// owners of a Pod, and the API server hardly validates them.
+    /// Creates a workload, or returns `None` if a part is unsafe in requests and messages. Tenants write a Pod's owner
+    /// references, and the API server barely validates them.
     fn new(namespace: &str, kind: &str, name: &str, label: Option<(&'static str, &str)>) -> Option<Self> {
         let is_name_plain = name.len() <= 253 && !name.contains(['"', '\\']) && one_line(name) == name;
         let is_label_plain = label.is_none_or(|(_, value)| is_label_value(value));
@@ -96,12 +96,12 @@ impl Workload {
         &self.0.name
     }
 
-    /// Returns the key and value of one label of the workload's Pods, which narrows a list of them.
+    /// Returns the key and value of a label that narrows the list of the workload's Pods, if it has one.
     pub fn label(&self) -> Option<(&str, &str)> {
         self.0.label.as_ref().map(|(key, value)| (*key, value.as_str()))
     }
 
-    /// Estimates the size in bytes of the workload's serialized form, together with a count.
+    /// Estimates the size of the workload's stored form in bytes, including a Pod count.
     pub fn bytes(&self) -> usize {
         let Name { namespace, kind, name, label } = &*self.0;
         let value = label.as_ref().map_or(0, |(_, value)| if value == name { 0 } else { value.len() });
@@ -146,7 +146,7 @@ pub struct Replicas {
     /// The Ready Pods, by node.
     pub ready: BTreeMap<String, Ready>,
     pub unready: Vec<Unready>,
-    /// The terminating Pods. Their field `created` holds the end of the grace period.
+    /// The terminating Pods. Here `created` is the end of the grace period.
     pub terminating: Vec<Unready>,
 }
 
@@ -166,12 +166,12 @@ pub struct Unready {
     pub created: Time,
     pub pod: String,
     pub node: Option<String>,
-    /// The reason from the Pod's status.
+    /// Why the Pod isn't Ready, from its status.
     pub reason: String,
 }
 
 impl Replicas {
-    /// Counts a Pod as Ready, not Ready or terminating. A completed Pod is ignored.
+    /// Adds a Pod as Ready, not Ready or terminating. Completed Pods are ignored.
     pub fn add(&mut self, pod: &Pod) {
         let (meta, node) = (&pod.metadata, node_of(pod));
         let unready = |created, reason| Unready { created, pod: meta.name.clone(), node: node.map(str::to_owned), reason };
@@ -200,7 +200,7 @@ impl Replicas {
         self.ready_pods() + self.unready.len() + self.terminating.len()
     }
 
-    /// Returns the Pods that are not Ready and were created at or after `since`.
+    /// Returns the Pods that aren't Ready and were created at or after `since`.
     pub fn unready_since(&self, since: Time) -> impl Iterator<Item = &Unready> {
         self.unready.iter().filter(move |pod| pod.created >= since)
     }
@@ -213,8 +213,8 @@ impl fmt::Display for Unready {
     }
 }
 
-/// Returns whether a Pod is Ready and not terminating. A running Pod with `noderotation.io/standby` counts as Ready,
-/// because some Pods are unready by design, such as those waiting to become the leader.
+/// Whether the Pod is Ready and not terminating. With the `standby` annotation, running is enough: some Pods are
+/// unready by design, such as those that wait to become the leader.
 pub fn is_serving(pod: &Pod) -> bool {
     let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     let mut runs = || phase(pod) == "Running" && !containers.any(|one| one.state.as_ref().is_some_and(|state| state.waiting.is_some()));
@@ -227,8 +227,7 @@ fn ready_since(pod: &Pod) -> Option<Time> {
     ready.last_transition_time.as_ref().map(crate::api::time::from_api)
 }
 
-/// Returns why a Pod isn't Ready: the reason of a waiting container, or else of the condition `PodScheduled` or
-/// `Ready`.
+/// Returns why a Pod isn't Ready: the reason of a waiting container, else that of `PodScheduled` or `Ready`.
 fn reason(pod: &Pod) -> String {
     let text = |reason: &Option<String>, message: &Option<String>| {
         with_colons(&[reason.as_deref().unwrap_or_default(), message.as_deref().unwrap_or_default()])

@@ -1,4 +1,5 @@
-//! Writes the advice on how to limit drift to the windows in a given NodePool. All advice about drift comes from here.
+//! Advises how to limit the replacement of a NodePool's drifted nodes to the windows. All advice about drift comes from
+//! here.
 
 use super::{ReplacementMethod, Settings};
 use crate::api::{
@@ -28,11 +29,11 @@ pub fn template_warning(pool: &NodePool, settings: &Settings) -> String {
 pub enum Setting {
     ReplaceDrifted,
     DriftInWindows,
-    /// Neither field works, because EKS owns the disruption budgets of its built-in NodePools.
+    /// Neither works, because EKS owns the disruption budgets of its built-in NodePools.
     None,
 }
 
-/// Returns the drift setting that suits this NodePool and replacement method.
+/// Returns the policy field that best limits drift to the windows, for this NodePool and replacement method.
 pub fn recommended_setting(pool: &NodePool, by: ReplacementMethod) -> Setting {
     match by {
         _ if is_built_in(pool) => Setting::None,
@@ -44,12 +45,14 @@ pub fn recommended_setting(pool: &NodePool, by: ReplacementMethod) -> Setting {
 /// The label of the two built-in NodePools of EKS Auto Mode.
 pub const BUILT_IN_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "eks");
 
-/// Returns whether this is a built-in NodePool of EKS Auto Mode. It checks the name too, as a copy may keep the label.
+/// Whether it is one of the two built-in NodePools of EKS Auto Mode. The name is checked, because a copy may have the
+/// label.
 pub fn is_built_in(pool: &NodePool) -> bool {
     pool.metadata.label(BUILT_IN_LABEL.0) == Some(BUILT_IN_LABEL.1) && ["general-purpose", "system"].contains(&pool.metadata.name.as_str())
 }
 
-/// Describes the changes that make drifted nodes get replaced in the windows only, or `None` if that is already so.
+/// Returns advice on what to change so that drifted nodes are replaced only in the windows, or `None` if they already
+/// are.
 pub fn remedy(pool: &NodePool, settings: &Settings) -> Option<String> {
     if is_built_in(pool) {
         return Some("move the Pods to a custom NodePool, because EKS manages the disruption budgets of this one".into());
@@ -94,12 +97,12 @@ pub fn is_forbidden(pool: &NodePool) -> bool {
     budget::forbidding(&budget::of_others(pool)).is_some()
 }
 
-/// Returns whether the field manager stands for a manual edit, which has no manifest behind it.
+/// Whether the field manager is a tool for manual edits, so that there is no manifest to change.
 fn is_manual_edit(manager: &str) -> bool {
     ["kubectl-edit", "kubectl-patch", "k9s"].contains(&manager)
 }
 
-/// Formats the advice to enable a drift setting, in place of the one that is enabled now.
+/// Returns the advice to enable `field` in the policy, in place of the other drift setting if that is on.
 fn advise_setting(field: &str, settings: &Settings) -> String {
     let other = match (settings.drift_in_windows, settings.replace_drifted) {
         (true, _) => ", instead of driftInWindows",
@@ -109,8 +112,8 @@ fn advise_setting(field: &str, settings: &Settings) -> String {
     format!("set {field}: true in the policy{other}")
 }
 
-/// Describes the disruption budgets to keep next to a new entry. A list in a manifest replaces Karpenter's default, so
-/// the advice mentions that default.
+/// Returns a phrase for the budgets to keep next to a new entry. A list in a manifest replaces the default, so that is
+/// named.
 fn describe_other_budgets(pool: &NodePool) -> &'static str {
     if budget::obstacle(pool).is_some() { "its other entries" } else { "the default {nodes: 10%}" }
 }

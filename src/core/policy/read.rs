@@ -23,7 +23,7 @@ mod kinds;
 pub use fields::{Fields, Kind, List, Reader, is_unknown};
 pub use kinds::{AT_ONCE, duration, is_label_key};
 
-/// Parses a RotationPolicy object. It never fails: each validation error becomes a [`Problem`] of the result.
+/// Parses a RotationPolicy object. Everything that is wrong with it becomes a [`Problem`].
 pub fn policy(object: &Value) -> Policy {
     let metadata = &object["metadata"];
     let text = |field: &str| metadata[field].as_str().unwrap_or_default().to_owned();
@@ -50,7 +50,7 @@ pub fn policy(object: &Value) -> Policy {
     policy
 }
 
-/// Declares the fields of `spec`, and reads them into `chosen` and `settings`.
+/// Declares and reads the fields of `spec`: the NodePool selector into `chosen`, and the rest into `settings`.
 fn spec(spec: &mut impl Fields, chosen: &mut Option<LabelSelector>, settings: &mut Settings) {
     spec.require(&["nodePoolSelector", "maintenanceWindows"]);
     *chosen = spec.object(
@@ -113,7 +113,7 @@ fn spec(spec: &mut impl Fields, chosen: &mut Option<LabelSelector>, settings: &m
     exclusive_drift_settings(spec, settings);
 }
 
-/// Declares the rules that `replaceDrifted` excludes `driftInWindows` and `surge.by: Karpenter`.
+/// Declares and checks the rules that `replaceDrifted` excludes `driftInWindows` and `surge.by: Karpenter`.
 fn exclusive_drift_settings(spec: &mut impl Fields, settings: &Settings) {
     spec.rule(
         "replaceDrifted",
@@ -129,7 +129,7 @@ fn exclusive_drift_settings(spec: &mut impl Fields, settings: &Settings) {
     );
 }
 
-/// Declares and reads the fields of a label selector.
+/// Declares and reads the fields of `nodePoolSelector`.
 fn selector(selector: &mut impl Fields) -> LabelSelector {
     let value = Kind { schema: r#"{"type": "string"}"#, ..LABEL_VALUE };
     LabelSelector {
@@ -144,7 +144,7 @@ fn selector(selector: &mut impl Fields) -> LabelSelector {
     }
 }
 
-/// Declares and reads one entry of `matchExpressions`.
+/// Declares and reads one entry of `matchExpressions`. Returns `None` if its key or operator is missing or invalid.
 fn expression(expression: &mut impl Fields) -> Option<LabelSelectorRequirement> {
     expression.require(&["key", "operator"]);
     let key = expression.value("key", "The label key.", &LABEL_KEY);
@@ -159,7 +159,7 @@ fn expression(expression: &mut impl Fields) -> Option<LabelSelectorRequirement> 
     Some(LabelSelectorRequirement { key: key?, operator: operator?, values })
 }
 
-/// Declares and reads one entry of `maintenanceWindows`.
+/// Declares and reads one entry of `maintenanceWindows`. Returns `None` if a field is missing or invalid.
 fn window(window: &mut impl Fields) -> Option<Window> {
     window.require(&["days", "end", "start", "timezone"]);
     let zone = "The IANA time zone of start and end, such as Europe/Berlin or UTC. PST and UTC+2 are not valid.";
@@ -174,7 +174,7 @@ fn window(window: &mut impl Fields) -> Option<Window> {
     Some(Window { timezone: timezone?, days: days?.into_iter().fold(WeekdaySet::EMPTY, WeekdaySet::union), start: start?, end: end? })
 }
 
-/// Declares and reads one entry of `blackouts`.
+/// Declares and reads one entry of `blackouts`. Returns `None` if a required field is missing or invalid.
 fn blackout(blackout: &mut impl Fields) -> Option<Blackout> {
     blackout.require(&["from", "timezone", "to"]);
     let zone = "The IANA time zone of from and to, such as Europe/Berlin or UTC. PST and UTC+2 are not valid.";
@@ -186,7 +186,7 @@ fn blackout(blackout: &mut impl Fields) -> Option<Blackout> {
     Some(Blackout { timezone: timezone?, from: from?, to: to?, reason })
 }
 
-/// Declares the counts and durations of `spec.surge`, and reads them into `settings`.
+/// Declares the fields of `spec.surge` other than `by` and `atOnce`, and reads them into `settings`.
 fn surge(surge: &mut impl Fields, settings: &mut Settings) {
     surge.value("maxUnavailable", "Must be 1. To replace more nodes at a time, set maxSurge. Default: 1.", &ONE);
     let help = "How many nodes of a NodePool are replaced at a time with by: Placeholder, as a number or a percentage, capped at 100 \
@@ -249,7 +249,7 @@ fn surge(surge: &mut impl Fields, settings: &mut Settings) {
     replacement(surge, settings);
 }
 
-/// Declares and reads the fields of `spec.surge` that describe the replacement node.
+/// Declares and reads `matchNodeRequirements`, `wholeNodeReservation` and `forcefulFallback` of `spec.surge`.
 fn replacement(surge: &mut impl Fields, settings: &mut Settings) {
     surge.object("matchNodeRequirements", "The labels of the old node that its replacement must or should also have.", |labels| {
         let help = "Labels for which the replacement node must have the old node's values. [] requires none. If this field is unset, \
@@ -276,7 +276,7 @@ fn replacement(surge: &mut impl Fields, settings: &mut Settings) {
     });
 }
 
-/// Declares and reads `surge.by` and `surge.atOnce`, and rejects fields that don't apply with `by: Karpenter`.
+/// Declares and reads `surge.by` and `surge.atOnce`, and rejects the fields that don't apply with `by: Karpenter`.
 fn replacement_method(surge: &mut impl Fields, settings: &mut Settings) {
     let help = "The replacement method. Placeholder launches each replacement node through a placeholder Pod, maxSurge nodes at a time. \
                 Karpenter marks nodes as drifted, so that Karpenter replaces them, atOnce nodes at a time. Default: Placeholder.";
@@ -298,7 +298,7 @@ fn replacement_method(surge: &mut impl Fields, settings: &mut Settings) {
     }
 }
 
-/// Removes duplicate keys, keeping the order.
+/// Removes duplicates, and keeps the order.
 fn unique(mut keys: Vec<String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     keys.retain(|key| seen.insert(key.clone()));

@@ -1,7 +1,7 @@
-//! Resolves which policy applies to a NodePool: the matching one with the most specific selector. A tie is a conflict.
+//! Finds the policy that governs a NodePool: the matching one with the most constraints. With a tie, none does.
 //!
-//! An invalid policy takes part if its selector is valid. Otherwise a mistake in another field would hand its NodePools
-//! to a less specific policy. An invalid selector selects nothing.
+//! An Invalid policy takes part if its selector can be read. Otherwise a mistake elsewhere in it would hand its pools
+//! to a less specific policy. A wrong selector selects nothing.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use super::Policy;
 use crate::api::{labels::selects, meta::StringMap};
 
-/// Returns the most specific policies that match a NodePool with these labels, sorted by name. More than one result is
-/// a conflict.
+/// Returns the most specific policies that select a NodePool with these labels, sorted by name. More than one is a
+/// conflict.
 pub fn governing<'a>(policies: &'a BTreeMap<String, Policy>, labels: &StringMap) -> Vec<&'a Policy> {
     let specificity = |policy: &'a Policy| {
         let selector = policy.selector.as_ref().filter(|selector| selects(selector, labels))?;
@@ -25,8 +25,8 @@ pub fn governing<'a>(policies: &'a BTreeMap<String, Policy>, labels: &StringMap)
 /// A condition on a label: key, operator and values.
 pub type Constraint = (String, String, Vec<String>);
 
-/// Returns a selector's constraints in a normalized, sorted form. Two selectors with the same result select the same
-/// NodePools, and are equally specific.
+/// Returns a selector's constraints in a canonical order. Two selectors with equal results select the same NodePools,
+/// and are equally specific.
 pub fn constraints(selector: &LabelSelector) -> Vec<Constraint> {
     let labels = selector.match_labels.iter().flatten().map(|(key, value)| (key.clone(), "In".to_owned(), vec![value.clone()]));
     let expressions = selector.match_expressions.iter().flatten().map(|expression| {

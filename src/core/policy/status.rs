@@ -8,10 +8,10 @@ use crate::api::{
     time::{Time, to_annotation},
 };
 
-/// The most problems or NodePools that a message lists.
+/// How many problems or NodePools a message lists. The rest are counted.
 const NAMED: usize = 10;
 
-/// The counts of a policy's NodePools and their nodes.
+/// The counts of a policy's NodePools, and of their nodes.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Numbers {
     pub pools: usize,
@@ -22,8 +22,8 @@ pub struct Numbers {
     pub held: usize,
 }
 
-/// Builds a policy's `status`. `tied_pools` are the NodePools for which another policy is equally specific. Conditions
-/// of other controllers are kept, and `lastTransitionTime` changes only when `Ready` does.
+/// Builds the policy's new `status`. `tied_pools` are the NodePools for which another policy is equally specific.
+/// Conditions other than `Ready` are kept, and `lastTransitionTime` only changes with the condition's status.
 pub fn status(policy: &Policy, numbers: Numbers, tied_pools: &[String], now: Time) -> Value {
     let (ready, reason, message) = ready_condition(policy, tied_pools);
     let stored = policy.status["conditions"].as_array().map(Vec::as_slice).unwrap_or_default();
@@ -61,7 +61,7 @@ pub fn changed(policy: &Policy, status: &Value) -> bool {
     status.as_object().unwrap_or(&empty).iter().any(|(field, value)| policy.status.get(field) != Some(value))
 }
 
-/// Returns the status, reason and message of the condition `Ready`.
+/// Returns the status, reason and message of the policy's `Ready` condition.
 fn ready_condition(policy: &Policy, tied_pools: &[String]) -> (&'static str, &'static str, String) {
     if !policy.is_valid() {
         return ("False", "Invalid", first_of(&policy.problems, NAMED, ["; "; 2]));

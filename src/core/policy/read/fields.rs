@@ -7,17 +7,17 @@ use serde_json::{Map, Value};
 
 use crate::{api::safe_text::one_line, policy::Problem};
 
-/// The most characters of an invalid value that a message quotes.
+/// The maximum number of characters that a message quotes of an invalid value.
 const QUOTED: usize = 200;
 
 const UNKNOWN: &str = "no such field";
 
-/// The type of a field, with its schema, parser and validation.
+/// The type of a field's value: its schema, parser and validation.
 pub struct Kind<T> {
     /// The schema in the CRD, as JSON.
     #[allow(dead_code, reason = "only the test that writes the CRD reads it")]
     pub schema: &'static str,
-    /// The error message, which says what a valid value looks like.
+    /// The error message, which describes a valid value.
     pub message: &'static str,
     /// Reads a value; `None` if it is not of this type.
     pub read: fn(&Value) -> Option<T>,
@@ -34,7 +34,7 @@ pub struct ValidationRule<T> {
     pub holds: fn(&T) -> bool,
 }
 
-/// The type of a list field.
+/// The type of a list field: its allowed lengths and the type of its items.
 pub struct List<T> {
     pub sizes: RangeInclusive<usize>,
     pub message: &'static str,
@@ -46,22 +46,23 @@ pub struct List<T> {
 /// Visits the fields of one object in the order of their declaration. Each method returns `None` if its field is unset
 /// or invalid.
 pub trait Fields: Sized {
-    /// Declares which fields are required. Call it before declaring those fields.
+    /// Declares which fields must be set. Call it before reading them.
     fn require(&mut self, names: &'static [&'static str]);
 
-    /// Declares a scalar field, and returns its value.
+    /// Declares and reads a scalar field. Returns `None` if it is unset or invalid.
     fn value<T>(&mut self, name: &'static str, help: &str, kind: &Kind<T>) -> Option<T>;
 
-    /// Declares a list of scalars, and returns its items.
+    /// Declares and reads a list of scalars. Returns `None` if it is unset, or if an item is invalid.
     fn list<T>(&mut self, name: &'static str, help: &str, list: &List<T>) -> Option<Vec<T>>;
 
-    /// Declares a map of strings, and returns its entries.
+    /// Declares and reads a map of strings. Returns `None` if it is unset, or if an entry is invalid.
     fn map(&mut self, name: &'static str, help: &str, key: &Kind<String>, value: &Kind<String>) -> Option<BTreeMap<String, String>>;
 
-    /// Declares a nested object, and returns the result of `read`, or `None` if any of its fields is invalid.
+    /// Declares a nested object, and reads it with `read`. Returns `None` if it is unset, or if anything in it is
+    /// invalid.
     fn object<T>(&mut self, name: &'static str, help: &str, read: impl FnOnce(&mut Self) -> T) -> Option<T>;
 
-    /// Declares a list of objects, and returns the valid ones.
+    /// Declares a list of objects, and reads each with `read`. Invalid objects are left out.
     fn objects<T>(
         &mut self,
         name: &'static str,
@@ -71,16 +72,16 @@ pub trait Fields: Sized {
         read: impl Fn(&mut Self) -> Option<T>,
     ) -> Vec<T>;
 
-    /// Declares a rule across several fields, with its condition in CEL and whether it `holds`. A violation isn't
-    /// reported if the field `name` already has an error.
+    /// Declares a rule over several fields, as `cel` for the CRD, and reports `message` unless it `holds`. Nothing is
+    /// reported if the field `name` already has a problem.
     fn rule(&mut self, name: &str, cel: &str, message: &str, holds: bool);
 
-    /// Returns whether the object sets this field.
+    /// Whether the field is set. It is always false when the schema is generated.
     fn has(&self, _name: &str) -> bool {
         false
     }
 
-    /// Declares a scalar field, and overwrites `setting` if the field has a valid value.
+    /// Reads a field into `setting`, which keeps its default if the field is unset or invalid.
     fn set<T>(&mut self, setting: &mut T, name: &'static str, help: &str, kind: &Kind<T>) {
         if let Some(value) = self.value(name, help, kind) {
             *setting = value;
@@ -98,8 +99,8 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Parses one object with `read`, and appends its errors to `problems`. Returns `None` if there are any. An unknown
-    /// field is an error, because it would be silently ignored.
+    /// Reads the object at `path` with `read`. Returns `None` if that adds to `problems`. Unknown fields are problems
+    /// too, because they would have no effect.
     pub fn read<T>(value: &'a Value, path: &str, problems: &mut Vec<Problem>, read: impl FnOnce(&mut Self) -> T) -> Option<T> {
         let Some(fields) = value.as_object() else {
             problems.push(problem(path, Some(value), "must be an object"));
@@ -126,7 +127,8 @@ impl<'a> Reader<'a> {
         if self.path.is_empty() { name.into() } else { format!("{}.{name}", self.path) }
     }
 
-    /// Returns a field's value and path, and marks it as known. A missing required field is reported with `message`.
+    /// Returns a field's value and path if it is set, and registers it as known. A missing required field is reported
+    /// with `message`.
     fn get(&mut self, name: &'static str, message: &str) -> Option<(&'a Value, String)> {
         self.known.push(name);
         let path = self.at(name);
@@ -137,7 +139,8 @@ impl<'a> Reader<'a> {
         Some((value?, path))
     }
 
-    /// Returns the items of a list field with their paths, and reports a wrong type or length.
+    /// Returns the items of a list field with their paths. A value that is no list, or has the wrong length, is
+    /// reported.
     fn items(&mut self, name: &'static str, sizes: &RangeInclusive<usize>, message: &str) -> Option<Vec<(&'a Value, String)>> {
         let (value, path) = self.get(name, message)?;
         let Some(items) = value.as_array().filter(|items| items.len() >= *sizes.start()) else {
@@ -151,7 +154,7 @@ impl<'a> Reader<'a> {
         Some(items.iter().enumerate().map(|(index, item)| (item, format!("{path}[{index}]"))).collect())
     }
 
-    /// Parses a value and checks its rules. If it is invalid, records the error and returns `None`.
+    /// Parses and validates a value. If it is invalid, this records a problem and returns `None`.
     fn check<T>(&mut self, value: &Value, path: &str, kind: &Kind<T>, rule: Option<&ValidationRule<T>>) -> Option<T> {
         let read = (kind.read)(value);
         let broken = |read: &T| kind.rule.iter().chain(rule).find(|rule| !(rule.holds)(read));
@@ -164,12 +167,12 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Returns whether the problem reports an unknown field.
+/// Whether the problem is about an unknown field.
 pub fn is_unknown(problem: &Problem) -> bool {
     problem.message.rsplit(": ").nth(1) == Some(UNKNOWN)
 }
 
-/// Builds a validation error that quotes the value, shortened and made safe for one line.
+/// Builds a problem that quotes the start of the invalid value, or says "missing", followed by `message`.
 fn problem(path: &str, value: Option<&Value>, message: &str) -> Problem {
     let mut text = value.map_or("missing".into(), Value::to_string);
     if let Some((cut, _)) = text.char_indices().nth(QUOTED) {

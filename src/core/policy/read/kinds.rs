@@ -156,7 +156,8 @@ pub const LABEL_VALUE: Kind<String> = Kind {
     rule: None,
 };
 pub const LABEL_VALUES: List<String> = List { sizes: 0..=64, message: "must be a list of label values", item: LABEL_VALUE, rule: None };
-/// The label keys that a replacement node copies. Karpenter doesn't provision for a Pod that requires a hostname.
+/// Labels that a replacement node copies from the old one. Karpenter launches no node for a Pod that requires a
+/// hostname.
 pub const LABEL_KEYS: List<String> = List {
     sizes: 0..=16,
     message: "must be a list of label keys, such as [topology.kubernetes.io/zone]",
@@ -174,7 +175,7 @@ pub const OPERATOR: Kind<String> = Kind {
     rule: None,
 };
 
-/// Returns the type of a duration that must be positive.
+/// Returns the type of a duration field that must be positive, with `message` as its error.
 const fn longer_than_0(message: &'static str) -> Kind<TimeDelta> {
     Kind { rule: Some(ValidationRule { cel: "self.matches('[1-9]')", message, holds: |span| *span > TimeDelta::zero() }), ..DURATION }
 }
@@ -212,7 +213,7 @@ fn minutes(text: &str) -> Option<u16> {
     (minutes < 60).then_some(hours * 60 + minutes)
 }
 
-/// Parses exactly `YYYY-MM-DD`. chrono alone would also accept signs, blanks and short numbers.
+/// Parses a date in exactly the form `YYYY-MM-DD`. chrono alone would also accept signs, blanks and short numbers.
 fn date(text: &str) -> Option<NaiveDate> {
     text.parse().ok().filter(|date: &NaiveDate| text.len() == 10 && date.to_string() == text)
 }

@@ -1,4 +1,4 @@
-//! Computes how much drift a NodePool's own disruption budgets allow during the windows of one week.
+//! Computes how much drift a NodePool's own disruption budgets allow in the windows of one week.
 
 use chrono::TimeDelta;
 use serde_json::Value;
@@ -9,7 +9,7 @@ use crate::api::{budget, karpenter::NodePool};
 /// The drift that a NodePool's disruption budgets allow during its windows.
 #[derive(Debug, Clone)]
 pub struct Allowance {
-    /// The number of nodes that can be replaced at a time, at the best moment of the most restricted window.
+    /// How many nodes may be replaced at a time, at the best moment of the most restricted window.
     pub nodes: usize,
     /// The budget entry that sets this number, or `null` if no entry limits drift.
     pub entry: Value,
@@ -17,9 +17,10 @@ pub struct Allowance {
     pub shortened: Option<Shortened>,
 }
 
-/// A window during part of which a disruption budget blocks drift.
+/// A window in a part of which the NodePool's disruption budgets forbid drift.
 #[derive(Debug, Clone)]
 pub struct Shortened {
+    /// The length of the window.
     pub window: TimeDelta,
     /// The part of the window in which drift is allowed.
     pub left: TimeDelta,
@@ -27,8 +28,8 @@ pub struct Shortened {
     pub entry: Value,
 }
 
-/// Returns the drift that the user's disruption budgets allow in the coming week's windows, for a NodePool with `nodes`
-/// nodes. Returns `None` if no window opens in that week.
+/// Returns how many drifted nodes at a time the NodePool's own disruption budgets allow during the coming week's
+/// windows, if it has `nodes` nodes. Returns `None` if no window opens in that week.
 pub fn allowance(schedule: &Schedule, pool: &NodePool, nodes: usize) -> Option<Allowance> {
     let entries = budget::of_others(pool);
     // The schedule begins a week ago.

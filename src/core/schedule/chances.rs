@@ -1,5 +1,5 @@
-//! Counts the windows ("chances") that blackouts leave a NodeClaim before it expires. A NodeClaim that would lose its
-//! chances to a blackout becomes due early.
+//! Counts a NodeClaim's chances: the windows in which its rotation can still start before it expires. A NodeClaim that
+//! would lose them to a blackout is due early.
 
 use chrono::{NaiveDate, TimeDelta};
 
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::api::time::{Time, later};
 
-/// A period without any open window, caused by a blackout.
+/// A period in which no window opens because of a blackout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gap {
     /// The end of the last window before it.
@@ -21,8 +21,8 @@ pub struct Gap {
 }
 
 impl Schedule {
-    /// Returns the next blackout period that no node can outlive: even a node created at its beginning would have to be
-    /// replaced before its end. `life` is the time from a node's creation to its latest start.
+    /// Returns the next period that a blackout keeps closed for longer than `life`, so that every node expires in it.
+    /// `life` is the time from a node's creation to the latest start of its rotation.
     pub fn outlasting_gap(&self, now: Time, life: TimeDelta) -> Option<Gap> {
         let open = || self.blackouts.chances.iter().flatten();
         let gap = |closure: &Closure| {
@@ -33,10 +33,10 @@ impl Schedule {
         self.blackouts.ahead(now).find_map(gap)
     }
 
-    /// Returns the number of windows outside blackouts in which a rotation can still start, from `now` until `latest`.
-    /// If the windows never close, each pass counts as one.
+    /// Counts the windows, outside of blackouts, in which a rotation can still start between `now` and `latest`
+    /// (deadline - `t_rot`). If the windows never close, it counts passes.
     ///
-    /// Returns `None` if there is no current or future blackout, or if `latest` is beyond the end of the schedule.
+    /// Returns `None` if there is no current or future blackout, or if `latest` is beyond the computed schedule.
     pub fn chances(&self, now: Time, latest: Time, cadence: TimeDelta) -> Option<i64> {
         let Blackouts { chances, until, .. } = &self.blackouts;
         if !self.blackouts.has_upcoming(now) || latest > *until {
@@ -55,7 +55,8 @@ impl Schedule {
         Some(count(in_time.saturating_sub(over)) - i64::from(too_late))
     }
 
-    /// Returns the shortest time from creation to latest start that gives every node `k` windows despite the gap.
+    /// Returns the shortest time from creation to latest start that gives every node `k` windows despite `gap`. Returns
+    /// `None` if the schedule has too few windows around it.
     pub fn life_over(&self, gap: &Gap, k: i64) -> Option<TimeDelta> {
         let k = if self.always_open { 1 } else { usize::try_from(k.max(1)).ok()? };
         let open = || self.blackouts.chances.iter().flatten();
@@ -66,7 +67,8 @@ impl Schedule {
         (starts.len() == k).then(|| ends.zip(starts.into_iter().rev()).map(|(end, start)| start - end).max())?
     }
 
-    /// Returns the number of windows from `now` until `latest`, like [`Schedule::chances`] but ignoring blackouts.
+    /// Counts the windows in which a rotation can still start between `now` and `latest`, ignoring blackouts. If the
+    /// windows never close, it counts passes.
     pub fn regular_chances(&self, now: Time, latest: Time, cadence: TimeDelta) -> i64 {
         if self.always_open {
             return count_passes(self.occurrences.iter(), now, latest, cadence);
@@ -81,14 +83,14 @@ impl Schedule {
         self.shortest.unwrap_or(max_age).min(max_age / 2)
     }
 
-    /// Returns the lowest age at which a node can become due early to make room for others. Without this bound, new
-    /// nodes would be due immediately in a NodePool that is too large for its windows.
+    /// Returns the lowest age at which a node may be replaced early to spread out nodes of the same age. Without it,
+    /// new nodes would be due at once in a NodePool that is too large for its windows.
     pub fn earliest_turn(&self, age_threshold: TimeDelta, max_age: Option<TimeDelta>) -> TimeDelta {
         (age_threshold / 2).max(max_age.map(|max_age| self.youngest_due(max_age)).unwrap_or_default())
     }
 
-    /// Moves `latest` back by `count` windows, keeping its offset from the window's start. If the windows never close,
-    /// it moves back by `count` passes.
+    /// Moves `latest` back by `count` windows, keeping its offset within the window. If the windows never close, each
+    /// pass counts as one. Returns [`Time::MIN_UTC`] if that is before the computed schedule.
     pub fn windows_before(&self, latest: Time, count: i64, cadence: TimeDelta) -> Time {
         if self.always_open {
             return later(latest, -times(cadence, count));
@@ -98,8 +100,8 @@ impl Schedule {
         in_time.last().zip(earlier).map_or(Time::MIN_UTC, |(last, earlier)| later(earlier.start, latest - last.start).min(earlier.end))
     }
 
-    /// Returns the fewest rotations that can start in any period of `length` after `now`, given the `open` times and
-    /// one start per `pace`.
+    /// Returns the fewest rotations that can start in any period of this `length` from `now` on, at one per `pace`
+    /// during the `open` times.
     pub(super) fn fewest_starts<'a>(
         &self,
         open: impl Iterator<Item = &'a Occurrence>,
@@ -124,14 +126,15 @@ impl Schedule {
         admitted.min().unwrap_or_default()
     }
 
-    /// Returns the creation times that leave a node the fewest windows: `now`, and the end of each later open period.
+    /// Returns the creation times that leave a node the fewest windows: `now`, and the end of each open period after
+    /// it.
     pub fn worst_creation_times(&self, now: Time) -> impl Iterator<Item = Time> {
         let ends = self.blackouts.chances.iter().flatten().map(|part| part.end);
         std::iter::once(now).chain(ends.filter(move |end| now < *end))
     }
 
-    /// Returns the time from which a NodeClaim with this `latest` start has at most `k` [`Schedule::chances`] left.
-    /// Returns [`Time::MIN_UTC`] if that is before the schedule begins, and `None` where [`Schedule::chances`] does.
+    /// Returns the time from which at most `k` windows are left for a rotation that must start by `latest`. That is
+    /// [`Time::MIN_UTC`] if it is before the computed schedule, and `None` as for [`Schedule::chances`].
     pub fn chances_run_low(&self, now: Time, latest: Time, k: i64, cadence: TimeDelta) -> Option<Time> {
         let Blackouts { chances, until, .. } = &self.blackouts;
         if !self.blackouts.has_upcoming(now) || latest > *until {
@@ -148,8 +151,8 @@ impl Schedule {
         Some(end.unwrap_or(Time::MIN_UTC))
     }
 
-    /// Returns the time from which `wanted` open time, excluding blackouts, remains until `latest`. Returns
-    /// [`Time::MIN_UTC`] if the schedule doesn't have that much.
+    /// Returns the time from which exactly `wanted` of open window time, outside of blackouts, is left until `latest`.
+    /// Returns [`Time::MIN_UTC`] if the schedule has less.
     pub fn open_time_before(&self, latest: Time, mut wanted: TimeDelta) -> Time {
         let chances = &self.blackouts.chances;
         let in_time = chances.partition_point(|left| left.first().is_some_and(|part| part.start <= latest));
@@ -166,8 +169,8 @@ impl Schedule {
         Time::MIN_UTC
     }
 
-    /// Returns the first window opening after `latest` outside blackouts, or `None` beyond the end of the schedule. If
-    /// the windows never close, it may be `latest` itself.
+    /// Returns the first window opening after `latest` outside of blackouts, for a schedule that has blackouts. If the
+    /// windows never close, it may be `latest` itself. Returns `None` beyond the computed schedule.
     pub fn opening_after(&self, latest: Time) -> Option<Time> {
         let Blackouts { chances, until, .. } = &self.blackouts;
         let opening = if self.always_open {
@@ -180,12 +183,12 @@ impl Schedule {
     }
 }
 
-/// Converts a count to `i64`, saturating.
+/// Converts a count to `i64`, saturating on overflow.
 fn count(number: usize) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-/// Returns the number of passes that run in the open time between `now` and `latest`.
+/// Counts the passes, one per `cadence`, that run in the `open` periods between `now` and `latest`.
 fn count_passes<'a>(open: impl Iterator<Item = &'a Occurrence>, now: Time, latest: Time, cadence: TimeDelta) -> i64 {
     let within = |part: &Occurrence| (part.end.min(latest) - part.start.max(now)).max(TimeDelta::zero()).num_milliseconds();
     let open: i64 = open.map(within).fold(0, i64::saturating_add);

@@ -23,54 +23,53 @@ const DRAIN: TimeDelta = TimeDelta::minutes(10);
 /// The lifetime settings of a NodeClaim, or of a NodePool's template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Lifetime {
-    /// `expireAfter`, or `None` for `Never`.
+    /// `expireAfter`; `None` for `Never`.
     pub expire_after: Option<TimeDelta>,
-    /// `terminationGracePeriod`, or `None` if it is unset.
+    /// `terminationGracePeriod`; `None` if unset.
     pub grace: Option<TimeDelta>,
 }
 
-/// The durations and counts that follow from a policy, its schedule and a node lifetime.
+/// The values that follow from a policy, its windows and a node's lifetime: the age threshold, timings and capacity.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Derivation {
-    /// `expireAfter`, or `None` for `Never`.
+    /// `expireAfter` (`E`); `None` for `Never`.
     #[serde(serialize_with = "duration")]
     pub expire_after: Option<TimeDelta>,
     #[serde(serialize_with = "duration")]
     pub max_age: Option<TimeDelta>,
-    /// The longest time between two window openings, or between two passes if the windows never close. It is `None` if
-    /// no window ever opens.
+    /// The longest time between window starts (`P`), or between passes if always open; `None` if no window ever opens.
     #[serde(serialize_with = "duration")]
     pub period: Option<TimeDelta>,
-    /// The longest time that a rotation can take: `readyTimeout` plus `drain_bound`.
+    /// The longest that a rotation can take: `readyTimeout` plus `drain_bound`.
     #[serde(serialize_with = "duration")]
     pub t_rot: TimeDelta,
-    /// The expected duration of a rotation: `provisioningEstimate` plus `drainEstimate`.
+    /// The expected duration of a rotation: provisioning plus drain.
     #[serde(rename = "tRotEstimate", serialize_with = "duration")]
     pub t_rot_est: TimeDelta,
     /// The expected duration of a drain.
     #[serde(skip)]
     pub drain_estimate: TimeDelta,
-    /// The time after which a drain is stuck: `terminationGracePeriod` or `drainTimeout`, plus four passes.
+    /// `terminationGracePeriod` or else `drainTimeout`, plus a few passes. A longer drain is stuck.
     #[serde(skip)]
     pub drain_bound: TimeDelta,
-    /// The number of windows that each node should get before it expires.
+    /// `minRotationChances` (`K`).
     pub min_rotation_chances: i64,
-    /// How long before its expiration a node must be due to get those windows. It is `None` if no window ever opens.
+    /// How long before its expiration a node must be due to get its windows and finish; `None` if no window ever opens.
     #[serde(serialize_with = "duration")]
     pub lead_time: Option<TimeDelta>,
-    /// The age at which a node is due. Without an explicit `ageThreshold` or `maxAge`, it is `None` if nodes never
-    /// expire or no window ever opens.
+    /// The age at which a node is due (`A`). Without an override or `maxAge`, it is `None` for `Never`, and if no
+    /// window ever opens.
     #[serde(serialize_with = "duration")]
     pub age_threshold: Option<TimeDelta>,
-    /// The age threshold that would apply if every window came after the longest wait (`period`).
+    /// The age threshold if every window came only after the longest wait.
     #[serde(skip)]
     pub cautious_age: Option<TimeDelta>,
-    /// The number of windows that each node is guaranteed, or `None` if nodes never expire.
+    /// The windows that are guaranteed between becoming due and expiring (`G`); `None` if nodes never expire.
     pub chances: Option<i64>,
-    /// The number of rotations that can start in the shortest window, or 0 if no window ever opens.
+    /// How many rotations can start in the shortest window (`C`); 0 if no window ever opens.
     pub capacity: i64,
-    /// The capacity of a normal window, if a daylight saving change makes `capacity` lower than that.
+    /// The capacity of a normal window, if a clock change makes `capacity` lower.
     #[serde(skip)]
     pub usual_capacity: Option<i64>,
     /// The number of nodes replaced at a time: `maxSurge`, or `atOnce` as far as the disruption budgets allow.
@@ -87,7 +86,8 @@ pub struct Derivation {
 }
 
 impl Derivation {
-    /// Derives the values for nodes with this lifetime, replaced one at a time. `cadence` is the time between passes.
+    /// Derives the age threshold, timings and capacity for nodes with this lifetime, replaced one at a time. `cadence`
+    /// is the time between passes.
     pub fn of(settings: &Settings, schedule: &Schedule, lifetime: Lifetime, cadence: TimeDelta) -> Self {
         let grace = lifetime.grace.unwrap_or(settings.drain_timeout).max(TimeDelta::zero());
         let drain_bound = grace + cadence * BUFFER_PASSES;
@@ -102,14 +102,14 @@ impl Derivation {
         known.recompute(settings, schedule, lifetime.expire_after)
     }
 
-    /// Derives the values for a NodePool with `nodes` nodes, using the lifetime in its template.
+    /// Derives the age threshold, timings and capacity from the template of a NodePool that has `nodes` nodes.
     pub fn of_pool(settings: &Settings, schedule: &Schedule, pool: &NodePool, nodes: usize, cadence: TimeDelta) -> Self {
         let spec = &pool.spec.template.spec;
         Self::of(settings, schedule, Lifetime { expire_after: spec.expire_after(), grace: spec.grace() }, cadence)
             .in_pool(settings, schedule, pool, nodes)
     }
 
-    /// Recomputes the values for the number of parallel replacements that the policy and this NodePool allow.
+    /// Recomputes the values for as many nodes at a time as the policy and this NodePool's size and budgets allow.
     pub fn in_pool(self, settings: &Settings, schedule: &Schedule, pool: &NodePool, nodes: usize) -> Self {
         if settings.allows_several() {
             let at_once = i64::try_from(settings.max_surge.count_in(nodes).clamp(1, anchors::MOST)).unwrap_or(1);
@@ -125,14 +125,15 @@ impl Derivation {
         Self { at_once, budget_time, ..self }.recompute(settings, schedule, self.expire_after)
     }
 
-    /// Returns a copy whose capacity is limited to `nodes` parallel replacements. The age thresholds don't change.
+    /// Returns a copy whose capacity is limited to `nodes` at a time. The age thresholds stay unchanged.
     pub fn limited_to(self, nodes: usize, settings: &Settings, schedule: &Schedule) -> Self {
         let limited = Self { at_once: self.at_once.min(nodes.try_into().unwrap_or(i64::MAX)), is_pace_limited: true, ..self };
         let Self { capacity, usual_capacity, .. } = limited.recompute(settings, schedule, self.expire_after);
         Self { capacity, usual_capacity, ..limited }
     }
 
-    /// Recomputes the thresholds and capacity for other settings, windows or `expireAfter`. Rotation times are kept.
+    /// Recomputes the age threshold and capacity for other settings, windows or `expireAfter`. Rotation timings are
+    /// kept.
     pub(super) fn recompute(&self, settings: &Settings, schedule: &Schedule, expire_after: Option<TimeDelta>) -> Self {
         let (t_rot, min_rotation_chances, max_age) = (self.t_rot, settings.min_rotation_chances, settings.max_age);
         let period = if schedule.always_open { Some(self.cadence) } else { schedule.period };
@@ -174,7 +175,7 @@ impl Derivation {
         }
     }
 
-    /// Returns the lead time that would apply if every window came after the longest wait.
+    /// Returns the lead time if every window came only after the longest wait, or `None` if no window ever opens.
     pub(super) fn cautious_lead(&self) -> Option<TimeDelta> {
         Some(lead_at_longest_wait(self.period?, self.min_rotation_chances, self.t_rot))
     }
@@ -184,8 +185,8 @@ impl Derivation {
         self.t_rot_est - self.drain_estimate
     }
 
-    /// Returns whether `expireAfter` is too short to give a node `minRotationChances` windows, even if it is due at
-    /// once.
+    /// Whether `expireAfter` is no longer than the lead time, so that even a new node lacks `minRotationChances`
+    /// windows.
     pub fn is_short_lead(&self) -> bool {
         self.expire_after.zip(self.lead_time).is_some_and(|(lifetime, lead)| lifetime <= lead)
     }
@@ -196,8 +197,8 @@ fn lead_at_longest_wait(period: TimeDelta, chances: i64, t_rot: TimeDelta) -> Ti
     times(period, chances.max(0)) + t_rot
 }
 
-/// Multiplies a duration by a count. It can't overflow: Go's durations end at 292 years, and [`crate::policy`] limits
-/// `minRotationChances`.
+/// Multiplies a duration by `count`. Go's durations end at 292 years and [`crate::policy`] limits `minRotationChances`,
+/// so it doesn't overflow.
 pub(super) fn times(span: TimeDelta, count: i64) -> TimeDelta {
     TimeDelta::milliseconds(span.num_milliseconds() * count)
 }

@@ -54,7 +54,7 @@ macro_rules! findings {
         pub const FINDINGS: &[(Code, &str, Level, &str)] = &[$((Code::$name, stringify!($name), Level::$level, $meaning)),*];
 
         impl PoolCheck<'_> {
-            /// Returns the message of the finding with this code, or `None` if it doesn't apply.
+            /// Returns the message of the finding `code` if it applies to this NodePool.
             fn check(&self, code: Code) -> Option<String> {
                 match code { $(Code::$name => self.$check(),)* }
             }
@@ -103,7 +103,7 @@ findings! {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub code: Code,
-    /// The explanation for users, with figures and advice.
+    /// The explanation, with figures and advice.
     pub message: String,
 }
 
@@ -122,18 +122,15 @@ impl Code {
         FINDINGS[self as usize].2
     }
 
-    /// Returns whether the finding only describes how fast nodes are replaced. It is informational, because most
-    /// NodePools have more nodes than one window can replace.
+    /// Whether the finding only informs about the replacement speed, rather than reporting a problem.
     pub fn is_only_a_pace(self) -> bool {
         matches!(self, Self::DriftSpansWindows | Self::PaceLimited)
     }
 }
 
-/// Returns the findings for a policy and a NodePool with `claims` NodeClaims, in the order of [`FINDINGS`].
-/// `derivation` is that of the NodePool's template.
-///
-/// Of the findings about windows, lifetime and size, only the worst is returned, with advice. Findings that need
-/// individual NodeClaims have their own functions, such as [`all_opted_out`] and [`blackout_cuts_chances`].
+/// Returns the findings for a policy on a NodePool with `claims` NodeClaims, in the order of [`FINDINGS`]. `derivation`
+/// is that of the NodePool's template. Findings that need more data have their own functions, such as
+/// [`all_opted_out`].
 pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: usize, derivation: &Derivation) -> Vec<Finding> {
     let on = PoolCheck::of(&policy.settings, schedule, pool, claims, derivation);
     let mut found: Vec<Finding> =
@@ -155,7 +152,7 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
     found
 }
 
-/// A NodePool with its settings and schedule, on which findings are checked and changes are tried.
+/// A NodePool with a policy's settings, to check for findings. Each check returns its message if the finding applies.
 pub struct PoolCheck<'a> {
     settings: &'a Settings,
     schedule: &'a Schedule,

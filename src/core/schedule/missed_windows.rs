@@ -15,8 +15,8 @@ pub struct Pool<'a> {
     pub policy: &'a str,
     /// The annotation `window-settled-at`.
     pub stamp: Option<&'a str>,
-    /// Whether every start is stopped for a reason that has a gauge of its own, such as `spec.suspend`: its windows
-    /// don't count as missed.
+    /// Whether all starts are blocked for a reason that has its own metric, such as `spec.suspend`. Windows then don't
+    /// count as missed.
     pub held: bool,
     /// The end of a user's freeze, or [`Time::MAX_UTC`] if the annotation is invalid.
     pub frozen_until: Option<Time>,
@@ -25,8 +25,9 @@ pub struct Pool<'a> {
     pub outstanding: &'a [Time],
 }
 
-/// Returns the new value of `window-settled-at` and the missed windows, or `None` if no window has closed since the old
-/// value. If that is absent, invalid, in the future, or from another policy version, it is reset and no window counts.
+/// Returns the new `window-settled-at` annotation and the windows missed since the old one, or `None` if none has
+/// closed. An annotation that is absent, invalid, in the future, or from another policy version is reset, and no window
+/// is missed.
 pub fn settle(pool: &Pool<'_>) -> Option<(String, Vec<Occurrence>)> {
     let stamp = || format!("{} {}", to_annotation(pool.now), pool.policy);
     let since = pool.stamp.and_then(|stamp| {

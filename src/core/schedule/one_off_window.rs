@@ -1,5 +1,5 @@
-//! Reads and writes the annotation of a one-off window. Such a window lets rotations start, but nodes can't count on
-//! it, so it is not part of a [`Schedule`](super::window::Schedule).
+//! Reads and writes the one-off window that a user opens. It lets rotations start, but nodes can't count on it, so it
+//! is not part of a [`Schedule`](super::window::Schedule).
 
 use chrono::TimeDelta;
 
@@ -10,17 +10,17 @@ use crate::api::{
     time::{parse_annotation, to_annotation},
 };
 
-/// The longest one-off window. A longer one belongs in the policy, where others can see it.
+/// The maximum length of a one-off window. A longer one belongs in the policy, where others can see it.
 pub const LONGEST: TimeDelta = TimeDelta::hours(24);
 
-/// Returns the NodePool's one-off window, or `None` if the annotation is absent, invalid or too long.
+/// Returns the NodePool's one-off window, or `None` if its annotation is absent, invalid or too long.
 pub fn read(pool: &Meta) -> Option<Occurrence> {
     let (start, end) = pool.annotation(keys::OPEN)?.split_once('/')?;
     let window = Occurrence { start: parse_annotation(start)?, end: parse_annotation(end)? };
     (window.start <= window.end && window.end - window.start <= LONGEST).then_some(window)
 }
 
-/// Formats a one-off window as the value of its annotation.
+/// Formats a one-off window as the value of the `open` annotation.
 pub fn annotation(window: Occurrence) -> String {
     format!("{}/{}", to_annotation(window.start), to_annotation(window.end))
 }

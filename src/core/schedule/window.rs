@@ -45,7 +45,7 @@ pub struct Closure {
     pub start: Time,
     #[serde(rename = "until")]
     pub end: Time,
-    /// The user's reason, which may be empty.
+    /// A free-text reason, which may be empty.
     pub reason: String,
     /// The first and the last day, in the blackout's own zone.
     #[serde(skip)]
@@ -55,7 +55,7 @@ pub struct Closure {
 /// The blackouts of a policy, with the parts of its windows that remain open.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Blackouts {
-    /// The blackouts, sorted by start. They may overlap.
+    /// The blackouts, sorted by their start. They may overlap.
     pub(super) closures: Vec<Closure>,
     /// The open parts of each occurrence, in order. Occurrences without an open part are left out.
     pub(super) chances: Vec<Vec<Occurrence>>,
@@ -64,7 +64,7 @@ pub struct Blackouts {
 }
 
 impl Closure {
-    /// Converts a blackout to absolute time, from the midnight that begins its first day to the one that ends its last.
+    /// Converts a blackout's days to an interval, from midnight before the first day to midnight after the last.
     pub(super) fn from_blackout(blackout: &Blackout) -> Option<Self> {
         let midnight = |day: NaiveDate| blackout.timezone.instants(day.and_hms_opt(0, 0, 0)?);
         let start = midnight(blackout.from)?.0;
@@ -82,17 +82,17 @@ impl Blackouts {
         self.closures.is_empty()
     }
 
-    /// Returns the blackout that contains `now`. Of several, it returns the one that ends last.
+    /// Returns the blackout that contains `now`. Of several, it is the one that ends last.
     pub fn covering(&self, now: Time) -> Option<&Closure> {
         self.closures.iter().filter(|closure| closure.start <= now && now < closure.end).max_by_key(|closure| closure.end)
     }
 
-    /// Returns the current and future blackouts, sorted by start.
+    /// Returns the current and future blackouts, sorted by their start.
     pub fn ahead(&self, now: Time) -> impl Iterator<Item = &Closure> {
         self.closures.iter().filter(move |closure| now < closure.end)
     }
 
-    /// Returns the parts of a window that no blackout covers, in order.
+    /// Returns the parts of a window occurrence that no blackout covers, in order.
     pub fn left_of(&self, occurrence: Occurrence) -> Vec<Occurrence> {
         let mut left = Vec::new();
         let mut start = occurrence.start;
@@ -108,12 +108,12 @@ impl Blackouts {
         left
     }
 
-    /// Returns whether any blackout overlaps the window.
+    /// Whether any blackout overlaps this window occurrence.
     pub fn touch(&self, occurrence: &Occurrence) -> bool {
         self.closures.iter().any(|closure| closure.overlaps(occurrence))
     }
 
-    /// Returns whether the schedule contains a current or future blackout. Only then can blackouts make a node due.
+    /// Whether the computed schedule has a current or future blackout. Only then can one make a NodeClaim due early.
     pub(super) fn has_upcoming(&self, now: Time) -> bool {
         self.closures.iter().any(|closure| now < closure.end && closure.start < self.until)
     }
@@ -132,12 +132,12 @@ pub struct Schedule {
     pub period_between: Option<(Time, Time)>,
     /// The length of the shortest window.
     pub shortest: Option<TimeDelta>,
-    /// The length of the shortest window, ignoring those that a daylight saving change shortens.
+    /// The shortest occurrence, ignoring those that a clock change shortens.
     pub usually_shortest: Option<TimeDelta>,
     /// The shortest closed interval between occurrences.
     pub gap: Option<TimeDelta>,
     pub rhythm: Rhythm,
-    /// The blackouts. All other fields ignore them.
+    /// The blackouts. The other fields ignore them.
     pub blackouts: Blackouts,
     pub(super) alternatives: Alternatives,
 }
@@ -161,15 +161,15 @@ impl PartialEq for Alternatives {
 impl Eq for Alternatives {}
 
 impl Schedule {
-    /// Builds the schedule of these windows around `now`, without blackouts. It converts each day of 13 months, so
-    /// callers do it once per policy, not per NodePool. The result is the same throughout a UTC day.
+    /// Computes the occurrences of the windows from 8 days before `now` to 400 days after, without blackouts. This is
+    /// expensive, so do it once per policy. The result is the same for a whole UTC day.
     pub fn of(windows: &[Window], now: Time) -> Self {
         let (from, to) = covered_period(now);
         let alternatives = Alternatives { windows: windows.to_vec(), schedules: OnceLock::new() };
         Self { alternatives, ..Self::between(windows, from, to) }
     }
 
-    /// Builds the schedule of a policy's windows and blackouts around `now`.
+    /// Computes the schedule of a policy's windows and blackouts around `now`.
     pub fn from_settings(settings: &Settings, now: Time) -> Self {
         Self::of(&settings.windows, now).with_blackouts(&settings.blackouts, now)
     }
@@ -187,7 +187,7 @@ impl Schedule {
         self
     }
 
-    /// Builds the schedule of these windows for the period from `from` to `to`.
+    /// Computes the merged occurrences of the windows between `from` and `to`, with their lengths and distances.
     fn between(windows: &[Window], from: Time, to: Time) -> Self {
         let mut raw: Vec<Occurrence> = windows.iter().flat_map(|window| occurrences_between(window, from, to)).collect();
         raw.sort_unstable();
@@ -234,27 +234,26 @@ impl Schedule {
         })
     }
 
-    /// Returns the window that is open at `now`, ignoring blackouts.
+    /// Returns the window occurrence that contains `now`, ignoring blackouts.
     pub fn open_at(&self, now: Time) -> Option<Occurrence> {
         let after = self.occurrences.partition_point(|occurrence| occurrence.start <= now);
         let last = *self.occurrences.get(after.checked_sub(1)?)?;
         (now < last.end).then_some(last)
     }
 
-    /// Returns the part of the open window around `now` that no blackout covers, or `None` if rotations can't start
-    /// now.
+    /// Returns the blackout-free part of a window that contains `now`, or `None` if no rotation may start then.
     pub fn open_part(&self, now: Time) -> Option<Occurrence> {
         self.blackouts.left_of(self.open_at(now)?).into_iter().find(|part| part.start <= now && now < part.end)
     }
 
-    /// Returns the open periods from `from` on: the windows, minus blackouts.
+    /// Returns the periods from `from` on in which a window is open and no blackout applies.
     pub fn open_from(&self, from: Time) -> impl Iterator<Item = Occurrence> {
         let windows = self.occurrences.iter().filter(move |window| from < window.end);
         let parts = windows.flat_map(|window| self.blackouts.left_of(*window)).filter(move |part| from < part.end);
         parts.map(move |part| Occurrence { start: part.start.max(from), ..part })
     }
 
-    /// Returns the next time at which a window opens outside blackouts.
+    /// Returns when a window next opens after `after`, outside of blackouts.
     pub fn next_start(&self, after: Time) -> Option<Time> {
         if !self.blackouts.is_empty() && !self.always_open {
             return self.opening_after(after);
@@ -264,13 +263,13 @@ impl Schedule {
     }
 }
 
-/// Returns the period that a schedule built at `now` covers, in whole UTC days.
+/// Returns the start and end of the period for which a schedule is computed, in whole UTC days around `now`.
 fn covered_period(now: Time) -> (Time, Time) {
     let midnight = now.date_naive().and_time(NaiveTime::MIN).and_utc();
     (later(midnight, -BEHIND), later(midnight, AHEAD))
 }
 
-/// Returns the occurrences of a window on every day that may overlap `[from, to)`.
+/// Returns the occurrences of one window on every day that may overlap `[from, to)`.
 fn occurrences_between(window: &Window, from: Time, to: Time) -> impl Iterator<Item = Occurrence> + '_ {
     let last = to.date_naive().checked_add_signed(TimeDelta::days(MARGIN)).unwrap_or(NaiveDate::MAX);
     let first = from.date_naive().checked_sub_signed(TimeDelta::days(MARGIN)).unwrap_or(NaiveDate::MIN);
@@ -281,7 +280,7 @@ fn occurrences_between(window: &Window, from: Time, to: Time) -> impl Iterator<I
         .filter_map(|day| occurrence_on(window, day))
 }
 
-/// Returns the occurrence of a window that begins on this day, or `None` if a daylight saving change skips it.
+/// Returns the window's occurrence that starts on this day, or `None` if a clock change skips it.
 fn occurrence_on(window: &Window, day: NaiveDate) -> Option<Occurrence> {
     let midnight = day.and_hms_opt(0, 0, 0)?;
     let at = |minutes: i64| midnight.checked_add_signed(TimeDelta::try_minutes(minutes)?);
@@ -302,8 +301,8 @@ fn merge(sorted: &[Occurrence]) -> Vec<Occurrence> {
     merged
 }
 
-/// Returns the occurrences that lie completely between `from` and `to`, because the length of the others is unknown. If
-/// fewer than two do, it returns all: a period that is too short would promise windows that don't come.
+/// Returns the occurrences that lie entirely between `from` and `to`, since the others have no known length. If fewer
+/// than two do, it returns all: too short a period would promise windows that don't come.
 fn complete_occurrences(occurrences: &[Occurrence], from: Time, to: Time) -> &[Occurrence] {
     let first = occurrences.partition_point(|occurrence| occurrence.start < from);
     let last = occurrences.partition_point(|occurrence| occurrence.end <= to);

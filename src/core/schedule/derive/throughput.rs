@@ -1,4 +1,4 @@
-//! Estimates how many rotations fit into a given amount of window time.
+//! Estimates how many rotations fit into a given amount of open window time.
 
 use chrono::TimeDelta;
 
@@ -22,7 +22,7 @@ pub enum Case {
     Worst,
 }
 
-/// Estimates the rate at which one replacement method rotates the nodes of a NodePool.
+/// Estimates how fast one replacement method replaces the nodes of a NodePool.
 #[derive(Clone, Copy)]
 pub struct Throughput<'a> {
     derivation: &'a Derivation,
@@ -31,14 +31,14 @@ pub struct Throughput<'a> {
 }
 
 impl Derivation {
-    /// Returns the throughput estimator for a replacement method.
+    /// Returns the estimator of how fast nodes are replaced with this method.
     pub fn throughput<'a>(&'a self, settings: &'a Settings, way: ReplacementMethod) -> Throughput<'a> {
         Throughput { derivation: self, settings, way }
     }
 }
 
 impl Throughput<'_> {
-    /// Returns the number of rotations that can start in this much open time.
+    /// Returns how many rotations can start in this much open window time.
     pub fn starts_in(self, open: TimeDelta, case: Case) -> i64 {
         if open <= TimeDelta::zero() {
             return 0;
@@ -67,8 +67,8 @@ impl Throughput<'_> {
         }
     }
 
-    /// Returns the number of starts that the additional slots of `maxSurge` contribute. They open after the canary, and
-    /// each pass starts at most one rotation.
+    /// Returns how many rotations start in the slots of `maxSurge` beyond the first. They begin after the canary, and a
+    /// pass starts at most one.
     fn further_starts(self, open: TimeDelta, case: Case) -> i64 {
         let Derivation { at_once, cadence, t_rot_est, .. } = *self.derivation;
         if self.settings.by != ReplacementMethod::Placeholder || at_once == 1 {
@@ -84,7 +84,7 @@ impl Throughput<'_> {
         (1..at_once).map(of_slot).sum::<i64>().min(free_passes).max(0)
     }
 
-    /// Returns the number of slots that are in use at a time if the windows never close.
+    /// Returns how many rotations are in flight at a time if the windows never close.
     pub fn busy_slots(self) -> i64 {
         let Derivation { at_once, cadence, .. } = *self.derivation;
         match self.way {
@@ -93,19 +93,19 @@ impl Throughput<'_> {
         }
     }
 
-    /// Returns the expected number of starts in a window of this length. While disruption budgets block drift, nodes
-    /// are replaced by placeholder.
+    /// Returns how many rotations are expected to start in a window of this length. While the NodePool's disruption
+    /// budgets forbid drift, its nodes are replaced by placeholder.
     pub fn capacity(self, window: TimeDelta) -> i64 {
         let forbidden = self.derivation.budget_time.map_or(TimeDelta::zero(), |allowed| (window - allowed).max(TimeDelta::zero()));
         self.starts_in(window, Case::Expected) + floor_ratio(forbidden, self.round(Case::Expected))
     }
 
-    /// Returns the expected number of starts in one week, or `None` if the windows never open or never close.
+    /// Returns how many rotations are expected to start in a week, or `None` if the windows never open or never close.
     pub fn in_a_week(self, schedule: &Schedule) -> Option<i64> {
         schedule.rhythm.week.iter().map(|window| self.capacity(*window)).reduce(i64::saturating_add)
     }
 
-    /// Returns the expected average time between two starts in this much open time.
+    /// Returns the expected average time between rotation starts in this much open window time.
     pub fn interval(self, open: TimeDelta) -> TimeDelta {
         match self.way {
             ReplacementMethod::Placeholder if self.derivation.at_once == 1 => self.round(Case::Expected),
@@ -115,7 +115,7 @@ impl Throughput<'_> {
         }
     }
 
-    /// Returns the open time to reserve for each node in a queue of due nodes, assuming that passes are late.
+    /// Returns how much open window time to allow for each node in a queue, if every pass is late.
     pub fn turn(self, schedule: &Schedule) -> TimeDelta {
         let alone = Self { way: ReplacementMethod::Placeholder, ..self }.round(Case::Expected) + self.late_passes();
         if self.derivation.at_once == 1 {
@@ -124,7 +124,7 @@ impl Throughput<'_> {
         schedule.shortest.unwrap_or(alone) / i32::try_from(self.derivation.capacity.max(1)).unwrap_or(i32::MAX)
     }
 
-    /// Returns the time from one start to the next in the same slot.
+    /// Returns the time from one rotation start to the next in the same slot.
     pub fn round(self, case: Case) -> TimeDelta {
         let Settings { cooldown_after, settle_timeout, .. } = *self.settings;
         let pause = match (self.way, case) {
@@ -135,13 +135,13 @@ impl Throughput<'_> {
         self.derivation.t_rot_est + pause
     }
 
-    /// Returns the margin for passes that notice a transition late.
+    /// Returns the time that a rotation can lose by waiting for the next pass at each step.
     fn late_passes(self) -> TimeDelta {
         self.derivation.cadence * BUFFER_PASSES
     }
 }
 
-/// Returns `span / unit`, rounded down. A unit of 0 counts as one millisecond.
+/// Returns `floor(span / unit)`. A unit of 0 counts as a millisecond.
 pub(super) fn floor_ratio(span: TimeDelta, unit: TimeDelta) -> i64 {
     span.num_milliseconds().div_euclid(unit.num_milliseconds().max(1))
 }

@@ -10,7 +10,7 @@ use crate::{
     schedule::window::Schedule,
 };
 
-/// The findings which say that windows, lifetime and number of nodes don't fit together, worst first. Only the worst
+/// The findings, worst first, which all mean that windows, lifetime and node count don't fit together. Only the first
 /// one that applies is reported, with advice that resolves all of them.
 pub(super) const WINDOW_FIT: [Code; 8] = [
     Code::ANonPositive,
@@ -23,7 +23,7 @@ pub(super) const WINDOW_FIT: [Code; 8] = [
     Code::AVeryAggressive,
 ];
 
-/// The findings which say that nodes aren't replaced fast enough.
+/// The findings which mean that nodes are replaced too slowly.
 pub(super) const THROUGHPUT: [Code; 2] = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
 
 /// The longest windows that are advised, in hours.
@@ -47,11 +47,11 @@ enum PolicyChange {
     Chances(i64),
     /// Sets `expireAfter`.
     Life(TimeDelta),
-    /// Splits the NodePool into this many.
+    /// The number of NodePools to split this one into.
     Pools(i64),
 }
 
-/// Returns the advice to open the window on these additional days.
+/// Returns the advice to also open the window on this day, or every night if `days` has several.
 fn open_also(days: WeekdaySet) -> String {
     days.single_day().map_or("open a window every night".into(), |day| format!("open the window on {day} too"))
 }
@@ -70,8 +70,8 @@ impl std::fmt::Display for PolicyChange {
 }
 
 impl PoolCheck<'_> {
-    /// Describes the smallest change that resolves every finding of [`WINDOW_FIT`], or at least those up to `worst`,
-    /// without causing a new finding.
+    /// Returns advice on the smallest change that resolves all findings of [`WINDOW_FIT`], or at least those up to
+    /// `worst`, without causing another finding.
     pub(super) fn advice(&self, worst: Code) -> String {
         let up_to_worst = WINDOW_FIT.iter().take_while(|code| **code != worst).count() + 1;
         // Splitting a NodePool is the last resort.
@@ -99,8 +99,8 @@ impl PoolCheck<'_> {
         }
     }
 
-    /// Returns a sentence that offers `minRotationChances: 1` if that alone would let rotations start, or an empty
-    /// string. It is for users who can't add a window.
+    /// Returns a sentence that offers `minRotationChances: 1` if that would let rotations start, or else an empty
+    /// string.
     pub(super) fn single_chance_advice(&self, worst: Code) -> &'static str {
         let ended = [Code::ANonPositive, Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
         let is_next_step = worst == Code::ANonPositive && self.settings.min_rotation_chances == 2;
@@ -111,7 +111,7 @@ impl PoolCheck<'_> {
         }
     }
 
-    /// Returns the codes of all findings that currently apply.
+    /// Returns the codes of all findings that apply with the current settings.
     fn current_codes(&self) -> Vec<Code> {
         FINDINGS.iter().map(|(code, ..)| *code).filter(|code| self.check(*code).is_some()).collect()
     }
@@ -126,8 +126,7 @@ impl PoolCheck<'_> {
         singles.map(move |single| [chances, life, single].into_iter().flatten().collect())
     }
 
-    /// Returns the single changes to cooldown, window length, chances, lifetime and NodePool size, in order of
-    /// preference.
+    /// Returns the individual changes to try, from a shorter cooldown to splitting the NodePool.
     fn single_changes(&self) -> impl Iterator<Item = PolicyChange> {
         let cooldown = (self.settings.cooldown_after > COOLDOWN).then_some(PolicyChange::Cooldown(COOLDOWN));
         // If windows never close, each pass is a chance: a minute more for each.
@@ -145,14 +144,14 @@ impl PoolCheck<'_> {
             .chain([2, 3, 4, 5, 6, 8, 10].map(PolicyChange::Pools))
     }
 
-    /// Returns the length of the shortest window as the policy states it, ignoring daylight saving changes.
+    /// Returns the length of the shortest window as written in the policy, ignoring clock changes.
     fn shortest_window(&self) -> TimeDelta {
         let minutes = |window: &Window| window.end_minutes() - i64::from(window.start);
         TimeDelta::minutes(self.settings.windows.iter().map(minutes).min().unwrap_or_default())
     }
 
-    /// Returns whether these windows and changes resolve the findings in `ended`, without causing one that isn't in
-    /// `old`.
+    /// Whether these windows and changes resolve the findings `ended`, and cause no new one. `old` are the current
+    /// findings.
     fn resolves(&self, windows: &Schedule, changes: &[PolicyChange], ended: &[Code], old: &[Code]) -> bool {
         let (mut settings, mut claims, mut expire_after) = (self.settings.clone(), self.claims, self.derivation.expire_after);
         let Schedule { always_open, period, mut shortest, mut gap, .. } = *windows;

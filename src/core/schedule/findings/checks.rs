@@ -1,5 +1,5 @@
-//! Checks the basic findings. Each check returns the finding's message if it applies, and `None` otherwise. The
-//! messages of [`WINDOW_FIT`](super::advice::WINDOW_FIT) get their advice later.
+//! The condition and the message of each finding. The messages of [`WINDOW_FIT`](super::advice::WINDOW_FIT) get their
+//! advice later.
 
 use chrono::TimeDelta;
 
@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl PoolCheck<'_> {
-    /// Returns a message if no maintenance window ever opens.
+    /// Returns a finding's message if no maintenance window ever opens.
     pub(super) fn no_windows(&self) -> Option<String> {
         let entries = self.settings.windows.len();
         self.derivation.period.is_none().then(|| {
@@ -23,18 +23,19 @@ impl PoolCheck<'_> {
         })
     }
 
-    /// Returns a message if `minRotationChances` is below 1.
+    /// Returns a finding's message if `minRotationChances` is below 1.
     pub(super) fn k_below_one(&self) -> Option<String> {
         let k = self.min_chances();
         (k < 1).then(|| format!("minRotationChances is {k}: set it to at least 1, preferably 2"))
     }
 
-    /// Returns a message if `minRotationChances` is 1.
+    /// Returns a warning if `minRotationChances` is exactly 1.
     pub(super) fn k_below_two(&self) -> Option<String> {
         (self.min_chances() == 1).then(|| "minRotationChances is 1, so a node that misses its only window expires at any hour".to_owned())
     }
 
-    /// Returns a message if `expireAfter` is so short that the derived age threshold is zero or negative.
+    /// Returns a finding's message if the derived age threshold isn't positive: `expireAfter` is too short for the
+    /// windows.
     pub(super) fn a_non_positive(&self) -> Option<String> {
         let Derivation { expire_after, lead_time, age_threshold, t_rot, .. } = *self.derivation;
         if self.settings.age_threshold != AgeThreshold::Auto || age_threshold? > TimeDelta::zero() {
@@ -48,25 +49,26 @@ impl PoolCheck<'_> {
         ))
     }
 
-    /// Returns a message if an explicit `ageThreshold` is zero or negative.
+    /// Returns a finding's message if the explicit `ageThreshold` isn't positive.
     pub(super) fn override_non_positive(&self) -> Option<String> {
         let age = self.override_age()?;
         (age <= TimeDelta::zero()).then(|| format!("ageThreshold is {}: set it to a duration longer than 0, or to auto", show(age)))
     }
 
-    /// Returns a message if an explicit `ageThreshold` guarantees no window before expiration.
+    /// Returns a finding's message if the explicit `ageThreshold` guarantees no window before a node expires.
     pub(super) fn override_g_below_one(&self) -> Option<String> {
         let (chances, message) = self.override_chances()?;
         (chances < 1).then_some(message)
     }
 
-    /// Returns a message if an explicit `ageThreshold` guarantees some windows, but fewer than `minRotationChances`.
+    /// Returns a warning if the explicit `ageThreshold` guarantees some windows, but fewer than `minRotationChances`.
     pub(super) fn override_g_below_k(&self) -> Option<String> {
         let (chances, message) = self.override_chances()?;
         (1 <= chances && chances < self.min_chances()).then_some(message)
     }
 
-    /// Returns a message if the age threshold is shorter than the time between any two windows.
+    /// Returns a warning if the age threshold is shorter than the time between windows, so nodes are replaced in nearly
+    /// each.
     pub(super) fn a_very_aggressive(&self) -> Option<String> {
         let (age, closest) = (self.derivation.age_threshold?, self.schedule.rhythm.closest.or(self.derivation.period)?);
         let [young, apart] = [age, closest].map(duration_in_words);
@@ -74,7 +76,7 @@ impl PoolCheck<'_> {
             .then(|| format!("nodes are replaced after {young}, in nearly every window, because windows are at least {apart} apart"))
     }
 
-    /// Returns a message if nodes become due too late for `pauseWhile` to delay them, because the windows never close.
+    /// Returns a warning if the windows never close, and nodes become due too late for `pauseWhile` to delay them.
     pub(super) fn no_time_to_pause(&self) -> Option<String> {
         let comes_due_late =
             self.schedule.always_open && self.settings.age_threshold == AgeThreshold::Auto && self.settings.max_age.is_none();
@@ -89,7 +91,7 @@ impl PoolCheck<'_> {
         })
     }
 
-    /// Returns a message if the NodePool has no valid `terminationGracePeriod`.
+    /// Returns a warning if the NodePool's `terminationGracePeriod` is unset or invalid.
     pub(super) fn grace_unset(&self) -> Option<String> {
         let spec = &self.pool.spec.template.spec;
         let why = match (&spec.termination_grace_period, spec.grace()) {
@@ -106,7 +108,7 @@ impl PoolCheck<'_> {
         ))
     }
 
-    /// Returns a message if `expireAfter` plus `terminationGracePeriod` exceeds the limit of EKS Auto Mode.
+    /// Returns a warning if `expireAfter` plus `terminationGracePeriod` exceeds the 21-day limit of EKS Auto Mode.
     pub(super) fn hard_cap_exceeded(&self) -> Option<String> {
         let spec = &self.pool.spec.template.spec;
         let (longest, grace, cap) = (spec.longest_life()?, spec.grace()?, show(AUTO_MODE_CAP));
@@ -118,7 +120,7 @@ impl PoolCheck<'_> {
             .then(|| format!("expireAfter {life} + terminationGracePeriod {grace} = {total}, over the {cap} that EKS Auto Mode allows"))
     }
 
-    /// Returns a message if `retryBackoff` is shorter than `readyTimeout`.
+    /// Returns a warning if `retryBackoff` is shorter than `readyTimeout`.
     pub(super) fn retry_backoff_short(&self) -> Option<String> {
         let (backoff, timeout) = (self.settings.retry_backoff, self.settings.ready_timeout);
         let [short, long] = [backoff, timeout].map(show);
@@ -130,7 +132,7 @@ impl PoolCheck<'_> {
         })
     }
 
-    /// Returns a message if nodes become due faster than the windows can replace them.
+    /// Returns a warning if nodes become due faster than the windows can replace them.
     pub(super) fn throughput_below_arrival(&self) -> Option<String> {
         let age = self.derivation.age_threshold.filter(|age| *age > TimeDelta::zero())?;
         let (period, capacity) = if self.schedule.always_open {
@@ -148,13 +150,13 @@ impl PoolCheck<'_> {
             .then(|| format!("{claims} {nodes} due within {within}, but the windows can replace only {capacity} in {each}"))
     }
 
-    /// Returns a message if the windows couldn't replace all nodes in time if they had the same age.
+    /// Returns a warning if the windows couldn't replace all nodes before they expire, should all have the same age.
     pub(super) fn throughput_burst_shortfall(&self) -> Option<String> {
         let period = self.derivation.period?;
         // Nodes that never expire can wait for their turn.
         self.derivation.expire_after?;
         let (claims, k, capacity) = (self.claims, self.min_chances(), self.derivation.capacity);
-        // If drift is limited to the windows, the first of these nodes become due before their age threshold.
+        // With `driftInWindows` or `replaceDrifted`, the first nodes are replaced before their age threshold.
         let age = self.derivation.age_threshold.filter(|_| self.settings.holds_drift() && !self.schedule.always_open);
         let ahead = age.map_or(TimeDelta::zero(), |age| age - self.schedule.earliest_turn(age, self.settings.max_age));
         let windows = k + (ahead.num_seconds() / period.num_seconds().max(1)).max(0);
@@ -163,7 +165,7 @@ impl PoolCheck<'_> {
             .then(|| format!("if all {claims} nodes have the same age, their {windows} windows can replace only {admitted} of them"))
     }
 
-    /// Returns a message if a rotation and its cooldown take longer than the time between two windows.
+    /// Returns a warning if a rotation and its cooldown take longer than the shortest time between two windows.
     pub(super) fn rotation_spans_next_window(&self) -> Option<String> {
         let (gap, round) = (self.schedule.gap?, self.rotation_with_cooldown());
         let [rotation, cooldown, sum, between] = [self.derivation.t_rot_est, self.settings.cooldown_after, round, gap].map(show);
@@ -175,17 +177,17 @@ impl PoolCheck<'_> {
         })
     }
 
-    /// Returns a message if `provisioningEstimate` is above `readyTimeout`.
+    /// Returns a warning if `provisioningEstimate` exceeds `readyTimeout`, which is then used instead.
     pub(super) fn provisioning_estimate_clamped(&self) -> Option<String> {
         clamped(("provisioningEstimate", self.settings.provisioning_estimate?), ("readyTimeout", self.settings.ready_timeout))
     }
 
-    /// Returns a message if `drainEstimate` is above `terminationGracePeriod`.
+    /// Returns a warning if `drainEstimate` exceeds `terminationGracePeriod`, which is then used instead.
     pub(super) fn drain_estimate_clamped(&self) -> Option<String> {
         clamped(("drainEstimate", self.settings.drain_estimate?), ("terminationGracePeriod", self.pool.spec.template.spec.grace()?))
     }
 
-    /// Returns a message if `minValues` prevents a placeholder from requiring the old node's value of a label.
+    /// Returns a warning if the NodePool's `minValues` prevents requiring a label's old value of the replacement node.
     pub(super) fn requirement_dropped(&self) -> Option<String> {
         let required = self.settings.required.iter().map(String::as_str).filter(|key| *key != keys::ZONE_LABEL);
         let conflicts = required.chain([keys::ZONE_LABEL]).filter_map(|key| {
@@ -202,7 +204,7 @@ impl PoolCheck<'_> {
         (!conflicts.is_empty()).then(|| conflicts.join("; "))
     }
 
-    /// Returns a message if the NodePool is static (`spec.replicas`).
+    /// Returns a warning if the NodePool is static (`spec.replicas`), so that no rotation can start.
     pub(super) fn static_pool(&self) -> Option<String> {
         let replicas = self.pool.spec.replicas?;
         let advice = if self.settings.drift_in_windows {
@@ -216,23 +218,24 @@ impl PoolCheck<'_> {
         ))
     }
 
-    /// Returns `None`. It stands in the table for findings that other functions create, such as those of
+    /// Returns `None`. It stands in for the findings that other modules check with more data, such as
     /// [`super::claims`].
     pub(super) fn checked_elsewhere(&self) -> Option<String> {
         None
     }
 
+    /// Returns the policy's `minRotationChances`.
     pub(super) fn min_chances(&self) -> i64 {
         self.settings.min_rotation_chances
     }
 
-    /// Returns `ageThreshold` if it is an explicit duration.
+    /// Returns the policy's explicit `ageThreshold`, or `None` for `auto`.
     fn override_age(&self) -> Option<TimeDelta> {
         if let AgeThreshold::Override(age) = self.settings.age_threshold { Some(age) } else { None }
     }
 
-    /// Returns the number of windows that an explicit `ageThreshold` guarantees, with a message that explains it.
-    /// Returns `None` for `auto`, for nodes that never expire, and without windows.
+    /// Returns how many windows the explicit `ageThreshold` guarantees, with a message that explains the number.
+    /// Returns `None` for `auto`, and if nodes never expire or no window opens.
     fn override_chances(&self) -> Option<(i64, String)> {
         let Derivation { expire_after, period, chances, t_rot, .. } = *self.derivation;
         let [age, lifetime, period, rotation] = [self.override_age()?, expire_after?, period?, t_rot].map(duration_in_words);
@@ -246,20 +249,20 @@ impl PoolCheck<'_> {
         Some((chances, message))
     }
 
-    /// Returns the expected duration of a rotation plus its cooldown.
+    /// Returns the expected duration of a rotation plus `cooldownAfter`.
     pub(super) fn rotation_with_cooldown(&self) -> TimeDelta {
         self.derivation.t_rot_est + self.settings.cooldown_after
     }
 
-    /// Formats the two window openings that are furthest apart. Users need the dates, because a daylight saving change
-    /// can make that wait longer than usual.
+    /// Returns " (between START and START)" for the two window starts that are farthest apart, or an empty string. A
+    /// clock change may make that wait longer than usual.
     fn longest_wait(&self) -> String {
         let Some((first, second)) = self.schedule.period_between else { return String::new() };
         format!(" (between {} and {})", to_annotation(first), to_annotation(second))
     }
 }
 
-/// Returns a message if an estimate is above the limit to which it is clamped.
+/// Returns a warning if the named estimate exceeds the named limit.
 fn clamped((name, estimate): (&str, TimeDelta), (bound, limit): (&str, TimeDelta)) -> Option<String> {
     let [high, low] = [estimate, limit].map(show);
     (estimate > limit).then(|| format!("{name} {high} is above {bound} {low}, which is used instead: lower it to {low}"))

@@ -1,4 +1,4 @@
-//! Checks the findings that depend on individual NodeClaims or on blackouts.
+//! Findings that depend on the individual NodeClaims of a NodePool, or on blackouts.
 
 use std::collections::BTreeSet;
 
@@ -17,11 +17,11 @@ use crate::{
     schedule::{derive::Derivation, window::Schedule},
 };
 
-/// The most NodeClaims that a message lists.
+/// How many NodeClaims a message lists.
 const NAMED: usize = 10;
 
-/// Returns `DearerCapacityKept` if the NodePool allows spot, but the default requirements keep its on-demand nodes on
-/// on-demand through all their rotations.
+/// Returns `DearerCapacityKept` if the NodePool allows spot, but its on-demand nodes keep getting on-demand
+/// replacements.
 pub fn dearer_capacity_kept(pool: &NodePool, settings: &Settings, claims: &[&NodeClaim]) -> Option<Finding> {
     let rules = pool.spec.template.spec.requirements.iter().filter(|rule| rule.key == keys::CAPACITY_TYPE_LABEL);
     let allows_spot = rules.filter(|rule| rule.operator == "In").any(|rule| rule.values.iter().any(|value| value == keys::SPOT));
@@ -29,7 +29,7 @@ pub fn dearer_capacity_kept(pool: &NodePool, settings: &Settings, claims: &[&Nod
         return None;
     }
     let is_on_demand = |claim: &&&NodeClaim| claim.metadata.label(keys::CAPACITY_TYPE_LABEL) == Some(keys::ON_DEMAND);
-    // The rotation in flight is about to record the original capacity type on its new node.
+    // The rotation in flight may be about to record the original capacity type on its new node.
     let is_settled = |claim: &&&NodeClaim| anchor(&pool.metadata).is_none() || !claim.is_for_placeholder();
     let kept = claims.iter().filter(is_on_demand).filter(is_settled).filter(|claim| claim.original_capacity_type().is_none()).count();
     let message = format!(
@@ -40,7 +40,7 @@ pub fn dearer_capacity_kept(pool: &NodePool, settings: &Settings, claims: &[&Nod
     (kept > 0).then_some(Finding { code: Code::DearerCapacityKept, message })
 }
 
-/// Returns `AllOptedOut` if all of the `due` NodeClaims have a user's `karpenter.sh/do-not-disrupt` on their Node.
+/// Returns `AllOptedOut` if all `due` NodeClaims are in `opted_out`: their Nodes have `karpenter.sh/do-not-disrupt`.
 pub fn all_opted_out(pool: &NodePool, settings: &Settings, due: usize, opted_out: &BTreeSet<String>) -> Option<Finding> {
     if due == 0 || opted_out.len() < due {
         return None;
@@ -62,8 +62,8 @@ pub fn all_opted_out(pool: &NodePool, settings: &Settings, due: usize, opted_out
     Some(Finding { code: Code::AllOptedOut, message })
 }
 
-/// Returns `BlackoutCutsChances` if a blackout is so long that every node expires during it. `nodes` is the number of
-/// nodes, if it is known.
+/// Returns `BlackoutCutsChances` if a blackout is so long that every node expires in it. `nodes` is their number, if
+/// known.
 pub fn blackout_outlasts_nodes(
     pool: &NodePool,
     schedule: &Schedule,
@@ -100,8 +100,8 @@ pub fn blackout_outlasts_nodes(
     Some(Finding { code: Code::BlackoutCutsChances, message })
 }
 
-/// Returns `BlackoutCutsChances` if blackouts leave any of these NodeClaims fewer than `k` windows. Each item of
-/// `claims` is a name with the latest start of its rotation.
+/// Returns `BlackoutCutsChances` if blackouts leave any NodeClaim fewer than `k` windows. `claims` has the names of
+/// those that expire, with their latest starts (deadline - `t_rot`).
 pub fn blackout_cuts_chances<'a>(
     schedule: &Schedule,
     k: i64,
@@ -128,7 +128,7 @@ pub fn blackout_cuts_chances<'a>(
 }
 
 /// Returns `BlackoutCutsChances` if a node created at the worst moment would get fewer than `minRotationChances`
-/// windows. It is used when the NodeClaims are not known.
+/// windows in its whole life. It is used when the NodeClaims aren't known.
 pub fn blackout_cuts_lives(
     pool: &NodePool,
     schedule: &Schedule,
@@ -159,8 +159,8 @@ pub fn blackout_cuts_lives(
     Some(Finding { code: Code::BlackoutCutsChances, message })
 }
 
-/// Returns the number of windows until `latest` with and without blackouts, if blackouts reduce it to fewer than `k`.
-/// Windows that have already passed are not blamed on a blackout.
+/// Returns the number of windows until `latest` with and without blackouts, but only if blackouts reduce it, and to
+/// fewer than `k`.
 fn windows_left_by_blackouts(schedule: &Schedule, k: i64, now: Time, latest: Time, cadence: TimeDelta) -> Option<(i64, i64)> {
     let (left, regular) = (schedule.chances(now, latest, cadence)?, schedule.regular_chances(now, latest, cadence));
     (left < k && left < regular).then_some((left, regular))

@@ -1,4 +1,4 @@
-//! Checks the findings about drift, and about the NodePool disruption budgets that limit it.
+//! Findings on drift, and on the NodePool disruption budgets that limit it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ use crate::{
 const UNLESS_LIMITED: &str = "(unless `noderotation plan` reports a PDB or another limit on the pace)";
 
 impl PoolCheck<'_> {
-    /// Returns a message if Karpenter can't parse one of the NodePool's disruption budgets.
+    /// Returns a warning if Karpenter can't parse one of the NodePool's disruption budgets.
     pub(super) fn budget_unreadable(&self) -> Option<String> {
         let entry = budget::unreadable(budget::all(self.pool))?;
         Some(format!(
@@ -36,8 +36,7 @@ impl PoolCheck<'_> {
         ))
     }
 
-    /// Returns a message if `replaceDrifted` is set, but no disruption budget keeps Karpenter from replacing drifted
-    /// nodes.
+    /// Returns a warning if `replaceDrifted` is set, but no disruption budget stops Karpenter's own drift replacement.
     pub(super) fn drift_budget_missing(&self) -> Option<String> {
         if !self.settings.replace_drifted || !can_replace(self.pool, self.settings) || is_forbidden(self.pool) {
             return None;
@@ -46,14 +45,14 @@ impl PoolCheck<'_> {
         Some(format!("replaceDrifted is set, but the disruption budgets also let Karpenter replace drifted nodes at any hour: {remedy}"))
     }
 
-    /// Returns a message if `replaceDrifted` is set for a static NodePool.
+    /// Returns a warning if `replaceDrifted` is set for a static NodePool, where it has no effect.
     pub(super) fn drift_in_static_pool(&self) -> Option<String> {
         self.pool.spec.replicas.filter(|_| self.settings.replace_drifted)?;
         let remedy = remedy(self.pool, self.settings)?;
         Some(format!("replaceDrifted has no effect in a static NodePool, where Karpenter launches no node for a placeholder: {remedy}"))
     }
 
-    /// Returns a message if replacing all nodes after a drift takes more than one window.
+    /// Returns a message if drift is limited to the windows, and replacing all nodes takes more than one window.
     pub(super) fn drift_spans_windows(&self) -> Option<String> {
         let is_held = if self.settings.replace_drifted { can_replace(self.pool, self.settings) } else { self.is_drift_by_karpenter() };
         let window = self.schedule.usually_shortest.filter(|_| is_held)?;
@@ -77,13 +76,13 @@ impl PoolCheck<'_> {
         })
     }
 
-    /// Returns whether `driftInWindows` is set and can take effect in this NodePool.
+    /// Whether `driftInWindows` is set and works, so that Karpenter replaces drifted nodes in the windows.
     fn is_drift_by_karpenter(&self) -> bool {
         self.settings.drift_in_windows && budget::obstacle(self.pool).is_none() && !is_forbidden(self.pool)
     }
 }
 
-/// Returns the message that explains why `driftInWindows` has no effect on this NodePool, and how to fix that.
+/// Returns the message that explains why `driftInWindows` has no effect on this NodePool, with the remedy.
 pub fn drift_not_held(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time, obstacle: &Obstacle) -> String {
     let remedy = remedy(pool, settings).unwrap_or_default();
     let text = format!("driftInWindows has no effect, because {obstacle}");
@@ -97,8 +96,7 @@ pub fn drift_not_held(pool: &NodePool, settings: &Settings, schedule: &Schedule,
     format!("{text}: {remedy}. Or add these entries, which ignore blackouts, freezes and daylight saving time: {}", Value::from(entries))
 }
 
-/// Returns NodePool disruption budgets that block disruptions for `reason` between the windows, for use in a manifest.
-/// They repeat the coming week.
+/// Builds weekly NodePool disruption budgets that forbid disruptions for `reason` between the coming week's windows.
 pub fn weekly(schedule: &Schedule, now: Time, reason: &str) -> Vec<Value> {
     let week = now..later(now, TimeDelta::weeks(1));
     let mut days: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();

@@ -24,8 +24,8 @@ use crate::{
 /// A `readyTimeout` up to this only leaves a margin above the 15 minutes that Karpenter gives an instance to register.
 const USUAL_TIMEOUT: TimeDelta = TimeDelta::minutes(20);
 
-/// Adds [`Code::LaunchesTooSlow`] under `by: Karpenter` if most NodeClaims took longer to initialize than Karpenter
-/// waits, unless `found` already has it.
+/// Adds [`Code::LaunchesTooSlow`], unless already found, if Karpenter replaces the nodes and most of them took longer
+/// to initialize than it waits.
 pub fn add_slow_launches(found: &mut Vec<Finding>, settings: &Settings, claims: &[&NodeClaim]) {
     if settings.by != ReplacementMethod::Karpenter || found.iter().any(|finding| finding.code == Code::LaunchesTooSlow) {
         return;
@@ -38,14 +38,14 @@ pub fn add_slow_launches(found: &mut Vec<Finding>, settings: &Settings, claims: 
     }
 }
 
-/// Formats the message of `LaunchesTooSlow` around its evidence.
+/// Builds the message of `LaunchesTooSlow` around the evidence that launches are slow.
 fn too_slow(evidence: &str) -> String {
     let patience = format_duration(REPLACEMENT_TIMEOUT);
     format!("Karpenter abandons a replacement node after {patience}, and {evidence}: set surge.by to Placeholder")
 }
 
 impl PoolCheck<'_> {
-    /// Returns a message if the NodePool's disruption budgets allow fewer nodes at a time than `atOnce`.
+    /// Returns a warning if the NodePool's disruption budgets allow fewer nodes at a time than `atOnce`.
     pub(super) fn at_once_above_budget(&self) -> Option<String> {
         let Allowance { nodes: allowed, entry, .. } = self.allowance()?;
         let at_once = self.settings.at_once;
@@ -58,8 +58,7 @@ impl PoolCheck<'_> {
         })
     }
 
-    /// Returns a message if the user's disruption budgets block drift, and the policy doesn't replace drifted nodes
-    /// itself.
+    /// Returns a warning if a disruption budget blocks drift during a window, so that drifted nodes aren't replaced.
     pub(super) fn budget_forbids_drift(&self) -> Option<String> {
         if !self.settings.uses_drift() && is_forbidden(self.pool) && budget::unreadable(budget::all(self.pool)).is_none() {
             let remedy = remedy(self.pool, self.settings)?;
@@ -69,7 +68,7 @@ impl PoolCheck<'_> {
             ));
         }
         let Allowance { entry, .. } = self.allowance().filter(|allowance| allowance.nodes == 0)?;
-        // `BudgetUnreadable` reports this case.
+        // `BudgetUnreadable` reports this.
         if budget::unreadable(budget::all(self.pool)).is_some() {
             return None;
         }
@@ -81,7 +80,7 @@ impl PoolCheck<'_> {
         ))
     }
 
-    /// Returns a message if a disruption budget allows drift during only part of a window.
+    /// Returns a warning if a disruption budget allows drift during only a part of a window.
     pub(super) fn budget_shortens_window(&self) -> Option<String> {
         let Shortened { window, left, entry } = self.allowance()?.shortened?;
         Some(format!(
@@ -93,7 +92,8 @@ impl PoolCheck<'_> {
         ))
     }
 
-    /// Returns a message if the policy's settings suggest that launches take longer than Karpenter waits.
+    /// Returns a warning if, with `by: Karpenter`, the policy expects launches to take longer than the 10 minutes that
+    /// Karpenter waits for a replacement node.
     pub(super) fn launches_too_slow(&self) -> Option<String> {
         let timeout = self.settings.ready_timeout;
         let estimate = self.derivation.provisioning_estimate();
@@ -109,7 +109,7 @@ impl PoolCheck<'_> {
         }
     }
 
-    /// Returns the smallest `atOnce` that resolves the throughput findings, if there is one.
+    /// Returns the smallest `atOnce` that resolves the throughput findings, or `None` if no value does.
     pub fn needed_at_once(&self) -> Option<usize> {
         let mut settings = self.settings.clone();
         settings.by_karpenter(Nodes::DEFAULT);
@@ -121,18 +121,21 @@ impl PoolCheck<'_> {
         Some(enough)
     }
 
-    /// Formats the advice to raise `atOnce` to `enough`, and the disruption budgets too if they allow fewer.
+    /// Returns the phrase "surge.atOnce to N" for advice, and adds that the disruption budgets must allow it if they
+    /// don't.
     pub(super) fn at_once_in_words(&self, enough: usize) -> String {
         let is_too_low = allowance(self.schedule, self.pool, self.nodes()).is_some_and(|allowance| allowance.nodes < enough);
         format!("surge.atOnce to {enough}{}", if is_too_low { ", and let the NodePool's disruption budgets allow as many" } else { "" })
     }
 
-    /// Returns the drift that the disruption budgets allow, or `None` unless the policy lets Karpenter replace nodes.
+    /// Returns what the NodePool's disruption budgets allow in the windows, or `None` if the policy doesn't rely on
+    /// Karpenter to replace nodes.
     fn allowance(&self) -> Option<Allowance> {
         let is_used = self.settings.by == ReplacementMethod::Karpenter || self.settings.drift_in_windows;
         is_used.then(|| allowance(self.schedule, self.pool, self.nodes()))?
     }
 
+    /// Returns the number of NodeClaims in the NodePool.
     fn nodes(&self) -> usize {
         usize::try_from(self.claims).unwrap_or_default()
     }

@@ -12,7 +12,7 @@ use crate::{
     schedule::{derive::Derivation, window::Schedule},
 };
 
-/// Returns `MaxAgeNotKept` if some of the NodePool's `nodes` nodes could get older than `maxAge`.
+/// Returns `MaxAgeNotKept` if nodes may get older than `maxAge` in a NodePool that has `nodes` nodes.
 pub fn max_age_not_kept(
     pool: &NodePool,
     schedule: &Schedule,
@@ -39,8 +39,8 @@ pub fn max_age_not_kept(
     Some(Finding { code: Code::MaxAgeNotKept, message: format!("nodes may get older than maxAge {}: {why}", duration_in_words(max_age)) })
 }
 
-/// Returns the largest NodePool size for which no unblocked node gets older than `maxAge`, even if all have the same
-/// age. The error explains why no size works. Returns `None` without `maxAge` or without windows.
+/// Returns the largest NodePool size at which no unblocked node exceeds `maxAge`, even if all have the same age. The
+/// error says why no size works. Returns `None` without `maxAge` or without windows.
 pub fn max_age_kept_for(
     pool: &NodePool,
     schedule: &Schedule,

@@ -19,22 +19,22 @@ pub const MAX_SURGES: [u32; 9] = [1, 2, 3, 5, 8, 12, 18, 25, 40];
 /// The useful range of `minRotationChances` for a NodePool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Chances {
-    /// The lowest value that resolves the throughput findings, or `None` if no value up to `bearable` does.
+    /// The lowest value that resolves all throughput findings; `None` if no value up to `bearable` does.
     pub needed: Option<i64>,
-    /// The highest value with which nodes still reach half of their lifetime. Each chance makes them due earlier.
+    /// The highest value at which nodes still reach half their lifetime. Each further chance shortens it.
     pub bearable: i64,
 }
 
 impl PoolCheck<'_> {
-    /// Returns the smallest `maxSurge` that resolves the throughput findings with an acceptable `minRotationChances`,
-    /// and rolls out a new AMI in time.
+    /// Returns the smallest of [`MAX_SURGES`] that resolves the throughput findings with a tolerable
+    /// `minRotationChances`. With `replaceDrifted`, it must also roll out a new AMI in time.
     pub fn needed_surge(&self) -> Option<u32> {
         let is_quick =
             |slots| !self.settings.replace_drifted || self.holds_with(slots, self.min_chances(), |after| after.brings_image_in_time());
         MAX_SURGES.into_iter().find(|slots| is_quick(*slots) && self.chances(*slots).needed.is_some())
     }
 
-    /// Returns the needed and the highest acceptable `minRotationChances` for a `maxSurge` of `slots`.
+    /// Returns the needed and the highest tolerable `minRotationChances` if `maxSurge` is `slots`.
     pub fn chances(&self, slots: u32) -> Chances {
         let life = self.derivation.expire_after.or(self.derivation.max_age);
         let keeps_half = |after: &PoolCheck<'_>| life.is_none_or(|life| after.derivation.age_threshold.is_some_and(|age| age * 2 >= life));
@@ -45,7 +45,8 @@ impl PoolCheck<'_> {
         Chances { needed: (self.min_chances()..=bearable).find(|chances| self.holds_with(slots, *chances, is_enough)), bearable }
     }
 
-    /// Returns the advice to raise `maxSurge`, if the NodePool needs more slots than it has.
+    /// Returns the advice to raise `maxSurge` for a throughput finding, or `None` if that is unnecessary or wouldn't
+    /// help.
     pub(super) fn more_surge(&self) -> Option<String> {
         // If windows never close, a chance is one more minute, which is the milder change.
         let is_burst = self.schedule.always_open && self.check(Code::ThroughputBelowArrival).is_none();
@@ -55,7 +56,7 @@ impl PoolCheck<'_> {
         Some(format!("set surge.maxSurge to {slots}{chances}"))
     }
 
-    /// Returns whether all nodes can be replaced within a week, or within two windows if those are rarer.
+    /// Whether all nodes can be replaced within a week, or within two windows if those are rarer, as for a new AMI.
     fn brings_image_in_time(&self) -> bool {
         let throughput = self.derivation.throughput(self.settings, ReplacementMethod::Placeholder);
         let in_a_week = if self.schedule.always_open {
@@ -66,7 +67,7 @@ impl PoolCheck<'_> {
         self.claims <= in_a_week.max(2 * self.derivation.capacity)
     }
 
-    /// Evaluates `holds` for this NodePool with `maxSurge` set to `slots` and `minRotationChances` to `chances`.
+    /// Whether the predicate `holds` for this NodePool if `maxSurge` is `slots` and `minRotationChances` is `chances`.
     fn holds_with(&self, slots: u32, chances: i64, holds: impl Fn(&PoolCheck<'_>) -> bool) -> bool {
         let settings = Settings { max_surge: Nodes::Count(slots), min_rotation_chances: chances, ..self.settings.clone() };
         let derivation = Derivation { at_once: slots.into(), ..*self.derivation };

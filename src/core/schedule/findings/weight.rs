@@ -13,8 +13,8 @@ use crate::{
     policy::{ReplacementMethod, Settings},
 };
 
-/// Returns the findings `FullPoolOverflows` and `CheaperPoolHasRoom`, if they apply. `claims` is empty if only the
-/// number of `nodes` is known.
+/// Returns the findings that arise from the weights of other NodePools: `FullPoolOverflows` and `CheaperPoolHasRoom`.
+/// `claims` is empty if only the number of `nodes` is known.
 pub fn of_weights(pool: &NodePool, settings: &Settings, pools: &[&NodePool], nodes: usize, claims: &[&NodeClaim]) -> Vec<Finding> {
     if settings.by != ReplacementMethod::Placeholder || pool.spec.replicas.is_some() {
         return Vec::new();
@@ -23,7 +23,7 @@ pub fn of_weights(pool: &NodePool, settings: &Settings, pools: &[&NodePool], nod
     found.into_iter().filter_map(|(code, message)| Some(Finding { code, message: message? })).collect()
 }
 
-/// Returns a message if the NodePool is at its limits while a NodePool with a lower weight takes its overflow.
+/// Returns a warning if the NodePool is at its limits, and its Pods overflow to one with a lower weight.
 fn overflows(pool: &NodePool, pools: &[&NodePool], nodes: usize, claims: &[&NodeClaim]) -> Option<String> {
     // A replacement that is under way takes the last room only for a while.
     overflow(pool, pools).filter(|_| anchor(&pool.metadata).is_none())?;
@@ -35,7 +35,7 @@ fn overflows(pool: &NodePool, pools: &[&NodePool], nodes: usize, claims: &[&Node
     })
 }
 
-/// Returns a message if this NodePool is on-demand only, while one with a higher weight has room for cheaper nodes.
+/// Returns a warning if this NodePool is on-demand, while one with a higher weight has room for spot or reserved nodes.
 fn cheaper(pool: &NodePool, pools: &[&NodePool], nodes: usize) -> Option<String> {
     let is_cheap = |pool: &NodePool| Rules::of(pool, keys::CAPACITY_TYPE_LABEL).choices().any(|value| value != keys::ON_DEMAND);
     let is_heavier = |other: &NodePool| other.spec.weight.unwrap_or_default() > pool.spec.weight.unwrap_or_default();

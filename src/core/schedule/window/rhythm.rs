@@ -22,7 +22,7 @@ pub struct Rhythm {
 }
 
 impl Rhythm {
-    /// Measures the spacing and lengths of these windows, which must be in order.
+    /// Measures the distances between these windows, and their lengths in the week with the least open time.
     pub(super) fn measure(windows: &[Occurrence]) -> Self {
         let starts = Vec::from_iter(windows.iter().map(|window| window.start.timestamp()));
         let distances = |count: usize| starts.windows(count + 1).map(move |run| run[count] - run[0]);
@@ -34,7 +34,7 @@ impl Rhythm {
         }
     }
 
-    /// Returns the longest wait for `count` window openings, or `None` with fewer than two windows.
+    /// Returns the longest wait until `count` windows have opened, or `None` if the schedule has fewer than two.
     pub fn wait_for(&self, count: i64) -> Option<TimeDelta> {
         let longest = *self.waits.last()?;
         let count = usize::try_from(count).unwrap_or_default();
@@ -42,8 +42,8 @@ impl Rhythm {
         Some(longest.checked_mul(i32::try_from(count / self.waits.len()).ok()?)? + rest.unwrap_or_default())
     }
 
-    /// Returns the number of window openings that every period of this length contains. It is negative if the length
-    /// is.
+    /// Returns how many windows are guaranteed to open in any period of this length; negative if the length is. Returns
+    /// `None` if the schedule has fewer than two.
     pub fn starts_within(&self, length: TimeDelta) -> Option<i64> {
         let [first, longest] = [self.waits.first()?, self.waits.last()?].map(|wait| wait.num_milliseconds().max(1));
         let length = length.num_milliseconds();
@@ -60,7 +60,7 @@ impl Rhythm {
     }
 }
 
-/// Returns the windows of the week that has the least open time.
+/// Returns the windows of the complete week that has the least open time.
 fn leanest_week(windows: &[Occurrence]) -> &[Occurrence] {
     let Some([before, after]) = windows.windows(2).max_by_key(|pair| pair[1].start - pair[0].start) else { return &[] };
     // So far from any start, no change of the clock moves a window into another week.

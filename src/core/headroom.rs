@@ -74,10 +74,10 @@ pub fn overflow<'a>(pool: &NodePool, pools: &[&'a NodePool]) -> Option<&'a NodeP
 pub fn remedy(pool: &NodePool, pools: &[&NodePool]) -> String {
     let name = &pool.metadata.name;
     match overflow(pool, pools) {
-        Some(lighter) => format!(
+        Some(overflow_pool) => format!(
             "Set surge.by to Karpenter, which needs no room in spec.limits. Raising the limits doesn't help while Pods overflow to \
              NodePool {}, because they would fill {name} again",
-            lighter.metadata.name
+            overflow_pool.metadata.name
         ),
         None => format!("Raise the limits of NodePool {name} by at least one node"),
     }

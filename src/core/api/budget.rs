@@ -40,7 +40,7 @@ impl Nodes {
     pub fn count_in(self, pool: usize) -> usize {
         match self {
             Self::Count(count) => count as usize,
-            Self::Percent(share) => pool.saturating_mul(share.into()).div_ceil(100),
+            Self::Percent(percentage) => pool.saturating_mul(percentage.into()).div_ceil(100),
         }
     }
 }
@@ -49,7 +49,7 @@ impl FromStr for Nodes {
     type Err = std::num::ParseIntError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        text.strip_suffix('%').map_or_else(|| text.parse().map(Self::Count), |share| share.parse().map(Self::Percent))
+        text.strip_suffix('%').map_or_else(|| text.parse().map(Self::Count), |percentage| percentage.parse().map(Self::Percent))
     }
 }
 
@@ -57,7 +57,7 @@ impl fmt::Display for Nodes {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Count(count) => write!(formatter, "{count}"),
-            Self::Percent(share) => write!(formatter, "{share}%"),
+            Self::Percent(percentage) => write!(formatter, "{percentage}%"),
         }
     }
 }

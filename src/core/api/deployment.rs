@@ -120,7 +120,7 @@ impl From<Value> for Template {
         Self {
             wish: match &template["metadata"]["annotations"][keys::MOVE] {
                 Value::Null => MoveAnnotation::None,
-                way if way == keys::BY_ROLLOUT => MoveAnnotation::Rollout,
+                value if value == keys::BY_ROLLOUT => MoveAnnotation::Rollout,
                 _ => MoveAnnotation::Other,
             },
             moved_at: moved_at.as_ref().and_then(Value::as_str).map(str::to_owned),

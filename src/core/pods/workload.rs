@@ -241,8 +241,8 @@ fn reason(pod: &Pod) -> String {
         let failed = conditions.find(|condition| condition.type_ == kind && condition.status != "True")?;
         Some(text(&failed.reason, &failed.message))
     });
-    let event_message = of_containers.chain(of_conditions).find(|text| !text.is_empty());
-    event_message.unwrap_or_else(|| format!("{}, and not Ready", phase(pod)))
+    let first_reason = of_containers.chain(of_conditions).find(|text| !text.is_empty());
+    first_reason.unwrap_or_else(|| format!("{}, and not Ready", phase(pod)))
 }
 
 #[cfg(test)]

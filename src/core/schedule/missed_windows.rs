@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_install_an_edited_policy_and_a_broken_stamp_are_stamped_anew_without_a_word() {
+    fn a_first_install_an_edited_policy_and_a_broken_stamp_reset_the_stamp_and_count_no_missed_window() {
         let again = silent(NOW);
         assert_eq!(settled(NOW, BEFORE, &[], |pool| pool.stamp = None), again);
         for broken in [

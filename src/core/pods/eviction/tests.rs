@@ -118,7 +118,7 @@ fn an_active_do_not_disrupt_holds_and_anything_else_is_as_absent() {
 }
 
 #[test]
-fn every_reason_of_a_pod_is_told() {
+fn every_reason_of_a_pod_is_reported() {
     assert_eq!(
         held_by_budget(protected("true"), json!({})),
         ["Pod shop/a: karpenter.sh/do-not-disrupt=true; PodDisruptionBudget web allows no disruption (2 healthy, 2 desired)"]
@@ -126,14 +126,14 @@ fn every_reason_of_a_pod_is_told() {
 }
 
 #[test]
-fn a_terminating_pod_is_told_with_the_moment_it_began_and_its_finalizers() {
+fn a_terminating_pod_is_reported_with_the_moment_it_began_and_its_finalizers() {
     let metadata =
         json!({"metadata": {"deletionTimestamp": "2026-12-05T02:59:30Z", "deletionGracePeriodSeconds": 30, "finalizers": ["a/b"]}});
     assert_eq!(held_by_budget(metadata, json!({})), ["Pod shop/a: terminating since 2026-12-05T02:59:00Z (finalizers a/b)"]);
 }
 
 #[test]
-fn only_the_first_tier_that_is_not_empty_is_told() {
+fn only_the_first_tier_that_is_not_empty_is_reported() {
     let (critical, daemon) = (json!({"spec": {"priorityClassName": "system-node-critical"}}), owned("apps/v1", "DaemonSet"));
     let all = [pod("cd", merged(critical.clone(), &daemon)), pod("c", critical), pod("d", daemon), pod("a", json!({}))];
     for (last, pod) in all.iter().enumerate() {
@@ -142,7 +142,7 @@ fn only_the_first_tier_that_is_not_empty_is_told() {
 }
 
 #[test]
-fn pods_karpenter_does_not_wait_for_are_not_told() {
+fn pods_karpenter_does_not_wait_for_are_not_reported() {
     let tolerates = |toleration: Value| json!({"spec": {"tolerations": [toleration]}});
     for (waited_for, more) in [
         (false, json!({"status": {"phase": "Succeeded"}})),
@@ -180,7 +180,7 @@ fn the_summary_names_a_few_those_that_are_held_first() {
 
 #[test]
 fn with_no_pod_left_the_claim_says_what_it_waits_for() {
-    let told = |conditions: Value, pods: &[Pod]| {
+    let summary_of = |conditions: Value, pods: &[Pod]| {
         let found = remaining(pods, &BTreeMap::new(), &claim(conditions), now());
         assert_eq!(found.pods, []);
         found.summary.strip_prefix("no Pod is left to evict; ").unwrap().to_owned()
@@ -188,15 +188,15 @@ fn with_no_pod_left_the_claim_says_what_it_waits_for() {
     let waiting = "AwaitingVolumeDetachment";
     let volumes = json!({"type": "VolumesDetached", "status": "Unknown", "reason": waiting, "message": waiting, "lastTransitionTime": "2026-12-05T02:50:00Z"});
     let drained = json!({"type": "Drained", "status": "True"});
-    let said = "NodeClaim web-1: VolumesDetached is Unknown since 2026-12-05T02:50:00Z: AwaitingVolumeDetachment";
-    assert_eq!(told(json!([drained, volumes]), &[]), said);
+    let expected = "NodeClaim web-1: VolumesDetached is Unknown since 2026-12-05T02:50:00Z: AwaitingVolumeDetachment";
+    assert_eq!(summary_of(json!([drained, volumes]), &[]), expected);
     let instance = json!({"type": "InstanceTerminating", "status": "True"});
     let detached = json!({"type": "VolumesDetached", "status": "True"});
-    assert_eq!(told(json!([drained, detached, instance]), &[]), "NodeClaim web-1: InstanceTerminating is True");
-    assert_eq!(told(json!([]), &[]), "NodeClaim web-1 reports nothing about its volumes or instance: check its finalizers");
+    assert_eq!(summary_of(json!([drained, detached, instance]), &[]), "NodeClaim web-1: InstanceTerminating is True");
+    assert_eq!(summary_of(json!([]), &[]), "NodeClaim web-1 reports nothing about its volumes or instance: check its finalizers");
     let stuck = pod("a", json!({"metadata": {"deletionTimestamp": "2026-12-05T02:58:59Z"}}));
     assert_eq!(
-        told(json!([detached]), &[stuck]),
+        summary_of(json!([detached]), &[stuck]),
         "Pod shop/a is terminating since 2026-12-05T02:58:59Z, and Karpenter no longer waits for it"
     );
 }

@@ -41,7 +41,9 @@ pub const CHANCES: Kind<i64> = Kind {
 pub const WAY: Kind<ReplacementMethod> = Kind {
     schema: r#"{"type": "string", "enum": ["Placeholder", "Karpenter"]}"#,
     message: "must be Placeholder or Karpenter",
-    read: |value| [ReplacementMethod::Placeholder, ReplacementMethod::Karpenter].into_iter().find(|way| *value == serde_json::json!(way)),
+    read: |value| {
+        [ReplacementMethod::Placeholder, ReplacementMethod::Karpenter].into_iter().find(|method| *value == serde_json::json!(method))
+    },
     rule: None,
 };
 

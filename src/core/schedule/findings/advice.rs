@@ -78,11 +78,12 @@ impl PoolCheck<'_> {
         let rounds = [(WINDOW_FIT.len(), false), (up_to_worst, false), (WINDOW_FIT.len(), true), (up_to_worst, true)];
         let (old, more_days) = (self.current_codes(), self.schedule.with_more_days());
         let works = rounds.into_iter().find_map(|(count, may_divide)| {
-            let changes = self.change_combinations().filter(|tried| may_divide || !matches!(tried.last(), Some(PolicyChange::Pools(_))));
+            let changes =
+                self.change_combinations().filter(|combination| may_divide || !matches!(combination.last(), Some(PolicyChange::Pools(_))));
             let days = std::iter::once(None).chain(more_days.iter().map(Some));
-            let mut tries = changes.flat_map(|tried| days.clone().map(move |days| (days, tried.clone())));
-            tries.find(|(days, tried)| {
-                self.resolves(days.map_or(self.schedule, |(_, schedule)| schedule), tried, &WINDOW_FIT[..count], &old)
+            let mut tries = changes.flat_map(|combination| days.clone().map(move |days| (days, combination.clone())));
+            tries.find(|(days, combination)| {
+                self.resolves(days.map_or(self.schedule, |(_, schedule)| schedule), combination, &WINDOW_FIT[..count], &old)
             })
         });
         match works {

@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_life_too_short_for_the_blackout_is_told_by_the_worst_birth() {
+    fn a_life_too_short_for_the_blackout_is_reported_for_the_worst_creation_time() {
         let text = |now: &str, days| {
             let (schedule, settings) = (schedule(at(now)), read::policy(&json!({})).settings);
             let lifetime = Lifetime { expire_after: Some(TimeDelta::days(days)), grace: Some(TimeDelta::hours(1)) };

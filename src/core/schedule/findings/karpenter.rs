@@ -40,8 +40,8 @@ pub fn add_slow_launches(found: &mut Vec<Finding>, settings: &Settings, claims: 
 
 /// Builds the message of `LaunchesTooSlow` around the evidence that launches are slow.
 fn too_slow(evidence: &str) -> String {
-    let patience = format_duration(REPLACEMENT_TIMEOUT);
-    format!("Karpenter abandons a replacement node after {patience}, and {evidence}: set surge.by to Placeholder")
+    let timeout = format_duration(REPLACEMENT_TIMEOUT);
+    format!("Karpenter abandons a replacement node after {timeout}, and {evidence}: set surge.by to Placeholder")
 }
 
 impl PoolCheck<'_> {

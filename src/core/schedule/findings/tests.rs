@@ -24,13 +24,13 @@ fn found(spec: Value, pool: Value, claims: usize) -> Vec<String> {
     let derivation = Derivation::of(&policy.settings, &schedule, lifetime, TimeDelta::minutes(1));
     let derivation = derivation.in_pool(&policy.settings, &schedule, &pool, claims);
     let findings = findings(&policy, &schedule, &pool, claims, &derivation);
-    let told = |Finding { code, message }| {
+    let format_finding = |Finding { code, message }| {
         let advice = message.strip_suffix(&format!(". {}", template_warning(&pool, &policy.settings)));
-        let changes_template = ["set expireAfter", "NodePool's template"].iter().any(|words| message.contains(words));
+        let changes_template = ["set expireAfter", "NodePool's template"].iter().any(|phrase| message.contains(phrase));
         assert_eq!(advice.is_some(), changes_template, "the warning of drift: {message}");
         format!("{}: {}", code.name(), advice.unwrap_or(&message))
     };
-    findings.into_iter().map(told).collect()
+    findings.into_iter().map(format_finding).collect()
 }
 
 /// The names alone, for what doesn't fire.

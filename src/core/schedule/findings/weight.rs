@@ -38,14 +38,15 @@ fn overflows(pool: &NodePool, pools: &[&NodePool], nodes: usize, claims: &[&Node
 /// Returns a warning if this NodePool is on-demand, while one with a higher weight has room for spot or reserved nodes.
 fn cheaper(pool: &NodePool, pools: &[&NodePool], nodes: usize) -> Option<String> {
     let is_cheap = |pool: &NodePool| Rules::of(pool, keys::CAPACITY_TYPE_LABEL).choices().any(|value| value != keys::ON_DEMAND);
-    let is_heavier = |other: &NodePool| other.spec.weight.unwrap_or_default() > pool.spec.weight.unwrap_or_default();
-    let is_preferred = |other: &&NodePool| is_heavier(other) && is_cheap(other) && other.may_take_pods_of(pool) && full(other, 0).is_none();
-    let heavier = pools.iter().copied().filter(is_preferred).min_by(|one, other| one.cmp_by_weight(other))?;
+    let has_higher_weight = |other: &NodePool| other.spec.weight.unwrap_or_default() > pool.spec.weight.unwrap_or_default();
+    let is_preferred =
+        |other: &&NodePool| has_higher_weight(other) && is_cheap(other) && other.may_take_pods_of(pool) && full(other, 0).is_none();
+    let preferred = pools.iter().copied().filter(is_preferred).min_by(|one, other| one.cmp_by_weight(other))?;
     (nodes > 0 && !is_cheap(pool)).then(|| {
         format!(
             "NodePool {} has a higher weight and room for cheaper nodes, but placeholders launch on-demand replacements in this \
              NodePool: set surge.by to Karpenter, which tries the higher weight first",
-            heavier.metadata.name
+            preferred.metadata.name
         )
     })
 }

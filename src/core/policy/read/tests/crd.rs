@@ -164,7 +164,7 @@ fn the_policy_of_the_docs_is_valid_and_the_documented_defaults_change_nothing() 
     let (mut object, mut defaults): (Value, _) = (serde_yaml_ng::from_str(block).unwrap(), BTreeMap::new());
     assert_eq!(policy(&object).problems, []);
     fields(&spec_schema(), "", &mut defaults);
-    defaults.retain(|_, default| !["required", "none", "the "].iter().any(|words| default.starts_with(words)));
+    defaults.retain(|_, default| !["required", "none", "the "].iter().any(|prefix| default.starts_with(prefix)));
     for (path, default) in defaults {
         let default = if default.contains(',') { format!("[{default}]") } else { default };
         *path.split('.').fold(&mut object["spec"], |field, key| &mut field[key]) = serde_yaml_ng::from_str(&default).unwrap();

@@ -161,7 +161,6 @@ macro_rules! blockers {
 
 const CORRECT_POLICY: &str = "Fix the policy. `kubectl describe rotationpolicies` and the Events show what is wrong";
 const SEE_POOL: &str = "Check the NodePool: Karpenter can't launch nodes for pending Pods in it";
-const ADD_WINDOW: &str = "Wait, or add a maintenance window";
 const READ_EVENT: &str = "Read the last [Event](events.md) of the NodePool";
 const OTHER_POOLS: &str = "Wait: [other NodePools](rules.md#the-order-of-nodes) are rotated first";
 const SEE_HELD: &str = "See [NodesHeld](#noderotationnodesheld)";
@@ -187,11 +186,13 @@ blockers! {
     StillDraining, "still-draining", Gate, [Start], Never, Soon, None, SEE_STUCK;
     StuckDrains, "stuck-drains", Gate, [Start], Never, ByItself, None, SEE_STUCK;
     MaxInFlight, "max-in-flight", Gate, [Start], Never, Soon, None, OTHER_POOLS;
-    WindowClosed, "window-closed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, Routinely, None, ADD_WINDOW;
-    Blackout, "blackout", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, AtItsTime, None, ADD_WINDOW;
+    WindowClosed, "window-closed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, Routinely, None,
+        "Wait, add a maintenance window, or run `open POOL --for 2h`";
+    Blackout, "blackout", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, AtItsTime, None,
+        "Wait, or shorten the [blackout](policies.md#blackouts) in the policy";
     Frozen, "frozen", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], Never, AtItsTime, None,
         "Resume rotations with `unfreeze POOL` or `unfreeze --all`. `status` shows which freeze applies";
-    Cooldown, "cooldown", Gate, [Start, Retry], Never, Routinely, None, ADD_WINDOW;
+    Cooldown, "cooldown", Gate, [Start, Retry], Never, Routinely, None, "Wait, or lower `surge.cooldownAfter`";
     FailurePause, "failure-pause", Gate, [Start, Retry, KeepMark, OpenDrift], Never, AtItsTime, None, READ_EVENT;
     Staggered, "staggered", Gate, [Start, Retry], Never, Routinely, None, OTHER_POOLS;
     Settling, "settling", Gate, [Start, Retry], Never, Soon, None, NOT_BACK;
@@ -205,8 +206,10 @@ blockers! {
     Refused, "refused", Gate, [Start, Drain], Never, ByRepair, None, "See [rejected writes](#refused-writes)";
     Unsatisfiable, "refused", Gate, [Start, Retry], Never, ByRepair, None,
         "If there is a `RequirementDropped` Event, lower `minValues` to 1";
-    PodStranded, "pod-stranded", Gate, [Start], Never, ByRepair, None, READ_EVENT;
-    NoLaunches, "no-launches", Gate, [Start], Never, ByItself, None, READ_EVENT;
+    PodStranded, "pod-stranded", Gate, [Start], Never, ByRepair, None,
+        "A Pod with a volume has had no node since the last drain. Check its PersistentVolume";
+    NoLaunches, "no-launches", Gate, [Start], Never, ByItself, None,
+        "Launches have failed in several NodePools, so only one keeps trying. Check Karpenter's log";
     NoCapacity, "no-capacity", Gate, [Start], To(&[Requested, LastChance], Lifted), AtItsTime, None, READ_EVENT;
     SharedBudget, "shared-budget", Gate, [Start], To(&[Requested, LastChance], Lifted), Soon, None, OTHER_POOLS;
 

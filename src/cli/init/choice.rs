@@ -56,8 +56,8 @@ pub struct Chosen {
     pub chances: Option<Chances>,
 }
 
-/// Returns the settings to try for a NodePool, least disruptive first. `rule` is the NodePool under a default policy
-/// with the requested windows.
+/// Returns the methods and concurrencies to try for a NodePool, least disruptive first. `rule` is the NodePool under a
+/// default policy with the requested windows. `pools` are all NodePools, because another one might take its placeholder.
 pub fn settings_to_try(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
     let Rule { pool: spec, policy, schedule, derivation, .. } = rule;
     let (pool, nodes) = (&*spec.pool, spec.size());

@@ -130,7 +130,7 @@ impl PoolSearch {
 }
 
 impl CandidateCache<'_> {
-    /// Returns each NodePool's score under these settings, running the forecast if it isn't cached.
+    /// Returns how safe and how fast each NodePool is under these settings, running the forecast if it isn't cached.
     fn scores(&mut self, chosen: Vec<Chosen>) -> Result<Vec<Score>, String> {
         self.evaluate(chosen).map(|index| self.evaluated[index].1.scores.clone())
     }

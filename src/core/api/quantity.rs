@@ -88,6 +88,7 @@ impl Quantity {
         Self::saturated(self.0.saturating_add(other.0))
     }
 
+    /// Subtracts `other` without overflowing. The result may be negative.
     pub fn saturating_sub(self, other: Self) -> Self {
         Self::saturated(self.0.saturating_sub(other.0))
     }

@@ -117,8 +117,8 @@ fn past_timestamp(context: &PoolContext<'_>, key: &str) -> Option<Time> {
     context.pool.metadata.stamp(key).time().filter(|at| *at <= context.horizon())
 }
 
-/// Resets the recorded drains after a canary has passed: earlier failures no longer count against the AMI, and moved
-/// Pods get their usual time to start.
+/// Updates the recorded drains after the canary `run` has passed. Failures of drains that began no later than it stop
+/// counting toward a halt, and no drain is treated as a canary any longer.
 fn clear_evidence(moved: &mut Moved, run: &Run) {
     for drained in moved.drains.values_mut() {
         drained.is_canary = false;

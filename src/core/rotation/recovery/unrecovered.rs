@@ -80,7 +80,8 @@ fn is_left_to_another_drain(context: &PoolContext<'_>, own: &Baseline, ready: us
     deleted(own).is_none() && context.baselines_of(&own.workload).any(watches)
 }
 
-/// Returns a late or overdue workload that has a Ready Pod among these Pods, preferring an overdue one.
+/// Returns a workload that has a Ready Pod among these Pods, and is slow to recover from an earlier drain. One that has
+/// exceeded `settleTimeout` is preferred.
 pub fn worst_among(context: &PoolContext<'_>, pods: &OnNode) -> Result<Option<Absence>, Missing> {
     let absent = absences(context, pods.ready_workloads().iter())?;
     Ok(absent.into_iter().filter(|absence| absence.stage != Stage::Starting).max_by_key(|absence| absence.stage))

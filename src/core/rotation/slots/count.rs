@@ -94,8 +94,8 @@ fn by_canary(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Re
     }
 }
 
-/// Returns the slots that the NodePool disruption budgets leave for marks. Karpenter applies them to drift itself, and
-/// they don't apply when a pass deletes a NodeClaim.
+/// Returns how many more nodes the NodePool disruption budgets allow to be marked. The other methods get no limit:
+/// Karpenter enforces the budgets for drift, and they don't apply to rotations by placeholder.
 fn by_nodepool_budget(context: &PoolContext<'_>, state: &PoolState, method: Method) -> usize {
     let taken = || state.marks.marked().count() + nodepool_budget::disrupted_by_others(context, &state.marks).len();
     match method {

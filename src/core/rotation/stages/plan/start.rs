@@ -239,7 +239,7 @@ impl<'a> Search<'a> {
         self.try_each(held, |search, (selected, hold)| search.try_held(selected, &hold))
     }
 
-    /// Tries to start one node despite its hold, by a method that the hold allows.
+    /// Tries to start the rotation of a node that is blocked by `hold`, but is urgent enough to override it.
     fn try_held(&mut self, selected: Selected<'a>, hold: &Blocker) -> Result<(), Missing> {
         let is_for_backlog = overrides::reason_for(self.context, selected.claim, hold.code)? == Some(Urgency::Backlog);
         // No more held nodes start than the remaining time requires.

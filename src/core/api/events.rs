@@ -88,7 +88,7 @@ reasons! {
     RolloutSkipped, "Deployment", Warning, Condition, "The Deployment has opted in to rollouts, but its Pod is evicted instead. The message says why.";
     RolloutAbandoned, "Deployment", Normal, Condition, "The Namespace label opts the Deployment in, but the rollout isn't possible, so its Pod is evicted. The message says why.";
     RolloutFailed, "Deployment", Warning, Transition, "The Deployment's new Pod wasn't Ready in time. The old Pod keeps running, and its node is held until the next attempt.";
-    RolloutRefused, "NodePool", Warning, Condition, "The API server rejects the patch that starts a Deployment's rollout.";
+    RolloutRefused, "NodePool", Warning, Condition, "The API server rejects the patch that starts or reverts a Deployment's rollout.";
     PodGraceTooLong, "NodePool", Warning, Condition, "A Pod's grace period is at least as long as its node's terminationGracePeriod, so Karpenter will delete it despite its PDB.";
     PodStranded, "NodePool", Warning, Condition, "A Pod from the last drain has been unscheduled for 5 minutes, and noderotation lacks permission to read its volume. No rotation starts.";
     PausedByQuery, "NodePool", Normal, Condition, "The pauseWhile query returns a result. No rotation starts.";

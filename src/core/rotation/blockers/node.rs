@@ -160,7 +160,9 @@ fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
     let last = match hold.code.overridden_by() {
         [Urgency::Requested] => format!("; this one is left to expire, unless you run `noderotation rotate {name}`"),
         [.., Urgency::TwoWindows] if claim.deadline().is_none() => "; this one is replaced once it has been due for two windows".into(),
-        urgencies if urgencies.contains(&Urgency::Backlog) => "; this one is replaced at the last moment before it expires".into(),
+        urgencies if urgencies.contains(&Urgency::Backlog) && claim.deadline().is_some() => {
+            "; this one is replaced at the last moment before it expires".into()
+        }
         _ => last,
     };
     let message =

@@ -27,7 +27,7 @@ pub fn progress(context: &PoolContext<'_>) -> Bookkeeping {
     } else {
         let end =
             PoolWrite::Note { key: keys::RESTART_REQUESTED, from: pool.annotation(keys::RESTART_REQUESTED).map(str::to_owned), to: None };
-        let notice = context.notice(Reason::RestartCompleted, format!("All NodeClaims created before {at} have been replaced"));
+        let notice = context.notice(Reason::RestartCompleted, format!("All NodeClaims created before {at} are gone"));
         next.writes.push(Planned::on_pool(context.pool, end).on_landed(notice));
     }
     next

@@ -15,6 +15,7 @@ use serde_json::json;
 
 use crate::{
     faulty_cluster::{Fault, FaultyCluster},
+    operator::Operator,
     scenario::{Scenario, begin, pool},
 };
 
@@ -34,12 +35,17 @@ fn night() -> Scenario {
 
 fn play(scenario: &Scenario, fault_at: Option<(u64, Fault)>) -> (FaultyCluster, Vec<NodeEntry>) {
     let cluster = FaultyCluster::new(scenario, fault_at);
-    for count in 0..32 {
+    let entries = run_passes(&cluster, 0..32);
+    (cluster, entries)
+}
+
+/// Runs a pass at each of these minutes, and returns the node entries of `web`.
+fn run_passes(cluster: &FaultyCluster, minutes: impl Iterator<Item = i64>) -> Vec<NodeEntry> {
+    for count in minutes {
         cluster.advance(minute(count).max(cluster.now()));
         cluster.pass();
     }
-    let history = History::of(&cluster.world.borrow().view.pools["web"].metadata).unwrap();
-    (cluster, history.nodes)
+    History::of(&cluster.world.borrow().view.pools["web"].metadata).unwrap().nodes
 }
 
 /// Returns the entry that is true for the first node of `web`.
@@ -85,6 +91,27 @@ fn an_expiration_is_recorded_with_its_deadline() {
     let (_, entries) = play(&scenario, None);
     let [entry] = &entries[..] else { panic!("{entries:?}") };
     assert_eq!((entry.claim.as_str(), entry.at, entry.outcome), ("web-0", minute(4), Some(NodeOutcome::Expired)));
+}
+
+#[test]
+fn a_node_that_expires_during_missed_passes_is_recorded_as_unseen() {
+    let mut scenario = night();
+    scenario.pools[0].nodes[0].created = minute(4) - TimeDelta::hours(168);
+    let cluster = FaultyCluster::new(&scenario, None);
+    let entries = run_passes(&cluster, [0, 1, 90].into_iter());
+    assert_eq!(Vec::from_iter(entries.iter().map(|entry| (entry.at, entry.outcome))), [(minute(4), Some(NodeOutcome::Unseen))]);
+}
+
+#[test]
+fn a_marked_node_that_a_user_deletes_is_not_recorded_as_replaced() {
+    let mut scenario = night();
+    scenario.policy["surge"] = json!({"by": "Karpenter"});
+    let cluster = FaultyCluster::new(&scenario, None);
+    let is_marked = || cluster.world.borrow().view.claims["web-0"].is_marked();
+    run_passes(&cluster, (0..32).take_while(|_| !is_marked()));
+    cluster.world.borrow_mut().delete_claim("web-0");
+    let entries = run_passes(&cluster, 0..32);
+    assert_eq!(Vec::from_iter(entries.iter().map(|entry| entry.outcome)), [Some(NodeOutcome::Removed)]);
 }
 
 #[test]

@@ -56,7 +56,7 @@ pub fn not_found(view: &View, name: &str, now: Time) -> String {
     };
     format!(
         "{missing}, and none is in the history of replaced nodes, which only reaches back to {since}.{caveat} \
-         Consolidation, spot interruptions and manual deletions aren't recorded: search Karpenter's log for these"
+         Consolidation, spot interruptions, manual deletions and drift that no policy handles aren't recorded: search Karpenter's log for these"
     )
 }
 
@@ -83,6 +83,10 @@ impl ReplacedNode {
         match self.outcome {
             Some(NodeOutcome::Expired) => format!("{name} expired {when}. Karpenter drained it before noderotation could replace it."),
             Some(NodeOutcome::Replaced) => format!("{name} was replaced by noderotation {when}{why}.{}", self.describe_method()),
+            Some(NodeOutcome::Unseen) => format!("{name} has probably expired {when}. It disappeared while no pass was running."),
+            Some(NodeOutcome::Removed) => {
+                format!("{name} was removed {when}. noderotation had marked it{why}, but found no sign that the mark caused the removal.")
+            }
             None => format!("{name} is gone. noderotation was replacing it {when}{why}, but no pass has recorded the outcome."),
         }
     }

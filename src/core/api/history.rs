@@ -89,6 +89,10 @@ pub enum DrainMethod {
 pub enum NodeOutcome {
     Replaced,
     Expired,
+    /// It disappeared during missed passes and its deadline has passed, so it has probably expired.
+    Unseen,
+    /// It was marked, but something other than Karpenter's drift replacement deleted it, or the reason is unknown.
+    Removed,
 }
 
 /// A window, with the outcomes since the one before it.
@@ -225,6 +229,15 @@ impl History {
         entry.outcome = Some(NodeOutcome::Replaced);
         if !entry.drained {
             entry.at = at.trunc_subsecs(0);
+        }
+    }
+
+    /// Records that a marked NodeClaim has left the record of marks without being replaced. If it still exists, the next
+    /// pass drops its entry.
+    pub fn record_end_of_mark(&mut self, claim: &str) {
+        let is_its_mark = |entry: &&mut NodeEntry| entry.claim == claim && entry.method == Some(DrainMethod::Karpenter);
+        if let Some(entry) = self.nodes.iter_mut().find(is_its_mark) {
+            entry.outcome.get_or_insert(NodeOutcome::Removed);
         }
     }
 

@@ -414,8 +414,9 @@ fn add_outcomes_to_history<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIte
             Ended::Failure if aborted(meta).any(|name| name == claim) => history.current.aborted.add(claim, at),
             Ended::Failure => history.current.failed.add(claim, at),
             Ended::Unseen => drop(history.deadlines.remove(claim)),
+            Ended::Nothing => history.record_end_of_mark(claim),
             // Only its deadline tells whether Karpenter did it.
-            Ended::Expired | Ended::Nothing => {}
+            Ended::Expired => {}
         }
     }
     patch.note(meta, keys::HISTORY, Some(history.into_annotation()))

@@ -10,7 +10,7 @@ use super::nodes;
 use crate::{
     api::{
         events::Reason,
-        history::History,
+        history::{History, NodeOutcome},
         karpenter::NodeClaim,
         state::State,
         time::{Time, later, to_annotation},
@@ -55,7 +55,11 @@ pub fn count_expirations(context: &PoolContext<'_>, history: &mut History, last_
                 nodes::record_expiration(context, history, &name, deadline);
                 events.push(expiration_event(context, &name, deadline));
             }
-            DeadlineOutcome::Unseen => history.current.unseen.add(&name, deadline),
+            DeadlineOutcome::Unseen => {
+                history.current.unseen.add(&name, deadline);
+                let entry = history.node_entry(&name, deadline);
+                entry.outcome.get_or_insert(NodeOutcome::Unseen);
+            }
             DeadlineOutcome::WentEarlier => {}
         }
     }

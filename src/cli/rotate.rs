@@ -48,15 +48,15 @@ Examples:
 /// replacement node first. To start outside the scheduled windows, also run `open`.
 ///
 /// A node that you request by name is replaced before the nodes that are due by age, even if it is held, for example by
-/// a PodDisruptionBudget. This command only annotates the NodeClaim or NodePool, and the next passes carry out the
-/// request.
+/// a PodDisruptionBudget. A held node needs a terminationGracePeriod: its Pods are then force-deleted, and data on local
+/// volumes is lost. This command only annotates the NodeClaim or NodePool, and the next passes carry out the request.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RotateArgs {
     /// The name of a Node or its NodeClaim
     #[arg(value_name = "NODE|NODECLAIM", required_unless_present = "pool", conflicts_with = "pool")]
     name: Option<String>,
-    /// Restart this NodePool: replace every node that it has now
+    /// Replace every node that this NodePool has now
     #[arg(long, value_name = "POOL")]
     pool: Option<String>,
     /// Cancel the request for the node, or the restart of the NodePool

@@ -148,7 +148,7 @@ rust:
 .PHONY: scripts
 scripts:
 	@$(call install,shellcheck:shellcheck)
-	shellcheck .ci/* docs/*.sh $$(grep --files-with-matches '^#!.*bash' tests/tools/*)
+	shellcheck docs/*.sh $$(grep --files-with-matches '^#!.*bash' .ci/* tests/tools/*)
 	tests/tools/go run $(ACTIONLINT)
 
 .PHONY: licences

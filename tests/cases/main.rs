@@ -14,6 +14,8 @@ mod files;
 mod hangs;
 mod idle;
 mod laptop;
+#[cfg(target_os = "linux")]
+mod narrow_terminal;
 mod neighbours;
 mod open;
 mod policy_status;

@@ -204,3 +204,6 @@ impl Cluster for Session {
         }
     }
 }
+
+#[deprecated = "renamed to `SessionSettings`"]
+pub type Terms = SessionSettings;

@@ -168,12 +168,12 @@ impl OnCluster {
             Self::Plan(args) => plan::run(args),
             Self::Status(args) => status::run(args),
             Self::Nodes(args) => nodes::run(args),
-            Self::Freeze(args) => args.consent.run(async |connection| freeze::freeze(&args, connection).await),
-            Self::Unfreeze(args) => args.consent.run(async |connection| freeze::unfreeze(&args, connection).await),
-            Self::Open(args) => args.consent.run(async |connection| open::open(&args, connection).await),
-            Self::Close(args) => args.consent.run(async |connection| open::close(&args, connection).await),
-            Self::Rotate(args) => args.consent.run(async |connection| rotate::rotate(&args, connection).await),
-            Self::Abort(args) => args.consent.run(async |connection| abort::abort(&args, connection).await),
+            Self::Freeze(args) => args.confirmation.run(async |connection| freeze::freeze(&args, connection).await),
+            Self::Unfreeze(args) => args.confirmation.run(async |connection| freeze::unfreeze(&args, connection).await),
+            Self::Open(args) => args.confirmation.run(async |connection| open::open(&args, connection).await),
+            Self::Close(args) => args.confirmation.run(async |connection| open::close(&args, connection).await),
+            Self::Rotate(args) => args.confirmation.run(async |connection| rotate::rotate(&args, connection).await),
+            Self::Abort(args) => args.confirmation.run(async |connection| abort::abort(&args, connection).await),
         }
     }
 }

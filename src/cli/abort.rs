@@ -47,7 +47,7 @@ pub struct AbortArgs {
     pool: String,
 
     #[command(flatten)]
-    pub consent: ConfirmArgs,
+    pub confirmation: ConfirmArgs,
 }
 
 /// Rolls back the NodePool's abortable rotations, after confirmation. Returns the message to print.
@@ -61,7 +61,7 @@ pub async fn abort(args: &AbortArgs, connection: &Connection) -> Result<String, 
     let claims = shown.claims.join(",");
     let request = (keys::ABORT, Some(claims.as_str()));
     let mut session = args
-        .consent
+        .confirmation
         .confirm_and_annotate(connection, &describe_rollback(&args.pool, &shown), (Kind::NodePool, &shown.pool), request)
         .await?;
     if let Some(held) = session.take_lease(LEASE_WAIT).await? {

@@ -29,13 +29,13 @@ pub struct ConfirmArgs {
     yes: bool,
 
     #[command(flatten)]
-    reach: ClusterAccessArgs,
+    access: ClusterAccessArgs,
 }
 
 impl ConfirmArgs {
     /// Connects to the cluster, runs `command`, and prints the result message that it returns.
     pub fn run(&self, command: impl AsyncFnOnce(&Connection) -> Result<String, CommandError>) -> ExitCode {
-        self.reach.run(async |connection| Ok(print(&(command(connection).await? + "\n"))))
+        self.access.run(async |connection| Ok(print(&(command(connection).await? + "\n"))))
     }
 
     /// Asks the user to confirm `change`, then sets an annotation on the NodePool or NodeClaim. A value of `None`

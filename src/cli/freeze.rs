@@ -72,7 +72,7 @@ pub struct FreezeArgs {
     span: Option<TimeDelta>,
 
     #[command(flatten)]
-    pub consent: ConfirmArgs,
+    pub confirmation: ConfirmArgs,
 }
 
 /// Resume rotations after a freeze
@@ -88,7 +88,7 @@ pub struct UnfreezeArgs {
     all: bool,
 
     #[command(flatten)]
-    pub consent: ConfirmArgs,
+    pub confirmation: ConfirmArgs,
 }
 
 /// Returns the end time that is stored for an indefinite freeze: the last second of the year 9999.
@@ -110,7 +110,7 @@ pub async fn freeze(args: &FreezeArgs, connection: &Connection) -> Result<String
     let calendar = Calendar::for_pool(&view, name, now);
     let change =
         describe_freeze(&pool, until, calendar) + &expiration_warning(view.claims_of(name), until, calendar) + &drift_warning([&*pool]);
-    args.consent.confirm_and_annotate(connection, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
+    args.confirmation.confirm_and_annotate(connection, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
     Ok(format!("NodePool {name} is frozen until {}.", describe_end(until, name, calendar)))
 }
 
@@ -130,7 +130,7 @@ async fn freeze_all(args: &FreezeArgs, connection: &Connection, session: &Sessio
     };
     let end = describe_end(until, "--all", calendar);
     let earlier = describe_previous_end(before.as_deref(), calendar);
-    args.consent.confirm(
+    args.confirmation.confirm(
         connection,
         &format!("All NodePools: no rotation starts until {end}{earlier}. Drains that have already started continue.{rest}"),
     )?;
@@ -156,7 +156,8 @@ pub async fn unfreeze(args: &UnfreezeArgs, connection: &Connection) -> Result<St
         "NodePool {name}: the freeze until {} will be removed, and rotations can start again.",
         calendar.localize_timestamps(frozen)
     );
-    let session = args.consent.confirm_and_annotate(connection, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, None)).await?;
+    let session =
+        args.confirmation.confirm_and_annotate(connection, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, None)).await?;
     forget_freezes(&session, |pool, _| pool == name).await;
     Ok(format!("NodePool {name} is no longer frozen.{but}"))
 }
@@ -166,7 +167,7 @@ async fn unfreeze_all(args: &UnfreezeArgs, connection: &Connection) -> Result<&'
     if existing_lease(&connection.session().await?, connection).await?.freeze.is_none() {
         return Ok("There is no freeze of all NodePools; nothing was changed.");
     }
-    args.consent.confirm(connection, "All NodePools: the freeze will be removed, and rotations can start again.")?;
+    args.confirmation.confirm(connection, "All NodePools: the freeze will be removed, and rotations can start again.")?;
     let session = connection.session().await?;
     session.annotate_lease(keys::FREEZE, None).await?;
     forget_freezes(&session, |_, freeze| freeze.all).await;

@@ -54,7 +54,7 @@ pub struct NodesArgs {
     no_headers: bool,
 
     #[command(flatten)]
-    reach: ClusterAccessArgs,
+    access: ClusterAccessArgs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
@@ -82,7 +82,7 @@ Examples:
 
 /// Connects to the cluster, prints the list of nodes, and returns the exit code.
 pub fn run(args: NodesArgs) -> ExitCode {
-    args.reach.run(async |connection| nodes(&args, connection).await)
+    args.access.run(async |connection| nodes(&args, connection).await)
 }
 
 /// Prints the selected nodes with their age and expected replacement. Returns the failure code if a NodeClaim can't be

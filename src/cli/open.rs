@@ -60,7 +60,7 @@ pub struct OpenArgs {
     span: TimeDelta,
 
     #[command(flatten)]
-    pub consent: ConfirmArgs,
+    pub confirmation: ConfirmArgs,
 }
 
 /// Close a one-off maintenance window early
@@ -74,7 +74,7 @@ pub struct CloseArgs {
     pools: PoolSelection,
 
     #[command(flatten)]
-    pub consent: ConfirmArgs,
+    pub confirmation: ConfirmArgs,
 }
 
 #[derive(Debug, Args)]
@@ -128,7 +128,7 @@ pub async fn open(args: &OpenArgs, connection: &Connection) -> Result<String, Co
     let Outlook { replaced: going, obstacles } = outlook::predict(connection, &session, view.clone(), &windows).await;
     let going = if going == 0 { "No node".into() } else { counted(going, "node", "nodes") };
     let change = format!("{}: a one-off window will be open from now until {until}. {going} will be replaced in it.", list_pools(&pools));
-    args.consent.confirm(connection, &[vec![change], obstacles].concat().join("\n"))?;
+    args.confirmation.confirm(connection, &[vec![change], obstacles].concat().join("\n"))?;
     for (pool, window) in windows {
         write_window(connection, pool, window).await?;
     }
@@ -147,7 +147,7 @@ pub async fn close(args: &CloseArgs, connection: &Connection) -> Result<String, 
     if pools.is_empty() {
         return Ok("No one-off window is open; nothing was changed.".into());
     }
-    args.consent.confirm(
+    args.confirmation.confirm(
         connection,
         &format!("{}: the one-off window will close now. Rotations that have already started continue.", list_pools(&pools)),
     )?;

@@ -56,7 +56,7 @@ pub struct PlanArgs {
     output: OutputArgs,
 
     #[command(flatten)]
-    reach: ClusterAccessArgs,
+    access: ClusterAccessArgs,
 }
 
 const EXAMPLES: &str = "\
@@ -85,7 +85,7 @@ pub fn run(args: PlanArgs) -> ExitCode {
         config.placeholder.priority_class.clone_from(&args.priority_class);
         config
     };
-    args.reach.run(async |connection| print_plan(connection, adjust, &args.only, args.output).await)
+    args.access.run(async |connection| print_plan(connection, adjust, &args.only, args.output).await)
 }
 
 /// Prints what a pass with these settings would do, for `run --dry-run`, and returns the exit code.

@@ -64,7 +64,7 @@ pub struct RotateArgs {
     cancel: bool,
 
     #[command(flatten)]
-    pub consent: ConfirmArgs,
+    pub confirmation: ConfirmArgs,
 }
 
 /// Requests or cancels the rotation of a node or a whole NodePool, after confirmation. Returns the message to print.
@@ -91,7 +91,7 @@ pub async fn rotate(args: &RotateArgs, connection: &Connection) -> Result<String
     look.decision.steps.retain(|pool, _| shown.pool() == Some(pool));
     let forecasts = forecast::read(connection, &mut look, &config, |_| Depth::Only(name)).await;
     let change = describe_request(&look, &forecasts, &shown).map_err(with_nothing_changed)?;
-    args.consent
+    args.confirmation
         .confirm_and_annotate(connection, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now))))
         .await?;
     Ok(format!("Requested the rotation of NodeClaim {name}. To cancel, run `noderotation rotate {name} --cancel`."))
@@ -113,7 +113,7 @@ async fn cancel(args: &RotateArgs, connection: &Connection, view: &View, claim: 
         String::new()
     };
     let change = format!("The rotation request for NodeClaim {name} will be canceled.{rest}");
-    args.consent.confirm_and_annotate(connection, &change, (Kind::NodeClaim, &claim.metadata), (keys::ROTATE_REQUESTED, None)).await?;
+    args.confirmation.confirm_and_annotate(connection, &change, (Kind::NodeClaim, &claim.metadata), (keys::ROTATE_REQUESTED, None)).await?;
     Ok(format!("Canceled the rotation request for NodeClaim {name}."))
 }
 

@@ -48,7 +48,7 @@ pub struct RunArgs {
     rehearse: bool,
 
     #[command(flatten)]
-    reach: ClusterAccessArgs,
+    access: ClusterAccessArgs,
 
     /// Record this pass's settings on the Lease, for read-only commands [default: on when using a Pod's ServiceAccount]
     #[arg(long, env = "NODEROTATION_SCHEDULED", value_parser = BoolishValueParser::new())]
@@ -169,7 +169,7 @@ fn at_least_one(text: &str) -> Result<NonZeroUsize, &'static str> {
 /// Runs one pass, or prints its plan with `--dry-run`. An invalid Pushgateway or Prometheus setting is a usage error.
 pub fn run(args: RunArgs) -> ExitCode {
     if args.dry_run {
-        return plan::dry_run(&args.reach, &args.config());
+        return plan::dry_run(&args.access, &args.config());
     }
     let ReportingArgs { pushgateway, grouping, .. } = &args.reporting;
     let gateway = pushgateway.as_ref().map(|address| Gateway::new(&expand_variables(address), grouping)).transpose();
@@ -197,13 +197,13 @@ impl RunArgs {
     /// Returns the settings to record on the Lease: this pass's own if the CronJob runs it, and otherwise the
     /// previously recorded ones (`before`).
     fn setup_to_record(&self, before: Option<Setup>) -> Option<Setup> {
-        let is_scheduled = self.scheduled || of_own_pod(&self.reach.target()).is_some();
+        let is_scheduled = self.scheduled || of_own_pod(&self.access.target()).is_some();
         if is_scheduled { Setup::of(&self.config()) } else { before }
     }
 
     /// Returns the pass settings that the flags select.
     fn config(&self) -> Config {
-        let mut config = self.reach.setup.config();
+        let mut config = self.access.setup.config();
         config.placeholder.image.clone_from(&self.placeholder_image);
         config.placeholder.priority_class.clone_from(&self.priority_class);
         config.placeholder.pull_secrets.clone_from(&self.image_pull_secrets);

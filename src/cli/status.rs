@@ -75,16 +75,16 @@ pub struct StatusArgs {
     output: OutputArgs,
 
     #[command(flatten)]
-    reach: ClusterAccessArgs,
+    access: ClusterAccessArgs,
 }
 
 /// Prints the status of one cluster, or of several if `--context` is repeated or has a pattern.
 pub fn run(args: StatusArgs) -> ExitCode {
-    let contexts = &args.reach.connection.context;
+    let contexts = &args.access.connection.context;
     if contexts.len() > 1 || contexts.iter().any(|name| name.contains('*')) {
         return connection::run_interactive(async |stop| show_clusters(&args, stop).await);
     }
-    args.reach.run(async |connection| show_cluster(&args, connection).await)
+    args.access.run(async |connection| show_cluster(&args, connection).await)
 }
 
 /// Reads one cluster, and builds the status of the selected NodePools.
@@ -107,7 +107,7 @@ async fn show_clusters(args: &StatusArgs, stop: &Stop) -> Result<ExitCode, Comma
         return Err(fail(ExitCode::Usage, "-o name requires a single context, because NodeClaim names don't identify the cluster"));
     }
     loop {
-        let all = clusters::query_all(&args.reach, stop, async |connection| read_status(&args.only, connection).await).await?;
+        let all = clusters::query_all(&args.access, stop, async |connection| read_status(&args.only, connection).await).await?;
         let screen = Screen::stdout(!args.output.no_headers);
         let printed = print_update(args, screen, &clusters::render(&all, args.output.output, screen));
         if !args.watch || printed != ExitCode::Done || wait_for_refresh(stop).await {
@@ -138,7 +138,7 @@ async fn show_cluster(args: &StatusArgs, connection: &Connection) -> Result<Exit
     let mut shown = false;
     loop {
         let status = match read_status(&args.only, connection).await {
-            Ok(status) => Status { context: args.reach.connection.context.first().cloned(), ..status },
+            Ok(status) => Status { context: args.access.connection.context.first().cloned(), ..status },
             // After the first success, `--watch` prints a failure and continues.
             Err(error) if shown && stop.requested().is_none() => {
                 error.report();

@@ -168,11 +168,11 @@ fn surge_yaml(
         return String::new();
     }
     let timeout = format_days(kept.ready_timeout.unwrap_or(READY_TIMEOUT));
-    let way = match pace {
+    let method = match pace {
         Concurrency::MaxSurge(slots) => max_surge_yaml(slots, kept) + &node_requirements_yaml(kept),
         Concurrency::AtOnce(share) => by_karpenter_yaml(share, reasons),
     };
-    format!("  surge:\n    # Karpenter gives an instance 15 minutes to register.\n    readyTimeout: {timeout}\n{way}{others}")
+    format!("  surge:\n    # Karpenter gives an instance 15 minutes to register.\n    readyTimeout: {timeout}\n{method}{others}")
 }
 
 /// Renders the `maxSurge` field. An existing policy's value is kept if one node at a time is enough.

@@ -44,7 +44,7 @@ pub async fn restart(args: &RotateArgs, connection: &Connection, name: &str) -> 
         let change = format!(
             "The restart of NodePool {name} requested on {earlier} will be canceled. Rotations that have already started continue."
         );
-        args.consent.confirm_and_annotate(connection, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, None)).await?;
+        args.confirmation.confirm_and_annotate(connection, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, None)).await?;
         return Ok(format!("Canceled the restart of NodePool {name}."));
     }
     // Apply the request to the local copy, to forecast its effect.
@@ -57,7 +57,7 @@ pub async fn restart(args: &RotateArgs, connection: &Connection, name: &str) -> 
     change.extend(earlier.map(|earlier| {
         format!("\nThe restart requested on {earlier} has not finished. The nodes that it launched will be replaced again.")
     }));
-    args.consent
+    args.confirmation
         .confirm_and_annotate(connection, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, Some(&to_annotation(now))))
         .await?;
     Ok(format!("Requested a restart of NodePool {name}. Run `noderotation status` to follow its progress."))

@@ -123,7 +123,7 @@ impl PassResult {
 /// the Lease, or a signal arrived while connecting.
 async fn connect_and_run(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogClock) -> Option<PassResult> {
     let connected = tokio::select! {
-        connected = args.reach.connect() => connected,
+        connected = args.access.connect() => connected,
         () = stop.wait() => return None,
     };
     let (client, server) = match connected {
@@ -133,7 +133,7 @@ async fn connect_and_run(args: &RunArgs, prometheus: Prometheus, stop: &Stop, cl
             return Some(PassResult::failed_early(ExitCode::NotConnected, Stage::Connect));
         }
     };
-    let settings = args.reach.terms(args.deadline, stop);
+    let settings = args.access.terms(args.deadline, stop);
     let mut session = Session::begin(client.clone(), settings.clone()).asking(prometheus);
     // This is the only place that sets it, so it can't fail.
     let _ = clock.set(session.clock());

@@ -50,7 +50,7 @@ async fn load(connection: &Connection) -> Result<FleetInput, CommandError> {
     let View { policies, pools, claims, unreadable, .. } = fleet(&session).await.map_err(|error| connection.preflight_error(&error))?;
     let config = connection.config(&session).await;
     let left_out = unreadable.iter().map(|Unreadable { kind, name, why, .. }| format!("{kind} {name} can't be read: {why}")).collect();
-    let mut reader = FleetReader { reached: connection, objects: Objects { pools, claims, left_out, ..Objects::default() } };
+    let mut reader = FleetReader { connection: connection, objects: Objects { pools, claims, left_out, ..Objects::default() } };
     reader.read_nodes_and_pods().await?;
     reader.read_workloads().await?;
     reader.read_deployments().await?;
@@ -62,7 +62,7 @@ async fn load(connection: &Connection) -> Result<FleetInput, CommandError> {
 
 /// Collects the objects of a fleet from the cluster.
 struct FleetReader<'a> {
-    reached: &'a Connection,
+    connection: &'a Connection,
     objects: Objects,
 }
 
@@ -93,7 +93,7 @@ impl FleetReader<'_> {
 
     /// Reads the Deployments of the Pods. Their strategies decide whether a rollout can prevent an outage.
     async fn read_deployments(&mut self) -> Result<(), CommandError> {
-        let connection = self.reached;
+        let connection = self.connection;
         let namespaces = namespaces_with_deployments(&self.objects.pods);
         let read = async |namespace| (namespace, fleet::deployments(&connection.unchecked_session(), namespace).await);
         let mut lists = stream::iter(namespaces.iter().map(String::as_str)).map(read).buffered(AT_ONCE);
@@ -108,7 +108,7 @@ impl FleetReader<'_> {
 
     /// Reads the requested objects concurrently, each request in its own session, and stores them.
     async fn read_each(&mut self, needs: BTreeSet<Need>) -> Result<(), CommandError> {
-        let connection = self.reached;
+        let connection = self.connection;
         let claims = Vec::from_iter(self.objects.claims.values().cloned());
         let claim_on = BTreeMap::from_iter(claims.iter().filter_map(|claim| Some((claim.node()?, claim))));
         let read = async |need: Need| {

@@ -29,7 +29,7 @@ const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Chec
 /// A hold, and whether it is overridden now.
 struct EvaluatedHold {
     hold: Blocker,
-    yields: bool,
+    overridden: bool,
 }
 
 /// Returns the most severe hold against starting this node's rotation. The hold may be overridden: the caller checks
@@ -42,14 +42,14 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
 /// finish despite it. Every deletion of an old NodeClaim checks this.
 pub fn veto(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Option<Blocker>, Missing> {
     let mut holds = evaluated_holds(context, claim, act)?;
-    holds.retain(|EvaluatedHold { hold, yields }| !(*yields && drain_ends(claim, hold)));
+    holds.retain(|EvaluatedHold { hold, overridden }| !(*overridden && drain_ends(claim, hold)));
     Ok(most_severe(context, claim, holds))
 }
 
 /// Picks the hold to report. Holds that are not overridden come first, then lasting ones, then those with the fewest
 /// possible overrides. If all are overridden, it picks the first.
 fn most_severe(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<EvaluatedHold>) -> Option<Blocker> {
-    let most_severe_hold = holds.into_iter().min_by_key(|EvaluatedHold { hold, yields }| match yields {
+    let most_severe_hold = holds.into_iter().min_by_key(|EvaluatedHold { hold, overridden }| match overridden {
         false => (false, is_brief(context, claim, hold), hold.code.overridden_by().len()),
         true => (true, false, 0),
     });
@@ -59,7 +59,8 @@ fn most_severe(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<Evaluate
 /// Returns the hold that requires unmarking this node before Karpenter replaces it, if any. Later checks take
 /// precedence, because Karpenter doesn't know about their holds.
 pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let only_delays = |EvaluatedHold { hold, yields }: &EvaluatedHold| *yields && hold.code.override_effect() == Some(Then::GoesLast);
+    let only_delays =
+        |EvaluatedHold { hold, overridden }: &EvaluatedHold| *overridden && hold.code.override_effect() == Some(Then::GoesLast);
     Ok(evaluated_holds(context, claim, Act::KeepMark)?
         .into_iter()
         .rfind(|evaluated| !only_delays(evaluated))
@@ -85,9 +86,10 @@ pub fn against_drift<'a>(
 /// Returns the holds against this action, each with whether it is overridden. Holds that an override lifts entirely are
 /// left out.
 fn evaluated_holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<EvaluatedHold>, Missing> {
-    let evaluated =
-        all_holds(context, claim, act)?.into_iter().map(|hold| Ok(EvaluatedHold { yields: is_overridden(context, claim, &hold)?, hold }));
-    let is_lifted = |EvaluatedHold { hold, yields }: &EvaluatedHold| *yields && hold.code.override_effect() == Some(Then::Lifted);
+    let evaluated = all_holds(context, claim, act)?
+        .into_iter()
+        .map(|hold| Ok(EvaluatedHold { overridden: is_overridden(context, claim, &hold)?, hold }));
+    let is_lifted = |EvaluatedHold { hold, overridden }: &EvaluatedHold| *overridden && hold.code.override_effect() == Some(Then::Lifted);
     Ok(Missing::all(evaluated)?.into_iter().filter(|evaluated| !is_lifted(evaluated)).collect())
 }
 

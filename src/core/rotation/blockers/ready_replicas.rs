@@ -55,7 +55,7 @@ struct DrainImpact<'a> {
     /// The number of Ready Pods on other nodes that are not being replaced.
     left: usize,
     /// The workload's missing Pods, by cause.
-    gaps: Vec<MissingPods<'a>>,
+    missing_pods: Vec<MissingPods<'a>>,
 }
 
 /// Returns the holds of a node whose drain would leave a workload with too few Ready Pods, or whose workloads can't be
@@ -126,13 +126,13 @@ fn statuses_on_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<
 /// Returns the holds that one workload puts on this node: at most one for a lasting cause, and one for a temporary
 /// cause.
 fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, status: &WorkloadStatus<'_>) -> Vec<Blocker> {
-    let DrainImpact { here, left, gaps } = drain_impact(context, claim, workload, status);
+    let DrainImpact { here, left, missing_pods } = drain_impact(context, claim, workload, status);
     let is_too_few = |left: usize| left + here < status.wanted && left < majority_of(status.wanted);
     if here == 0 || !is_too_few(left) {
         return Vec::new();
     }
-    let first = |cause: MissingCause| gaps.iter().find(|missing| missing.cause == cause);
-    let coming: usize = gaps.iter().filter(|missing| missing.cause != MissingCause::Lasting).map(|missing| missing.pods).sum();
+    let first = |cause: MissingCause| missing_pods.iter().find(|missing| missing.cause == cause);
+    let coming: usize = missing_pods.iter().filter(|missing| missing.cause != MissingCause::Lasting).map(|missing| missing.pods).sum();
     let has_last_pods = left == 0 && (status.is_fully_ready() || context.records.in_doubt.contains(workload));
     let lasting = first(MissingCause::Lasting).filter(|_| is_too_few(left + coming));
     let lasting = lasting.map(|missing| (if has_last_pods { BlockerCode::LastPods } else { BlockerCode::WorkloadDown }, missing));
@@ -151,20 +151,20 @@ fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &W
 /// Counts a workload's Ready Pods on this node and on others, and classifies its missing Pods by cause.
 fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, status: &WorkloadStatus<'a>) -> DrainImpact<'a> {
     let own = claim.node().unwrap_or_default();
-    let mut impact = DrainImpact { here: 0, left: 0, gaps: Vec::new() };
+    let mut impact = DrainImpact { here: 0, left: 0, missing_pods: Vec::new() };
     for &(node, ready) in &status.serving {
         match departure_cause(context, node, own) {
             _ if node == own => impact.here += ready.pods,
             None => impact.left += ready.pods,
             Some(cause) => {
-                impact.gaps.push(MissingPods { cause, pods: ready.pods, example: ExamplePod::OnDepartingNode(&ready.pod, node) })
+                impact.missing_pods.push(MissingPods { cause, pods: ready.pods, example: ExamplePod::OnDepartingNode(&ready.pod, node) })
             }
         }
     }
     let drains = || context.baselines_of(workload).filter(|baseline| !baseline.is_overdue);
     let is_young = |pod: &Unready| context.now - pod.created < context.settings().settle_timeout;
     let unready = status.replicas.unready.iter().filter(|pod| pod.node.as_deref() != Some(own));
-    impact.gaps.extend(unready.map(|pod| {
+    impact.missing_pods.extend(unready.map(|pod| {
         let cause = match drains().any(|drain| drain.since <= pod.created) {
             _ if !is_young(pod) => MissingCause::Lasting,
             true => MissingCause::OwnDrain,
@@ -175,15 +175,19 @@ fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Wor
     let or_own = |cause: MissingCause| if drains().next().is_some() { MissingCause::OwnDrain } else { cause };
     let terminating = status.replicas.terminating.iter().take(status.missing_or_terminating());
     let cause_of = |pod: &Unready| if is_young(pod) { or_own(MissingCause::Temporary) } else { MissingCause::Lasting };
-    impact.gaps.extend(terminating.map(|pod| MissingPods { cause: cause_of(pod), pods: 1, example: ExamplePod::Unready(pod) }));
+    impact.missing_pods.extend(terminating.map(|pod| MissingPods { cause: cause_of(pod), pods: 1, example: ExamplePod::Unready(pod) }));
     let orphans = status.orphans.iter();
-    impact.gaps.extend(orphans.map(|(node, ready)| MissingPods {
+    impact.missing_pods.extend(orphans.map(|(node, ready)| MissingPods {
         cause: or_own(MissingCause::Temporary),
         pods: ready.pods,
         example: ExamplePod::Orphan(&ready.pod, node),
     }));
     let pods = status.uncreated();
-    impact.gaps.extend((pods > 0).then(|| MissingPods { cause: or_own(MissingCause::Lasting), pods, example: ExamplePod::Uncreated }));
+    impact.missing_pods.extend((pods > 0).then(|| MissingPods {
+        cause: or_own(MissingCause::Lasting),
+        pods,
+        example: ExamplePod::Uncreated,
+    }));
     impact
 }
 

@@ -27,13 +27,13 @@ pub enum Case {
 pub struct Throughput<'a> {
     derivation: &'a Derivation,
     settings: &'a Settings,
-    way: ReplacementMethod,
+    method: ReplacementMethod,
 }
 
 impl Derivation {
     /// Returns the estimator of how fast nodes are replaced with this method.
-    pub fn throughput<'a>(&'a self, settings: &'a Settings, way: ReplacementMethod) -> Throughput<'a> {
-        Throughput { derivation: self, settings, way }
+    pub fn throughput<'a>(&'a self, settings: &'a Settings, method: ReplacementMethod) -> Throughput<'a> {
+        Throughput { derivation: self, settings, method }
     }
 }
 
@@ -45,7 +45,7 @@ impl Throughput<'_> {
         }
         let Derivation { at_once, cadence, budget_time, .. } = *self.derivation;
         let round = self.round(case);
-        match (self.way, case) {
+        match (self.method, case) {
             (ReplacementMethod::Placeholder, Case::Expected) => {
                 floor_ratio(open - TimeDelta::milliseconds(1), round) + 1 + self.further_starts(open, case)
             }
@@ -87,7 +87,7 @@ impl Throughput<'_> {
     /// Returns how many rotations are in flight at a time if the windows never close.
     pub fn busy_slots(self) -> i64 {
         let Derivation { at_once, cadence, .. } = *self.derivation;
-        match self.way {
+        match self.method {
             ReplacementMethod::Placeholder => at_once.min(floor_ratio(self.round(Case::Expected), cadence).max(1)),
             ReplacementMethod::Karpenter => at_once,
         }
@@ -107,7 +107,7 @@ impl Throughput<'_> {
 
     /// Returns the expected average time between rotation starts in this much open window time.
     pub fn interval(self, open: TimeDelta) -> TimeDelta {
-        match self.way {
+        match self.method {
             ReplacementMethod::Placeholder if self.derivation.at_once == 1 => self.round(Case::Expected),
             ReplacementMethod::Placeholder | ReplacementMethod::Karpenter => {
                 TimeDelta::milliseconds(open.num_milliseconds() / self.starts_in(open, Case::Expected).max(1))
@@ -117,7 +117,7 @@ impl Throughput<'_> {
 
     /// Returns how much open window time to allow for each node in a queue, if every pass is late.
     pub fn turn(self, schedule: &Schedule) -> TimeDelta {
-        let alone = Self { way: ReplacementMethod::Placeholder, ..self }.round(Case::Expected) + self.late_passes();
+        let alone = Self { method: ReplacementMethod::Placeholder, ..self }.round(Case::Expected) + self.late_passes();
         if self.derivation.at_once == 1 {
             return alone;
         }
@@ -127,7 +127,7 @@ impl Throughput<'_> {
     /// Returns the time from one rotation start to the next in the same slot.
     pub fn round(self, case: Case) -> TimeDelta {
         let Settings { cooldown_after, settle_timeout, .. } = *self.settings;
-        let pause = match (self.way, case) {
+        let pause = match (self.method, case) {
             (ReplacementMethod::Placeholder, Case::Expected) => cooldown_after,
             (ReplacementMethod::Karpenter, Case::Expected) => self.late_passes(),
             (_, Case::Worst) => cooldown_after.max(settle_timeout) + self.late_passes(),

@@ -227,6 +227,7 @@ pub struct Facts {
     pub claim_events: BTreeMap<&'static str, BTreeMap<String, String>>,
     /// The results of Prometheus queries, including failures, by query.
     pub queries: BTreeMap<String, QueryResult>,
+    /// The results of dry runs.
     pub rehearsals: BTreeMap<DryRun, Answer>,
     /// The reads that failed, with the reason. A node or NodePool that depends on one can't be evaluated.
     pub failed: BTreeMap<Need, Unread>,

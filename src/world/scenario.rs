@@ -74,6 +74,7 @@ pub struct Played {
     pub totals: Totals,
     pub most_down: MostDown,
     pub moved: Moved,
+    /// The outages of workloads during the run.
     pub gaps: Vec<WorkloadOutage>,
 }
 

@@ -13,7 +13,9 @@ use crate::world::{history::Remedy, scenario::forecast::Forecast};
 pub struct RolloutComparison {
     /// The namespaces that still need the opt-in label.
     pub namespaces: BTreeSet<String>,
+    /// The number of outages without rollouts.
     pub gaps_before: usize,
+    /// The number of outages with rollouts.
     pub gaps_after: usize,
     /// The Deployments that were not read. The forecast assumes that their strategies allow a rollout.
     pub unread: BTreeSet<String>,

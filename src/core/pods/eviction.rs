@@ -98,6 +98,7 @@ pub struct HeldPod<'a> {
 /// One reason why a Pod blocks a drain, with its message.
 pub struct Hold {
     pub cause: Cause,
+    /// The description of the cause, for messages.
     pub words: String,
 }
 

@@ -34,6 +34,7 @@ pub struct Pool {
     pub held: BTreeMap<String, String>,
     pub most_down: MostDown,
     pub moved: Moved,
+    /// The outages of workloads so far.
     pub gaps: Vec<WorkloadOutage>,
     pub(super) model: Arc<Model>,
     /// The annotations with the hash of the template. Empty if no rule could notice them.

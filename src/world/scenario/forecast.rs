@@ -133,8 +133,10 @@ pub struct PoolForecast {
     /// The NodeClaims that were held, each with the first Event about that.
     #[serde(skip)]
     pub held: BTreeMap<String, String>,
+    /// The outages of workloads with noderotation.
     #[serde(skip)]
     pub gaps: Vec<WorkloadOutage>,
+    /// The outages of workloads without noderotation.
     #[serde(skip)]
     pub gaps_without: Vec<WorkloadOutage>,
     /// Whether its nodes have no maximum lifetime, and its own disruption budgets limit AMI updates to the windows.
@@ -159,6 +161,7 @@ pub struct Fate {
     pub elsewhere: usize,
     #[serde(flatten)]
     pub moved: Moved,
+    /// The numbers of outages inside and outside the windows.
     #[serde(flatten)]
     pub gaps: OutageCounts,
     pub expired: usize,

@@ -44,6 +44,8 @@ impl Passes {
         let pass = json!({"at": now(), "scope": "workloads", "nodes": {"since": now(), "daemonSets": []}});
         let record = json!({"drains": {}, "canary": {"verdict": {"passed": pass}}});
         self.kubectl(&format!("annotate --overwrite nodepool {pool} noderotation.io/moved-workloads={record}")).await;
+        // With `settleTimeout: 0s`, passes ignore that record, and take a recent success for a canary.
+        self.kubectl(&format!("annotate --overwrite nodepool {pool} noderotation.io/last-rotation-at={}", now().to_rfc3339())).await;
     }
 
     pub async fn is_restarted(&self, pool: &str) -> bool {

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use chrono::TimeDelta;
 use control_plane::{Request, Workload};
 use futures::future::join_all;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
     passes::{Passes, annotation},
-    policy::{With, policy},
+    policy::{With, now, policy},
     pools::{large, pool},
     shell::Pass,
 };
@@ -28,13 +29,13 @@ pub async fn start() -> Passes {
     }
     passes.launch(&pool(WIDE.0), &large(WIDE.0, WIDE.1).without_budget()).await;
     passes.install(&pool(SLOW).registration_delay("12s")).await;
-    passes.apply(&policies(false)).await;
+    passes.apply(&policies()).await;
     passes
 }
 
-fn policies(suspended: bool) -> [Value; 3] {
+fn policies() -> [Value; 3] {
     let slow = policy(SLOW).with("surge.readyTimeout", "5s").with("surge.retryBackoff", "2s");
-    [policy("quick"), slow, wide_policy(WIDE.1)].map(|policy| policy.with("suspend", suspended))
+    [policy("quick"), slow, wide_policy(WIDE.1)]
 }
 
 pub fn wide_policy(slots: u32) -> Value {
@@ -50,7 +51,10 @@ pub fn exit_code(pass: &Pass) -> i32 {
 
 /// Stops new rotations, and runs passes until none is in flight. No mark of a rotation may be left.
 pub async fn settle(passes: &Passes) {
-    passes.apply(&policies(true)).await;
+    // A closed window only prevents starts. `suspend` would also hold the drains, until their attempts fail.
+    let [start, end] = [6, 10].map(|hours| (now() + TimeDelta::hours(hours)).format("%R").to_string());
+    let later = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": start, "end": end}]);
+    passes.apply(&policies().map(|policy| policy.with("maintenanceWindows", later.clone()))).await;
     passes.until("nothing is in flight", async || join_all(POOLS.map(|pool| passes.anchor(pool))).await.iter().all(Option::is_none)).await;
     // One more pass removes the leftovers.
     passes.good_pass().await;

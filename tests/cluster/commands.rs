@@ -93,8 +93,9 @@ async fn simulate_forecasts_the_cluster_and_writes_nothing(passes: &Passes) {
     assert_has(web, json!({"name": "web", "policy": "web", "nodes": 2}));
     assert_eq!((&web["forcedWithout"], &web["with"]["expired"]), (&json!(2), &json!(0)), "{web:#}");
     assert!(web["outcomes"]["success"].as_u64().unwrap() >= 2, "{web:#}");
-    let [times] = told["assumed"].as_array().unwrap().as_slice() else { panic!("nothing else is made up: {told:#}") };
+    let [times, pod_start] = told["assumed"].as_array().unwrap().as_slice() else { panic!("nothing else is made up: {told:#}") };
     assert!(times.as_str().unwrap().starts_with("a new node is Ready after"), "{times}");
+    assert!(pod_start.as_str().unwrap().starts_with("a moved Pod is Ready after"), "{pod_start}");
     assert_eq!(versions().await, before);
 }
 

@@ -8,9 +8,13 @@ use super::workload_status::WorkloadStatus;
 use crate::{
     api::{
         karpenter::{DRIFTED, NodeClaim},
+        pod::Pod,
         time::{Time, later},
     },
-    pods::{template, workload::Workload},
+    pods::{
+        template,
+        workload::{Workload, is_serving},
+    },
     rotation::{
         context::PoolContext,
         records::moved::{BYTES, Drained, Moved},
@@ -44,7 +48,7 @@ pub fn record_counts<'a>(
     let since = context.now.trunc_subsecs(0);
     let counted = claims.into_iter().map(|claim| {
         let pods = context.view.pods_of_claim(claim)?;
-        Ok((claim.metadata.name.as_str(), count_ready_pods(context, pods.ready_workloads(), since)?))
+        Ok((claim.metadata.name.as_str(), count_ready_pods(context, pods.ready_workloads(), pods, since)?))
     });
     Ok(store_counts(moved, Missing::all(counted)?, since, is_canary))
 }
@@ -69,7 +73,7 @@ pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, nam
     let new_pods = new_pods.into_iter().flatten().filter(|pod| pod.metadata.creation_timestamp >= Some(since));
     let new_pods = new_pods.filter(|pod| template::refusal(pod, context.pool, None).is_none());
     let old_pods = old_pods.into_iter().flatten();
-    let mut counts = count_ready_pods(context, &old_pods.clone().chain(new_pods).filter_map(Workload::of).collect(), since)?;
+    let mut counts = count_ready_pods(context, &old_pods.clone().chain(new_pods).filter_map(Workload::of).collect(), &[], since)?;
     // A StatefulSet creates the next Pod only when the old one is gone.
     let ending = old_pods.filter(|pod| pod.metadata.is_deleting()).filter_map(Workload::of);
     for ending in ending.filter(|workload| workload.kind() == "StatefulSet") {
@@ -83,10 +87,16 @@ pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, nam
 ///
 /// Each unready Pod created since then stands for one that was Ready. Pods that are still starting after another drain
 /// count too, or one of them would hide the loss of a Pod from this node.
-fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, since: Time) -> Result<Counts, Missing> {
+///
+/// Karpenter can evict a Pod after `on_node` was listed. It counts as Ready, even if its successor doesn't exist yet.
+fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, on_node: &[Pod], since: Time) -> Result<Counts, Missing> {
     Missing::all(workloads.iter().map(|workload| {
         let Some(status) = WorkloadStatus::read(context, workload)? else { return Ok((workload.clone(), None)) };
-        let ready = status.ready() + status.replicas.unready_since(since).count();
+        let was_ready = |name: &str| {
+            on_node.iter().any(|pod| pod.metadata.name == name && pod.metadata.namespace == workload.namespace() && is_serving(pod))
+        };
+        let just_evicted = status.replicas.terminating.iter().filter(|terminating| was_ready(&terminating.pod)).count();
+        let ready = status.ready() + status.replicas.unready_since(since).count().max(just_evicted);
         let is_degraded = ready < status.wanted && !context.records.in_doubt.contains(workload);
         let earlier = context.baselines_of(workload).filter(|earlier| !earlier.is_overdue);
         Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded })))

@@ -93,6 +93,22 @@ fn they_are_counted_again_until_karpenter_drains_the_node() {
     assert_eq!([counted.clone(), counted.serving("node-a")].map(|fleet| check(&fleet).contains(keys::MOVED)), [false, true]);
 }
 
+/// Karpenter can start its drain between the list of the node's Pods and the list of the workload's Pods.
+#[test]
+fn a_pod_that_is_evicted_between_two_lists_is_counted_as_ready_before_the_drain() {
+    let elsewhere = launching(secs(5)).mostly_elsewhere();
+    let pod = format!("db-{}", elsewhere.objects.len());
+    let before = elsewhere.serving("node-a");
+    let after = before.clone().change(Kind::Pod, &pod, |pod| pod.deleting(secs(0)));
+    let (mut view, _) = read(&before, &config());
+    let undisturbed = decide(&before, &view, &config()).steps["web"].before.clone();
+    assert!(format!("{undisturbed:?}").contains(keys::MOVED));
+
+    let workloads = std::mem::take(&mut view.facts.pods_of).into_keys().map(Need::PodsOf).collect();
+    after.answer(&mut view, &workloads);
+    assert_eq!(decide(&before, &view, &config()).steps["web"].before, undisturbed);
+}
+
 #[test]
 fn the_next_node_waits_until_the_pods_have_recovered_or_their_time_is_over() {
     let after = |entry| due().unready("node-x", mins(3)).drained("web", 1, entry);

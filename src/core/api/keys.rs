@@ -44,7 +44,7 @@ keys! {
     COOLDOWNS = "noderotation.io/cooldowns", "NodePool", "JSON", "With `maxSurge`: the start of the cooldown for each slot.";
     TOTALS = "noderotation.io/totals", "NodePool", "JSON", "The counters for metrics.";
     WINDOW_SETTLED_AT = "noderotation.io/window-settled-at", "NodePool", "RFC 3339, policy UID/generation", "The time up to which missed windows have been counted, and under which policy.";
-    HISTORY = "noderotation.io/history", "NodePool", "JSON", "Recent windows, restarts, drift rollouts and missed passes, and the next expiration times. At most 32 KiB.";
+    HISTORY = "noderotation.io/history", "NodePool", "JSON", "Recent windows, replaced nodes, restarts, drift rollouts and missed passes, and the next expiration times. At most 32 KiB.";
     FREEZE = "noderotation.io/freeze", "NodePool, Lease", "RFC 3339", "Set by a user: no rotation starts before this time. On the Lease, it pauses all NodePools.";
     OPEN = "noderotation.io/open", "NodePool", "RFC 3339/RFC 3339", "Set by a user: a one-off window of at most 24 hours. A pass removes it after it ends.";
     ABORT = "noderotation.io/abort", "NodePool", "NodeClaim name, …", "Set by a user: the rotations of these NodeClaims are rolled back, unless their drains have started.";

@@ -50,7 +50,7 @@ async fn load(connection: &Connection) -> Result<FleetInput, CommandError> {
     let View { policies, pools, claims, unreadable, .. } = fleet(&session).await.map_err(|error| connection.preflight_error(&error))?;
     let config = connection.config(&session).await;
     let left_out = unreadable.iter().map(|Unreadable { kind, name, why, .. }| format!("{kind} {name} can't be read: {why}")).collect();
-    let mut reader = FleetReader { connection: connection, objects: Objects { pools, claims, left_out, ..Objects::default() } };
+    let mut reader = FleetReader { connection, objects: Objects { pools, claims, left_out, ..Objects::default() } };
     reader.read_nodes_and_pods().await?;
     reader.read_workloads().await?;
     reader.read_deployments().await?;

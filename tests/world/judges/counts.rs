@@ -13,7 +13,7 @@ use noderotation::api::{
 
 use super::{
     Ruling,
-    history::{History, StartKind},
+    history::{History, Pass, StartKind},
     snapshot::{Origin, Pool, command_begun},
 };
 
@@ -165,17 +165,17 @@ fn by_karpenter(history: &History, life: &Life<'_>, deleted: &Seen<'_>) -> Optio
     } else {
         command_begun(claim).map(|_| Outcome::Success)?
     };
-    (has_proof(history, life, deleted) || is_closely_watched(history, life, deleted)).then_some(outcome)
+    (witnesses(history, life, deleted).next().is_some() || is_closely_watched(history, life, deleted)).then_some(outcome)
 }
 
-/// Whether a pass saw the drain, or Karpenter's Event about it.
-fn has_proof(history: &History, life: &Life<'_>, deleted: &Seen<'_>) -> bool {
+/// Returns the passes that saw the drain, or Karpenter's Event about it.
+fn witnesses<'a>(history: &'a History, life: &Life<'_>, deleted: &'a Seen<'a>) -> impl Iterator<Item = &'a Pass> {
     let meta = &deleted.claim.metadata;
     let gone = gone(life);
-    let after = history.passes.iter().filter(|pass| pass.read >= deleted.moment);
+    let after = history.passes.iter().filter(move |pass| pass.read >= deleted.moment);
     let shows_it = |pool: &Pool| pool.claim(&meta.name).is_some() || pool.explained.contains(&meta.uid);
-    let mut until_first_after = after.scan(false, |is_past, pass| (!std::mem::replace(is_past, pass.read >= gone)).then_some(pass));
-    until_first_after.any(|pass| history.read_by(pass).pool(deleted.pool.name()).is_some_and(shows_it))
+    let until_first_after = after.scan(false, move |is_past, pass| (!std::mem::replace(is_past, pass.read >= gone)).then_some(pass));
+    until_first_after.filter(move |pass| history.read_by(pass).pool(deleted.pool.name()).is_some_and(shows_it))
 }
 
 /// Whether a pass came so soon after the deletion that nothing else can have happened.
@@ -195,7 +195,9 @@ fn is_ours_throughout(history: &History, life: &Life<'_>, deleted: &Seen<'_>) ->
     let is_wiped = history.wipes.iter().any(|wipe| (start.saturating_sub(1)..judged).contains(wipe));
     let is_governed = history.of_pool(deleted.pool.name()).take(judged + 1).skip(start).all(|(_, pool)| pool.settings().is_some());
     let was_read_by_a_whole_pass = || history.passes.iter().any(|pass| pass.is_whole && (start..gone).contains(&pass.read));
-    let is_told = deleted.pool.explained.contains(&deleted.claim.metadata.uid) && has_proof(history, life, deleted);
+    // A pass that is killed may not get to store what it saw.
+    let has_proof = witnesses(history, life, deleted).any(|pass| pass.is_whole);
+    let is_told = deleted.pool.explained.contains(&deleted.claim.metadata.uid) && has_proof;
     let is_ours = match deleted.pool.commands.get(name) {
         None => history.moments[deleted.moment].writer.is_some(),
         // A rival pass without the Lease may take the name out of the record before the mark is written.

@@ -203,6 +203,11 @@ impl Mark {
     pub fn is_in_flight(&self) -> bool {
         self.phase != Phase::Drifted
     }
+
+    /// Whether the NodeClaim is marked, or Karpenter is replacing it. The drain of a rotation by placeholder is neither.
+    pub fn is_in_flight_by_karpenter(&self) -> bool {
+        self.is_in_flight() && !self.is_by_placeholder()
+    }
 }
 
 impl Marks {
@@ -231,6 +236,6 @@ impl Marks {
     /// Counts the NodeClaims that are marked or that Karpenter is replacing. Drains of rotations by placeholder don't
     /// count.
     pub fn in_flight(&self) -> usize {
-        self.claims.values().filter(|mark| mark.is_in_flight() && !mark.is_by_placeholder()).count()
+        self.claims.values().filter(|mark| mark.is_in_flight_by_karpenter()).count()
     }
 }

@@ -303,6 +303,11 @@ impl<'a> PoolContext<'a> {
         nodes.filter(|(_, node)| node.metadata.annotation(keys::SURGE_FOR) == Some(claim)).map(|(name, _)| name.as_str()).collect()
     }
 
+    /// Returns the Nodes other than the old one whose `surge-for` annotation names this NodeClaim's rotation.
+    pub(super) fn reserved_nodes(&self, claim: &NodeClaim) -> impl Iterator<Item = &'a str> {
+        self.nodes_for(&claim.metadata.name).into_iter().filter(|name| claim.node() != Some(name))
+    }
+
     /// Returns the NodeClaim for whose rotation this Node is cordoned or reserved, by its `surge-for` annotation.
     pub fn owner_of(&self, node: &str) -> Option<&'a str> {
         let of_pool = || self.view.facts.nodes_of_pool.get(self.name())?.get(node);

@@ -291,7 +291,7 @@ fn transition_event(context: &PoolContext<'_>, Transition { claim: name, mark, c
 /// Returns an Event if the newest node launched since the oldest mark has a taint that the NodePool doesn't list.
 /// Karpenter drains the old node even though that taint keeps the Pods out.
 fn unlisted_taint(context: &PoolContext<'_>) -> Result<Option<Notice>, Missing> {
-    let in_flight = context.marks.claims.values().filter(|mark| mark.is_in_flight() && !mark.is_by_placeholder());
+    let in_flight = context.marks.claims.values().filter(|mark| mark.is_in_flight_by_karpenter());
     let Some(since) = in_flight.map(|mark| mark.at).min() else { return Ok(None) };
     let nodes = context.claims.iter().filter_map(|claim| Some((claim.metadata.creation_timestamp?, claim.node()?)));
     let newest = nodes.max().filter(|(created, _)| *created >= since);

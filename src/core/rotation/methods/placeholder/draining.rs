@@ -45,7 +45,7 @@ pub fn draining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command,
 fn postpone_deletion(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
     let running = later(context.now, -context.settings().ready_timeout)..=context.now;
     let is_in_time = claim.metadata.stamp(keys::STARTED_AT).time().is_some_and(|started| running.contains(&started));
-    if !is_in_time || replacement::reserved_nodes(context, claim).next().is_none() {
+    if !is_in_time || context.reserved_nodes(claim).next().is_none() {
         return cancel(context, claim, Cancellation::UnsafeDeletion(why));
     }
     let next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };

@@ -170,7 +170,7 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
         // The attempt must still reach its rollback.
         Err(missing) => return Ok(next.waiting(context.view.failure(missing)?)),
     };
-    let is_marked = replacement::reserved_nodes(context, claim).any(|node| node == record.node);
+    let is_marked = context.reserved_nodes(claim).any(|node| node == record.node);
     if let Some(abandon) = abandon::abandon_impossible_rollouts(context, claim, record, &staying)? {
         Ok(abandon)
     } else if !staying.is_empty() {

@@ -64,7 +64,7 @@ pub fn find_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replac
 /// Permission to annotate NodePools and NodeClaims is not enough to forge that. Nodes that never became usable have the
 /// annotation too.
 pub fn has_usable_reserved_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    for name in reserved_nodes(context, claim) {
+    for name in context.reserved_nodes(claim) {
         if context.claim_on(name).is_some_and(|host| host.is("Initialized") && !host.metadata.is_deleting())
             && let Some(host) = context.view.node(name)?
             && ready::unusable(host, context.name()).is_none()
@@ -74,11 +74,6 @@ pub fn has_usable_reserved_node(context: &PoolContext<'_>, claim: &NodeClaim) ->
         }
     }
     Ok(false)
-}
-
-/// Returns the Nodes other than the old one whose `surge-for` annotation names this rotation.
-pub fn reserved_nodes<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> impl Iterator<Item = &'a str> {
-    context.nodes_for(&claim.metadata.name).into_iter().filter(|name| claim.node() != Some(name))
 }
 
 /// Returns why the old node's Pods can't run on `host`; `None` if they can.

@@ -78,12 +78,12 @@ fn replacement_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Stri
         return Some(node);
     }
     let is_ready = |node: &&str| context.claim_on(node).is_some_and(|new| new.is("Initialized") && !new.metadata.is_deleting());
-    context.nodes_for(name).into_iter().filter(|node| claim.node() != Some(node)).find(is_ready).map(str::to_owned)
+    context.reserved_nodes(claim).find(is_ready).map(str::to_owned)
 }
 
 /// Records the nodes that Karpenter is replacing. It can drain them at any time, so they are recorded while they wait.
 fn record_marks(context: &PoolContext<'_>, history: &mut History) {
-    for (name, mark) in context.marks.claims.iter().filter(|(_, mark)| mark.is_in_flight() && !mark.is_by_placeholder()) {
+    for (name, mark) in context.marks.claims.iter().filter(|(_, mark)| mark.is_in_flight_by_karpenter()) {
         let Some(claim) = context.claim(name) else { continue };
         let entry = history.node_entry(name, mark.since());
         if entry.outcome.is_some() {

@@ -20,6 +20,9 @@ pub const LATER: &str = "f31cee6";
 /// It has a halted NodePool, and one with three rotations whose replacements are Ready.
 pub const PARALLEL: &str = "179ff48";
 
+/// It has a NodePool that workloads have halted, a rollout in flight, a shortage, and replaced nodes in its history.
+pub const CANARY: &str = "421680ea";
+
 pub fn file(name: &str) -> String {
     std::fs::read_to_string(format!("tests/promises/{name}")).unwrap()
 }

@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 use noderotation::clock::wall;
 use serde_json::{Value, json};
 
-use crate::recorded::{LATER, LEASE, PARALLEL, Recorded, VERSIONS, file, pool};
+use crate::recorded::{CANARY, LATER, LEASE, PARALLEL, Recorded, VERSIONS, file, pool};
 
 /// The object of this pool in a list.
 fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
@@ -89,8 +89,26 @@ fn a_halted_pool_stays_halted_and_several_rotations_continue() {
 }
 
 #[test]
+fn a_halt_by_workloads_a_rollout_a_shortage_and_replaced_nodes_are_taken_up() {
+    let cluster = Recorded::now(CANARY);
+    let history: Value = serde_json::from_str(&cluster.annotation(&pool("replaced"), "history").unwrap()).unwrap();
+    // The second pass reads what the first one has converted.
+    for _ in 0..2 {
+        let pass = cluster.ok("run --rollouts --metrics-file -");
+        for series in ["noderotation_new_nodes_bad{nodepool=\"halted\"} 1", "noderotation_workloads_not_back{nodepool=\"halted\"} 2"] {
+            assert!(pass.stdout.contains(series) && !reports_unreadable(&pass.log), "{series}: {pass:?}");
+        }
+        assert_eq!(["halted", "shortage"].map(|pool| cluster.in_flight(pool)), [None, None], "{}", pass.log);
+    }
+    let status: Value = serde_json::from_str(&cluster.ok("status --rollouts -o json").stdout).unwrap();
+    assert!(of(&status["inFlight"], "rolling")["waitingFor"].as_str().unwrap().contains("default/rolling"), "{status:#}");
+    assert!(status["needsYou"].to_string().contains("CapacityShortage"), "{status:#}");
+    cluster.ok(&format!("nodes {}", history["nodes"][0]["claim"].as_str().unwrap())).prints("was replaced");
+}
+
+#[test]
 fn each_pushed_series_goes_on_and_counters_keep_their_values() {
-    for version in VERSIONS.into_iter().chain([LATER, PARALLEL]) {
+    for version in VERSIONS.into_iter().chain([LATER, PARALLEL, CANARY]) {
         let now = Recorded::now(version).ok("run --rollouts --metrics-file -").stdout;
         for line in file(&format!("stored/{version}.prom")).lines().filter(|line| !line.contains("HELP") && !line.contains("version=")) {
             let is_durable = line.starts_with("# TYPE") || line.contains("_total{") || line.starts_with("noderotation_duration_");

@@ -183,7 +183,7 @@ fn a_shortage_all_night_leaves_only_the_nodes_of_its_zone() {
         scenario.pools[0].nodes.iter_mut().filter(|node| node.zone == 1).for_each(|node| node.created -= TimeDelta::hours(1));
     });
     night.until("03:10");
-    assert_eq!(night.outcomes(), [9, 2, 0], "one node of the zone at a time retries, after its backoff");
+    assert_eq!(night.outcomes(), [9, 3, 0], "one node of the zone at a time is tried, after the failure pause");
     assert!(night.told("CapacityShortage", "topology.kubernetes.io/zone=b") > 0);
     assert_eq!(night.pool().view.pools["web"].metadata.annotation(keys::LAST_FAILURE_AT), None);
 }

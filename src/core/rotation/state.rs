@@ -59,7 +59,7 @@ pub struct Shortage {
     pub claim: String,
     /// The allowed values of each node label that the replacement needed.
     pub labels: BTreeMap<String, Vec<String>>,
-    /// When that attempt times out, or its backoff ends; `None` if a retry is due.
+    /// When that attempt times out, or the pause after it ends; `None` if a retry is due.
     pub until: Option<Time>,
 }
 

@@ -40,11 +40,20 @@ fn its_failure_pauses_only_a_pool_with_one_slot() {
 }
 
 #[test]
-fn nodes_of_that_zone_retry_after_the_backoff_or_as_soon_as_such_a_node_is_launched() {
+fn nodes_of_that_zone_are_tried_after_the_failure_pause_or_as_soon_as_such_a_node_is_launched() {
     let after = |since| in_both_zones(slots(due()).old_claim(|claim| starved(claim, since)));
-    assert_eq!([mins(29), mins(31)].map(|since| starts(&after(since))), ["placeholder other", "placeholder same"]);
-    assert_eq!(starts(&after(mins(29)).host("new", |claim| claim)), "placeholder same");
-    assert_eq!(starts(&after(mins(29)).host("new", |claim| claim.label(keys::ZONE_LABEL, "b"))), "placeholder other");
+    assert_eq!([mins(9), mins(11)].map(|since| starts(&after(since))), ["placeholder other", "placeholder same"]);
+    assert_eq!(starts(&after(mins(9)).host("new", |claim| claim)), "placeholder same");
+    assert_eq!(starts(&after(mins(9)).host("new", |claim| claim.label(keys::ZONE_LABEL, "b"))), "placeholder other");
+}
+
+/// The placeholder may have lacked an instance of its size, which no label shows.
+#[test]
+fn several_slots_start_the_next_node_as_early_as_one_slot() {
+    for since in [mins(9), mins(11)] {
+        let failed = due().old_claim(|claim| starved(claim, since)).claim("small", |claim| claim);
+        assert_eq!(starts(&slots(failed.clone())), starts(&failed.note(keys::LAST_FAILURE_AT, ago(since))), "{since}");
+    }
 }
 
 #[test]

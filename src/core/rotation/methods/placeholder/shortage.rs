@@ -64,7 +64,10 @@ pub fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
     });
     let earlier = context.claims.iter().filter(|claim| !claim.metadata.is_deleting()).filter_map(|claim| {
         let ShortageRecord { at, labels } = record_of_last_failure(context, claim)?;
-        let shortage = Shortage { claim: claim.metadata.name.clone(), labels, until: context.rules().backoff_until(claim) };
+        // The labels may match nodes whose replacements can be launched, so they wait no longer than with one slot.
+        let pause_ends = later(at, context.settings().failure_pause);
+        let until = context.rules().backoff_until(claim).map(|backoff_ends| backoff_ends.min(pause_ends));
+        let shortage = Shortage { claim: claim.metadata.name.clone(), labels, until: until.filter(|until| context.now < *until) };
         let ends_it = |new: &&NodeClaim| new.is("Launched") && new.metadata.creation_timestamp > Some(at) && shortage.affects(new);
         (!context.claims.iter().any(ends_it)).then_some(shortage)
     });
@@ -106,8 +109,8 @@ pub fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> 
         BTreeMap::from_iter(shortages.iter().filter(|_| context.window().is_some()).map(|shortage| (describe(shortage), shortage)));
     let event = |(what, shortage): (String, &Shortage)| {
         let message = format!(
-            "NodeClaim {} has no replacement: {what}, usually because of insufficient capacity. Affected nodes retry one at a time, \
-             and other nodes are still replaced. Check Karpenter's log, and allow more instance types in the NodePool.",
+            "NodeClaim {} has no replacement: {what}, usually because of insufficient capacity. Nodes that need the same capacity \
+             are tried one at a time. Check Karpenter's log, and allow more instance types in the NodePool.",
             shortage.claim
         );
         context.notice(Reason::CapacityShortage, message).on(what)

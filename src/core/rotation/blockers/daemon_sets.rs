@@ -23,7 +23,7 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &str) -> Result<O
         return Ok(None);
     }
     let nodes = new_nodes::expectations_for(context, claim, context.now).map_err(|missing| missing.and(context.view.pods_on(new)))?;
-    let message = |daemon_set| format!("DaemonSet {daemon_set} is Ready on the old node, but not on the new Node {new}");
+    let message = |daemon_set| format!("DaemonSet {daemon_set} is Ready on the old node, but not on Node {new}");
     Ok(new_nodes::unready_daemon_set(context, &nodes, new)?
         .map(|daemon_set| Blocker::new(BlockerCode::DaemonSetNotReady, message(daemon_set))))
 }

@@ -212,7 +212,7 @@ fn attempt_failed(&Observation { context, .. }: &Observation<'_>) -> Found {
         let node = node_of(placeholder_of(context.view, &old.metadata.name)?)?;
         let new = context.claim_on(node).filter(|new| new.metadata.creation_timestamp >= Some(started))?;
         // A node that was launched late has not had enough time to count as failed.
-        new_nodes::is_ready_for(context, node, context.settings().settle_timeout.min(timeout / 3)).then_some((old, new, node))
+        new_nodes::has_had_time_in_attempt(context, node).then_some((old, new, node))
     });
     let Some((old, new, node)) = timed_out else { return Ok(None) };
     let nodes = new_nodes::expectations_for(context, old, context.now)?;

@@ -66,6 +66,11 @@ pub fn is_ready_for(context: &PoolContext<'_>, node: &str, span: TimeDelta) -> b
     claims.find(|claim| claim.node() == Some(node)).is_some_and(|claim| has_been_ready_for(context, claim, span))
 }
 
+/// Whether this Node has been Ready for so long that an attempt need not wait for its DaemonSets any longer.
+pub fn has_had_time_in_attempt(context: &PoolContext<'_>, node: &str) -> bool {
+    is_ready_for(context, node, context.settings().settle_timeout.min(context.settings().ready_timeout / 3))
+}
+
 /// Whether Karpenter initialized this NodeClaim at least `span` ago.
 fn has_been_ready_for(context: &PoolContext<'_>, claim: &NodeClaim, span: TimeDelta) -> bool {
     let since = claim.condition("Initialized").and_then(|condition| condition.last_transition_time.or(claim.metadata.creation_timestamp));

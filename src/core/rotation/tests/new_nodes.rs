@@ -40,6 +40,14 @@ fn the_drain_waits_for_the_daemon_sets_of_the_new_node_and_the_failure_stops_the
 }
 
 #[test]
+fn a_daemon_set_that_was_already_failing_on_an_existing_host_makes_the_placeholder_request_a_whole_node() {
+    let with_host = |age| failing(mins(2)).change(Kind::NodeClaim, "b", |claim| claim.age(age));
+    assert_tells(&with_host(days(1)), &["but not on Node node-b, so the placeholder is recreated with the size of a whole node"]);
+    assert!(!check(&with_host(mins(3))).contains("recreated"), "its DaemonSet may still be starting");
+    assert!(!check(&failing(mins(14))).contains("recreated"), "the next node would have the same AMI");
+}
+
+#[test]
 fn a_node_that_came_just_before_the_timeout_stops_nothing() {
     let told = check(&failing(mins(16)).change(Kind::NodeClaim, "b", |claim| claim.age(mins(2))));
     assert!(told.contains("RotationFailed") && !told.contains("NewNodesBad"), "{told}");

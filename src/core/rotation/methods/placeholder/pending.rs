@@ -28,6 +28,7 @@ use crate::{
         drain,
         notice::NODE_OF_CLAIM,
         records::canary::Verdict,
+        recovery::new_nodes,
         rollouts::{self, Record},
         step::{Action, Command, OnLanded, Planned, Wait},
         surge::{
@@ -110,6 +111,9 @@ fn await_replacement(
 ) -> Result<Command, Missing> {
     let (node, overridden) = match replacement::find_state(context, claim)? {
         Replacement::Ready(node) => (node, None),
+        Replacement::AwaitingDaemonSets(node, hold) if is_established(context, claim, &node) && whole_node_fits(context, claim, size)? => {
+            return add_placeholder(context, claim, Some((hold.detail, Reservation::WholeNode)), next);
+        }
         Replacement::AwaitingDaemonSets(node, hold) => {
             let attempt = (node.as_str(), attempt_start(context.now, &claim.metadata));
             match daemon_sets::override_reason(context, verdict, claim, attempt)? {
@@ -140,6 +144,12 @@ fn await_replacement(
         next.events.extend(overridden.into_iter().chain(spread::override_event(context, claim, &node)?));
     }
     Ok(next)
+}
+
+/// Returns whether this Node is older than the attempt, and its DaemonSets have had time to start.
+fn is_established(context: &PoolContext<'_>, claim: &NodeClaim, node: &str) -> bool {
+    let started = attempt_start(context.now, &claim.metadata);
+    context.claim_on(node).is_some_and(|host| !ready::came_after(host, started)) && new_nodes::has_had_time_in_attempt(context, node)
 }
 
 /// Returns the command that moves the Pods to `node`, which has been Ready since `ready`: first by their rollouts, then

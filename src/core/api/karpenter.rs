@@ -138,6 +138,10 @@ pub struct Requirement {
 pub struct NodePoolStatus {
     pub resources: RawResources,
     pub conditions: Vec<Condition>,
+    /// The `metadata.generation` of the NodeClass. Early versions of Karpenter don't report it.
+    #[doc(hidden)]
+    #[serde(rename = "nodeClassObservedGeneration", skip_serializing_if = "Option::is_none")]
+    pub node_class_generation: Option<i64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -86,6 +86,10 @@ pub struct Halt {
     #[serde(deserialize_with = "safe_text::read")]
     pub why: String,
     pub cause: Cause,
+    /// Identifies the NodePool's template and NodeClass at the time of the failure.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
 }
 
 /// What failed on the new nodes.
@@ -128,8 +132,6 @@ impl Canary {
             (Event::Passed { at, scope }, verdict, Some(run)) if verdict.is_settled_by(scope) => {
                 (Passed(Pass { at, scope, nodes: run.nodes }), None)
             }
-            // Each further canary would move Pods onto a node whose DaemonSet may fail.
-            (Event::Inconclusive { at }, Retrying(halt), Some(_)) if halt.cause != Cause::Workloads => (Halted(Halt { at, ..halt }), None),
             (Event::Passed { .. } | Event::Inconclusive { .. } | Event::Abandoned, verdict, _) => (verdict, None),
             (Event::Failed(halt), ..) => (Halted(halt), None),
             (Event::Recovered, Halted(_) | Retrying(_), run) => (Untested, run),

@@ -57,7 +57,7 @@ pub fn stored(context: &PoolContext<'_>) -> Canary {
     {
         let at = past_timestamp(context, keys::LAST_ROTATION_AT).into_iter().fold(legacy.since, Time::max);
         let cause = Cause::DaemonSet(NewNodes { since: legacy.since, daemon_sets: legacy.daemon_sets.clone() });
-        canary = canary.after(Event::Failed(Halt { at, why, cause }));
+        canary = canary.after(Event::Failed(Halt { at, why, cause, template: None }));
     }
     // A time from a wrong clock would prevent every retry.
     if let Verdict::Halted(halt) | Verdict::Retrying(halt) = &mut canary.verdict
@@ -168,8 +168,18 @@ fn run_ended(observation: &Observation<'_>) -> Found {
     Ok(match (progress(observation, &run.claim)?, health) {
         (CanaryProgress::Recovering, _) | (_, DaemonSetHealth::Starting) => None,
         (CanaryProgress::Recovered, DaemonSetHealth::Healthy(scope)) => Some(Event::Passed { at, scope }),
-        (CanaryProgress::Recovered | CanaryProgress::Unknown, _) => Some(Event::Inconclusive { at }),
+        (CanaryProgress::Recovered | CanaryProgress::Unknown, _) => match health_since_halt(context, &recovery.canary.verdict)? {
+            // Each further canary could move Pods onto that node.
+            Some(DaemonSetHealth::Failed(halt)) => Some(Event::Failed(halt)),
+            Some(_) | None => Some(Event::Inconclusive { at }),
+        },
     })
+}
+
+/// Returns the health of the DaemonSet that has halted the NodePool, or `None` if none has.
+fn health_since_halt(context: &PoolContext<'_>, verdict: &Verdict) -> Result<Option<DaemonSetHealth>, Missing> {
+    let Some(Halt { cause: Cause::DaemonSet(nodes), .. }) = verdict.halt() else { return Ok(None) };
+    new_nodes::health(context, nodes, Scope::DaemonSets).map(Some)
 }
 
 /// Returns whether the workloads moved from this NodeClaim have recovered. The old node need not be gone: its Pods may
@@ -193,12 +203,17 @@ fn progress(&Observation { context, recovery, .. }: &Observation<'_>, claim: &st
     })
 }
 
-/// Returns `Recovered` if the workloads or the DaemonSet that caused the halt are healthy again.
+/// Returns `Recovered` if the workloads or the DaemonSet that caused the halt are healthy again, or gone.
 fn recovered(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
     let has_recovered = match recovery.canary.verdict.halt().map(|halt| &halt.cause) {
         None => false,
         Some(Cause::Workloads) => losses::consecutive_failures(&recovery.moved).next().is_none(),
-        Some(Cause::DaemonSet(nodes)) => matches!(new_nodes::health(context, nodes, Scope::DaemonSets)?, DaemonSetHealth::Healthy(_)),
+        Some(Cause::DaemonSet(nodes)) => match new_nodes::health(context, nodes, Scope::DaemonSets)? {
+            DaemonSetHealth::Healthy(_) => true,
+            DaemonSetHealth::Starting | DaemonSetHealth::Failed(_) => false,
+            // A rollback deletes the node on which it failed.
+            DaemonSetHealth::NoNewNode => !new_nodes::run_on_due_nodes(context, nodes)?,
+        },
     };
     Ok(has_recovered.then_some(Event::Recovered))
 }
@@ -245,7 +260,7 @@ fn workloads_lost(&Observation { context, recovery, .. }: &Observation<'_>) -> F
         None => why.is_some() || (at >= valid_since(context) && overrides::is_any_out_of_time(context)?),
     };
     let why = why.unwrap_or_else(|| "moved workloads have not recovered after the last drain".into());
-    Ok(halts.then_some(Event::Failed(Halt { at, why, cause: Cause::Workloads })))
+    Ok(halts.then_some(Event::Failed(Halt { at, why, cause: Cause::Workloads, template: new_nodes::template_version(context) })))
 }
 
 /// Returns `Doubted` if a passed canary no longer counts: it is too old, an attempt has failed, or workloads did not
@@ -266,9 +281,11 @@ fn is_outdated(context: &PoolContext<'_>, pass: &Pass) -> bool {
 }
 
 /// Returns `RetryDue` if a halted NodePool can try a new canary: the halt is from an earlier window or six hours old,
-/// or a node has drifted since.
+/// or the AMI may have changed since.
 fn retry_due(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
     let Verdict::Halted(halt) = &recovery.canary.verdict else { return Ok(None) };
-    let has_ami_changed = context.drifted().any(|claim| claim.drifted_at() > Some(halt.at));
-    Ok((halt.at < valid_since(context) || has_ami_changed).then_some(Event::RetryDue))
+    let has_node_drifted = context.drifted().any(|claim| claim.drifted_at() > Some(halt.at));
+    // Nodes that had already drifted don't show a further change.
+    let has_template_changed = halt.template.is_some() && halt.template != new_nodes::template_version(context);
+    Ok((halt.at < valid_since(context) || has_node_drifted || has_template_changed).then_some(Event::RetryDue))
 }

@@ -6,7 +6,7 @@ use std::{cmp::Reverse, collections::BTreeSet};
 use chrono::{SubsecRound, TimeDelta};
 
 use crate::{
-    api::{karpenter::NodeClaim, safe_text::one_line, time::Time},
+    api::{karpenter::NodeClaim, keys, safe_text::one_line, time::Time},
     pods::{daemons, workload::is_serving},
     rotation::{
         context::PoolContext,
@@ -90,8 +90,22 @@ pub fn daemon_set_halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: 
     Halt {
         at: context.now.trunc_subsecs(0),
         why: one_line(&format!("DaemonSet {daemon_set} was Ready on the old node, but is not Ready on the new Node {node}")).into(),
-        cause: Cause::DaemonSet(NewNodes { since, ..nodes.clone() }),
+        cause: Cause::DaemonSet(NewNodes { since, daemon_sets: [daemon_set.to_owned()].into() }),
+        template: template_version(context),
     }
+}
+
+/// Returns a value that changes with the NodePool's template and with its NodeClass, which select the AMI.
+pub fn template_version(context: &PoolContext<'_>) -> Option<String> {
+    let hash = context.pool.metadata.annotation(keys::HASH)?;
+    Some(format!("{hash:.32}/{}", context.pool.status.node_class_generation.unwrap_or_default()))
+}
+
+/// Whether one of these DaemonSets has a Pod on the nodes that wait to be replaced.
+pub fn run_on_due_nodes(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<bool, Missing> {
+    let due = context.claims.iter().filter(|claim| context.is_due(&claim.metadata.name) && !claim.metadata.is_deleting());
+    let pods = Missing::all(due.take(NODES).map(|claim| context.view.pods_of_claim(claim)))?;
+    Ok(pods.into_iter().flat_map(|pods| daemons::by_name(pods).into_keys()).any(|name| nodes.daemon_sets.contains(&name)))
 }
 
 /// Returns whether the expected DaemonSets are Ready on new nodes. It checks the newest first, until one is healthy in

@@ -42,7 +42,7 @@ pub fn run(claim: &str, scope: &str) -> Value {
 }
 
 /// The canary that the pass stores.
-fn stored(fleet: &Fleet) -> Canary {
+pub fn stored(fleet: &Fleet) -> Canary {
     let written = only_step(fleet).writes().fold(None, |last, planned| match &planned.effect {
         Effect::Pool(_, PoolWrite::Note { key: keys::MOVED, to, .. }) => Some(to.clone().unwrap_or("{}".into())),
         _ => last,

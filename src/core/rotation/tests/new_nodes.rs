@@ -22,8 +22,11 @@ fn running(fleet: Fleet) -> Fleet {
     fleet.canary(json!({"run": {"claim": "old", "scope": "daemonSets", "nodes": agents_since(mins(40))}}))
 }
 
+/// The DaemonSet is Ready on the node `a`, and has failed on a new one.
 fn halted(fleet: Fleet, since: TimeDelta) -> Fleet {
-    fleet.canary(json!({"verdict": {"halted": {"at": ago(since), "why": "it fails", "cause": {"daemonSet": agents_since(since)}}}}))
+    fleet
+        .agent("node-a", "True")
+        .canary(json!({"verdict": {"halted": {"at": ago(since), "why": "it fails", "cause": {"daemonSet": agents_since(since)}}}}))
 }
 
 /// Three due nodes, and a first one that has gone.
@@ -112,11 +115,35 @@ fn the_next_window_tries_one_node_and_so_does_a_corrected_ami() {
     assert_eq!(starts(&failed(mins(30)).host("bad", |claim| claim.age(mins(30)).drifted_since(mins(1)))), "a");
 }
 
+/// The attempt that halted the NodePool has been rolled back, and its new node is gone.
+fn after_rollback(before: impl Fn(Fleet) -> Fleet) -> Fleet {
+    let canary = json!(super::canary::stored(&before(failing(mins(16)))));
+    before(due().agent("node-a", "True")).canary(canary)
+}
+
 #[test]
-fn a_retry_that_brings_no_new_node_is_the_only_one_of_its_window() {
+fn a_halt_ends_when_no_due_node_runs_the_daemon_set() {
+    let halted = after_rollback(|fleet| fleet);
+    let deleted = halted.clone().without(Kind::Pod, "agent-node-a");
+    let nothing_due = halted.clone().old_claim(|claim| claim.age(days(1)));
+    assert_eq!([halted, deleted, nothing_due].map(|fleet| only_step(&fleet).assessment.are_nodes_bad), [true, false, false]);
+}
+
+#[test]
+fn a_new_template_or_node_class_gets_a_retry_although_all_nodes_were_drifted_already() {
+    let version = |hash: &str, generation: u32| json!({"metadata": {"annotations": {keys::HASH: hash}}, "status": {"nodeClassObservedGeneration": generation}});
+    let halted = after_rollback(|fleet| fleet.patch(Kind::NodePool, "web", version("bad", 2)));
+    let starts_with = |version| starts(&halted.clone().patch(Kind::NodePool, "web", version));
+    assert_eq!([version("bad", 2), version("fixed", 2), version("bad", 3)].map(starts_with), ["", "placeholder a", "placeholder a"]);
+}
+
+#[test]
+fn a_retry_that_brings_no_new_node_is_followed_by_another_unless_the_daemon_set_still_fails_on_a_node() {
     let halt = json!({"at": ago(days(4)), "why": "it fails", "cause": {"daemonSet": agents_since(days(4))}});
     let run = json!({"claim": "old", "scope": "daemonSets", "nodes": agents_since(mins(10))});
-    assert_eq!(starts(&marking().canary(json!({"verdict": {"retrying": halt}, "run": run}))), "");
+    let retried = marking().agent("node-a", "True").canary(json!({"verdict": {"retrying": halt}, "run": run}));
+    let beside_bad_node = retried.clone().host("bad", |claim| claim.age(days(4))).agent("node-bad", "False");
+    assert_eq!([retried, beside_bad_node].map(|fleet| starts(&fleet)), ["a", ""]);
 }
 
 #[test]
@@ -128,5 +155,5 @@ fn a_halt_ends_when_the_daemon_set_recovers() {
 #[test]
 fn a_failure_that_an_earlier_version_stored_still_halts_the_pool() {
     let trial = json!({"since": ago(mins(40)), "daemonSets": ["shop/agent"], "hasWorkload": false, "failure": "it fails"});
-    assert_tells(&due().moved("web", "trial", trial), &["no rotation can start (new-nodes-bad): it fails"]);
+    assert_tells(&due().agent("node-a", "True").moved("web", "trial", trial), &["no rotation can start (new-nodes-bad): it fails"]);
 }

@@ -26,7 +26,7 @@ pub fn reason_for(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCod
 pub fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Result<bool, Missing> {
     Ok(match urgency {
         Urgency::Requested => context.rules().is_asked_for(claim),
-        // It depends on the state of the NodePool, so `pool::first_blocking` checks it.
+        #[expect(deprecated, reason = "the match is exhaustive")]
         Urgency::OnlyUnreadyPods => false,
         _ if is_in_one_off_window(context) && !started_in_regular_window(context, claim) => false,
         Urgency::LastChance => urgency::is_last_chance(context, claim),
@@ -57,6 +57,7 @@ pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &
         Urgency::Requested => "a user requested it",
         Urgency::LastChance | Urgency::Backlog => "it would otherwise risk expiring",
         Urgency::TwoWindows => "it never expires and has been due for two windows",
+        #[expect(deprecated, reason = "the match is exhaustive")]
         Urgency::OnlyUnreadyPods => "it runs only unready Pods of the affected workloads",
         Urgency::LastAttempt => "a retry would be too late for its expiration",
     };

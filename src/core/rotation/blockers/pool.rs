@@ -3,7 +3,7 @@
 use super::{
     blocker::{Blocker, Blockers},
     canary, gates, marks, node, overrides, pause,
-    table::{Act, BlockerCode, Urgency},
+    table::{Act, BlockerCode},
     unrecovered_workloads,
 };
 use crate::{
@@ -53,14 +53,11 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
 /// Returns the first of these NodePool blockers that is not overridden for this node.
 pub fn first_blocking<'a>(
     context: &PoolContext<'_>,
-    state: &PoolState,
     claim: &NodeClaim,
     blockers: impl IntoIterator<Item = &'a Blocker>,
 ) -> Result<Option<&'a Blocker>, Missing> {
     for blocker in blockers {
-        let has_only_unready_pods = || claim.node().is_some_and(|node| state.recovery.is_broken(node));
-        let may_heal = blocker.code.overridden_by().contains(&Urgency::OnlyUnreadyPods) && has_only_unready_pods();
-        if !may_heal && !node::is_overridden(context, claim, blocker)? {
+        if !node::is_overridden(context, claim, blocker)? {
             return Ok(Some(blocker));
         }
     }

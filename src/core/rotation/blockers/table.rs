@@ -36,8 +36,7 @@ pub enum Urgency {
     LastAttempt,
     /// It has no deadline, and has been due for two windows.
     TwoWindows,
-    /// It has only unready Pods of the workloads that have not recovered. Replacing it can't harm them, and may fix
-    /// them.
+    #[deprecated = "no blocker is overridden for this reason"]
     OnlyUnreadyPods,
 }
 
@@ -200,7 +199,7 @@ blockers! {
         "Wait until the [`pauseWhile`](policies.md#pause-during-an-incident) query returns no result";
     QueryFailed, "query-failed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Backlog], Lifted), ByRepair, None,
         "Fix the `pauseWhile` query, the `--prometheus` flag or Prometheus itself. `status` shows the error";
-    NewNodesBad, "new-nodes-bad", Gate, [Start, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Requested, Backlog, OnlyUnreadyPods], Lifted),
+    NewNodesBad, "new-nodes-bad", Gate, [Start, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Requested, Backlog], Lifted),
         ByItself, None, "[Fix or roll back the AMI](#noderotationworkloadnotback)";
     Headroom, "headroom", Gate, [Start, Retry, GoByMarks], Never, ByRepair, None, "Raise `spec.limits` of the NodePool by one node";
     Refused, "refused", Gate, [Start, Drain], Never, ByRepair, None, "See [rejected writes](#refused-writes)";

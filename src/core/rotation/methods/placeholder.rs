@@ -103,7 +103,7 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -
         Some(claim) => claim,
     };
     let is_deleting = claim.metadata.is_deleting();
-    let gate = pool::first_blocking(context, state, claim, state.stopping(Act::Retry))?;
+    let gate = pool::first_blocking(context, claim, state.stopping(Act::Retry))?;
     Ok(match State::of(&claim.metadata) {
         // A NodeClaim that someone else has deleted must not get a replacement.
         State::None | State::Pending if is_deleting => expired::expire(context, claim),
@@ -112,7 +112,7 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -
         State::None if let Some(gate) = gate => ending::cancel(context, claim, ending::Cancellation::GateClosed(gate)),
         State::None | State::Pending => {
             let of_canary = canary::against_drain(context, &state.recovery, claim)?;
-            let against_drain = pool::first_blocking(context, state, claim, state.stopping(Act::Drain).chain(&of_canary))?;
+            let against_drain = pool::first_blocking(context, claim, state.stopping(Act::Drain).chain(&of_canary))?;
             pending::pending(context, &state.recovery.canary.verdict, claim, against_drain)?
         }
         State::Draining => draining::draining(context, claim)?,

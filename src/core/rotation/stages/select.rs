@@ -139,7 +139,7 @@ pub fn choose(
     Selected { candidate, claim }: Selected<'_>,
     turn: Turn,
 ) -> Result<Choice, Missing> {
-    if let Some(stop) = pool::first_blocking(context, state, claim, state.stopping(Act::Start))? {
+    if let Some(stop) = pool::first_blocking(context, claim, state.stopping(Act::Start))? {
         return Ok(Choice::Skip(stop.clone()));
     }
     if let Some(wait) = placeholder::shortage::blocker_for(context, &state.shortages, claim)? {

@@ -22,8 +22,7 @@ pub mod troubles;
 
 const ACTS: [Act; 8] = [Act::Start, Act::Retry, Act::KeepMark, Act::GoByMarks, Act::OpenDrift, Act::Drain, Act::Launch, Act::KeepRotation];
 
-const URGENCIES: [Urgency; 6] =
-    [Urgency::Requested, Urgency::LastChance, Urgency::Backlog, Urgency::LastAttempt, Urgency::TwoWindows, Urgency::OnlyUnreadyPods];
+const URGENCIES: [Urgency; 5] = [Urgency::Requested, Urgency::LastChance, Urgency::Backlog, Urgency::LastAttempt, Urgency::TwoWindows];
 
 /// The step of the pool `web`.
 fn step(code: Option<BlockerCode>, fleet: Fleet) -> Step {
@@ -77,9 +76,9 @@ fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
         Urgency::Requested => fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))),
         Urgency::LastChance => fleet.old_claim(|claim| claim.age(days(13))),
         Urgency::Backlog => fleet.old_claim(|claim| claim.age(LAST_MOMENT)),
-        Urgency::OnlyUnreadyPods => fleet.unready("node-a", mins(20)),
         Urgency::TwoWindows => without_deadline(fleet, days(8)),
         Urgency::LastAttempt => fleet.old_claim(|claim| claim.age(days(13))).surge("retryBackoff", json!("5h")),
+        other => panic!("{other:?} overrides nothing"),
     }
 }
 

@@ -208,6 +208,13 @@ fn a_halt_holds_rotations_in_flight_whatever_max_surge_says_and_also_after_the_w
 }
 
 #[test]
+fn a_failing_pod_on_a_due_node_does_not_exempt_that_node_from_the_halt_but_makes_it_the_retry() {
+    let halted = halted(due().claim("older", |claim| claim.age(days(7))));
+    let fleet = halted.running("one", "node-a", |pod| pod.age(mins(29)).condition("Ready", "False"));
+    assert_eq!([fleet.clone(), fleet.when(now() + days(3))].map(|fleet| starts(&fleet)), ["", "placeholder a"]);
+}
+
+#[test]
 fn a_drain_that_began_before_the_losses_neither_prevents_nor_lifts_a_halt() {
     assert!(is_halted(&with_good_drain(losing(due(), &["one", "two"]), mins(50))));
     assert!(is_halted(&with_good_drain(halted(due()), mins(50))));

@@ -49,7 +49,7 @@ pub fn protect_held_nodes(context: &PoolContext<'_>, state: &PoolState) -> Resul
     }
     let mut held = node::against_drift(context, &state.recovery, &waiting)?;
     for claim in waiting.into_iter().filter(|_| !state.of_each_node.allow(Act::OpenDrift)) {
-        match pool::first_blocking(context, state, claim, state.of_each_node.stopping(Act::OpenDrift))? {
+        match pool::first_blocking(context, claim, state.of_each_node.stopping(Act::OpenDrift))? {
             _ if held.iter().any(|(other, _)| other.metadata.name == claim.metadata.name) => {}
             Some(safeguard) => held.push((claim, safeguard.clone())),
             None => guard.events.extend(override_events::for_pool_safeguards(context, state, claim)?),

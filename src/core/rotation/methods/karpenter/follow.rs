@@ -192,7 +192,7 @@ fn reason_to_unmark(context: &PoolContext<'_>, state: &PoolState, claim: &NodeCl
 
 /// Returns the NodePool's blocker that forbids keeping this NodeClaim marked as drifted; `None` if the mark can stay.
 fn blocker_of_mark<'a>(context: &PoolContext<'_>, state: &'a PoolState, claim: &NodeClaim) -> Result<Option<&'a Blocker>, Missing> {
-    Ok(state.blockers.against_marks().or(pool::first_blocking(context, state, claim, state.of_each_node.stopping(Act::KeepMark))?))
+    Ok(state.blockers.against_marks().or(pool::first_blocking(context, claim, state.of_each_node.stopping(Act::KeepMark))?))
 }
 
 /// Returns whether the mark has been in its present phase for longer than `readyTimeout`.

@@ -30,7 +30,7 @@ pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result
         return held(format!("its Pod on Node {node} is moved first"));
     }
     let drains = || context.baselines_of(workload).filter(|baseline| is_on_time(context, baseline));
-    if let Some(drain) = drains().find(|drain| status.ready() < drain.ready.min(status.wanted)) {
+    if let Some(drain) = drains().find(|drain| status.ready() < status.enough(drain.ready)) {
         return held(format!("its Pod from NodeClaim {} is not Ready yet", drain.claim));
     }
     let was_moved = drains().next().is_some() || has_just_recovered(context, workload, delay);

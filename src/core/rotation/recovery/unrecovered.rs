@@ -32,7 +32,7 @@ pub fn check_workload(context: &PoolContext<'_>, baseline: &Baseline) -> Result<
         unready_nodes: BTreeSet::new(),
     };
     let status = match WorkloadStatus::read(context, workload) {
-        Ok(Some(status)) if status.ready() < *before => status,
+        Ok(Some(status)) if status.ready() < status.enough(*before) => status,
         Ok(_) => return Ok(None),
         Err(missing) => return Ok(Some(absent(context.view.failure(missing)?))),
     };
@@ -44,7 +44,7 @@ pub fn check_workload(context: &PoolContext<'_>, baseline: &Baseline) -> Result<
     if is_starting && is_left_to_another_drain(context, baseline, ready, missing_since) {
         return Ok(None);
     }
-    let absent = absent(format!("{ready} of {before} Pods are Ready. {pod}"));
+    let absent = absent(format!("{ready} of {} Pods are Ready. {pod}", status.enough(*before)));
     Ok(Some(Absence {
         stage: if is_starting { Stage::Starting } else { absent.stage },
         since: Some(missing_since),
@@ -59,7 +59,7 @@ pub fn has_moved(context: &PoolContext<'_>, baseline: &Baseline) -> Result<bool,
     let Some(status) = WorkloadStatus::read(context, &baseline.workload)? else { return Ok(true) };
     let old_node = context.view.claims.get(&*baseline.claim).and_then(|claim| claim.node());
     let has_left = status.serving.iter().all(|(node, _)| Some(*node) != old_node);
-    Ok(has_left && status.ready() >= baseline.ready.min(status.wanted))
+    Ok(has_left && status.ready() >= status.enough(baseline.ready))
 }
 
 /// Whether the missing Pods count as starting normally: they are young, and most Pods are Ready. This never applies

@@ -47,6 +47,11 @@ impl<'a> WorkloadStatus<'a> {
         self.serving.iter().map(|(_, ready)| ready.pods).sum()
     }
 
+    /// Returns how many Ready Pods the workload needs after a drain, before which it had `earlier`.
+    pub fn enough(&self, earlier: usize) -> usize {
+        earlier.min(self.wanted)
+    }
+
     /// Whether at least the desired number of Pods is Ready.
     pub fn is_fully_ready(&self) -> bool {
         self.ready() >= self.wanted

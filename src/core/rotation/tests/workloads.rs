@@ -90,6 +90,16 @@ fn a_pod_that_was_not_created_is_missing() {
 }
 
 #[test]
+fn a_workload_that_is_scaled_down_during_the_drain_has_recovered_despite_the_crashing_pod_of_a_failed_deploy() {
+    let drained = with_pods(due(), 3, 0).unready("node-y", mins(20)).drained("web", 5, json!({"ended": ago(mins(15))}));
+    let outcome = |wanted| {
+        let fleet = wanting(drained.clone(), wanted);
+        (only_step(&fleet).assessment.not_back, starts(&fleet))
+    };
+    assert_eq!([5, 4].map(outcome), [(1, String::new()), (0, "placeholder a".into())]);
+}
+
+#[test]
 fn without_its_controller_the_count_before_our_drains_stands_in_for_a_day() {
     let after = |since| starts(&due().serving("node-a").in_doubt("web", since));
     assert_eq!([hours(23), hours(25)].map(after), ["", "placeholder a"]);

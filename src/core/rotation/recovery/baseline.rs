@@ -1,6 +1,9 @@
 //! Counts the Ready Pods of a node's workloads before its drain.
 
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use chrono::{SubsecRound, TimeDelta};
 
@@ -17,7 +20,7 @@ use crate::{
     },
     rotation::{
         context::PoolContext,
-        records::moved::{BYTES, Drained, Moved},
+        records::moved::{Drained, Moved},
     },
     view::{Missing, NO_NODE},
 };
@@ -37,8 +40,8 @@ struct Count {
     is_degraded: bool,
 }
 
-/// Records the current Ready Pod counts of these nodes' workloads in `moved`, replacing earlier counts. Returns the
-/// workloads that can't be tracked because of a size limit.
+/// Records the current Ready Pod counts of these nodes' workloads in `moved`. Returns the workloads
+/// that can't be tracked because of a size limit.
 pub fn record_counts<'a>(
     context: &PoolContext<'_>,
     moved: &mut Moved,
@@ -105,30 +108,29 @@ fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, o
 
 /// Stores each NodeClaim's Ready Pod counts in `moved`. Returns the workloads that have no count, or exceed the
 /// record's size limit.
+///
+/// A recount only adds workloads and raises counts, because Pods may have left the node since the first one.
 fn store_counts(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is_canary: bool) -> Vec<Workload> {
-    let mut used = moved.bytes();
+    let mut room = moved.room();
     let mut unwatched = Vec::new();
     for (claim, counts) in counted {
-        let earlier = moved.drains.remove(claim);
-        used -= earlier.as_ref().map_or(0, Drained::bytes);
-        let is_canary = earlier.as_ref().map_or(is_canary, |earlier| earlier.is_canary);
-        let mut workloads = Vec::new();
-        let mut ill = BTreeSet::new();
+        let new = || Drained { since, workloads: Default::default(), ill: BTreeSet::new(), is_canary, ended: None, overdue: None };
+        let mut drained = moved.drains.remove(claim).unwrap_or_else(new);
+        let mut workloads = BTreeMap::from_iter(drained.workloads.iter().cloned());
         for (workload, count) in counts {
-            let with_it = used + workload.bytes() * (1 + usize::from(count.is_some_and(|count| count.is_degraded)));
-            match count.filter(|_| with_it <= BYTES) {
-                Some(Count { ready, is_degraded }) => {
-                    used = with_it;
-                    ill.extend(is_degraded.then(|| workload.clone()));
-                    workloads.push((workload, ready));
+            let is_newly_ill = count.is_some_and(|count| count.is_degraded) && !drained.ill.contains(&workload);
+            let bytes = workload.bytes() * (usize::from(!workloads.contains_key(&workload)) + usize::from(is_newly_ill));
+            match count {
+                Some(Count { ready, .. }) if bytes <= room => {
+                    room -= bytes;
+                    drained.ill.extend(is_newly_ill.then(|| workload.clone()));
+                    workloads.entry(workload).and_modify(|earlier| *earlier = ready.max(*earlier)).or_insert(ready);
                 }
-                None => unwatched.push(workload),
+                Some(_) | None => unwatched.push(workload),
             }
         }
-        // The same counts need no write.
-        let same = earlier.filter(|earlier| *earlier.workloads == workloads && earlier.ill == ill && earlier.ended.is_none());
-        let drained = same.unwrap_or_else(|| Drained { since, workloads: workloads.into(), ill, is_canary, ended: None, overdue: None });
-        if !drained.workloads.is_empty() {
+        if !workloads.is_empty() {
+            drained.workloads = Vec::from_iter(workloads).into();
             moved.drains.insert(claim.into(), drained);
         }
     }

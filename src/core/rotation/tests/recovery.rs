@@ -110,6 +110,15 @@ fn a_pod_that_is_evicted_between_two_lists_is_counted_as_ready_before_the_drain(
 }
 
 #[test]
+fn a_recount_after_an_eviction_keeps_the_workload_and_its_count() {
+    let drained = json!({"since": ago(mins(2)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});
+    let counted = launching(mins(2)).note(keys::MOVED, json!({"drains": {"a": drained}}).to_string());
+    for evicted in [counted.clone(), counted.serving("node-a")] {
+        assert!(!check(&evicted).contains(keys::MOVED));
+    }
+}
+
+#[test]
 fn the_next_node_waits_until_the_pods_have_recovered_or_their_time_is_over() {
     let after = |entry| due().unready("node-x", mins(3)).drained("web", 1, entry);
     let is_over = due().unready("node-x", mins(10)).drained("web", 1, json!({"ended": ago(mins(10))}));

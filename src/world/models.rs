@@ -39,6 +39,8 @@ mod karpenter;
 mod merge;
 mod outages;
 mod placeholders;
+#[doc(hidden)]
+pub mod pod_fault;
 pub mod pod_template;
 pub mod pods;
 pub mod pool;
@@ -92,6 +94,7 @@ pub struct World {
     /// The namespaces whose label opts their Deployments in to rollouts.
     pub rollout_namespaces: BTreeSet<String>,
     drift: drift::DisruptionController,
+    pod_fault: Option<pod_fault::PodFault>,
     /// The Pod IDs of placeholders, by name.
     placeholders: BTreeMap<String, u32>,
     /// Whether a run of Karpenter's provisioner is scheduled.
@@ -112,6 +115,7 @@ enum ScheduledEvent {
     Registered(u32),
     Initialized(u32),
     PodUp(u32),
+    PodCrash(u32),
     PodGone(u32),
     CollectPod(u32),
     JobDone(u32),
@@ -149,6 +153,7 @@ impl World {
             shows_scales: true,
             rollout_namespaces: given.rollout_namespaces.clone(),
             drift: drift::DisruptionController::default(),
+            pod_fault: None,
             placeholders: BTreeMap::new(),
             provisioning: false,
             room_changed: false,
@@ -249,6 +254,7 @@ impl World {
             ScheduledEvent::Registered(host) => self.registered(host),
             ScheduledEvent::Initialized(host) => self.initialized(host),
             ScheduledEvent::PodUp(pod) => self.pod_started(pod),
+            ScheduledEvent::PodCrash(pod) => self.crash_pod(pod),
             ScheduledEvent::PodGone(pod) => self.pod_gone(pod),
             ScheduledEvent::CollectPod(pod) => self.end_pod(pod, true),
             ScheduledEvent::JobDone(pod) => self.job_done(pod),

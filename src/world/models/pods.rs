@@ -273,7 +273,7 @@ impl World {
         let Some(pod) = self.pods.get_mut(&id).filter(|pod| pod.phase == Phase::Starting) else { return };
         match (&pod.owner, pod.origin.habits.health) {
             (Owner::Placeholder(_), _) => self.placeholder_started(id),
-            (Owner::Workload(_), Health::Sound) => self.set_ready(id, true),
+            (Owner::Workload(_), Health::Sound) => self.become_ready(id),
             (Owner::Workload(_), Health::Unready) => pod.set_status(pod.origin.object.status.clone().unwrap_or_default()),
         }
     }

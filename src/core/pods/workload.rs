@@ -2,6 +2,7 @@
 
 use std::{borrow::Cow, collections::BTreeMap, fmt, sync::Arc};
 
+use chrono::TimeDelta;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, runs_to_completion};
@@ -9,7 +10,7 @@ use crate::api::{
     keys,
     pod::Pod,
     safe_text::{one_line, with_colons},
-    time::Time,
+    time::{Time, from_api},
 };
 
 /// Labels that narrow the list of a workload's Pods. The stored form names one by its index, so add new ones at the end.
@@ -19,6 +20,8 @@ const DEPLOYMENT: (&str, &str) = ("Deployment", "pod-template-hash");
 const ARGO_ROLLOUT: (&str, &str) = ("Rollout", "rollouts-pod-template-hash");
 /// The maximum number of characters kept of the reason why a Pod isn't Ready.
 const REASON: usize = 200;
+/// How far apart the timestamps of one status update can be. They have whole seconds.
+const SAME_UPDATE: TimeDelta = TimeDelta::seconds(1);
 
 /// A controller whose Pods are meant to stay Ready. A Deployment stays the same across its ReplicaSets. Each
 /// ReplicaSet of an Argo Rollout is a separate workload, because a preview serves no traffic.
@@ -148,6 +151,9 @@ pub struct Replicas {
     pub unready: Vec<Unready>,
     /// The terminating Pods. Here `created` is the end of the grace period.
     pub terminating: Vec<Unready>,
+    /// When each Ready Pod was created, and when it last became Ready.
+    #[doc(hidden)]
+    pub ready_times: Vec<(Time, Time)>,
 }
 
 /// The Ready Pods of a workload on one node.
@@ -168,21 +174,36 @@ pub struct Unready {
     pub node: Option<String>,
     /// Why the Pod isn't Ready, from its status.
     pub reason: String,
+    /// When its kubelet accepted it, or else when it was created.
+    #[doc(hidden)]
+    pub started: Time,
+    /// Whether it has been Ready before.
+    #[doc(hidden)]
+    pub was_ready: bool,
 }
 
 impl Replicas {
     /// Adds a Pod as Ready, not Ready or terminating. Completed Pods are ignored.
     pub fn add(&mut self, pod: &Pod) {
         let (meta, node) = (&pod.metadata, node_of(pod));
-        let unready = |created, reason| Unready { created, pod: meta.name.clone(), node: node.map(str::to_owned), reason };
+        let unready = |created, reason| Unready {
+            created,
+            pod: meta.name.clone(),
+            node: node.map(str::to_owned),
+            reason,
+            started: started(pod),
+            was_ready: has_lost_readiness(pod),
+        };
         match meta.deletion_timestamp {
             _ if is_completed(pod) => {}
             Some(end) => self.terminating.push(unready(end, "terminating".into())),
             None if is_serving(pod) => {
+                let since = ready_since(pod);
                 let first = || Ready { pods: 0, pod: meta.name.clone(), since: None };
                 let ready = self.ready.entry(node.unwrap_or_default().into()).or_insert_with(first);
                 ready.pods += 1;
-                ready.since = ready.since.max(ready_since(pod));
+                ready.since = ready.since.max(since);
+                self.ready_times.extend(meta.creation_timestamp.zip(since));
             }
             None => {
                 let reason = one_line(&reason(pod)).chars().take(REASON).collect();
@@ -221,10 +242,28 @@ pub fn is_serving(pod: &Pod) -> bool {
     !pod.metadata.is_deleting() && (is_ready(pod) || (pod.metadata.annotation(keys::STANDBY) == Some("true") && runs()))
 }
 
-fn ready_since(pod: &Pod) -> Option<Time> {
+/// Returns when a Ready Pod last became Ready.
+pub(crate) fn ready_since(pod: &Pod) -> Option<Time> {
+    last_transition_to("True", pod)
+}
+
+/// Returns when the Pod's kubelet accepted it, or else when it was created.
+pub(crate) fn started(pod: &Pod) -> Time {
+    let accepted = pod.status.as_ref().and_then(|status| status.start_time.as_ref()).map(from_api);
+    accepted.or(pod.metadata.creation_timestamp).unwrap_or_default()
+}
+
+/// Whether an unready Pod has been Ready. A kubelet first sets the condition together with `startTime` (Kubernetes'
+/// `pkg/kubelet/status/status_manager.go`), so a later transition was one from Ready.
+fn has_lost_readiness(pod: &Pod) -> bool {
+    last_transition_to("False", pod).is_some_and(|at| at - started(pod) > SAME_UPDATE)
+}
+
+/// Returns since when the Pod's condition `Ready` has had this status, or `None` if it has another.
+fn last_transition_to(status: &str, pod: &Pod) -> Option<Time> {
     let ready =
-        pod.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == "Ready" && condition.status == "True")?;
-    ready.last_transition_time.as_ref().map(crate::api::time::from_api)
+        pod.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == "Ready" && condition.status == status)?;
+    ready.last_transition_time.as_ref().map(from_api)
 }
 
 /// Returns why a Pod isn't Ready: the reason of a waiting container, else that of `PodScheduled` or `Ready`.

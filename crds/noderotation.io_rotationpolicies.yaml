@@ -366,7 +366,7 @@ spec:
                     - message: must be longer than 0, such as 30m
                       rule: self.matches('[1-9]')
                   settleTimeout:
-                    description: 'How long the next rotation waits for the Pods of a drained node to become Ready again. 0s disables this wait, the protection of workloads that have not recovered, and the halt after a bad node image (AMI). Default: 10m.'
+                    description: 'How long the moved Pods of a node may take to become Ready, and must then stay Ready. 0s disables this wait, the protection of workloads that have not recovered, and the halt after a bad node image (AMI). Default: 10m.'
                     maxLength: 32
                     pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string

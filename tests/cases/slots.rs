@@ -102,16 +102,17 @@ fn so_is_the_room_in_the_limits_of_the_nodepool() {
 
 #[test]
 fn status_begins_with_the_halt_and_not_with_its_symptoms() {
-    let owner = json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "db", "controller": true}]);
-    let crashing = json!({
-        "apiVersion": "v1", "kind": "Pod", "spec": {"nodeName": "ip-web-1", "containers": []},
-        "metadata": {"name": "db-0", "namespace": "shop", "ownerReferences": owner, "creationTimestamp": night() - TimeDelta::minutes(20)},
-    });
-    let server = cluster(2, "").with([crashing]);
-    let overdue = json!({"at": night(), "moved": 1, "inARow": true});
+    let crashing = |name: &str| {
+        let owner = json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": name, "uid": name, "controller": true}]);
+        json!({
+            "apiVersion": "v1", "kind": "Pod", "spec": {"nodeName": "ip-web-1", "containers": []},
+            "metadata": {"name": name, "namespace": "shop", "ownerReferences": owner, "creationTimestamp": night() - TimeDelta::minutes(20)},
+        })
+    };
+    let server = cluster(2, "").with(["cart", "db"].map(crashing));
     let since = night() - TimeDelta::minutes(30);
-    let lost = json!({"since": since, "workloads": [[["shop", "StatefulSet", "db", null], 1]], "ended": since, "overdue": overdue});
-    let record = json!({"drains": {"one": lost, "two": lost}}).to_string();
+    let workloads = ["cart", "db"].map(|name| json!([["shop", "StatefulSet", name, null], 1]));
+    let record = json!({"drains": {"one": {"since": since, "workloads": workloads, "ended": since}}}).to_string();
     change(&server, &format!("{POOLS}/web"), json!({"metadata": {"annotations": {"noderotation.io/moved-workloads": record}}}));
     let status = server.run("status").stdout;
     assert!(status.find("New nodes appear to be unhealthy").unwrap() < status.find("has not recovered from").unwrap(), "{status}");

@@ -74,8 +74,8 @@ reasons! {
     NodeHeld, "NodePool", Warning, Condition, "A due node can't be drained now.";
     NodeNeedsRepair, "NodePool", Warning, Condition, "A due node can't be replaced without manual action, or two attempts in a row have failed. Only `status` and `plan POOL` report this.";
     NodeTooOld, "NodePool", Warning, Condition, "A node is older than maxAge.";
-    WorkloadNotBack, "NodePool", Warning, Condition, "After settleTimeout, a workload still has fewer Ready Pods than before a drain. Its other nodes are held.";
-    NewNodesBad, "NodePool", Warning, Condition, "Workloads failed to recover after two drains in a row, or a DaemonSet fails on a new node. This suggests a bad node image (AMI), so the NodePool halts.";
+    WorkloadNotBack, "NodePool", Warning, Condition, "A workload lacks Ready Pods, because a moved Pod has crashed or is not Ready after settleTimeout. Its other nodes are held.";
+    NewNodesBad, "NodePool", Warning, Condition, "Two moved workloads are broken, or a DaemonSet fails on a new node. This suggests a bad node image (AMI), so the NodePool halts.";
     WorkloadUnwatched, "NodePool", Warning, Condition, "The Pods of a workload exceed noderotation's size limits, so passes don't wait for them to recover.";
     NodeUnjudged, "NodePool", Warning, Condition, "A node's Pods or PDBs can't be read, or exceed noderotation's size limits. The node is skipped.";
     PodFitsNoNewNode, "NodePool", Warning, Condition, "Because of a taint or label, a Pod couldn't be scheduled on any new node of the NodePool. Its node is not replaced.";

@@ -50,7 +50,7 @@ keys! {
     ABORT = "noderotation.io/abort", "NodePool", "NodeClaim name, …", "Set by a user: the rotations of these NodeClaims are rolled back, unless their drains have started.";
     RESTART_REQUESTED = "noderotation.io/restart-requested", "NodePool", "RFC 3339", "Set by a user: every NodeClaim created before this time is due. It is removed when the last of them is gone.";
     MARKS = "noderotation.io/marks", "NodePool", "JSON", "The NodeClaims that Karpenter is asked to replace, and their progress. Also slow drains that have released their slot.";
-    MOVED = "noderotation.io/moved-workloads", "NodePool", "JSON", "The workloads on drained nodes and their previous number of Ready Pods, until they have recovered. Also the state of the canary.";
+    MOVED = "noderotation.io/moved-workloads", "NodePool", "JSON", "The workloads on rotated nodes and their previous number of Ready Pods, until they have recovered. Also the state of the canary.";
     DRIFT_BUDGETS = "noderotation.io/drift-budgets", "NodePool", "JSON", "A copy of noderotation's entries in `spec.disruption.budgets`.";
     BUDGETS_PUT_BACK = "noderotation.io/budgets-put-back", "NodePool", "JSON", "How often another tool has restored the same outdated entries of noderotation.";
     DRIFT_PROGRESS = "noderotation.io/drift-progress", "NodePool", "JSON", "The number of drifted nodes, and when it last decreased.";

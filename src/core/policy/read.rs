@@ -207,7 +207,7 @@ fn surge(surge: &mut impl Fields, settings: &mut Settings) {
     surge.set(
         &mut settings.settle_timeout,
         "settleTimeout",
-        "How long the next rotation waits for the Pods of a drained node to become Ready again. 0s disables this wait, the protection \
+        "How long the moved Pods of a node may take to become Ready, and must then stay Ready. 0s disables this wait, the protection \
          of workloads that have not recovered, and the halt after a bad node image (AMI). Default: 10m.",
         &DURATION,
     );

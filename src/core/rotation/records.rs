@@ -4,11 +4,10 @@
 pub mod canary;
 pub mod flights;
 pub mod moved;
+#[doc(hidden)]
+pub mod watch;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
     api::{anchors::Anchor, encoded::Encoded, keys, marks::Marks, meta::Meta, rejections::Rejections, time::Time, totals::Totals},
@@ -16,6 +15,7 @@ use crate::{
     rotation::records::{
         flights::Index,
         moved::{Drained, Moved},
+        watch::Watch,
     },
     view::View,
 };
@@ -26,9 +26,7 @@ pub struct Records {
     pub pools: BTreeMap<String, OfPool>,
     /// The baselines of all drains that have begun, sorted by workload, each with the name of its NodePool.
     pub(super) baselines: Vec<(Arc<str>, Baseline)>,
-    /// The workloads that were healthy before a drain, and have not been confirmed healthy since.
-    pub(super) in_doubt: BTreeSet<Workload>,
-    /// The Pod counts and recovery times from [`Moved::earlier`], by workload.
+    /// The Pod counts and times from [`Moved::earlier`], by workload.
     pub(super) earlier: BTreeMap<Workload, Vec<(usize, Time)>>,
     /// Karpenter's Nodes, and which of them are being replaced.
     pub(super) nodes: Index,
@@ -60,7 +58,7 @@ pub struct Baseline {
     pub ended: Option<Time>,
     /// Whether no canary with a workload has passed yet for this drain.
     pub is_canary: bool,
-    /// Whether a workload of this drain did not recover within `settleTimeout`.
+    #[deprecated = "a broken workload leaves its drain's entry"]
     pub is_overdue: bool,
 }
 
@@ -75,7 +73,6 @@ pub fn read(view: &View) -> Records {
         baselines.extend(of_pool.map(|baseline| (Arc::clone(&pool), baseline)));
     }
     baselines.sort_by(|(_, one), (_, other)| one.workload.cmp(&other.workload));
-    let in_doubt = pools.values().flat_map(|stored| stored.moved.in_doubt()).cloned().collect();
     let mut earlier: BTreeMap<Workload, Vec<_>> = BTreeMap::new();
     for entry in pools.values().flat_map(|stored| &stored.moved.earlier) {
         earlier.entry(entry.workload.clone()).or_default().push((entry.pods, entry.at));
@@ -83,13 +80,27 @@ pub fn read(view: &View) -> Records {
     let nodes = flights::collect(view, |pool| pools.get(pool).map(|stored| (&stored.anchors[..], &*stored.marks)));
     let rejecting = view.pools.iter().filter(|(_, pool)| pool.metadata.annotation(keys::REJECTIONS).is_some());
     let rejections = rejecting.map(|(name, pool)| (name.clone(), Rejections::read(&pool.metadata))).collect();
-    Records { pools, baselines, in_doubt, earlier, nodes, rejections }
+    Records { pools, baselines, earlier, nodes, rejections }
 }
 
 impl Records {
     /// Returns the names of the NodeClaims that are being rotated with a placeholder, in all NodePools.
     pub fn anchored(&self) -> impl Iterator<Item = &str> {
         self.pools.values().flat_map(|stored| &stored.anchors).map(|anchor| anchor.claim.as_str())
+    }
+
+    /// Returns the watched workloads of all NodePools.
+    pub(super) fn watches(&self) -> impl Iterator<Item = &Watch> {
+        self.pools.values().flat_map(|stored| &stored.moved.watches)
+    }
+
+    /// Whether this workload was healthy before a rotation that may have moved it, and has not recovered since.
+    pub(super) fn is_in_doubt(&self, view: &View, workload: &Workload) -> bool {
+        let may_have_moved = |stored: &OfPool, claim: &str| view.has_drain_begun(claim) || !stored.is_anchored(claim);
+        let mut drains =
+            self.pools.values().flat_map(|stored| stored.moved.drains.iter().filter(|(claim, _)| may_have_moved(stored, claim)));
+        drains.any(|(_, drained)| drained.whole_before().any(|own| own == workload))
+            || self.watches().any(|watch| watch.pods_of(workload).is_some() && !watch.ill.contains(workload))
     }
 }
 
@@ -104,7 +115,7 @@ impl OfPool {
         Self {
             anchors: Anchor::all(pool),
             marks: Encoded::found(pool.annotation(keys::MARKS), Marks::of(pool)),
-            moved: Encoded::found(pool.annotation(keys::MOVED), Moved::of(pool)),
+            moved: Encoded::found(pool.annotation(keys::MOVED), Moved::of(pool).map(Moved::upgraded)),
             totals: Totals::of(pool).ok(),
         }
     }
@@ -112,6 +123,7 @@ impl OfPool {
 
 impl Baseline {
     /// Returns one baseline (the Ready Pod count before the drain) for each workload of this drain.
+    #[expect(deprecated, reason = "the field needs a value")]
     pub fn all_of<'a>(claim: &str, drained: &'a Drained) -> impl Iterator<Item = Self> + use<'a> {
         let claim = Arc::from(claim);
         drained.workloads.iter().map(move |(workload, ready)| Self {

@@ -86,7 +86,7 @@ pub struct Recovery {
     /// The state of the canary. It equals `moved.canary`, except with `settleTimeout: 0s`, when it is derived and never
     /// stored.
     pub canary: Canary,
-    /// When a recovered workload is checked once more, or dropped from the record.
+    /// When a workload may have recovered, or is dropped from the record.
     pub next_look: Option<Time>,
 }
 
@@ -97,6 +97,8 @@ pub struct Absence {
     pub stage: Stage,
     /// Since when its oldest missing Pod has been missing; `None` if that is unknown.
     pub since: Option<Time>,
+    /// When it counts as broken at the latest; `None` if it does already, or its node is still draining.
+    pub until: Option<Time>,
     /// A message that names the workload, one Pod, its node and why it is not Ready.
     pub message: String,
     pub ready_nodes: BTreeSet<String>,
@@ -111,18 +113,32 @@ pub enum Stage {
     Starting,
     /// The delay may be a failure, or a failure would leave too few Pods.
     Late,
-    /// `settleTimeout` has passed.
+    /// It is broken: a new Pod has crashed, or `settleTimeout` has passed.
     Overdue,
 }
 
 impl Absence {
+    /// Describes a workload that has left this NodeClaim, without the nodes of its Pods.
+    pub fn new(workload: &Workload, claim: &str, stage: Stage, why: &str) -> Self {
+        let drain = if claim.is_empty() { "a drain".into() } else { format!("the drain of NodeClaim {claim}") };
+        Self {
+            workload: workload.clone(),
+            stage,
+            since: None,
+            until: None,
+            message: format!("{workload} has not recovered from {drain}: {why}"),
+            ready_nodes: BTreeSet::new(),
+            unready_nodes: BTreeSet::new(),
+        }
+    }
+
     pub fn is_overdue(&self) -> bool {
         self.stage == Stage::Overdue
     }
 }
 
 impl Recovery {
-    /// Returns each workload that has not recovered within `settleTimeout`, once.
+    /// Returns each broken workload, once.
     pub fn overdue(&self) -> impl Iterator<Item = &Absence> {
         let mut seen = BTreeSet::new();
         self.absent.iter().filter(move |absence| absence.is_overdue() && seen.insert(&absence.workload))

@@ -48,5 +48,6 @@ mod shortage;
 mod start;
 mod sweep;
 mod waivers;
+mod watch;
 mod workloads;
 mod writes;

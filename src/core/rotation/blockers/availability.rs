@@ -54,14 +54,13 @@ pub fn holds_by_node<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a str, Bloc
     Ok(Missing::all(holds)?.into_iter().flatten().collect())
 }
 
-/// Whether the drain of this baseline is proceeding normally: it isn't stuck, and no workload is overdue to recover.
-/// Other rules handle those cases.
+/// Whether the drain of this baseline is proceeding normally. Other rules handle one that is stuck.
 fn is_on_time(context: &PoolContext<'_>, baseline: &Baseline) -> bool {
     let deleted = context.view.claims.get(&*baseline.claim).and_then(|claim| claim.metadata.deletion_timestamp);
-    !baseline.is_overdue && !drain::is_hanging(context, deleted)
+    !drain::is_hanging(context, deleted)
 }
 
-/// Whether the workload recovered from a drain less than `within` ago.
+/// Whether the workload was Ready after a drain less than `within` ago.
 fn has_just_recovered(context: &PoolContext<'_>, workload: &Workload, within: TimeDelta) -> bool {
     context.records.earlier.get(workload).into_iter().flatten().any(|(_, recovered)| context.now - *recovered < within)
 }

@@ -5,17 +5,29 @@ use crate::{
     api::{karpenter::NodeClaim, keys},
     rotation::{
         context::PoolContext,
-        records::canary::{Scope, Verdict},
-        recovery::new_nodes,
+        drain,
+        records::canary::{Cause, Scope, Verdict},
+        recovery::{new_nodes, watch},
         state::Recovery,
     },
     view::Missing,
 };
 
-/// Returns the gate that blocks a NodePool if its new nodes were found unhealthy, and otherwise `None`.
-pub fn halt_gate(recovery: &Recovery) -> Option<Blocker> {
-    let Verdict::Halted(halt) = &recovery.canary.verdict else { return None };
-    Some(Blocker::new(BlockerCode::NewNodesBad, &halt.why))
+/// Returns the gate that blocks a NodePool if its new nodes were found unhealthy, and otherwise `None`. After a halt by
+/// workloads, a retry opens it only while no drain's outcome is pending. Karpenter may drain a node other than the canary.
+pub fn halt_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Blocker> {
+    match &recovery.canary.verdict {
+        Verdict::Retrying(halt) if halt.cause != Cause::Workloads || !is_outcome_pending(context, recovery) => None,
+        Verdict::Halted(halt) | Verdict::Retrying(halt) => Some(Blocker::new(BlockerCode::NewNodesBad, &halt.why)),
+        Verdict::Untested | Verdict::Passed(_) => None,
+    }
+}
+
+/// Whether a drain has workloads that are about to recover or to break.
+fn is_outcome_pending(context: &PoolContext<'_>, recovery: &Recovery) -> bool {
+    let is_moving = |name: &str| context.claim(name).is_none_or(|old| old.metadata.is_deleting() && !drain::is_overlong(context, old));
+    let mut watches = recovery.moved.watches.iter().filter(|watch| context.view.has_drain_begun(&watch.claim));
+    recovery.moved.drains.keys().any(|name| is_moving(name)) || watches.any(|watch| watch::is_ending_soon(context, watch))
 }
 
 /// Returns a blocker if this rotation must not drain yet, because another node is the canary or the rotation began

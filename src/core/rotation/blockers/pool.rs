@@ -23,7 +23,7 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
         paused = pause::find_blocker(context, &all, &state.marks)?;
     }
     let pause_event = paused.as_ref().and_then(Blocker::event);
-    let mut bad_nodes = canary::halt_gate(&state.recovery);
+    let mut bad_nodes = canary::halt_gate(context, &state.recovery);
     let mut of_each_node = Blockers::default();
     if (paused.is_some() || bad_nodes.is_some()) && overrides::is_any_out_of_time(context)? {
         of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take()));

@@ -133,7 +133,7 @@ fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &W
     }
     let first = |cause: MissingCause| missing_pods.iter().find(|missing| missing.cause == cause);
     let coming: usize = missing_pods.iter().filter(|missing| missing.cause != MissingCause::Lasting).map(|missing| missing.pods).sum();
-    let has_last_pods = left == 0 && (status.is_fully_ready() || context.records.in_doubt.contains(workload));
+    let has_last_pods = left == 0 && (status.is_fully_ready() || context.records.is_in_doubt(context.view, workload));
     let lasting = first(MissingCause::Lasting).filter(|_| is_too_few(left + coming));
     let lasting = lasting.map(|missing| (if has_last_pods { BlockerCode::LastPods } else { BlockerCode::WorkloadDown }, missing));
     let brief = match (first(MissingCause::OwnDrain), first(MissingCause::Temporary)) {
@@ -161,7 +161,7 @@ fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Wor
             }
         }
     }
-    let drains = || context.baselines_of(workload).filter(|baseline| !baseline.is_overdue);
+    let drains = || context.baselines_of(workload);
     let is_young = |pod: &Unready| context.now - pod.created < context.settings().settle_timeout;
     let unready = status.replicas.unready.iter().filter(|pod| pod.node.as_deref() != Some(own));
     impact.missing_pods.extend(unready.map(|pod| {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!              a canary passes              a DaemonSet fails, or
-//!  Untested ───────────────────► Passed     two drains lose workloads           the next window,
+//!  Untested ───────────────────► Passed     two workloads are broken            the next window,
 //!   ▲   ▲                         │  ▲      ───────────────────────► Halted ──► or another AMI ──► Retrying
 //!   │   └─── the next window, ────┘  │            from any state      │  ▲                          │  │
 //!   │        a failure or a loss      └── a later canary passes ──────┤  └─── the canary fails ─────┘  │
@@ -76,6 +76,10 @@ pub struct Pass {
     pub at: Time,
     pub scope: Scope,
     pub nodes: NewNodes,
+    /// The NodeClaim that it replaced. Earlier versions did not store it.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claim: Option<String>,
 }
 
 /// The failure that halted a NodePool.
@@ -96,7 +100,7 @@ pub struct Halt {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Cause {
-    /// Moved workloads have not recovered. The record of drains lists them.
+    /// Moved workloads are broken. The record of moved workloads lists them.
     Workloads,
     /// A DaemonSet has failed on the first of these nodes.
     DaemonSet(NewNodes),
@@ -107,7 +111,7 @@ pub enum Cause {
 pub enum Event {
     /// The replacement of a node begins.
     Started(Run),
-    /// The canary's workloads have recovered, and everything in this scope is healthy on a new node.
+    /// The canary's workloads are Ready, and everything in this scope is healthy on a new node.
     Passed { at: Time, scope: Scope },
     /// The canary was drained, and has not shown that new nodes work.
     Inconclusive { at: Time },
@@ -130,7 +134,7 @@ impl Canary {
         let (verdict, run) = match (event, self.verdict, self.run) {
             (Event::Started(run), verdict, None) if verdict.is_tested_by(&run) => (verdict, Some(run)),
             (Event::Passed { at, scope }, verdict, Some(run)) if verdict.is_settled_by(scope) => {
-                (Passed(Pass { at, scope, nodes: run.nodes }), None)
+                (Passed(Pass { at, scope, nodes: run.nodes, claim: Some(run.claim) }), None)
             }
             (Event::Passed { .. } | Event::Inconclusive { .. } | Event::Abandoned, verdict, _) => (verdict, None),
             (Event::Failed(halt), ..) => (Halted(halt), None),

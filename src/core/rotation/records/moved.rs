@@ -8,29 +8,36 @@ use serde::{Deserialize, Serialize};
 use crate::{
     api::{encoded::Encoded, keys, meta::Meta, safe_text::one_line, time::Time},
     pods::workload::Workload,
-    rotation::records::canary::Canary,
+    rotation::records::{
+        canary::Canary,
+        watch::{self, Health, Watch},
+    },
 };
 
 /// The size limit for the workloads in a record. All annotations of an object are limited to 256 KiB, and marks take up
 /// to half.
 pub const BYTES: usize = 96 << 10;
-/// The part of `BYTES` that recovered workloads can use.
+/// The part of `BYTES` that remembered workloads can use.
 const BYTES_OF_EARLIER: usize = 32 << 10;
-/// The size of a recovered workload's entry, without the workload's name.
-const EARLIER: usize = r#"{"workload":,"pods":,"at":"2030-01-01T00:00:00Z","inDoubt":true}"#.len();
+/// The size of a remembered workload's entry, without the workload's name.
+const EARLIER: usize = r#"{"workload":,"pods":,"at":"2030-01-01T00:00:00Z"},"#.len();
 
 /// The record of the workloads that a NodePool's drains have moved.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Moved {
-    /// The drains, by NodeClaim. An entry is written before a rotation begins its drain, and stays until its workloads
-    /// have recovered.
+    /// The drains, by NodeClaim. An entry is written when a rotation begins. It keeps each workload until that is
+    /// Ready on other nodes, or broken.
     pub drains: BTreeMap<String, Drained>,
     /// The drifted NodeClaims whose Nodes are protected from Karpenter. A name stays here for as long as its Node is
     /// protected.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub protected: BTreeSet<String>,
-    /// The workloads that have recovered from a drain, oldest first.
+    /// The workloads that have left `drains`, and have not recovered yet, oldest first.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub watches: Vec<Watch>,
+    /// The moved workloads of the last day that have an unknown scale or `minReadySeconds`, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Earlier>,
     #[serde(skip_serializing_if = "Canary::is_untested")]
@@ -40,16 +47,16 @@ pub struct Moved {
     pub trial: Option<LegacyCanary>,
 }
 
-/// A workload that has recovered from a drain.
+/// A moved workload whose Pod count or time of its move is still needed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Earlier {
     pub workload: Workload,
     /// The highest number of Ready Pods before its drains.
     pub pods: usize,
-    /// When it recovered from the last drain.
+    /// When its last move ended.
     pub at: Time,
-    /// Whether it was healthy before the drains, and has not yet been found healthy `settleTimeout` after them.
+    /// Whether an earlier version was still watching it. The next pass converts that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_doubt: bool,
 }
@@ -74,11 +81,11 @@ pub struct LegacyCanary {
 /// The record of one drain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drained {
-    /// When the workloads were counted.
+    /// When the workloads were first counted.
     pub since: Time,
     /// The workloads with a Ready Pod on the node, each with its total number of Ready Pods.
     pub workloads: Encoded<Vec<(Workload, usize)>>,
-    /// The workloads that already lacked a Ready Pod before any rotation.
+    /// The workloads that were already unhealthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub ill: BTreeSet<Workload>,
     /// Whether no canary with a workload has passed yet.
@@ -87,13 +94,12 @@ pub struct Drained {
     /// When a pass first found the NodeClaim gone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<Time>,
-    /// Set once a workload has not recovered within `settleTimeout`.
+    /// Broken workloads as earlier versions stored them. The next pass converts this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub overdue: Option<Overdue>,
 }
 
-/// The state of a drain whose workloads did not all recover within `settleTimeout`. Once the node is gone, the drain's
-/// entry keeps only those workloads.
+/// The earlier format of a drain with broken workloads. Once the node was gone, its entry kept only those.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Overdue {
@@ -114,7 +120,11 @@ impl Moved {
         let Some(text) = pool.annotation(keys::MOVED) else { return Some(Self::default()) };
         // Messages quote these strings, and anyone who can annotate the NodePool can set them.
         let moved: Self = serde_json::from_str(text).ok()?;
-        let mut quoted = moved.drains.keys().chain(moved.trial.iter().flat_map(|legacy| &legacy.failure));
+        let mut quoted = moved
+            .drains
+            .keys()
+            .chain(moved.watches.iter().map(|watch| &watch.claim))
+            .chain(moved.trial.iter().flat_map(|legacy| &legacy.failure));
         quoted.all(|text| one_line(text) == *text).then_some(moved)
     }
 
@@ -123,26 +133,57 @@ impl Moved {
         BYTES.saturating_sub(self.bytes())
     }
 
-    /// Returns how many bytes the workloads of all drains take in the record.
+    /// Returns how many bytes the drains and the broken workloads take in the record. They take precedence over the rest.
     pub fn bytes(&self) -> usize {
-        self.drains.values().map(Drained::bytes).sum()
+        let broken = self.watches.iter().filter(|watch| watch.is_broken());
+        self.drains.values().map(Drained::bytes).chain(broken.map(Watch::bytes)).sum()
     }
 
-    /// Removes recovered workloads until the record fits its size limit: oldest first, and those that await a recheck
-    /// last.
+    /// Removes workloads that are not in a drain until the record fits its size limit. Broken ones may never recover, so
+    /// they get at most half of it.
     pub fn fit(&mut self) {
+        let (mut broken, mut healthy): (Vec<_>, Vec<_>) = std::mem::take(&mut self.watches).into_iter().partition(Watch::is_broken);
+        watch::trim(&mut broken, self.room().min(BYTES / 2));
+        self.watches = broken;
+
         let bytes = |earlier: &Earlier| earlier.workload.bytes() + EARLIER;
-        let mut excess = self.earlier.iter().map(bytes).sum::<usize>().saturating_sub(self.room().min(BYTES_OF_EARLIER));
-        for in_doubt in [false, true] {
-            self.earlier.retain(|earlier| {
-                let is_removed = excess > 0 && earlier.in_doubt == in_doubt;
-                excess = excess.saturating_sub(if is_removed { bytes(earlier) } else { 0 });
-                !is_removed
-            });
+        let room = self.room();
+        let mut remembered: usize = self.earlier.iter().map(bytes).sum();
+        self.earlier.retain(|earlier| {
+            let fits = remembered <= room.min(BYTES_OF_EARLIER);
+            remembered -= if fits { 0 } else { bytes(earlier) };
+            fits
+        });
+
+        watch::trim(&mut healthy, room - remembered);
+        self.watches.extend(healthy);
+    }
+
+    /// Whether the rotation of this NodeClaim moves a workload, or has moved one that is still watched.
+    pub(crate) fn has_workloads_of(&self, claim: &str) -> bool {
+        self.drains.contains_key(claim) || self.watches.iter().any(|watch| watch.claim == claim)
+    }
+
+    /// Converts the broken and the watched workloads of earlier versions.
+    pub(super) fn upgraded(mut self) -> Self {
+        for (claim, drained) in self.drains.extract_if(.., |_, drained| drained.overdue.is_some() && drained.ended.is_some()) {
+            let broken_at = drained.overdue.map(|overdue| overdue.at);
+            let is_cleared = drained.overdue.is_some_and(|overdue| !overdue.is_evidence());
+            self.watches.push(Watch { health: Health { ready_at: None, broken_at, is_cleared }, ..drained.watch(&claim) });
         }
+        self.drains.values_mut().for_each(|drained| drained.overdue = None);
+        let watched = self.earlier.iter().filter(|earlier| earlier.in_doubt).map(|earlier| (earlier.workload.clone(), earlier.pods));
+        let workloads = Vec::from_iter(watched);
+        if !workloads.is_empty() {
+            let (claim, since) = (String::new(), Time::UNIX_EPOCH);
+            self.watches.push(Watch { claim, since, workloads: workloads.into(), ill: BTreeSet::new(), health: Health::default() });
+        }
+        self.earlier.iter_mut().for_each(|earlier| earlier.in_doubt = false);
+        self
     }
 
     /// Returns the workloads that were healthy before a drain, and have not been confirmed healthy since.
+    #[deprecated = "no rule needs this list"]
     pub fn in_doubt(&self) -> impl Iterator<Item = &Workload> {
         let earlier = self.earlier.iter().filter(|earlier| earlier.in_doubt).map(|earlier| &earlier.workload);
         self.drains.values().flat_map(Drained::whole_before).chain(earlier)
@@ -166,6 +207,17 @@ impl Drained {
     /// Returns the workloads that had all their Pods Ready before the drain.
     pub fn whole_before(&self) -> impl Iterator<Item = &Workload> {
         self.workloads.iter().map(|(workload, _)| workload).filter(|workload| !self.ill.contains(workload))
+    }
+
+    /// Returns an entry that watches all workloads of this drain.
+    pub(crate) fn watch(&self, claim: &str) -> Watch {
+        Watch {
+            claim: claim.into(),
+            since: self.since,
+            workloads: self.workloads.clone(),
+            ill: self.ill.clone(),
+            health: Health::default(),
+        }
     }
 
     /// Returns how many bytes this drain's workloads take in the record.

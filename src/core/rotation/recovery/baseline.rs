@@ -1,4 +1,4 @@
-//! Counts the Ready Pods of a node's workloads before its drain.
+//! Counts the Ready Pods of a node's workloads when its rotation begins, and again before its drain.
 
 use std::{
     cmp::Reverse,
@@ -16,7 +16,7 @@ use crate::{
     },
     pods::{
         template,
-        workload::{Workload, is_serving},
+        workload::{Workload, is_serving, ready_since, started},
     },
     rotation::{
         context::PoolContext,
@@ -36,7 +36,7 @@ type Counts = Vec<(Workload, Option<Count>)>;
 #[derive(Clone, Copy)]
 struct Count {
     ready: usize,
-    /// Whether the workload already lacks a Ready Pod, for a reason other than a rotation.
+    /// Whether the workload is already broken, or lacks a Ready Pod or is crashing for a reason other than a rotation.
     is_degraded: bool,
 }
 
@@ -93,6 +93,7 @@ pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, nam
 ///
 /// Karpenter can evict a Pod after `on_node` was listed. It counts as Ready, even if its successor doesn't exist yet.
 fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, on_node: &[Pod], since: Time) -> Result<Counts, Missing> {
+    let crashing = BTreeSet::from_iter(on_node.iter().filter(|pod| has_just_restarted(context, pod)).filter_map(Workload::of));
     Missing::all(workloads.iter().map(|workload| {
         let Some(status) = WorkloadStatus::read(context, workload)? else { return Ok((workload.clone(), None)) };
         let was_ready = |name: &str| {
@@ -100,10 +101,18 @@ fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, o
         };
         let just_evicted = status.replicas.terminating.iter().filter(|terminating| was_ready(&terminating.pod)).count();
         let ready = status.ready() + status.replicas.unready_since(since).count().max(just_evicted);
-        let is_degraded = ready < status.wanted && !context.records.in_doubt.contains(workload);
-        let earlier = context.baselines_of(workload).filter(|earlier| !earlier.is_overdue);
+        let is_unhealthy = ready < status.wanted || crashing.contains(workload);
+        let is_broken = context.records.watches().any(|watch| watch.is_broken() && watch.pods_of(workload).is_some());
+        let is_degraded = is_broken || (is_unhealthy && !context.records.is_in_doubt(context.view, workload));
+        let earlier = context.baselines_of(workload);
         Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded })))
     }))
+}
+
+/// Whether the Pod became Ready within the last `settleTimeout`, long after its start. A crash loop has such moments.
+fn has_just_restarted(context: &PoolContext<'_>, pod: &Pod) -> bool {
+    let settle_timeout = context.settings().settle_timeout;
+    ready_since(pod).is_some_and(|since| context.now - since < settle_timeout && since - started(pod) >= settle_timeout)
 }
 
 /// Stores each NodeClaim's Ready Pod counts in `moved`. Returns the workloads that have no count, or exceed the
@@ -111,19 +120,27 @@ fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, o
 ///
 /// A recount only adds workloads and raises counts, because Pods may have left the node since the first one.
 fn store_counts(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is_canary: bool) -> Vec<Workload> {
+    if counted.is_empty() {
+        return Vec::new();
+    }
     let mut room = moved.room();
     let mut unwatched = Vec::new();
     for (claim, counts) in counted {
         let new = || Drained { since, workloads: Default::default(), ill: BTreeSet::new(), is_canary, ended: None, overdue: None };
         let mut drained = moved.drains.remove(claim).unwrap_or_else(new);
+        drained.is_canary |= is_canary;
         let mut workloads = BTreeMap::from_iter(drained.workloads.iter().cloned());
         for (workload, count) in counts {
             let is_newly_ill = count.is_some_and(|count| count.is_degraded) && !drained.ill.contains(&workload);
             let bytes = workload.bytes() * (usize::from(!workloads.contains_key(&workload)) + usize::from(is_newly_ill));
             match count {
-                Some(Count { ready, .. }) if bytes <= room => {
+                Some(Count { ready, is_degraded }) if bytes <= room => {
                     room -= bytes;
-                    drained.ill.extend(is_newly_ill.then(|| workload.clone()));
+                    if is_degraded {
+                        drained.ill.insert(workload.clone());
+                    } else {
+                        drained.ill.remove(&workload);
+                    }
                     workloads.entry(workload).and_modify(|earlier| *earlier = ready.max(*earlier)).or_insert(ready);
                 }
                 Some(_) | None => unwatched.push(workload),

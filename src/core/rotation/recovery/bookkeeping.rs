@@ -31,7 +31,7 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
     let holds_nodes = recovery.overdue().next().is_some() && context.window().is_some();
     if recovery.settling > 0 || recovery.canary.run.is_some() || holds_nodes {
         bookkeeping.wait = Wait::until(context.horizon());
-    } else if let Some(next) = recovery.next_look.filter(|next| context.now < *next || recovery.overdue().next().is_none()) {
+    } else if let Some(next) = recovery.next_look {
         bookkeeping.wait = Wait::until(next.max(context.horizon()));
     }
     for absence in recovery.overdue().take(MAX_REPORTED) {
@@ -45,7 +45,7 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
 /// Builds the `NewNodesBad` Event of a halted NodePool.
 fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Notice {
     let consequence = if matches!(recovery.canary.verdict, Verdict::Halted(_)) {
-        "Only nodes about to expire are replaced, until the failing Pods recover or a new canary passes in the next window"
+        "Only nodes about to expire are replaced, until the failing Pods recover or a new canary succeeds in the next window"
     } else {
         "One canary node is tried in each window. Other nodes are replaced only when they are about to expire"
     };
@@ -53,9 +53,18 @@ fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Noti
     context.notice(Reason::NewNodesBad, message)
 }
 
-/// Prepends a write to `command` that records the workload counts of the nodes it is about to mark or drain, and starts
-/// the canary if one is needed. `moved` is updated to the new record.
-pub fn record_before_drain(
+/// What a command is about to do to the nodes whose workloads are recorded.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Occasion {
+    /// It cordons them or starts their rollouts.
+    Preparation,
+    /// It marks or drains them, which starts the canary if one is needed.
+    Drain,
+}
+
+/// Prepends a write to `command` that records the workload counts of these nodes. `moved` is updated to the new record.
+pub fn record_before(
+    occasion: Occasion,
     context: &PoolContext<'_>,
     recovery: &Recovery,
     moved: &mut Encoded<Moved>,
@@ -68,7 +77,7 @@ pub fn record_before_drain(
     let mut counted = Moved::clone(moved);
     let is_canary = !recovery.canary.verdict.covers(Scope::Workloads);
     let unwatched = baseline::record_counts(context, &mut counted, claims.iter().copied(), is_canary)?;
-    if is_canary {
+    if is_canary && occasion == Occasion::Drain {
         canary::start(context, &mut counted, claims)?;
     }
     if counted.canary.run.is_some() {

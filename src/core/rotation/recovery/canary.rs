@@ -1,32 +1,34 @@
 //! Finds the events for the canary's state machine, for placeholders, marks and drift alike. `records::canary` has the
 //! transitions, and `slots::canary` and `blockers::canary` apply the result.
 
+use std::collections::BTreeSet;
+
 use chrono::{SubsecRound, TimeDelta};
 
 use super::{
-    baseline, losses,
+    baseline,
     new_nodes::{self, DaemonSetHealth},
-    unrecovered,
+    watch,
 };
 use crate::{
     api::{
         karpenter::NodeClaim,
         keys,
         marks::Marks,
+        safe_text::first_of,
         state::{Due, State},
         time::{Time, later},
     },
     effect::Ended,
-    pods::node_of,
+    pods::{node_of, workload::Workload},
     policy::ReplacementMethod,
     rotation::{
-        blockers::overrides,
         context::PoolContext,
         drain,
         records::{
-            Baseline,
             canary::{Canary, Cause, Event, Halt, NewNodes, Pass, Run, Scope, Verdict},
             moved::Moved,
+            watch::Watch,
         },
         state::{Change, Recovery, Transition},
         surge::pod::placeholder_of,
@@ -36,6 +38,9 @@ use crate::{
 
 /// How long a drain counts as a test of the current AMI, in a long window.
 const VALID_FOR: TimeDelta = TimeDelta::hours(6);
+
+/// The number of broken workloads that halts the NodePool.
+const BROKEN_TO_HALT: usize = 2;
 
 type Found = Result<Option<Event>, Missing>;
 
@@ -75,20 +80,21 @@ pub fn without_checks(context: &PoolContext<'_>, transitions: &[Transition]) -> 
     let has_succeeded =
         past_timestamp(context, keys::LAST_ROTATION_AT) > past_timestamp(context, keys::LAST_FAILURE_AT).max(Some(valid_since(context)));
     let nodes = NewNodes { since: context.now, daemon_sets: [].into() };
-    let passed = Verdict::Passed(Pass { at: context.now, scope: Scope::Workloads, nodes });
+    let passed = Verdict::Passed(Pass { at: context.now, scope: Scope::Workloads, nodes, claim: None });
     Canary { verdict: if has_just_succeeded || has_succeeded { passed } else { Verdict::Untested }, run: None }
 }
 
 /// Advances the canary's state machine in `recovery` by what this pass observes. The drains in `recovery` must be up to
 /// date.
 pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], recovery: &mut Recovery) -> Result<(), Missing> {
-    let in_order = [drift_started, run_ended, recovered, attempt_failed, later_node_failed, workloads_lost, doubted, retry_due];
+    let in_order = [drift_started, run_ended, recovered, attempt_failed, later_node_failed, workloads_broken, doubted, retry_due];
     for find in in_order {
-        let Some(event) = context.view.or_default(find(&Observation { context, marks, transitions, recovery }))? else { continue };
-        if let (Event::Passed { scope: Scope::Workloads, .. }, Some(run)) = (&event, &recovery.canary.run) {
-            clear_evidence(&mut recovery.moved, run);
+        if let Some(event) = context.view.or_default(find(&Observation { context, marks, transitions, recovery }))? {
+            recovery.canary = std::mem::take(&mut recovery.canary).after(event);
         }
-        recovery.canary = std::mem::take(&mut recovery.canary).after(event);
+        if let Verdict::Passed(pass @ Pass { scope: Scope::Workloads, .. }) = &recovery.canary.verdict {
+            clear_evidence(&mut recovery.moved, pass);
+        }
     }
     recovery.moved.canary = recovery.canary.clone();
     recovery.moved.trial = None;
@@ -100,10 +106,15 @@ pub fn start(context: &PoolContext<'_>, moved: &mut Moved, claims: &[&NodeClaim]
     for old in claims {
         let attempt = old.metadata.stamp(keys::STARTED_AT).time().filter(|_| context.is_anchored(&old.metadata.name));
         let nodes = new_nodes::expectations_for(context, old, attempt.unwrap_or(context.now.trunc_subsecs(0)))?;
-        let run = Run { claim: old.metadata.name.clone(), scope: new_nodes::scope_of(context, old)?, nodes };
+        let run = Run { claim: old.metadata.name.clone(), scope: scope_of(context, moved, &old.metadata.name, old)?, nodes };
         moved.canary = std::mem::take(&mut moved.canary).after(Event::Started(run));
     }
     Ok(())
+}
+
+/// Returns what the rotation of `claim` tests. Its workloads may have left already. Without any, `like` decides.
+fn scope_of(context: &PoolContext<'_>, moved: &Moved, claim: &str, like: &NodeClaim) -> Result<Scope, Missing> {
+    if moved.has_workloads_of(claim) { Ok(Scope::Workloads) } else { new_nodes::scope_of(context, like) }
 }
 
 /// Returns the earliest time at which a drain still counts as a test of the current AMI: the start of the open window,
@@ -117,16 +128,28 @@ fn past_timestamp(context: &PoolContext<'_>, key: &str) -> Option<Time> {
     context.pool.metadata.stamp(key).time().filter(|at| *at <= context.horizon())
 }
 
-/// Updates the recorded drains after the canary `run` has passed. Failures of drains that began no later than it stop
-/// counting toward a halt, and no drain is treated as a canary any longer.
-fn clear_evidence(moved: &mut Moved, run: &Run) {
-    for drained in moved.drains.values_mut() {
-        drained.is_canary = false;
-        if let Some(overdue) = drained.overdue.as_mut().filter(|_| drained.since <= run.nodes.since) {
-            overdue.in_a_row = false;
-            overdue.is_losing = false;
-        }
+/// Updates the record after a canary with a workload has passed. No drain is treated as a canary any longer. Once its
+/// workloads have recovered, those that broke before it began stop counting toward a halt.
+fn clear_evidence(moved: &mut Moved, pass: &Pass) {
+    moved.drains.values_mut().for_each(|drained| drained.is_canary = false);
+    let is_undecided = |watch: &Watch| !watch.is_broken() || watch.counted().next().is_some();
+    let Some(claim) = &pass.claim else { return };
+    if moved.watches.iter().any(|watch| watch.claim == *claim && is_undecided(watch)) {
+        return;
     }
+    for watch in &mut moved.watches {
+        watch.health.is_cleared |= watch.health.broken_at.is_some_and(|broken_at| broken_at <= pass.nodes.since);
+    }
+}
+
+/// Returns the entries with broken workloads that count toward a halt.
+fn evidence(moved: &Moved) -> impl Iterator<Item = &Watch> {
+    moved.watches.iter().filter(|watch| watch.counted().next().is_some())
+}
+
+/// Returns the different broken workloads that count toward a halt.
+fn broken_workloads(moved: &Moved) -> BTreeSet<&Workload> {
+    moved.watches.iter().flat_map(Watch::counted).collect()
 }
 
 /// Returns `Started` if a canary is needed and Karpenter has begun to replace a drifted node. The launch may be a few
@@ -138,7 +161,7 @@ fn drift_started(&Observation { context, transitions, recovery, .. }: &Observati
     let Some(old) = context.claim(claim).into_iter().chain(context.drifted()).find(|old| !old.metadata.is_deleting()) else {
         return Ok(None);
     };
-    let scope = if recovery.moved.drains.contains_key(claim) { Scope::Workloads } else { new_nodes::scope_of(context, old)? };
+    let scope = scope_of(context, &recovery.moved, claim, old)?;
     let nodes = new_nodes::expectations_for(context, old, baseline::earliest_unseen(context).max(valid_since(context)))?;
     Ok(Some(Event::Started(Run { claim: claim.clone(), scope, nodes })))
 }
@@ -147,7 +170,7 @@ fn drift_started(&Observation { context, transitions, recovery, .. }: &Observati
 enum CanaryProgress {
     Recovering,
     Recovered,
-    /// They did not recover, or the drain got stuck before it moved them.
+    /// One is broken, or the drain got stuck before it moved them.
     Unknown,
 }
 
@@ -165,7 +188,7 @@ fn run_ended(observation: &Observation<'_>) -> Found {
         let is_in_flight = context.is_anchored(&run.claim) || marks.has_in_flight(&run.claim);
         return Ok((!is_in_flight).then_some(Event::Abandoned));
     }
-    Ok(match (progress(observation, &run.claim)?, health) {
+    Ok(match (progress(observation, &run.claim), health) {
         (CanaryProgress::Recovering, _) | (_, DaemonSetHealth::Starting) => None,
         (CanaryProgress::Recovered, DaemonSetHealth::Healthy(scope)) => Some(Event::Passed { at, scope }),
         (CanaryProgress::Recovered | CanaryProgress::Unknown, _) => match health_since_halt(context, &recovery.canary.verdict)? {
@@ -182,32 +205,34 @@ fn health_since_halt(context: &PoolContext<'_>, verdict: &Verdict) -> Result<Opt
     new_nodes::health(context, nodes, Scope::DaemonSets).map(Some)
 }
 
-/// Returns whether the workloads moved from this NodeClaim have recovered. The old node need not be gone: its Pods may
-/// take an hour to terminate.
-fn progress(&Observation { context, recovery, .. }: &Observation<'_>, claim: &str) -> Result<CanaryProgress, Missing> {
-    let Some(drained) = recovery.moved.drains.get(claim) else { return Ok(CanaryProgress::Recovered) };
-    if let Some(overdue) = drained.overdue {
-        return Ok(if overdue.is_evidence() { CanaryProgress::Unknown } else { CanaryProgress::Recovered });
+/// Returns whether the workloads moved from this NodeClaim are Ready. After a halt by workloads, they must also have
+/// stayed so. The old node need not be gone: its Pods may take an hour to terminate.
+fn progress(&Observation { context, recovery, .. }: &Observation<'_>, claim: &str) -> CanaryProgress {
+    if evidence(&recovery.moved).any(|watch| watch.claim == claim) {
+        return CanaryProgress::Unknown;
     }
-    let is_absent =
-        |baseline: &Baseline| recovery.absent.iter().any(|absence| absence.workload == baseline.workload && !absence.is_overdue());
-    let baselines = Vec::from_iter(Baseline::all_of(claim, drained));
-    if baselines.iter().any(is_absent) {
-        return Ok(CanaryProgress::Recovering);
+    if let Some(drained) = recovery.moved.drains.get(claim) {
+        let is_awaited = |workload: &Workload| recovery.absent.iter().any(|absence| absence.workload == *workload && !absence.is_overdue());
+        let is_stuck = context.claim(claim).is_none_or(|old| drain::is_overlong(context, old));
+        let has_stopped = is_stuck && !drained.workloads.iter().any(|(workload, _)| is_awaited(workload));
+        return if has_stopped { CanaryProgress::Unknown } else { CanaryProgress::Recovering };
     }
-    let moved = Missing::all(baselines.iter().map(|baseline| context.view.or_default(unrecovered::has_moved(context, baseline))))?;
-    Ok(match context.claim(claim) {
-        _ if !moved.contains(&false) => CanaryProgress::Recovered,
-        Some(old) if !drain::is_overlong(context, old) => CanaryProgress::Recovering,
-        Some(_) | None => CanaryProgress::Unknown,
-    })
+    let is_retry = recovery.canary.verdict.halt().is_some_and(|halt| halt.cause == Cause::Workloads);
+    let mut watched = recovery.moved.watches.iter().filter(|watch| watch.claim == claim && !watch.is_broken()).peekable();
+    if !is_retry || watched.peek().is_none() {
+        CanaryProgress::Recovered
+    } else if watched.any(|watch| watch::is_ending_soon(context, watch)) {
+        CanaryProgress::Recovering
+    } else {
+        CanaryProgress::Unknown
+    }
 }
 
 /// Returns `Recovered` if the workloads or the DaemonSet that caused the halt are healthy again, or gone.
 fn recovered(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
     let has_recovered = match recovery.canary.verdict.halt().map(|halt| &halt.cause) {
         None => false,
-        Some(Cause::Workloads) => losses::consecutive_failures(&recovery.moved).next().is_none(),
+        Some(Cause::Workloads) => broken_workloads(&recovery.moved).len() < BROKEN_TO_HALT,
         Some(Cause::DaemonSet(nodes)) => match new_nodes::health(context, nodes, Scope::DaemonSets)? {
             DaemonSetHealth::Healthy(_) => true,
             DaemonSetHealth::Starting | DaemonSetHealth::Failed(_) => false,
@@ -248,28 +273,27 @@ fn later_node_failed(&Observation { context, recovery, .. }: &Observation<'_>) -
     Ok(new_nodes::later_failure(context, &pass.nodes)?.map(Event::Failed))
 }
 
-/// Returns `Failed` if enough consecutive drains have left workloads unrecovered. One drain is enough after a halt, or
-/// if nodes are about to run out of window time.
-fn workloads_lost(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
-    let failed_drains = || losses::consecutive_failures(&recovery.moved);
-    let Some(at) = failed_drains().map(|(_, overdue)| overdue.at).max() else { return Ok(None) };
-    let why = losses::reason_to_halt(recovery);
-    let halts = match recovery.canary.verdict.halt() {
-        Some(halt) => failed_drains().any(|(drained, overdue)| halt.at <= drained.since && halt.at < overdue.at),
-        // A second canary would cost the nodes that are out of time their last window.
-        None => why.is_some() || (at >= valid_since(context) && overrides::is_any_out_of_time(context)?),
-    };
-    let why = why.unwrap_or_else(|| "moved workloads have not recovered after the last drain".into());
-    Ok(halts.then_some(Event::Failed(Halt { at, why, cause: Cause::Workloads, template: new_nodes::template_version(context) })))
+/// Returns `Failed` if enough workloads are broken. In a halted NodePool, one must be from a rotation since the halt.
+fn workloads_broken(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
+    let broken = broken_workloads(&recovery.moved);
+    if broken.len() < BROKEN_TO_HALT {
+        return Ok(None);
+    }
+    let is_news =
+        |watch: &&Watch| recovery.canary.verdict.halt().is_none_or(|halt| halt.at <= watch.since && Some(halt.at) < watch.health.broken_at);
+    let newest = evidence(&recovery.moved).filter(is_news).filter_map(|watch| watch.health.broken_at).max();
+    let Some(at) = newest else { return Ok(None) };
+    let why = format!("previously healthy workloads have not recovered after their move: {}", first_of(broken, BROKEN_TO_HALT, [", "; 2]));
+    Ok(Some(Event::Failed(Halt { at, why, cause: Cause::Workloads, template: new_nodes::template_version(context) })))
 }
 
-/// Returns `Doubted` if a passed canary no longer counts: it is too old, an attempt has failed, or workloads did not
-/// recover.
+/// Returns `Doubted` if a passed canary no longer counts: it is too old, an attempt has failed, or a workload has
+/// broken since.
 fn doubted(&Observation { context, transitions, recovery, .. }: &Observation<'_>) -> Found {
     let Verdict::Passed(pass) = &recovery.canary.verdict else { return Ok(None) };
     let has_just_failed = transitions.iter().any(|transition| matches!(transition.change, Change::Failed(_)));
     let has_failed = has_just_failed || past_timestamp(context, keys::LAST_FAILURE_AT) >= Some(pass.at);
-    let has_lost_workloads = losses::consecutive_failures(&recovery.moved).next().is_some();
+    let has_lost_workloads = evidence(&recovery.moved).any(|watch| watch.health.broken_at >= Some(pass.at));
     Ok((has_failed || has_lost_workloads || is_outdated(context, pass)).then_some(Event::Doubted))
 }
 

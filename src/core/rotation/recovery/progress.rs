@@ -1,28 +1,30 @@
-//! Follows each recorded drain until its workloads have recovered or are overdue.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Follows the workloads of each rotation until they have left its node and are Ready, or are broken. That frees the
+//! slot, and `watch` takes over.
 
 use chrono::SubsecRound;
 
 use super::{
     baseline, canary,
-    losses::{self, Finished},
-    recheck, unrecovered,
+    unrecovered::{self, Progress},
+    watch,
+    workload_status::REMEMBERED,
 };
 use crate::{
     api::{
         marks::{Marks, Phase},
-        time::{Time, later},
+        time::later,
     },
     candidates::soonest,
+    pods::workload::Workload,
     rotation::{
         context::PoolContext,
         records::{
             Baseline,
             canary::Scope,
-            moved::{self, Drained, Moved, Overdue},
+            moved::{Drained, Earlier, Moved},
+            watch::Health,
         },
-        state::{Absence, Change, Recovery, Stage, Transition},
+        state::{Change, Recovery, Stage, Transition},
     },
     view::Missing,
 };
@@ -36,32 +38,23 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     let mut recovery = Recovery { canary: canary::stored(context), ..Recovery::default() };
     recovery.moved = record_with_new_counts(context, marks, transitions, !recovery.canary.verdict.covers(Scope::Workloads))?;
     let drains = std::mem::take(&mut recovery.moved.drains);
-    let evaluated = drains.into_iter().map(|(claim, drained)| Ok((absences(context, &claim, &drained)?, claim, drained)));
-    let mut finished = Vec::new();
-    for (absent, claim, before) in Missing::all(evaluated)? {
-        let after = update_drain(context, &claim, before.clone(), absent, &mut recovery);
-        recheck::remember_recovered(context, &mut recovery.moved, &before, after.as_ref());
-        if before.overdue.is_none() && after.as_ref().is_none_or(|after| after.overdue.is_some()) {
-            finished.push(Finished { claim: claim.clone(), since: before.since, overdue: after.as_ref().and_then(|after| after.overdue) });
-        }
-        recovery.moved.drains.extend(after.map(|after| (claim, after)));
+    let evaluated = drains.into_iter().map(|(claim, drained)| {
+        let drained = with_end(context, &claim, drained);
+        Ok((progress_of_all(context, marks, &claim, &drained)?, claim, drained))
+    });
+    let (evaluated, ()) = Missing::both(Missing::all(evaluated), watch::update(context, &mut recovery))?;
+    for (progress, claim, drained) in evaluated {
+        update_drain(context, marks, claim, drained, progress, &mut recovery);
     }
-    // Only a canary that passes clears the evidence for a halt.
-    if recovery.canary.verdict.halt().is_none() {
-        losses::end_failure_streak(&mut recovery.moved, &finished);
-    }
-    trim_overdue_workloads(&mut recovery.moved);
-    recheck::recheck_recovered(context, &mut recovery)?;
+    forget_old_counts(context, &mut recovery);
+    recovery.moved.fit();
     canary::advance(context, marks, transitions, &mut recovery)?;
     Ok(recovery)
 }
 
-/// Returns the record of moved workloads without the rotations that ended before their drain, and with Ready Pod counts
-/// for the replacements that Karpenter has just begun.
+/// Returns the record of moved workloads with Ready Pod counts for the replacements that Karpenter has just begun.
 fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], is_canary: bool) -> Result<Moved, Missing> {
     let mut moved = Moved::clone(&context.stored.moved);
-    let is_in_flight = |name: &str| context.is_anchored(name) || marks.has_in_flight(name);
-    moved.drains.retain(|name, _| context.view.has_drain_begun(name) || is_in_flight(name));
 
     // Count again: Pods can arrive and become Ready on a node while its replacement is launching.
     let begun = marks.claims.iter().filter(|(_, mark)| matches!(mark.phase, Phase::Launching(_)));
@@ -72,88 +65,97 @@ fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions:
     let started = transitions.iter().filter(|transition| transition.change == Change::Started);
     let unseen: Vec<&str> = started.map(|transition| transition.claim.as_str()).filter(|name| context.view.has_drain_begun(name)).collect();
     for name in unseen {
-        if !moved.drains.contains_key(name) {
+        if !moved.has_workloads_of(name) {
             context.view.or_default(baseline::record_estimated_counts(context, &mut moved, name, is_canary))?;
         }
     }
     Ok(moved)
 }
 
-/// Returns the workloads of this drain that have not recovered. There are none before the drain begins.
-fn absences(context: &PoolContext<'_>, claim: &str, drained: &Drained) -> Result<Vec<Absence>, Missing> {
-    if !context.view.has_drain_begun(claim) {
-        return Ok(Vec::new());
+/// Returns the entry with the time at which a pass first found its NodeClaim gone.
+fn with_end(context: &PoolContext<'_>, claim: &str, drained: Drained) -> Drained {
+    if context.view.claims.contains_key(claim) {
+        return drained;
     }
-    let absent = Baseline::all_of(claim, drained).map(|baseline| unrecovered::check_workload(context, &baseline));
-    Ok(Missing::all(absent)?.into_iter().flatten().collect())
+    let ended = drained.ended.filter(|ended| *ended <= context.horizon()).unwrap_or(context.now.trunc_subsecs(0));
+    Drained { ended: Some(ended), ..drained }
 }
 
-/// Updates one drain's entry, marks it overdue after `settleTimeout`, and adds its missing workloads to `recovery`.
-/// Returns `None` if the node is gone and all workloads have recovered.
+/// Returns the progress of each workload of this entry. Before the drain, a rollout or another tool can move Pods off
+/// the cordoned node.
+fn progress_of_all(context: &PoolContext<'_>, marks: &Marks, claim: &str, drained: &Drained) -> Result<Vec<Progress>, Missing> {
+    let staying = match context.view.claims.get(claim).filter(|old| !old.metadata.is_deleting()) {
+        None => Some(Default::default()),
+        Some(_) if marks.has_in_flight(claim) => None,
+        Some(old) => context.view.or_default(context.view.pods_of_claim(old).map(Some))?,
+    };
+    Missing::all(Baseline::all_of(claim, drained).map(|baseline| match staying {
+        Some(pods) if !pods.ready_workloads().contains(&baseline.workload) => unrecovered::progress(context, &baseline),
+        Some(_) | None => Ok(Progress::Staying),
+    }))
+}
+
+/// Hands the workloads that are Ready elsewhere or broken over to the watch, and keeps the others in the drain's entry.
 fn update_drain(
     context: &PoolContext<'_>,
-    claim: &str,
+    marks: &Marks,
+    claim: String,
     mut drained: Drained,
-    absent: Vec<Absence>,
+    progress: Vec<Progress>,
     recovery: &mut Recovery,
-) -> Option<Drained> {
+) {
     let now = context.now.trunc_subsecs(0);
-    let deleted = context.claim(claim).and_then(|claim| claim.metadata.deletion_timestamp);
-    if context.view.has_drain_begun(claim) && deleted.is_none() {
-        drained.ended = drained.ended.filter(|ended| *ended <= context.horizon()).or(Some(now));
+    let has_begun = context.view.has_drain_begun(&claim);
+    let is_canceled = !has_begun && !context.is_anchored(&claim) && !marks.has_in_flight(&claim);
+    let handed_over = Vec::from_iter(progress.iter().map(|progress| match progress {
+        Progress::Moved => Some(Health { ready_at: Some(now), ..Health::default() }),
+        Progress::Absent(absence) if absence.is_overdue() => Some(Health { broken_at: Some(now), ..Health::default() }),
+        Progress::Absent(_) if is_canceled => Some(Health::default()),
+        Progress::Absent(_) | Progress::Staying => None,
+    }));
+    if handed_over.iter().any(Option::is_some) {
+        let watches = drained.watch(&claim).split(&handed_over);
+        for (workload, pods) in watches.iter().flat_map(|watch| watch.workloads.iter()) {
+            remember_count(context, &mut recovery.moved, workload, *pods);
+        }
+        drained.retain(|workload| watches.iter().all(|watch| watch.pods_of(workload).is_none()));
+        recovery.moved.watches.extend(watches);
+        recovery.next_look = soonest(recovery.next_look, Some(later(now, context.settings().settle_timeout)));
     }
-    if absent.is_empty() {
-        return drained.ended.is_none().then_some(Drained { overdue: None, ..drained });
-    }
-    // A Pod that has not recovered can block the rest of its own drain, through its PDB.
-    let expected_end = deleted.map_or(now, |deleted| later(deleted, context.derivation.drain_estimate));
-    // Each Pod gets its own timeout, but Pods that are recreated repeatedly can't keep a finished drain open forever.
-    let settle_timeout = context.settings().settle_timeout;
-    let latest = drained.ended.map_or(now, |ended| later(ended, settle_timeout));
-    let oldest = absent.iter().map(|absence| absence.since).min().flatten().map(|since| since.min(latest));
-    let timeout = later(oldest.into_iter().fold(drained.ended.unwrap_or(expected_end), Time::max), settle_timeout);
-    if drained.overdue.is_none() && now < timeout {
-        if drained.ended.is_some() {
+
+    let absent = progress.into_iter().filter_map(Progress::into_absence);
+    let (broken, awaited): (Vec<_>, Vec<_>) = absent.partition(|absence| absence.is_overdue());
+    recovery.absent.extend(broken);
+    if has_begun {
+        if drained.ended.is_some() && !awaited.is_empty() {
             recovery.settling += 1;
-            recovery.settles_at = soonest(recovery.settles_at, Some(timeout));
-        } else if absent.iter().any(|absence| absence.stage != Stage::Starting) {
+            recovery.settles_at = soonest(recovery.settles_at, awaited.iter().filter_map(|absence| absence.until).max());
+        } else if awaited.iter().any(|absence| absence.stage != Stage::Starting) {
             recovery.late += 1;
         }
-        recovery.absent.extend(absent);
-        return Some(drained);
+        recovery.absent.extend(awaited);
     }
-    let mut overdue = drained.overdue.unwrap_or(Overdue { at: now, moved: drained.workloads.len(), in_a_row: true, is_losing: true });
-    overdue.at = overdue.at.min(now);
-    overdue.in_a_row &= absent.len() * 2 > overdue.moved;
-    overdue.is_losing &= absent.iter().any(|absence| !drained.ill.contains(&absence.workload));
-    drained.overdue = Some(overdue);
-    if drained.ended.is_some() {
-        drained.retain(|workload| absent.iter().any(|absence| absence.workload == *workload));
+    if !is_canceled && !drained.workloads.is_empty() {
+        recovery.moved.drains.insert(claim, drained);
     }
-    recovery.absent.extend(absent.into_iter().map(|absence| Absence { stage: Stage::Overdue, ..absence }));
-    Some(drained)
 }
 
-/// Trims the overdue workloads of finished drains to half of the record's size limit, because they may never recover.
-/// It removes duplicates first, and then the namespaces that take the most space.
-fn trim_overdue_workloads(moved: &mut Moved) {
-    let is_left_behind = |drained: &Drained| drained.overdue.is_some() && drained.ended.is_some();
-    let mut known = BTreeSet::new();
-    let mut left: Vec<&mut Drained> = moved.drains.values_mut().filter(|drained| is_left_behind(drained)).collect();
-    left.sort_by_key(|drained| drained.since);
-    for drained in &mut left {
-        let is_needed = drained.overdue.is_some_and(|overdue| overdue.is_evidence());
-        drained.retain(|workload| known.insert(workload.clone()) || is_needed);
+/// Remembers a moved workload if no controller states its desired replicas, or if it has `minReadySeconds`.
+fn remember_count(context: &PoolContext<'_>, moved: &mut Moved, workload: &Workload, pods: usize) {
+    let is_scale_known = context.view.scale(workload).is_ok_and(|scale| scale.is_some());
+    let has_min_ready = context.view.min_ready(workload).is_ok_and(|seconds| seconds > 0);
+    if is_scale_known && !has_min_ready {
+        return;
     }
-    let mut bytes: BTreeMap<String, usize> = BTreeMap::new();
-    for (workload, _) in left.iter().flat_map(|drained| drained.workloads.iter()) {
-        *bytes.entry(workload.namespace().into()).or_default() += workload.bytes();
-    }
-    while bytes.values().sum::<usize>() > moved::BYTES / 2
-        && let Some(largest) = bytes.iter().max_by_key(|(_, bytes)| **bytes).map(|(namespace, _)| namespace.clone())
-    {
-        bytes.remove(&largest);
-        left.iter_mut().for_each(|drained| drained.retain(|workload| workload.namespace() != largest));
-    }
-    moved.drains.retain(|_, drained| !drained.workloads.is_empty());
+    let last = moved.earlier.extract_if(.., |earlier| earlier.workload == *workload).next();
+    let pods = last.filter(|last| context.now - last.at < REMEMBERED).map_or(pods, |last| last.pods.max(pods));
+    moved.earlier.push(Earlier { workload: workload.clone(), pods, at: context.now.trunc_subsecs(0), in_doubt: false });
+}
+
+/// Removes the remembered workloads after a day.
+fn forget_old_counts(context: &PoolContext<'_>, recovery: &mut Recovery) {
+    let earlier = &mut recovery.moved.earlier;
+    earlier.iter_mut().for_each(|earlier| earlier.at = earlier.at.min(context.horizon()));
+    earlier.retain(|earlier| context.now - earlier.at < REMEMBERED);
+    recovery.next_look = soonest(recovery.next_look, earlier.iter().map(|earlier| later(earlier.at, REMEMBERED)).min());
 }

@@ -161,16 +161,13 @@ impl<'a> Slots<'a> {
         Ok(overrides::reason_for(self.context, claim, code)?.is_none())
     }
 
-    /// Whether the record of moved workloads has room for this node and all rotations that have yet to drain. A
-    /// rotation's workloads are only recorded when its drain begins.
+    /// Whether the record of moved workloads has room for this node beside the rotations in flight.
     fn fits_record_beside_placeholders(&self, claim: &NodeClaim) -> Result<bool, Missing> {
         if !self.is_beside_placeholders() {
             return Ok(true);
         }
-        let view = self.context.view;
-        let coming = self.context.anchored().filter(|other| !other.metadata.is_deleting()).chain([claim]);
-        let pods = Missing::all(coming.map(|claim| view.or_default(view.pods_of_claim(claim))))?;
-        Ok(pods.iter().flat_map(|pods| pods.ready_workloads()).map(Workload::bytes).sum::<usize>() <= self.room)
+        let pods = self.context.view.or_default(self.context.view.pods_of_claim(claim))?;
+        Ok(pods.ready_workloads().iter().map(Workload::bytes).sum::<usize>() <= self.room)
     }
 
     /// Whether the NodePool allows several placeholders and already has a rotation in flight.

@@ -3,7 +3,7 @@
 
 use crate::{
     api::{encoded::Encoded, marks::Marks},
-    effect::{ClaimWrite, Effect},
+    effect::{ClaimWrite, DeploymentWrite, Effect},
     policy::ReplacementMethod,
     rotation::{
         context::PoolContext,
@@ -14,7 +14,7 @@ use crate::{
         },
         notice::Notice,
         records::moved::Moved,
-        recovery,
+        recovery::{self, bookkeeping::Occasion},
         report::{assessment, events, history, missed_windows, one_off_window, override_events, preview, restart, stalled_drift},
         slots::{
             cluster,
@@ -22,7 +22,7 @@ use crate::{
             surge,
         },
         state::PoolState,
-        step::{Action, Assessment, Bookkeeping, Command, Planned, Step, Wait},
+        step::{Action, Assessment, Bookkeeping, Command, Planned, Start, Step, Wait},
         taints,
     },
     view::Missing,
@@ -52,7 +52,8 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let settlement = missed_windows::plan_write(&context, &state)?;
     // Karpenter only counts a rotation by placeholder once its node is draining.
     let by_placeholder = placeholder::surging(&context).max(usize::from(planning.wants_placeholder));
-    let for_drift = if guard.closes_budget { 0 } else { for_drift.saturating_sub(by_placeholder) };
+    let for_drift =
+        if guard.closes_budget { 0 } else { for_drift.saturating_sub(by_placeholder) };
     let started = planning.start.as_ref().map_or(0, |start| start.slots);
     let budget = drift::plan_budget(&context, &state, cluster::drift_budget(&context, &state.marks, for_drift, started));
     let stalled = stalled_drift::watch(&context, &state)?;
@@ -115,8 +116,8 @@ fn pool_events(context: &PoolContext<'_>, state: &PoolState, planning: &Planning
     events
 }
 
-/// Extends the command that lets drains start in this pass: it first records the workloads of those nodes, and reports
-/// the safeguards that are overridden.
+/// Extends the commands that let Pods move in this pass: each first records the workloads of its nodes. One that lets
+/// drains start also reports the safeguards that are overridden.
 fn prepare_drains(
     context: &PoolContext<'_>,
     state: &PoolState,
@@ -124,16 +125,28 @@ fn prepare_drains(
     running: &mut [Command],
     planning: &mut Planning,
 ) -> Result<(), Missing> {
-    let draining = running.iter_mut().zip(context.anchors).find(|(command, _)| command.action.deletes());
-    let (command, names) = match (draining, &mut planning.start) {
-        (Some((command, anchor)), _) => (command, vec![anchor.claim.as_str()]),
-        (_, Some(start)) if start.command.action.deletes() => (&mut start.command, vec![start.candidate.claim.as_str()]),
-        (_, Some(start)) => (&mut start.command, planning.marked.iter().map(String::as_str).collect()),
-        (_, None) => return Ok(()),
+    let mut prepare = |occasion, command: &mut Command, names: &[&str]| {
+        let claims = Vec::from_iter(names.iter().filter_map(|name| context.claim(name)));
+        if occasion == Occasion::Drain {
+            let events = Missing::all(claims.iter().map(|claim| override_events::for_node(context, state, claim)))?;
+            command.events.extend(events.into_iter().flatten());
+        }
+        recovery::bookkeeping::record_before(occasion, context, &state.recovery, moved, &claims, command)
     };
-    let claims = Vec::from_iter(names.into_iter().filter_map(|name| context.claim(name)));
-    command.events.extend(Missing::all(claims.iter().map(|claim| override_events::for_node(context, state, claim)))?.into_iter().flatten());
-    recovery::bookkeeping::record_before_drain(context, &state.recovery, moved, &claims, command)
+    let is_rollout = |planned: &Planned| matches!(planned.effect, Effect::Deployment { write: DeploymentWrite::RollOut { .. }, .. });
+    for (command, anchor) in running.iter_mut().zip(context.anchors) {
+        if command.action.deletes() {
+            prepare(Occasion::Drain, command, &[&anchor.claim])?;
+        } else if command.effects.iter().any(is_rollout) {
+            prepare(Occasion::Preparation, command, &[&anchor.claim])?;
+        }
+    }
+    let Some(Start { command, candidate, .. }) = &mut planning.start else { return Ok(()) };
+    if planning.marked.is_empty() {
+        let occasion = if command.action.deletes() { Occasion::Drain } else { Occasion::Preparation };
+        return prepare(occasion, command, &[&candidate.claim]);
+    }
+    prepare(Occasion::Drain, command, &Vec::from_iter(planning.marked.iter().map(String::as_str)))
 }
 
 /// Searches for a rotation to start, if the running rotations leave room for one.

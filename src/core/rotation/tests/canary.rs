@@ -10,6 +10,7 @@ use crate::{
     rotation::records::{
         canary::{Canary, Scope, Verdict},
         moved::Moved,
+        watch::Watch,
     },
 };
 
@@ -41,14 +42,25 @@ pub fn run(claim: &str, scope: &str) -> Value {
     json!({"claim": claim, "scope": scope, "nodes": {"since": ago(mins(8)), "daemonSets": ["shop/agent"]}})
 }
 
-/// The canary that the pass stores.
-pub fn stored(fleet: &Fleet) -> Canary {
+/// The record that the pass stores.
+pub fn record(fleet: &Fleet) -> Moved {
     let written = only_step(fleet).writes().fold(None, |last, planned| match &planned.effect {
         Effect::Pool(_, PoolWrite::Note { key: keys::MOVED, to, .. }) => Some(to.clone().unwrap_or("{}".into())),
         _ => last,
     });
     let before = || fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MOVED].as_str().unwrap_or("{}").to_owned();
-    serde_json::from_str::<Moved>(&written.unwrap_or_else(before)).unwrap().canary
+    serde_json::from_str(&written.unwrap_or_else(before)).unwrap()
+}
+
+/// The canary that the pass stores.
+pub fn stored(fleet: &Fleet) -> Canary {
+    record(fleet).canary
+}
+
+/// The same cluster so much later, with the record that the pass has stored.
+pub fn after_pass(fleet: Fleet, span: TimeDelta) -> Fleet {
+    let stored = serde_json::to_string(&record(&fleet)).unwrap();
+    Fleet { delay: fleet.delay + span, ..fleet.note(keys::MOVED, stored) }
 }
 
 fn slots() -> Fleet {
@@ -164,27 +176,24 @@ fn a_pass_lasts_for_the_rotations_in_flight_when_its_window_closes() {
     assert_eq!([slots(), slots().awaiting(mins(5))].map(|fleet| stored(&closed(fleet)).verdict.covers(Scope::Workloads)), [false, true]);
 }
 
-/// Drains that began half an hour ago have each lost one of these workloads.
-fn losing(fleet: Fleet, workloads: &[&str]) -> Fleet {
-    let overdue = json!({"ended": ago(mins(25)), "overdue": {"at": ago(mins(15)), "moved": 1, "inARow": true, "isLosing": true}});
-    let drains = workloads.iter().map(|name| ((*name).to_owned(), merged(drain_of(name, mins(30)), &overdue)));
+/// Drains that began half an hour ago have each broken one of these workloads, a quarter of an hour ago.
+pub fn losing(fleet: Fleet, workloads: &[&str]) -> Fleet {
+    let broken = |name: &&str| merged(drain_of(name, mins(30)), &json!({"claim": name, "health": {"brokenAt": ago(mins(15))}}));
     let crash = |fleet: Fleet, name: &&str| fleet.running(name, "node-bad", |pod| pod.age(mins(29)).condition("Ready", "False"));
-    workloads.iter().fold(fleet.moved("web", "drains", Value::Object(drains.collect())), crash)
+    workloads.iter().fold(fleet.moved("web", "watches", workloads.iter().map(broken).collect()), crash)
 }
 
-/// Two lost workloads halted the NodePool a quarter of an hour ago.
-fn halted(fleet: Fleet) -> Fleet {
+/// Two broken workloads halted the NodePool a quarter of an hour ago.
+pub fn halted(fleet: Fleet) -> Fleet {
     let fleet = losing(fleet, &["one", "two"]);
     let canary = serde_json::to_value(stored(&fleet)).unwrap();
     fleet.canary(canary)
 }
 
-/// Adds a drain that began that long ago, has just ended, and whose workload is Ready on the new node `new`.
+/// Adds a drain that began that long ago, has just ended, and whose workload has just become Ready on the node `new`.
 fn with_good_drain(fleet: Fleet, since: TimeDelta) -> Fleet {
-    let record: Value =
-        serde_json::from_str(fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MOVED].as_str().unwrap()).unwrap();
-    let drains = merged(record["drains"].clone(), &json!({"old": drain_of("db", since)}));
-    fleet.moved("web", "drains", drains).host("new", |claim| claim.age(since)).running("db", "node-new", |pod| pod.age(mins(1)))
+    let fleet = fleet.moved("web", "drains", json!({"old": drain_of("db", since)})).host("new", |claim| claim.age(since));
+    fleet.running("db", "node-new", |pod| pod.age(mins(1)).ready_for(secs(5)))
 }
 
 fn is_halted(fleet: &Fleet) -> bool {
@@ -192,10 +201,10 @@ fn is_halted(fleet: &Fleet) -> bool {
 }
 
 #[test]
-fn two_lost_workloads_halt_the_pool_and_one_does_so_only_if_a_node_is_out_of_time() {
+fn two_broken_workloads_halt_the_pool_and_one_does_not() {
     let late = || due().old_claim(|claim| claim.age(LAST_MOMENT));
-    let fleets = [losing(due(), &["one", "two"]), losing(due(), &["one"]), losing(late(), &["one"])];
-    assert_eq!(fleets.map(|fleet| is_halted(&fleet)), [true, false, true]);
+    let fleets = [losing(due(), &["one", "two"]), losing(due(), &["one", "one"]), losing(late(), &["one"])];
+    assert_eq!(fleets.map(|fleet| is_halted(&fleet)), [true, false, false]);
 }
 
 #[test]
@@ -215,35 +224,57 @@ fn a_failing_pod_on_a_due_node_does_not_exempt_that_node_from_the_halt_but_makes
 }
 
 #[test]
-fn a_drain_that_began_before_the_losses_neither_prevents_nor_lifts_a_halt() {
-    assert!(is_halted(&with_good_drain(losing(due(), &["one", "two"]), mins(50))));
-    assert!(is_halted(&with_good_drain(halted(due()), mins(50))));
-    assert!(is_halted(&with_good_drain(halted(due()), mins(20))));
-    assert!(!is_halted(&with_good_drain(losing(due(), &["one", "two"]), mins(20))));
+fn a_good_drain_that_is_no_canary_neither_prevents_nor_lifts_a_halt() {
+    for since in [mins(50), mins(7)] {
+        assert!(is_halted(&after_pass(with_good_drain(losing(due(), &["one", "two"]), since), mins(10))));
+    }
 }
 
 #[test]
-fn a_halt_ends_when_all_affected_workloads_are_gone_or_a_later_canary_passes() {
-    let without = |fleet: Fleet, workload: &str| {
-        let pod = fleet.objects.keys().find(|(kind, name)| *kind == Kind::Pod && name.starts_with(workload)).unwrap().1.clone();
-        fleet.without(Kind::Pod, &pod)
-    };
-    assert!(is_halted(&without(halted(due()), "one")));
-    assert_eq!(starts(&without(without(halted(due()), "one"), "two")), "placeholder a");
+fn a_workload_that_is_deleted_or_scaled_to_zero_stops_counting() {
+    let pod = halted(due()).objects.into_keys().find(|(kind, name)| *kind == Kind::Pod && name.starts_with("one")).unwrap().1;
+    let without_pod = halted(due()).without(Kind::Pod, &pod);
+    let wanting = |pods| Fleet { scales: [(("StatefulSet".into(), "one".into()), pods)].into(), ..without_pod.clone() };
+    assert_eq!([wanting(1), wanting(0), without_pod.clone()].map(|fleet| starts(&fleet)), ["", "placeholder a", "placeholder a"]);
+}
 
-    let halt = serde_json::to_value(stored(&halted(due()))).unwrap();
-    let after = |scope| with_good_drain(halted(due()), mins(7)).canary(merged(halt.clone(), &json!({"run": run("old", scope)})));
-    assert!(stored(&after("workloads")).verdict.covers(Scope::Workloads));
-    assert!(is_halted(&after("daemonSets")));
+/// The canary `old` began after these workloads broke, and its own workload has just become Ready.
+fn with_canary(fleet: Fleet, verdict: Value, scope: &str) -> Fleet {
+    with_good_drain(fleet, mins(7)).canary(json!({"verdict": verdict, "run": run("old", scope)}))
+}
+
+fn retrying() -> Value {
+    json!({"retrying": {"at": ago(mins(15)), "why": "lost", "cause": "workloads"}})
 }
 
 #[test]
-fn the_next_window_retries_one_node_and_halts_again_if_that_loses_a_workload() {
-    let next_window = halted(due()).when(now() + days(3));
-    assert_tells(&next_window, &["web: start:", "Warning NewNodesBad"]);
+fn a_halt_ends_when_the_workloads_of_a_later_canary_have_recovered_and_not_when_they_are_ready() {
+    let after = |scope, span| after_pass(with_canary(losing(due(), &["one", "two"]), retrying(), scope), span);
+    assert_eq!([mins(9), mins(10)].map(|span| starts(&after("workloads", span))), ["", "placeholder a"]);
+    assert!(stored(&after("workloads", mins(10))).verdict.covers(Scope::Workloads));
+    assert!(stored(&after("daemonSets", mins(10))).verdict.halt().is_some());
+}
 
-    let retrying = json!({"verdict": {"retrying": {"at": ago(days(4)), "why": "lost", "cause": "workloads"}}});
-    assert!(is_halted(&losing(due(), &["one"]).canary(retrying)));
+#[test]
+fn the_next_window_retries_one_node_and_halts_again_if_its_pod_crashes() {
+    assert_tells(&halted(due()).when(now() + days(3)), &["web: start:", "Warning NewNodesBad"]);
+    let retried = after_pass(with_canary(losing(due(), &["one", "two"]), retrying(), "workloads"), mins(5));
+    assert!(is_halted(&retried.crashed("db")));
+}
+
+#[test]
+fn a_halted_pool_retries_no_further_node_until_the_workloads_of_any_drain_have_recovered() {
+    let drained = with_good_drain(losing(due(), &["one", "two"]), mins(7)).canary(json!({"verdict": retrying()}));
+    assert_eq!([mins(9), mins(10)].map(|span| starts(&after_pass(drained.clone(), span))), ["", "placeholder a"]);
+}
+
+#[test]
+fn an_early_pass_opens_the_slots_and_a_broken_workload_counts_until_that_canary_has_recovered() {
+    let early = with_canary(losing(slots(), &["one"]), json!("untested"), "workloads");
+    assert!(stored(&early).verdict.covers(Scope::Workloads));
+    let counted = |span| record(&after_pass(early.clone(), span)).watches.iter().flat_map(Watch::counted).count();
+    assert_eq!([mins(9), mins(10)].map(counted), [1, 0]);
+    assert!(is_halted(&after_pass(early, mins(9)).crashed("db")));
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn the_workloads_of_a_node_are_counted_before_its_deletion() {
 
 #[test]
 fn they_are_counted_again_until_karpenter_drains_the_node() {
-    let drained = json!({"since": ago(mins(2)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 1]]});
+    let drained = json!({"since": ago(mins(2)), "first": true, "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 1]]});
     let counted = launching(mins(2)).serving("node-a").note(keys::MOVED, json!({"drains": {"a": drained}}).to_string());
     assert_eq!([counted.clone(), counted.serving("node-a")].map(|fleet| check(&fleet).contains(keys::MOVED)), [false, true]);
 }
@@ -111,7 +111,7 @@ fn a_pod_that_is_evicted_between_two_lists_is_counted_as_ready_before_the_drain(
 
 #[test]
 fn a_recount_after_an_eviction_keeps_the_workload_and_its_count() {
-    let drained = json!({"since": ago(mins(2)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});
+    let drained = json!({"since": ago(mins(2)), "first": true, "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});
     let counted = launching(mins(2)).note(keys::MOVED, json!({"drains": {"a": drained}}).to_string());
     for evicted in [counted.clone(), counted.serving("node-a")] {
         assert!(!check(&evicted).contains(keys::MOVED));

@@ -2,7 +2,7 @@
 
 use super::super::{
     availability::just_moved,
-    canary::{passed, run},
+    canary::{losing, passed, run},
     recovery::{just_gone, overdue},
     shortage::starved,
     workloads::over_limit,
@@ -76,12 +76,7 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
         BlockerCode::Settling => fleet.unready("node-x", mins(1)).drained("web", 1, just_gone()),
         BlockerCode::Paused => seeing(fleet, QueryResult::Found { series: 1, names: String::new() }),
         BlockerCode::QueryFailed => seeing(fleet, QueryResult::Failed { why: "no answer".into() }),
-        BlockerCode::NewNodesBad => {
-            let overdue = json!({"at": ago(mins(5)), "moved": 1, "inARow": true});
-            let workloads = json!([[["shop", "StatefulSet", "db", [1, ""]], 1]]);
-            let bad = json!({"since": ago(mins(30)), "workloads": workloads, "ended": ago(mins(15)), "overdue": overdue});
-            fleet.unready("node-x", mins(20)).note(keys::MOVED, json!({"drains": {"one": bad, "two": bad}}).to_string())
-        }
+        BlockerCode::NewNodesBad => losing(fleet, &["one", "two"]),
         BlockerCode::Headroom => fleet.limits(json!({"cpu": "100"}), json!({"cpu": "100"})),
         BlockerCode::Refused => {
             let refusal = Answer::Refused { status: 403, words: "no".into() };
@@ -119,7 +114,7 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
         BlockerCode::WorkloadDown => fleet.serving("node-a").unready("node-x", hours(1)),
         BlockerCode::WorkloadUnknown => over_limit(fleet.serving("node-a")),
         BlockerCode::LastPods => {
-            fleet.other_pool("other", mins(20)).serving("node-a").unready("node-x", hours(1)).in_doubt("other", mins(1))
+            fleet.other_pool("other", mins(20)).serving("node-a").unready("node-x", hours(1)).watching("other", "db", 2, mins(1))
         }
         BlockerCode::CanaryPending => {
             let canary = merged(passed("daemonSets"), &json!({"run": run("x", "workloads")}));

@@ -1,0 +1,103 @@
+//! Defines the stored entries of workloads that have left their node, and have not recovered yet. `recovery::watch`
+//! updates them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    api::{encoded::Encoded, time::Time},
+    pods::workload::Workload,
+};
+
+/// The size of an entry without its workloads and the name of its NodeClaim.
+const OVERHEAD: usize = 170;
+
+/// Workloads that one rotation has moved, and that are in the same state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Watch {
+    /// The NodeClaim that they have left. It is empty if an earlier version did not store it.
+    pub claim: String,
+    /// When its rotation began.
+    pub since: Time,
+    /// Each workload with its earlier number of Ready Pods.
+    pub workloads: Encoded<Vec<(Workload, usize)>>,
+    /// The workloads that were already unhealthy.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub ill: BTreeSet<Workload>,
+    pub health: Health,
+}
+
+/// The state of a watched workload.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Health {
+    /// When a pass found enough Pods Ready; `None` while some are lacking. Later Pods don't replace moved ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ready_at: Option<Time>,
+    /// When a pass first found it broken.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub broken_at: Option<Time>,
+    /// Whether a canary that began after that has recovered.
+    #[serde(rename = "cleared", skip_serializing_if = "std::ops::Not::not")]
+    pub is_cleared: bool,
+}
+
+impl Watch {
+    pub fn is_broken(&self) -> bool {
+        self.health.broken_at.is_some()
+    }
+
+    /// Returns the earlier number of Ready Pods of this workload, or `None` if it isn't in this entry.
+    pub fn pods_of(&self, workload: &Workload) -> Option<usize> {
+        self.workloads.iter().find(|(own, _)| own == workload).map(|(_, pods)| *pods)
+    }
+
+    /// Returns the workloads that count toward a halt.
+    pub fn counted(&self) -> impl Iterator<Item = &Workload> {
+        let workloads = if self.is_broken() && !self.health.is_cleared { &self.workloads[..] } else { &[] };
+        workloads.iter().map(|(workload, _)| workload).filter(|workload| !self.ill.contains(workload))
+    }
+
+    /// Returns one entry for each state in `next`, which has the new state of each workload in order. Workloads without
+    /// one are left out.
+    pub fn split(&self, next: &[Option<Health>]) -> Vec<Self> {
+        if next.iter().all(|health| *health == Some(self.health)) {
+            return Vec::from_iter((!next.is_empty()).then(|| self.clone()));
+        }
+        let with_health = |health: Health| {
+            let alike = self.workloads.iter().zip(next).filter(|(_, next)| **next == Some(health));
+            let workloads = Vec::from_iter(alike.map(|(workload, _)| workload.clone()));
+            let ill = workloads.iter().map(|(workload, _)| workload).filter(|workload| self.ill.contains(workload)).cloned().collect();
+            Self { claim: self.claim.clone(), since: self.since, workloads: workloads.into(), ill, health }
+        };
+        BTreeSet::from_iter(next.iter().flatten().copied()).into_iter().map(with_health).collect()
+    }
+
+    /// Returns how many bytes the entry takes in the record.
+    pub fn bytes(&self) -> usize {
+        let workloads = self.workloads.iter().map(|(workload, _)| workload).chain(&self.ill);
+        OVERHEAD + self.claim.len() + workloads.map(Workload::bytes).sum::<usize>()
+    }
+}
+
+/// Removes workloads until `watches` takes at most `room` bytes. The namespace with the most loses its newer half, so
+/// that no tenant crowds out another, and some workloads are watched to the end however fast a NodePool drains.
+pub fn trim(watches: &mut Vec<Watch>, room: usize) {
+    while watches.iter().map(Watch::bytes).sum::<usize>() > room {
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        for (workload, _) in watches.iter().flat_map(|watch| watch.workloads.iter()) {
+            *counts.entry(workload.namespace()).or_default() += 1;
+        }
+        let (largest, count) = counts.into_iter().max_by_key(|(_, count)| *count).unwrap_or_default();
+        let mut seen = 0;
+        let mut keeps = |workload: &Workload| {
+            seen += usize::from(workload.namespace() == largest);
+            workload.namespace() != largest || seen <= count / 2
+        };
+        let trimmed = watches.iter().flat_map(|watch| {
+            watch.split(&Vec::from_iter(watch.workloads.iter().map(|(workload, _)| keeps(workload).then_some(watch.health))))
+        });
+        *watches = trimmed.collect();
+    }
+}

@@ -1,0 +1,186 @@
+//! The watch over moved workloads, from their first Ready moment until they have recovered.
+
+use super::{
+    canary::{after_pass, record},
+    marks::starts,
+    *,
+};
+use crate::rotation::records::{moved, watch::Watch};
+
+impl Object {
+    /// A Pod whose condition `Ready` has had this status for so long.
+    fn readiness(self, status: &str, since: TimeDelta) -> Self {
+        self.status("conditions", json!([{"type": "Ready", "status": status, "lastTransitionTime": ago(since)}]))
+    }
+
+    pub fn ready_for(self, since: TimeDelta) -> Self {
+        self.readiness("True", since)
+    }
+
+    /// A Pod of this age that has not been Ready yet.
+    fn starting(self, age: TimeDelta) -> Self {
+        self.age(age).readiness("False", age)
+    }
+}
+
+impl Fleet {
+    /// The record of a pool whose rotation began 15 minutes ago. The workload had so many Pods, and has had them again
+    /// since then.
+    pub fn watching(self, pool: &str, workload: &str, pods: usize, since: TimeDelta) -> Self {
+        let workloads = json!([[["shop", "StatefulSet", workload, [1, ""]], pods]]);
+        let watch = json!({"claim": "old", "since": ago(mins(15)), "workloads": workloads, "health": {"readyAt": ago(since)}});
+        self.moved(pool, "watches", json!([watch]))
+    }
+
+    /// Changes the Pod of this workload that was added last.
+    fn last_pod(self, workload: &str, change: impl FnOnce(Object) -> Object) -> Self {
+        let numbers = self.objects.keys().filter_map(|(_, name)| name.strip_prefix(workload)?.strip_prefix('-')?.parse::<usize>().ok());
+        let name = format!("{workload}-{}", numbers.max().unwrap());
+        self.change(Kind::Pod, &name, change)
+    }
+
+    /// That Pod has just lost its readiness.
+    pub fn crashed(self, workload: &str) -> Self {
+        let delay = self.delay;
+        self.last_pod(workload, |pod| pod.readiness("False", -delay))
+    }
+}
+
+/// `db` has four Pods on nodes that stay, and one on `a`. The sixth was moved, and has been Ready for five minutes.
+fn watched() -> Fleet {
+    let others = due().serving("node-a").serving("node-z").mostly_elsewhere().watching("web", "db", 6, mins(5));
+    others.running("db", "node-x", |pod| pod.age(mins(6)).ready_for(mins(5)))
+}
+
+fn broken(fleet: &Fleet) -> usize {
+    only_step(fleet).assessment.not_back
+}
+
+fn is_watched(fleet: &Fleet) -> bool {
+    !record(fleet).watches.is_empty()
+}
+
+#[test]
+fn a_watched_workload_holds_nothing_and_has_recovered_after_settle_timeout() {
+    assert_eq!(starts(&watched()), "placeholder a");
+    assert_eq!([secs(299), mins(5)].map(|span| is_watched(&watched().when(now() + span))), [true, false]);
+}
+
+#[test]
+fn a_moved_pod_that_loses_its_readiness_breaks_its_workload_at_once_in_every_pool() {
+    let crashed = watched().crashed("db");
+    assert_tells(&crashed, &["web: idle:", "Warning WorkloadNotBack", "from the drain of NodeClaim old: 5 of 6 Pods are Ready"]);
+    let elsewhere = crashed.moved("web", "watches", json!([])).other_pool("other", mins(20)).watching("other", "db", 6, mins(5));
+    assert_tells(&elsewhere, &["web: idle:", "NodeHeld"]);
+}
+
+#[test]
+fn a_pod_that_loses_its_readiness_with_a_deleted_node_breaks_nothing() {
+    assert_eq!(broken(&watched().host("x", |claim| claim.deleting(mins(2))).crashed("db")), 0);
+}
+
+#[test]
+fn a_broken_workload_holds_its_nodes_until_it_has_been_ready_for_settle_timeout() {
+    let restarted = after_pass(watched().crashed("db"), mins(1)).last_pod("db", |pod| pod.ready_for(-mins(1)));
+    assert_tells(&restarted, &["web: idle:", "6 of 6 Pods are Ready. It was Ready again at 2026-12-02T03:01:00Z"]);
+    assert_eq!([mins(9), mins(10)].map(|span| starts(&after_pass(restarted.clone(), span))), ["", "placeholder a"]);
+}
+
+#[test]
+fn a_restart_between_two_passes_restarts_the_clock() {
+    let restarted = watched().last_pod("db", |pod| pod.ready_for(mins(1)));
+    assert_eq!([mins(8), mins(9)].map(|span| is_watched(&restarted.when(now() + span))), [true, false]);
+}
+
+#[test]
+fn pods_of_a_later_deploy_or_drain_neither_break_a_workload_nor_restart_its_clock() {
+    let replaced = |change: fn(Object) -> Object| watched().last_pod("db", |pod| change(pod.age(mins(2))));
+    for fleet in [replaced(|pod| pod.starting(mins(2))), replaced(|pod| pod.ready_for(secs(1))), replaced(|pod| pod).crashed("db")] {
+        assert_eq!((broken(&fleet), is_watched(&fleet.when(now() + mins(5)))), (0, false));
+    }
+}
+
+#[test]
+fn the_crashing_pod_of_a_failed_deploy_breaks_nothing_while_the_moved_pod_is_starting() {
+    let crashing = due().drained("web", 1, recovery::just_gone()).running("db", "node-x", |pod| pod.age(mins(2))).crashed("db");
+    let starting = crashing.clone().running("db", "node-y", |pod| pod.starting(mins(2)));
+    assert_eq!([crashing, starting].map(|fleet| broken(&fleet)), [1, 0]);
+}
+
+#[test]
+fn a_pod_gets_settle_timeout_from_its_start_on_a_node() {
+    let drained = due().drained("web", 1, json!({"ended": ago(mins(11))}));
+    let started =
+        |since| drained.clone().running("db", "node-x", |pod| pod.starting(since).age(mins(12)).status("startTime", json!(ago(since))));
+    assert_eq!([mins(9), mins(10)].map(|since| broken(&started(since))), [0, 1]);
+}
+
+#[test]
+fn pods_that_are_recreated_again_and_again_break_a_workload_only_if_none_becomes_ready() {
+    let drained = due().drained("web", 2, json!({"ended": ago(mins(20))})).running("db", "node-x", |pod| pod.starting(mins(1)));
+    let with_other = |age| drained.clone().running("db", "node-y", |pod| pod.age(age).ready_for(mins(2)));
+    assert_eq!([days(1), mins(5)].map(|age| broken(&with_other(age))), [1, 0]);
+}
+
+#[test]
+fn a_workload_has_not_recovered_while_another_drain_evicts_its_unready_pod() {
+    let unready = due().drained("web", 1, recovery::just_gone()).running("db", "node-x", |pod| pod.starting(mins(2)));
+    let evicted = |fleet: Fleet| fleet.last_pod("db", |pod| pod.deleting(-mins(10)));
+    assert_tells(&evicted(unready.clone()), &["no rotation can start (settling)", "terminating"]);
+    assert_eq!(broken(&after_pass(evicted(after_pass(unready.when(now() + mins(8)), mins(1))), mins(10))), 1);
+}
+
+#[test]
+fn a_workload_that_leaves_the_cordoned_node_is_watched_even_if_the_rotation_is_rolled_back() {
+    let started = record(&due().serving("node-a"));
+    let left = |fleet: Fleet| {
+        let recorded = fleet.note(keys::MOVED, json!(started).to_string()).when(now() + mins(2));
+        recorded.running("db", "node-x", |pod| pod.age(-mins(1)).ready_for(-mins(2)))
+    };
+    for fleet in [fleet().awaiting(secs(0)), fleet().claim("a", |claim| claim.failed(secs(0)))] {
+        assert_eq!(broken(&after_pass(left(fleet), mins(5)).crashed("db")), 1);
+    }
+}
+
+#[test]
+fn a_workload_that_was_already_crashing_is_watched_but_does_not_count_toward_a_halt() {
+    let counted = |before: Fleet| {
+        let started = json!(record(&before)).to_string();
+        let moved = fleet().note(keys::MOVED, started).when(now() + mins(5)).running("db", "node-x", |pod| pod.age(-mins(1))).crashed("db");
+        (broken(&moved), record(&moved).watches.iter().flat_map(Watch::counted).count())
+    };
+    let ready_for = |since| due().running("db", "node-a", |pod| pod.ready_for(since));
+    let half_ready = due().serving("node-a").unready("node-a", hours(1));
+    assert_eq!([ready_for(hours(1)), ready_for(mins(1)), half_ready].map(counted), [(1, 1), (1, 0), (1, 0)]);
+}
+
+#[test]
+fn broken_workloads_of_an_earlier_version_still_halt_the_pool_and_watched_ones_can_break() {
+    let entry = |name: &str, is_losing| {
+        let overdue = json!({"at": ago(mins(5)), "moved": 3, "inARow": false, "isLosing": is_losing});
+        json!({"since": ago(mins(30)), "ended": ago(mins(15)), "overdue": overdue, "workloads": [[["shop", "StatefulSet", name, [1, ""]], 1]]})
+    };
+    let stored = |is_losing| {
+        let crashing = ["one", "two"].into_iter().fold(due(), |fleet, name| fleet.running(name, "node-x", |pod| pod.starting(mins(20))));
+        crashing.moved("web", "drains", json!({"x": entry("one", is_losing), "y": entry("two", is_losing)}))
+    };
+    let outcome = |fleet: Fleet| (broken(&fleet), only_step(&fleet).assessment.are_nodes_bad);
+    assert_eq!([true, false].map(stored).map(outcome), [(2, true), (2, false)]);
+    let rechecked = due().serving("node-z").running("db", "node-x", |pod| pod.age(mins(3)).ready_for(mins(2))).in_doubt("web", mins(2));
+    assert_eq!(broken(&after_pass(rechecked, mins(1)).crashed("db")), 1);
+}
+
+#[test]
+fn a_full_record_keeps_the_oldest_workloads_and_those_of_other_namespaces() {
+    let watch = |index: usize| {
+        let namespace = if index < 398 { "tenant" } else { "shop" };
+        let workloads = Vec::from_iter((0..20).map(|one| json!([[namespace, "Deployment", format!("app-{index}-{one}"), [1, ""]], 10])));
+        let health = json!({"readyAt": ago(mins(1)), "brokenAt": (index % 2 == 1).then(|| ago(mins(2))), "cleared": index % 2 == 1});
+        json!({"claim": format!("general-{index}"), "since": ago(mins(9)), "workloads": workloads, "health": health})
+    };
+    let mut record: moved::Moved = typed(&json!({"watches": Vec::from_iter((0..400).map(watch))}));
+    record.fit();
+    let is_kept = |index| record.has_workloads_of(&format!("general-{index}"));
+    assert_eq!([0, 1, 396, 397, 398, 399].map(is_kept), [true, true, false, false, true, true]);
+    assert!((moved::BYTES / 2..=moved::BYTES).contains(&serde_json::to_string(&record).unwrap().len()));
+}

@@ -53,7 +53,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     // Karpenter only counts a rotation by placeholder once its node is draining.
     let by_placeholder = placeholder::surging(&context).max(usize::from(planning.wants_placeholder));
     let for_drift =
-        if guard.closes_budget { 0 } else { for_drift.saturating_sub(by_placeholder) };
+        if guard.closes_budget || releases_drifted_node(&context, &running) { 0 } else { for_drift.saturating_sub(by_placeholder) };
     let started = planning.start.as_ref().map_or(0, |start| start.slots);
     let budget = drift::plan_budget(&context, &state, cluster::drift_budget(&context, &state.marks, for_drift, started));
     let stalled = stalled_drift::watch(&context, &state)?;
@@ -105,6 +105,14 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
         wait: Wait::and(command.wait, bookkeeping.wait),
         error: command.error.or(error),
     })
+}
+
+/// Whether a rotation of a drifted node ends without its drain. Karpenter could replace that node at once, before the
+/// next pass has checked its holds and recorded it.
+fn releases_drifted_node(context: &PoolContext<'_>, running: &[Command]) -> bool {
+    let mut ending =
+        running.iter().zip(context.anchors).filter(|(command, _)| matches!(command.action, Action::Release | Action::Rollback));
+    ending.any(|(_, anchor)| context.claim(&anchor.claim).is_some_and(|claim| claim.drifted_at().is_some() && !claim.is_leaving()))
 }
 
 /// Returns the Events about the NodePool as a whole: its conditions, its capacity shortages, and what the search for a

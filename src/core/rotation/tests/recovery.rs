@@ -196,6 +196,15 @@ fn a_drifted_node_is_kept_from_karpenter_before_the_budget_opens() {
 }
 
 #[test]
+fn the_budget_closes_for_the_pass_that_cancels_the_rotation_of_a_drifted_node() {
+    let held = |since| {
+        let drifted = surged(since).setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).old_claim(Object::drifted);
+        budgets(&decided(&drifted.proven().half_down(), &config()).steps["web"]).concat()
+    };
+    assert_eq!([mins(5), mins(16)].map(held), ["2", "0"]);
+}
+
+#[test]
 fn nodes_are_replaced_together_only_if_their_budget_allows_all_their_pods() {
     let fleet = by_karpenter().proven();
     let fleet = ["a", "b", "c"].into_iter().fold(fleet, |fleet, name| fleet.hashed(name, |claim| claim));

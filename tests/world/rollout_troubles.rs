@@ -118,12 +118,17 @@ pub fn add_conditions(facts: &mut Facts) {
     }
 }
 
-/// Returns an objection for each Event that blames such a Deployment for a failed attempt or a held node.
+/// Returns an objection for each Event that blames such a Deployment for a failed attempt or a held node. A rollout
+/// is really stuck if a fault has rejected the write that reverts it.
 pub fn objections(notices: &[Notice]) -> Vec<String> {
     let is_about_one = |notice: &&Notice| TROUBLES.iter().any(|trouble| notice.message.contains(&format!("/{}", trouble.prefix())));
     let blames_rollout =
         |notice: &&Notice| notice.is(Reason::RolloutFailed) || (notice.is(Reason::NodeHeld) && notice.message.contains("rollout"));
-    notices.iter().filter(blames_rollout).filter(is_about_one).map(|notice| format!("(best effort) {}", notice.message)).collect()
+    let rejected = notices.iter().filter(|notice| notice.is(Reason::RolloutRefused)).map(|notice| &notice.subject);
+    let stuck = BTreeSet::from_iter(rejected.filter(|name| name.contains(&Trouble::QuotaFull.prefix())));
+    let blames_stuck_one = |notice: &&Notice| stuck.iter().any(|name| notice.message.contains(*name));
+    let blaming = notices.iter().filter(blames_rollout).filter(is_about_one).filter(|notice| !blames_stuck_one(notice));
+    blaming.map(|notice| format!("(best effort) {}", notice.message)).collect()
 }
 
 #[test]

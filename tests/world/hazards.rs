@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use crate::{
     canary::{oldest, terminate_in, with_single_workloads},
-    rollout_troubles,
+    failing_pods, rollout_troubles,
     scenario::{Meddling, Scenario, begin, one_of},
     ways::{add_slots, pin_the_oldest},
 };
@@ -49,6 +49,7 @@ pub fn add(mut scenario: Scenario) -> Scenario {
         add_canary_troubles(&mut scenario);
     }
     rollout_troubles::add_to_some(&mut scenario);
+    failing_pods::add_to_some(&mut scenario);
     scenario
 }
 
@@ -65,19 +66,12 @@ fn add_canary_troubles(scenario: &mut Scenario) {
     let created = spec.nodes[0].created;
     spec.nodes.iter_mut().for_each(|node| node.created = created);
     with_single_workloads(scenario);
-    scenario.meddling.retain(|(_, deed)| !is_illness(deed));
+    scenario.meddling.retain(|(_, deed)| !deed.names_a_workload());
     if rng.random_bool(0.5) {
         scenario.pools[0].placed.iter_mut().for_each(|placed| terminate_in(&mut placed.workload, 3400));
     } else {
         oldest(scenario).job = Some(NEVER);
         scenario.model.bad_image = Some(begin()..later(begin(), TimeDelta::hours(rng.random_range(50..150))));
-    }
-}
-
-fn is_illness(deed: &Meddling) -> bool {
-    match deed {
-        Meddling::InFlight(_, deed) => is_illness(deed),
-        _ => matches!(deed, Meddling::Crash(..) | Meddling::RefusePods(_)),
     }
 }
 

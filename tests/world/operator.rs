@@ -25,6 +25,8 @@ pub trait Operator {
     /// Scales a workload of a pool. Surplus Pods of a Deployment end in their grace: first those that are not Ready, then the
     /// youngest. Of a StatefulSet the Pods with the highest ordinals end, and their volumes stay.
     fn scale(&mut self, pool: usize, index: usize, replicas: u32);
+    /// Replaces all Pods of a workload: by a rolling update if it is a Deployment, and otherwise all at once.
+    fn deploy(&mut self, index: usize);
     /// Sets (`Some`) or removes (`None`) an annotation of a workload's Pod on this Node, if there is one.
     fn annotate_pod_on(&mut self, node: &str, key: &str, value: Option<&str>);
     /// Removes an annotation from all Pods of workloads.
@@ -89,6 +91,17 @@ impl Operator for World {
             }
         }
         self.ask_karpenter();
+        self.note_change();
+    }
+
+    fn deploy(&mut self, index: usize) {
+        let Workload { name: Some(name), pods, .. } = self.workloads[index].clone() else { return };
+        if name.kind() == "Deployment" {
+            let target = Target { kind: Kind::Deployment, namespace: name.namespace().into(), name: name.name().into() };
+            self.patch(&target, Patch::default().template(Some(format!("version of {}", self.now))));
+        } else {
+            pods.into_iter().for_each(|pod| self.end_pod(pod, false));
+        }
         self.note_change();
     }
 

@@ -4,7 +4,9 @@
 mod canary;
 mod drains;
 mod gathering;
+mod halt;
 mod last_pods;
+mod moves;
 mod warnings;
 
 use crate::judges::history::History;
@@ -28,6 +30,8 @@ pub enum Exception {
     NoTimeForAnotherHost,
     /// The node was at its last moment, so the canary, a halt or an incident could not hold it.
     OutOfTime,
+    /// It is the one node that a halted NodePool tries.
+    Retry,
     /// It is tried last, so each of its cases would be an objection without it.
     SettleTimeoutZero,
 }
@@ -40,7 +44,8 @@ pub struct Case {
 
 type Judge = fn(&History, &[Drain<'_>]) -> Vec<Case>;
 
-pub const JUDGES: [(&str, Judge); 4] = [
+pub const JUDGES: [(&str, Judge); 5] = [
+    ("(halt)", halt::no_healthy_pod_moves_while_workloads_are_broken),
     ("(canary)", canary::a_bad_ami_meets_one_workload_at_a_time_until_it_has_taken_two),
     ("(last Pods)", last_pods::no_eviction_leaves_a_service_without_a_ready_pod),
     ("(warnings)", warnings::no_node_that_has_time_drains_in_an_incident_or_onto_a_bad_image),

@@ -20,7 +20,7 @@ use noderotation::{
     rotation::context::{Config, Recording},
     world::{
         fleet::{Given, Model, NodeSpec, PoolSpec, WorkloadSpec},
-        models::{World, pool::Pool},
+        models::{World, pod_fault::PodFault, pool::Pool},
         run::{Passes, run},
         size::Size,
     },
@@ -47,6 +47,7 @@ pub struct Scenario {
     pub policy: Value,
     pub pools: Vec<PoolSpec>,
     pub model: Model,
+    pub pod_fault: Option<PodFault>,
     /// Faults and the operator's deeds end after this time.
     pub trouble: TimeDelta,
     /// The length of the simulation.
@@ -98,6 +99,8 @@ pub enum Meddling {
     DeletePod(usize),
     /// Scales the workload of this index.
     Scale(usize, u32),
+    /// Deploys a new version of the workload of this index.
+    Deploy(usize),
     /// Sets or removes do-not-disrupt on a workload's Pod on the Node of this index.
     ProtectPod(usize, Option<&'static str>),
     /// Does it so many seconds after the next rotation has begun.
@@ -128,6 +131,15 @@ pub enum Meddling {
     RefusePods(String),
 }
 
+impl Meddling {
+    pub fn names_a_workload(&self) -> bool {
+        match self {
+            Self::InFlight(_, deed) => deed.names_a_workload(),
+            _ => matches!(self, Self::Crash(..) | Self::RefusePods(_)),
+        }
+    }
+}
+
 pub fn policy(spec: &Value, generation: i64) -> Value {
     json!({"metadata": {"name": "weekly", "uid": "uid-weekly", "generation": generation, "resourceVersion": "1"}, "spec": spec})
 }
@@ -141,7 +153,9 @@ impl Scenario {
         let model = Arc::new(self.model.clone());
         let pools = self.pools.iter().map(|spec| Pool::new(spec.clone(), Arc::clone(&model), self.seed));
         let given = Given { rollout_namespaces: rollout_troubles::labeled_namespaces(self), ..Given::default() };
-        World::new(pools.collect(), &given, &policies(&self.policy, 1), begin()).into()
+        let mut world = World::new(pools.collect(), &given, &policies(&self.policy, 1), begin());
+        world.set_pod_fault(self.pod_fault.clone());
+        world.into()
     }
 
     /// The world after so many days of `simulate`.
@@ -165,6 +179,7 @@ impl Scenario {
             }),
             pools: vec![pool("web", 3, "168h", Some("1h"), 40)],
             model: Model::default(),
+            pod_fault: None,
             trouble: TimeDelta::zero(),
             length: TimeDelta::hours(12 * 24 + 12),
             one_in_faults: 0,
@@ -234,6 +249,7 @@ impl Scenario {
             policy,
             pools,
             model,
+            pod_fault: None,
             trouble,
             length: TimeDelta::days(12),
             one_in_faults: if calm { 0 } else { one_of(rng, [0, 8, 20]) },

@@ -6,6 +6,7 @@ use std::ops::Deref;
 
 use crate::{
     defects::Defect,
+    failing_pods::Theme,
     faulty_cluster::FaultyCluster,
     judges::objections,
     ledger::{Ledger, anchor, history},
@@ -17,6 +18,7 @@ use crate::{
 use chrono::TimeDelta;
 use noderotation::{
     api::{
+        events::Reason,
         karpenter::NodeClaim,
         keys,
         time::{Time, later, to_annotation},
@@ -69,6 +71,10 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     let mut ledger = cluster.ledger.into_inner();
     ledger.wrong.extend(objections(&cluster.history.borrow()));
     ledger.wrong.extend(rollout_troubles::objections(&notices));
+    if Theme::of(scenario) == Some(Theme::Busy) {
+        let halts = notices.iter().filter(|notice| notice.is(Reason::NewNodesBad));
+        ledger.wrong.extend(halts.take(1).map(|halt| format!("(healthy) {}", halt.message)));
+    }
     let cases = outcomes::cases(&cluster.history.borrow());
     ledger.wrong.extend(cases.iter().filter(|case| case.exception.is_none()).map(|case| case.words.clone()));
     let exceptions = cases.iter().filter_map(|case| case.exception).collect();
@@ -299,6 +305,7 @@ pub fn meddle_with(world: &mut World, pool: usize, ledger: &mut Ledger, now: Tim
         Meddling::DeletePlaceholders(_) => world.view.placeholders.clone().keys().for_each(|name| world.remove_placeholder(name)),
         Meddling::DeletePod(index) => world.delete_pod_on(nodes.get(index)?),
         Meddling::Scale(index, replicas) => world.scale(pool, index, replicas),
+        Meddling::Deploy(index) => world.deploy(index),
         Meddling::ProtectPod(index, value) => world.annotate_pod_on(nodes.get(index)?, keys::DO_NOT_DISRUPT, value),
         Meddling::Restart => world.annotate(Kind::NodePool, &name, keys::RESTART_REQUESTED, Some(&to_annotation(now))),
         Meddling::ChangeTemplate => world.change_template(pool),

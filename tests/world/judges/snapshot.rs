@@ -34,6 +34,8 @@ pub struct Snapshot {
 pub struct Service {
     pub name: Workload,
     pub wanted: usize,
+    /// The annotation of its Pod template that starts a rollout.
+    pub moved_at: Option<String>,
     pub pods: Vec<Replica>,
 }
 
@@ -86,7 +88,7 @@ impl Snapshot {
         let pools = (0..world.pools.len()).map(|index| Pool::of(world, index)).collect();
         let services = world.workloads.iter().filter_map(|workload| {
             let pods = workload.pods.iter().map(|id| Replica::of(world, *id)).collect();
-            Some(Service { name: workload.name.clone()?, wanted: workload.wanted as usize, pods })
+            Some(Service { name: workload.name.clone()?, wanted: workload.wanted as usize, moved_at: workload.moved_at.clone(), pods })
         });
         Self { now: world.now, pools, services: services.collect(), is_incident: false }
     }

@@ -1,5 +1,7 @@
 //! The drains of our making. Each is judged by the cluster as the last pass found it that could have stopped the drain.
 
+use std::collections::BTreeSet;
+
 use chrono::TimeDelta;
 use noderotation::{
     api::{
@@ -56,6 +58,26 @@ pub fn of(history: &History) -> Vec<Drain<'_>> {
     }
     drains.sort_by_key(|drain| drain.decided);
     drains
+}
+
+/// Returns the rollouts that passes have begun, each as the drain that it prepares and with the index of its service.
+pub fn rollouts(history: &History) -> Vec<(Drain<'_>, usize)> {
+    let mut rollouts = Vec::new();
+    // A rollback restores an earlier value.
+    let mut known = BTreeSet::new();
+    for (begun, moment) in history.moments.iter().enumerate() {
+        for (index, service) in moment.cluster.services.iter().enumerate() {
+            let is_new = service.moved_at.as_ref().is_some_and(|moved_at| known.insert((index, moved_at)));
+            if is_new && let Some(pass) = moment.writer {
+                let decided = history.passes[pass].read;
+                let cluster = &history.moments[decided].cluster;
+                let anchored = cluster.pools.iter().flat_map(|pool| pool.anchored().map(move |claim| (pool, claim)));
+                let mut drains = anchored.map(|(pool, claim)| Drain { by: By::Pass, decided, begun, cluster, pool, claim });
+                rollouts.extend(drains.find(|drain| drain.takes_ready_pod_of(&cluster.services[index])).map(|drain| (drain, index)));
+            }
+        }
+    }
+    rollouts
 }
 
 fn drain<'a>(history: &'a History, begun: usize, pool: &Pool, claim: &NodeClaim) -> Option<Drain<'a>> {

@@ -13,7 +13,7 @@ use crate::judges::{history::History, snapshot::Service};
 /// A Pod that isn't Ready at this age is late.
 const LATE: TimeDelta = TimeDelta::minutes(2);
 /// In a longer window, the image gets another trial after this time.
-const TRIAL: TimeDelta = TimeDelta::hours(6);
+pub const TRIAL: TimeDelta = TimeDelta::hours(6);
 
 pub fn no_node_that_has_time_drains_in_an_incident_or_onto_a_bad_image(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let case = |drain: &Drain<'_>| {

@@ -15,6 +15,7 @@ use serde_json::json;
 
 use super::{Price, Told, play};
 use crate::{
+    failing_pods::Theme,
     judges,
     outcomes::{self, Exception},
     scenario::Scenario,
@@ -27,8 +28,8 @@ struct Sums {
     /// The command that repeats each objection.
     failing: Vec<String>,
     exceptions: BTreeMap<Exception, usize>,
-    /// Of the worlds in which nothing goes wrong, by seed.
-    prices: BTreeMap<u64, Price>,
+    /// Of the worlds with a theme, by seed.
+    prices: BTreeMap<Theme, BTreeMap<u64, Price>>,
 }
 
 fn judge_names() -> impl Iterator<Item = &'static str> {
@@ -40,7 +41,9 @@ impl Sums {
         self.rotations += told.rotations;
         self.writes += told.writes;
         told.exceptions.into_iter().for_each(|exception| *self.exceptions.entry(exception).or_default() += 1);
-        self.prices.extend(scenario.calm.then_some((scenario.seed, told.price)));
+        if let Some(theme) = Theme::of(scenario) {
+            self.prices.entry(theme).or_default().insert(scenario.seed, told.price);
+        }
         // Later objections of the ledger, or of the same judge, may follow from the first.
         let of_judges = judge_names().filter_map(|name| told.wrong.iter().find(|wrong| wrong.starts_with(name)));
         let firsts = BTreeSet::from_iter(told.wrong.first().into_iter().chain(of_judges));
@@ -48,16 +51,17 @@ impl Sums {
     }
 
     fn print(&self) {
-        let sum = |part: fn(&Price) -> usize| self.prices.values().map(part).sum::<usize>();
-        let expiring = BTreeMap::from_iter(self.prices.iter().map(|(seed, price)| (seed, price.expired)).filter(|(_, nodes)| *nodes > 0));
-        println!("Expiries in worlds without trouble, by seed: {expiring:?}");
-        println!(
-            "{} worlds without trouble: {} expiries, {} launches, {} nodes at the end",
-            self.prices.len(),
-            sum(|price| price.expired),
-            sum(|price| price.launched),
-            sum(|price| price.at_the_end)
-        );
+        for (theme, prices) in &self.prices {
+            let sum = |part: fn(&Price) -> usize| prices.values().map(part).sum::<usize>();
+            let expiring = BTreeMap::from_iter(prices.iter().map(|(seed, price)| (seed, price.expired)).filter(|(_, nodes)| *nodes > 0));
+            println!(
+                "{theme:?}: {} worlds, {} launches, {} nodes at the end, {} expirations, by seed {expiring:?}",
+                prices.len(),
+                sum(|price| price.launched),
+                sum(|price| price.at_the_end),
+                sum(|price| price.expired)
+            );
+        }
         self.exceptions.iter().for_each(|(exception, count)| println!("Exception {exception:?}: {count}"));
     }
 }
@@ -77,6 +81,7 @@ fn play_with_its_log(seed: u64) {
 }
 
 /// `NODEROTATION_SEEDS`: how many (`make soak` plays more of them), from `NODEROTATION_FIRST_SEED` on.
+/// `NODEROTATION_THEMES`: of these, only the worlds with a theme in this list, such as `Busy,Stuck`.
 /// `NODEROTATION_SEED`: only this one, with its log.
 #[test]
 fn invariants_hold_in_every_world() {
@@ -85,11 +90,15 @@ fn invariants_hold_in_every_world() {
         return play_with_its_log(seed);
     }
     let (first, seeds) = (number("NODEROTATION_FIRST_SEED").unwrap_or(0), number("NODEROTATION_SEEDS").unwrap_or(2));
+    let only = std::env::var("NODEROTATION_THEMES").ok();
     let started = Instant::now();
     let (next, sums) = (AtomicU64::new(first), Mutex::new(Sums::default()));
     let work = || {
         for seed in repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < first + seeds) {
             let scenario = Scenario::of(seed);
+            if only.as_ref().is_some_and(|only| Theme::of(&scenario).is_none_or(|theme| !only.contains(&format!("{theme:?}")))) {
+                continue;
+            }
             let told = play(&scenario, None, None);
             sums.lock().unwrap().add(&scenario, told);
         }

@@ -1,0 +1,80 @@
+//! Nights on which new Pods fail, with the policy's default cooldown. All judges read each of them.
+
+use chrono::TimeDelta;
+use noderotation::{
+    api::{events::Reason, keys, time::later},
+    world::{
+        fleet::{Placed, WorkloadSpec},
+        models::pod_fault::{FaultyNodes, PodFault, Symptom},
+        size::Size,
+    },
+};
+use serde_json::json;
+
+use crate::{
+    marks::night::Night,
+    scenario::{Scenario, begin, pool},
+    soak::play,
+};
+
+const CRASH: Symptom = Symptom::Crash { up: 300 };
+
+/// A NodePool whose nodes are all due, with so many single replicas of this size on each. The first node is the oldest.
+fn failing(singles: &[usize], cpu: i64, symptom: Symptom, nodes: FaultyNodes) -> Scenario {
+    let mut spec = pool("web", singles.len(), "336h", Some("1h"), -1);
+    spec.workloads.clear();
+    for (node, count) in spec.nodes.iter().zip(singles) {
+        for index in 0..*count {
+            let name = format!("on-{}-{index}", node.claim);
+            let workload = WorkloadSpec { name, request: Size::pod(cpu, 64), ..WorkloadSpec::default() };
+            spec.placed.push(Placed { workload, nodes: vec![node.node.clone()] });
+        }
+    }
+    let mut scenario = Scenario { pools: vec![spec], length: TimeDelta::hours(14), calm: false, ..Scenario::quiet() };
+    scenario.policy["ageThreshold"] = json!("5h");
+    scenario.policy["surge"] = json!({});
+    scenario.model.consolidate_after = None;
+    scenario.pod_fault = Some(PodFault { period: begin()..later(begin(), TimeDelta::days(9)), symptom, nodes, workloads: "" });
+    scenario
+}
+
+fn night_of(scenario: Scenario) -> Night {
+    Night::new(1, &json!({}), |night| *night = scenario)
+}
+
+/// Returns how many workloads the night has moved, after the judges have found nothing and the NodePool has halted.
+#[track_caller]
+fn moved_before_halt(scenario: Scenario) -> usize {
+    let told = play(&scenario, None, None);
+    assert_eq!(told.wrong, [""; 0]);
+    assert!(told.notices.iter().any(|notice| notice.is(Reason::WorkloadNotBack)));
+    let night = night_of(scenario);
+    night.until("03:59");
+    assert!(night.pass().are_nodes_bad);
+    let world = night.pool();
+    let is_new = |id: &u32| world.pods[id].object.metadata.creation_timestamp > Some(begin());
+    world.workloads.iter().filter(|workload| workload.pods.iter().any(is_new)).count()
+}
+
+#[test]
+fn a_failing_pod_on_a_due_node_does_not_exempt_that_node_from_the_halt() {
+    assert_eq!(moved_before_halt(failing(&[7, 1, 1, 1, 1], 1000, Symptom::NeverReady, FaultyNodes::Any)), 7);
+}
+
+#[test]
+fn pods_that_crash_after_their_rollouts_halt_the_pool() {
+    let mut scenario = failing(&[1; 4], 7000, CRASH, FaultyNodes::New);
+    scenario.config.rollouts = true;
+    scenario.pools[0].placed.iter_mut().for_each(|placed| placed.workload.moves_by = Some(keys::BY_ROLLOUT));
+    assert_eq!(moved_before_halt(scenario), 2);
+}
+
+#[test]
+fn pods_that_crash_after_their_eviction_halt_the_pool() {
+    assert_eq!(moved_before_halt(failing(&[1; 4], 7000, CRASH, FaultyNodes::New)), 2);
+}
+
+#[test]
+fn the_ready_moments_of_a_crash_loop_do_not_end_a_halt() {
+    assert_eq!(moved_before_halt(failing(&[1; 4], 7000, Symptom::CrashLoop { up: 120, down: 900 }, FaultyNodes::New)), 2);
+}

@@ -46,7 +46,7 @@ type Judge = fn(&History, &[Drain<'_>]) -> Vec<Case>;
 
 pub const JUDGES: [(&str, Judge); 5] = [
     ("(halt)", halt::no_healthy_pod_moves_while_workloads_are_broken),
-    ("(canary)", canary::a_bad_ami_meets_one_workload_at_a_time_until_it_has_taken_two),
+    ("(canary)", canary::a_bad_ami_meets_one_node_at_a_time),
     ("(last Pods)", last_pods::no_eviction_leaves_a_service_without_a_ready_pod),
     ("(warnings)", warnings::no_node_that_has_time_drains_in_an_incident_or_onto_a_bad_image),
     ("(gathering)", gathering::no_host_of_our_choice_gathers_a_service),

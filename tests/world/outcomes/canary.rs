@@ -10,7 +10,7 @@ use super::{
 };
 use crate::judges::{history::History, snapshot::Service};
 
-/// A lost workload is known this long after `settleTimeout`: its drain must end, and a pass must look.
+/// A moved Pod comes to its new node within this time.
 const SLACK: TimeDelta = TimeDelta::minutes(15);
 
 /// A drain whose moved Pod never becomes Ready because of the AMI.
@@ -21,11 +21,11 @@ struct Loss<'a> {
     at: Time,
 }
 
-pub fn a_bad_ami_meets_one_workload_at_a_time_until_it_has_taken_two(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
+pub fn a_bad_ami_meets_one_node_at_a_time(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let losses = Vec::from_iter(drains.iter().filter(|drain| drain.by != By::UnwatchedDrift).filter_map(|drain| loss(history, drain)));
     let case = |(index, Loss { drain, .. }): (usize, &Loss<'_>)| {
         let earlier = Vec::from_iter(losses[..index].iter().filter(|earlier| is_in_same_window(history, earlier.drain, drain)));
-        let why = overlaps_canary(history, drains, &earlier, drain).or_else(|| follows_halt(history, drains, &earlier, drain))?;
+        let why = overlaps_canary(history, drains, &earlier, drain)?;
         let words = format!("{}: {} drains ({:?}) onto a bad AMI, although {why}", drain.now(), drain.name(), drain.by);
         Some(Case { words, exception: exception(history, drain) })
     };
@@ -56,20 +56,6 @@ fn overlaps_canary(history: &History, drains: &[Drain<'_>], earlier: &[&Loss<'_>
         |loss: &&&Loss<'_>| drain.now() < later(history.moments[loss.drain.begun].cluster.now, drain.settings().settle_timeout);
     let canary = earlier.iter().filter(is_starting).find(|loss| drain.now() < loss.at || is_still_lost(loss, drain));
     canary.filter(|_| !has_run_on_new_node).map(|canary| format!("the canary {} has not passed", canary.drain.name()))
-}
-
-/// Two drains in a row have lost different workloads long enough ago, and the AMI has not changed since.
-fn follows_halt(history: &History, drains: &[Drain<'_>], earlier: &[&Loss<'_>], drain: &Drain<'_>) -> Option<String> {
-    let known_at = |loss: &Loss<'_>| later(loss.at, drain.settings().settle_timeout * 2 + SLACK);
-    let is_known = |loss: &&&Loss<'_>| known_at(loss) < drain.now() && is_still_lost(loss, drain);
-    let [one, .., other] = Vec::from_iter(earlier.iter().filter(is_known))[..] else { return None };
-    let is_lost = |between: &Drain<'_>| earlier.iter().any(|loss| loss.drain.name() == between.name());
-    let mut since = drains
-        .iter()
-        .filter(|later| is_in_same_window(history, later, drain) && (one.drain.decided..drain.decided).contains(&later.decided));
-    let has_ami_changed = drain.pool.claims().any(|claim| claim.drifted_at() > Some(one.at));
-    let is_halted = one.service != other.service && since.all(is_lost) && !has_ami_changed;
-    is_halted.then(|| format!("{} and {} have lost workloads", one.drain.name(), other.drain.name()))
 }
 
 fn is_still_lost(loss: &Loss<'_>, drain: &Drain<'_>) -> bool {

@@ -8,7 +8,7 @@ use super::{
     drains::{By, Drain},
     first,
 };
-use crate::judges::{history::History, snapshot::Service};
+use crate::judges::history::History;
 
 /// A Pod that isn't Ready at this age is late.
 const LATE: TimeDelta = TimeDelta::minutes(2);
@@ -37,9 +37,7 @@ fn excuse(history: &History, drain: &Drain<'_>) -> Option<Exception> {
 
 /// Returns the exception that lets a node drain onto a bad AMI.
 pub fn exception(history: &History, drain: &Drain<'_>) -> Option<Exception> {
-    let services = || drain.cluster.services.iter();
-    let is_stuck_here = |service: &Service| service.pods.iter().any(|pod| pod.is_starting && pod.node() == Some(drain.node()));
-    let has_only_unready_pods = services().any(is_stuck_here) || !services().any(|service| drain.takes_ready_pod_of(service));
+    let has_only_unready_pods = !drain.cluster.services.iter().any(|service| drain.takes_ready_pod_of(service));
     excuse(history, drain).or(first([
         (Exception::AskedFor, drain.is_asked_for()),
         (Exception::OnlyUnreadyPods, has_only_unready_pods),

@@ -27,6 +27,7 @@ mod failures;
 mod faulty_proxy;
 mod forecast;
 mod gates;
+mod halts;
 mod held;
 mod kill;
 mod marks;

@@ -25,7 +25,7 @@ impl Passes {
         self.claims(pool).await.iter().filter(|claim| annotation(claim, "state").as_deref() == Some("pending")).count()
     }
 
-    async fn keep_running(&self, seconds: i64) {
+    pub async fn keep_running(&self, seconds: i64) {
         let begun = now();
         self.until("some time has passed", async || (now() - begun).num_seconds() >= seconds).await;
     }

@@ -1,0 +1,122 @@
+//! New Pods that fail in different ways, on real Karpenter. `make verify` runs it on the oldest version, too.
+
+use std::time::Duration;
+
+use control_plane::{Options, Workload};
+use noderotation::api::{
+    keys,
+    time::{Time, parse_annotation, to_annotation},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    chronicle::Chronicle,
+    passes::Passes,
+    policy::{With, by_placeholder, now},
+    pools::{name, pool},
+    recovery::spoil_new_pods_if,
+    rollouts,
+};
+
+/// How long a crashing Pod is Ready, in seconds. It is shorter than the cooldown, as with the default times.
+const UPTIME: i64 = 12;
+/// Long enough for two more rotations.
+const OBSERVED: i64 = 70;
+
+fn policy() -> Value {
+    by_placeholder("web").with("surge.settleTimeout", "30s").with("surge.cooldownAfter", "20s")
+}
+
+/// Returns the Pods of workloads that were created after this time, each with its age in seconds.
+async fn new_pods(passes: &Passes, since: Time) -> Vec<(Value, i64)> {
+    let pods = passes.items("/api/v1/namespaces/default/pods").await.into_iter();
+    let dated = pods.map(|pod| (parse_annotation(pod["metadata"]["creationTimestamp"].as_str().unwrap()).unwrap(), pod));
+    dated.filter(|(created, _)| *created > since).map(|(created, pod)| (pod, (now() - created).num_seconds())).collect()
+}
+
+/// Changes the condition `Ready`, as a kubelet does.
+async fn set_ready(passes: &Passes, pod: &Value, status: &str) {
+    let conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+    if conditions.into_iter().any(|condition| condition["type"] == "Ready" && condition["status"] != status) {
+        let patch = json!({"status": {"conditions": [{"type": "Ready", "status": status, "lastTransitionTime": to_annotation(now())}]}});
+        passes.kubectl(&format!("patch pod {} --subresource=status --patch={patch}", name(pod))).await;
+    }
+}
+
+/// Runs passes, and crashes each new Pod after `UPTIME`, until `done`.
+async fn crash_new_pods(passes: &Passes, since: Time, what: &str, done: impl AsyncFn() -> bool) {
+    let crash = async || {
+        for (pod, _) in new_pods(passes, since).await.iter().filter(|(_, age)| *age >= UPTIME) {
+            set_ready(passes, pod, "False").await;
+        }
+        done().await
+    };
+    passes.until(what, crash).await;
+}
+
+/// Replaces four nodes whose new Pods crash, until the NodePool halts. Returns when that began.
+async fn crash_until_halted(passes: &Passes) -> Time {
+    passes.install(&pool("web")).await;
+    passes.launch_singles("web", 4).await;
+    let since = now();
+    passes.restart(policy()).await;
+    let has_ended = async || passes.count("NewNodesBad").await > 0 || passes.is_restarted("web").await;
+    crash_new_pods(passes, since, "the NodePool halts", has_ended).await;
+    since
+}
+
+async fn assert_halted_after_two(passes: &Passes, since: Time) {
+    let begun = now();
+    crash_new_pods(passes, since, "some time has passed", async || (now() - begun).num_seconds() >= OBSERVED).await;
+    assert_eq!(new_pods(passes, since).await.len(), 2);
+    let status = passes.told_as_json("status").await;
+    let reasons = Vec::from_iter(status["notBack"].as_array().unwrap().iter().map(|problem| problem["reason"].as_str().unwrap()));
+    assert_eq!(reasons, ["NewNodesBad", "WorkloadNotBack", "WorkloadNotBack"], "{status:#}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_registry_outage_takes_only_the_workloads_of_the_first_node() {
+    let passes = Passes::quick().await;
+    passes.install(&pool("web")).await;
+    // The first Pod of each node has the same host port.
+    let single = |index| Workload::new(&format!("web-{index}"), "web").cpu("1").without_budget();
+    let first = |index| single(index).container("ports", json!([{"containerPort": 80, "hostPort": 80}]));
+    let singles = Vec::from_iter([first(0)].into_iter().chain((1..7).map(single)).chain((7..11).map(first)));
+    for batch in [&singles[..1], &singles[1..7], &singles[7..]] {
+        passes.apply(&Vec::from_iter(batch.iter().flat_map(Workload::objects))).await;
+        passes.kubectl("rollout status deployments").await;
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
+    assert_eq!(passes.claims("web").await.len(), 5);
+    spoil_new_pods_if(&passes, "request.namespace == 'default'").await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.restart(policy()).await;
+    passes.until("the NodePool halts", async || passes.count("NewNodesBad").await > 0).await;
+    passes.keep_running(OBSERVED).await;
+
+    let history = chronicle.history().await;
+    assert_eq!(singles.iter().filter(|workload| history.ready_min(workload.name()) == 0).count(), 7);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn pods_that_crash_after_their_rollouts_halt_the_pool() {
+    let passes = rollouts::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await;
+    passes.kubectl(&format!("label namespace default {}={}", keys::MOVE, keys::BY_ROLLOUT)).await;
+    let since = crash_until_halted(&passes).await;
+    assert_halted_after_two(&passes, since).await;
+    assert_eq!(passes.count("RolloutStarted").await, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_ready_moments_of_a_crash_loop_do_not_end_a_halt() {
+    let passes = Passes::quick().await;
+    let since = crash_until_halted(&passes).await;
+    for (pod, _) in new_pods(&passes, since).await {
+        set_ready(&passes, &pod, "True").await;
+    }
+    passes.idle(2).await;
+    assert_halted_after_two(&passes, since).await;
+}

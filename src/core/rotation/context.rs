@@ -1,7 +1,7 @@
 //! Provides the input of every stage: one NodePool's part of the View, with its policy and stored state.
 
 use std::{
-    cell::OnceCell,
+    cell::{OnceCell, RefCell},
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, LazyLock},
 };
@@ -128,6 +128,17 @@ pub struct PoolContext<'a> {
     pub backlog: Backlog,
     /// Caches the nodes that are out of time. Only safeguards need them, and finding them reads the Pods of many nodes.
     pub(super) out_of_time: OnceCell<Result<Excess, Missing>>,
+    /// Caches what rules derive from each workload. Several look at the same ones.
+    pub(super) evaluated: RefCell<BTreeMap<Workload, Evaluated>>,
+}
+
+/// The part of a workload's status that takes time to compute.
+#[derive(Clone)]
+pub(super) struct Evaluated {
+    pub wanted: usize,
+    pub is_scale_known: bool,
+    /// The nodes of its Ready Pods that no longer exist.
+    pub gone_nodes: Vec<String>,
 }
 
 impl<'a> PoolContext<'a> {
@@ -175,6 +186,7 @@ impl<'a> PoolContext<'a> {
             size,
             backlog,
             out_of_time: OnceCell::new(),
+            evaluated: RefCell::default(),
         }
     }
 

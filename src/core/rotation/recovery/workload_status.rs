@@ -6,7 +6,7 @@ use crate::{
     api::{scale::Controller, time::Time},
     pods::workload::{Ready, Replicas, Unready, Workload},
     rotation::{
-        context::PoolContext,
+        context::{Evaluated, PoolContext},
         records::flights::{Flight, Stage},
         state::Absence,
     },
@@ -57,16 +57,11 @@ impl Successors {
 impl<'a> WorkloadStatus<'a> {
     /// Reads the status of a workload. Returns `None` if its Pods exceed a size limit.
     pub fn read(context: &PoolContext<'a>, workload: &Workload) -> Result<Option<Self>, Missing> {
-        let view = context.view;
-        let (replicas, scale) = Missing::both(view.within_limits(view.pods_of(workload)), view.within_limits(view.scale(workload)))?;
-        let Some(replicas) = replicas else { return Ok(None) };
-        let (mut serving, mut orphans) = (Vec::new(), Vec::new());
-        for (node, ready) in &replicas.ready {
-            if node_exists(context, node)? { &mut serving } else { &mut orphans }.push((node.as_str(), ready));
-        }
-        let scale = scale.flatten();
-        let wanted = scale.unwrap_or_else(|| estimate_desired_pods(context, workload, replicas));
-        Ok(Some(Self { replicas, serving, orphans, wanted, is_scale_known: scale.is_some() }))
+        let Some(Evaluated { wanted, is_scale_known, gone_nodes }) = evaluate_once(context, workload)? else { return Ok(None) };
+        let replicas = context.view.pods_of(workload)?;
+        let mut serving = Vec::from_iter(replicas.ready.iter().map(|(node, ready)| (node.as_str(), ready)));
+        let orphans = serving.extract_if(.., |(node, _)| gone_nodes.iter().any(|gone| gone == node)).collect();
+        Ok(Some(Self { replicas, serving, orphans, wanted, is_scale_known }))
     }
 
     /// Returns the number of Ready Pods on nodes that exist.
@@ -148,6 +143,27 @@ pub const NOT_CREATED: &str = "A Pod has not been created: check the Events of i
 /// Describes a Pod that is bound to a deleted Node.
 pub fn describe_orphaned_pod(pod: &str, node: &str) -> String {
     format!("Pod {pod} is on Node {node}, which no longer exists")
+}
+
+/// Evaluates a workload, unless another rule has done so for this decision. Returns `None` if its Pods exceed a size limit.
+fn evaluate_once(context: &PoolContext<'_>, workload: &Workload) -> Result<Option<Evaluated>, Missing> {
+    if let Some(evaluated) = context.evaluated.borrow().get(workload) {
+        return Ok(Some(evaluated.clone()));
+    }
+    let view = context.view;
+    let (replicas, scale) = Missing::both(view.within_limits(view.pods_of(workload)), view.within_limits(view.scale(workload)))?;
+    let Some(replicas) = replicas else { return Ok(None) };
+    let mut gone_nodes = Vec::new();
+    for node in replicas.ready.keys() {
+        if !node_exists(context, node)? {
+            gone_nodes.push(node.clone());
+        }
+    }
+    let scale = scale.flatten();
+    let wanted = scale.unwrap_or_else(|| estimate_desired_pods(context, workload, replicas));
+    let evaluated = Evaluated { wanted, is_scale_known: scale.is_some(), gone_nodes };
+    context.evaluated.borrow_mut().insert(workload.clone(), evaluated.clone());
+    Ok(Some(evaluated))
 }
 
 /// Whether this Node exists. If the Nodes outside of NodePools can't be listed, it is assumed to exist.

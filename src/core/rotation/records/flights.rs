@@ -1,8 +1,8 @@
 //! Lists Karpenter's Nodes in all NodePools, and which of them are being replaced or deleted.
 
-use std::{collections::BTreeMap, hash::BuildHasher};
+use std::collections::BTreeMap;
 
-use rustc_hash::FxBuildHasher;
+use rustc_hash::FxHashMap;
 
 use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, keys, marks::Marks, time::Time},
@@ -14,19 +14,15 @@ pub type Nodes = BTreeMap<String, Option<Flight>>;
 
 /// The replacement state of each Node, in a form that is faster to search than [`Nodes`].
 ///
-/// Rules look up the node of each Pod of each moved workload. The entries are sorted by the hash of the name, because
-/// comparing names took a sixth of a large forecast.
+/// Rules look up the node of each Pod of each moved workload. It is never iterated, so its order can't affect them.
 #[derive(Debug, Clone, Default)]
-pub struct Index(Vec<(u64, String, Option<Flight>)>);
+pub struct Index(FxHashMap<String, Option<Flight>>);
 
 impl Index {
     /// Returns the replacement state of a Node, or `None` if no NodeClaim has that Node. If several do, the last one
     /// counts.
     pub fn get(&self, node: &str) -> Option<&Option<Flight>> {
-        let hash = FxBuildHasher.hash_one(node);
-        let after = self.0.partition_point(|(other, ..)| *other <= hash);
-        let mut alike = self.0[..after].iter().rev().take_while(|(other, ..)| *other == hash);
-        alike.find(|(_, name, _)| name == node).map(|(.., flight)| flight)
+        self.0.get(node)
     }
 
     /// Whether a NodeClaim has this Node.
@@ -37,9 +33,7 @@ impl Index {
 
 impl FromIterator<(String, Option<Flight>)> for Index {
     fn from_iter<I: IntoIterator<Item = (String, Option<Flight>)>>(flights: I) -> Self {
-        let mut entries = Vec::from_iter(flights.into_iter().map(|(node, flight)| (FxBuildHasher.hash_one(node.as_str()), node, flight)));
-        entries.sort_by_key(|(hash, ..)| *hash);
-        Self(entries)
+        Self(flights.into_iter().collect())
     }
 }
 

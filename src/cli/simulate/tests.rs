@@ -293,6 +293,18 @@ fn no_replacement_starts_if_the_only_gpu_of_a_pool_is_in_use() {
 }
 
 #[test]
+fn pods_that_share_a_gpu_share_the_replacement_node_too() {
+    let pod = |number: u8| WORKLOAD.split("---").nth(2).unwrap().replace("cart-1", &format!("cart-{number}"));
+    let pods = [1, 2, 3].map(pod).join("---").replace("cpu: 500m", r#"cpu: 500m, nvidia.com/gpu: "1""#);
+    let offering = |gpus: u8| format!(r#"allocatable: {{cpu: 3900m, memory: 15Gi, nvidia.com/gpu: "{gpus}"}}"#);
+    let fleet = FLEET.replace("memory: 16Gi}", &format!(r#"memory: 16Gi, nvidia.com/gpu: "1"}}, {}"#, offering(1)));
+    let metadata = r#"{name: node-1, creationTimestamp: "2026-11-25T00:00:00Z", labels: {karpenter.sh/nodepool: web}}"#;
+    let node = format!("apiVersion: v1\nkind: Node\nmetadata: {metadata}\nstatus: {{{}}}", offering(4));
+    let forecast = of_yaml(&format!("{fleet}---\n{node}\n---{pods}"), "--window Wed,Sat 02:00-06:00").unwrap();
+    assert_eq!((forecast.pools[0].with.most_nodes, forecast.pools[0].with.expired), (2, 0));
+}
+
+#[test]
 fn starts_are_as_long_as_those_that_nodeclaims_show() {
     let started = r#"status: {conditions: [{type: Initialized, status: "True", lastTransitionTime: "2026-11-25T00:03:10Z"}], "#;
     let forecast = of_yaml(&FLEET.replace("status: {", started), "--window Wed,Sat 02:00-06:00").unwrap();

@@ -52,7 +52,8 @@ pub fn reservation(context: &PoolContext<'_>) -> Reservation {
     if context.settings().whole_node_reservation { Reservation::WholeNode } else { Reservation::Pods }
 }
 
-/// Builds the placeholder for a NodeClaim, with this size.
+/// Builds the placeholder for a NodeClaim, with this size. One that would request less than the Pods need gets a whole
+/// node, because it would otherwise fit on a node that has no room for them.
 pub fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
     let Some(name) = claim.node() else { return Ok(Sizing::Failed(format!("NodeClaim {} has no Node", claim.metadata.name))) };
     let (node, pods) = Missing::both(context.view.node(name), context.view.pods_on(name))?;
@@ -66,8 +67,13 @@ pub fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, clai
     let pods: Cow<'_, [Pod]> =
         if pending.is_empty() && counted.len() == pods.len() { pods[..].into() } else { counted.into_iter().cloned().collect() };
     let zone = labels::zone_requirement(context, claim, &pods)?;
-    Ok(build_surge(reservation, zone, context, claim, node, &pods)
-        .map_or_else(|error| Sizing::Failed(format!("can't size a placeholder in NodePool {}: {error}", context.name())), Sizing::Done))
+    let surge = match request::request(reservation, claim, node, &pods, context.claims) {
+        Ok(clamp) if reservation == Reservation::Pods && !clamp.clamped.is_empty() => {
+            return surge_with_size(Reservation::WholeNode, context, claim);
+        }
+        clamp => clamp.and_then(|clamp| build_surge(reservation, &clamp, zone, context, claim, node, &pods)),
+    };
+    Ok(surge.map_or_else(|error| Sizing::Failed(format!("can't size a placeholder in NodePool {}: {error}", context.name())), Sizing::Done))
 }
 
 /// Returns the DaemonSet Pods that are Pending because the old node has no room. On a new node they are scheduled
@@ -84,18 +90,18 @@ pub fn pending_daemonset_pods<'a>(context: &PoolContext<'a>, claim: &NodeClaim) 
 /// Builds the placeholder for these Pods, checks it against the NodePool's limits, and collects the Events about it.
 fn build_surge(
     reservation: Reservation,
+    clamp: &SurgeRequest,
     zone: ZoneRequirement,
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     node: &Node,
     pods: &[Pod],
 ) -> Result<Surge, UnreadableQuantity> {
-    let clamp = request::request(reservation, claim, node, pods, context.claims)?;
     // Without limits, the NodeClaims needn't be read.
     let claims = if context.pool.spec.limits.is_some() { context.claims } else { &[] };
     let shortfall: Vec<String> = headroom(context.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
     // The request alone doesn't describe an instance that fits these Pods.
-    let is_vague = reservation == Reservation::WholeNode || !clamp.clamped.is_empty() || request::is_crowded(&clamp.request, pods.len());
+    let is_vague = reservation == Reservation::WholeNode || request::is_crowded(&clamp.request, pods.len());
     let instance = if is_vague { InstanceChoice::SameType } else { InstanceChoice::Cheapest };
     let affinity = affinity(context.pool, claim, node, &labels::wanted_labels(context.settings(), claim, instance, zone), pods);
     let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
@@ -105,7 +111,7 @@ fn build_surge(
     if reservation == Reservation::WholeNode {
         pod.metadata.annotations.insert(keys::RESERVATION.into(), keys::WHOLE_NODE.into());
     }
-    let mut notices = clamp_notices(context, claim, &clamp);
+    let mut notices = clamp_notices(context, claim, clamp);
     notices.extend(affinity.dropped.iter().map(|dropped| requirement_dropped(context, claim, dropped)));
     notices.extend(labels::relaxed_event(context, claim, &pod));
     if shortfall.is_empty() {

@@ -44,7 +44,20 @@ fn the_clamp_is_reported_with_the_start() {
     let fleet = due().old_claim(|claim| claim.status("allocatable", json!({"cpu": "900m"})));
     let told = "\n  ! Normal SurgeClamped on NodeClaim a (cpu): cpu: the Pods request 1, but Karpenter expects only 900m to be left after DaemonSets: \
                 the placeholder requests the lower amount";
-    assert_eq!(check(&fleet), check(&due()).replace("(cpu 1)", "(cpu 900m)").replace("\n  wakes", &format!("{told}\n  wakes")));
+    assert_tells(&fleet, &["web: start:", "(cpu 900m", told]);
+}
+
+#[test]
+fn a_placeholder_whose_request_is_lowered_gets_a_whole_node() {
+    // Time slicing offers one GPU as four.
+    let sharing = |gpus: &str| {
+        due()
+            .old_claim(|claim| claim.status("allocatable", json!({"cpu": "4", "nvidia.com/gpu": "1"})))
+            .patch(Kind::Node, "node-a", json!({"status": {"allocatable": {"nvidia.com/gpu": "4"}}}))
+            .change(Kind::Pod, "app-a", |pod| pod.requesting(json!({"cpu": "1", "nvidia.com/gpu": gpus})))
+    };
+    assert_tells(&sharing("1"), &["create the placeholder of a (cpu 1"]);
+    assert_tells(&sharing("3"), &["create the placeholder of a (cpu 4", "SurgeClamped"]);
 }
 
 #[test]

@@ -73,7 +73,7 @@ fn remove_rotation_state(claim: &mut NodeClaim, node: &mut Node) {
 fn sizes(claim: &NodeClaim, node: &Node) -> (Size, Size) {
     let known = |raw| Some(Size::of_raw(raw)).filter(|size| size.cpu > 0 && size.memory > 0);
     let with_slots = |size: Size| if size.pods > 0 { size } else { Size { pods: Size::instance(1, 1).pods, ..size } };
-    let usable = known(&claim.status.allocatable).or_else(|| known(&node.status.allocatable)).map(with_slots);
+    let usable = known(&node.status.allocatable).or_else(|| known(&claim.status.allocatable)).map(with_slots);
     let capacity = known(&claim.status.capacity).or(usable.map(Size::with_allocatable)).unwrap_or(Size::instance(INSTANCE.0, INSTANCE.1));
     let capacity = with_slots(capacity);
     (capacity, usable.unwrap_or(capacity.allocatable()))

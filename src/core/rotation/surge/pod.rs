@@ -1,7 +1,7 @@
 //! Builds the placeholder, a Pod that requests the old node's resources so that Karpenter launches another node, and
 //! reads its state.
 
-use std::{fmt, ops::Deref};
+use std::{collections::BTreeMap, fmt, ops::Deref};
 
 use k8s_openapi::{
     api::core::v1::{
@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 
 use crate::{
     api::{
-        karpenter::NodePool,
+        karpenter::{Node, NodePool},
         keys,
         meta::Meta,
         pod::{Affinity, Container, Pod, PodSpec},
@@ -28,6 +28,7 @@ use crate::{
 
 const NAME_MAX: usize = 253;
 const LABEL_MAX: usize = 63;
+const OS_LABEL: &str = "kubernetes.io/os";
 /// The user of the pause image.
 const USER: i64 = 65535;
 
@@ -110,6 +111,17 @@ pub fn placeholder(settings: &PlaceholderSettings, pool: &NodePool, claim: &str,
         ..PodSpec::default()
     };
     Pod { metadata, spec: Some(spec), status: None }
+}
+
+/// Adds a node selector for the old node's operating system, unless that is Linux. On EKS, a webhook gives an IP
+/// address on Windows only to Pods with this selector.
+pub(super) fn select_os(placeholder: &mut Pod, old: &Node) {
+    if let Some(os) = old.metadata.label(OS_LABEL)
+        && os != "linux"
+        && let Some(spec) = &mut placeholder.spec
+    {
+        spec.node_selector = Some(BTreeMap::from([(OS_LABEL.to_owned(), os.to_owned())]).into());
+    }
 }
 
 /// Adds affinity rules that give a placeholder a node of its own: one without another placeholder, that is neither

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::{
     affinity::{Dropped, affinity},
     labels::{self, InstanceChoice, ZoneRequirement},
-    pod::{keep_apart, placeholder},
+    pod::{keep_apart, placeholder, select_os},
     request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
 };
 use crate::{
@@ -105,6 +105,7 @@ fn build_surge(
     let instance = if is_vague { InstanceChoice::SameType } else { InstanceChoice::Cheapest };
     let affinity = affinity(context.pool, claim, node, &labels::wanted_labels(context.settings(), claim, instance, zone), pods);
     let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
+    select_os(&mut pod, node);
     if context.has_several() {
         keep_apart(&mut pod);
     }

@@ -3,18 +3,25 @@
 use k8s_openapi::api::core::v1::NodeSelectorTerm;
 
 use super::*;
-use crate::effect::{Effect, PlaceholderWrite};
+use crate::{
+    api::pod::Pod,
+    effect::{Effect, PlaceholderWrite},
+};
 
 const CAPACITY: &str = keys::CAPACITY_TYPE_LABEL;
 
-/// The labels that the new placeholder requires, then its preferences from the first to the last.
-pub fn asked(fleet: &Fleet) -> String {
+pub fn created_placeholder(fleet: &Fleet) -> Pod {
     let step = only_step(fleet);
     let created = step.effects().find_map(|planned| match &planned.effect {
-        Effect::Placeholder(PlaceholderWrite::Create { pod, .. }) => pod.spec.as_ref()?.affinity.as_ref()?.node_affinity.clone(),
+        Effect::Placeholder(PlaceholderWrite::Create { pod, .. }) => Some(Pod::clone(pod)),
         _ => None,
     });
-    let affinity = created.unwrap();
+    created.unwrap()
+}
+
+/// The labels that the new placeholder requires, then its preferences from the first to the last.
+pub fn asked(fleet: &Fleet) -> String {
+    let affinity = created_placeholder(fleet).spec.unwrap().affinity.unwrap().node_affinity.clone().unwrap();
     let words = |term: &NodeSelectorTerm| {
         let wishes =
             term.match_expressions.iter().flatten().filter(|wish| ![keys::NODEPOOL_LABEL, keys::SURGE_FOR].contains(&wish.key.as_str()));

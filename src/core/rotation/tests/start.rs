@@ -133,3 +133,14 @@ fn an_earlier_placeholder_needs_no_room_but_a_pod_with_its_label_does() {
     assert_tells(&due().placeholder("gone", |pod| large(pod).on("node-a").note(keys::DO_NOT_DISRUPT, "true")), &["of a (cpu 1)"]);
     assert_tells(&due().pod("other", "node-a", |pod| large(pod).label(keys::SURGE_FOR, "gone")), &["of a (cpu 3)"]);
 }
+
+#[test]
+fn the_placeholder_of_a_windows_node_selects_windows() {
+    let selector = |os: &str| {
+        let label = |object: Object| object.label("kubernetes.io/os", os);
+        let fleet = due().change(Kind::NodeClaim, "a", label).change(Kind::Node, "node-a", label);
+        json!(capacity::created_placeholder(&fleet).spec.unwrap().node_selector)
+    };
+    assert_eq!(selector("windows"), json!({"kubernetes.io/os": "windows"}));
+    assert_eq!(selector("linux"), Value::Null);
+}

@@ -15,6 +15,13 @@ pub fn labels_to_keep<'a>(pods: &[&'a Pod], node: &Node) -> Vec<&'a str> {
     keys
 }
 
+/// Returns the labels that a Pod must spread over (`DoNotSchedule`), other than zones and hostnames.
+pub(crate) fn required_spreads(pod: &Pod) -> impl Iterator<Item = &str> {
+    let constraints = pod.spec.iter().flat_map(|spec| spec.topology_spread_constraints.iter().flatten());
+    let required = constraints.filter(|constraint| constraint.when_unsatisfiable == "DoNotSchedule");
+    required.map(|constraint| constraint.topology_key.as_str()).filter(|key| !is_zone(key) && *key != keys::HOSTNAME_LABEL)
+}
+
 /// Returns the label keys for which the node meets the Pod's preferred node affinity. Only the term with the highest
 /// weight counts for each key, so that a Pod on its second choice can return to its first.
 fn preferred_keys<'a>(pod: &'a Pod, node: &Node) -> Vec<&'a str> {

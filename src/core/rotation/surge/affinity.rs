@@ -18,7 +18,7 @@ use crate::{
     pods::{
         fit::{depends_on_zone, holds},
         has_volume,
-        preferences::labels_to_keep,
+        preferences::{labels_to_keep, required_spreads},
         requests::moves,
         required_terms,
         template::{Rules, normalized_label},
@@ -103,10 +103,10 @@ pub fn unmet_preference(pool: &NodePool, claim: &NodeClaim, node: &Node, moving:
     Some(format!("{}={}", unmet.key, node.metadata.label(&unmet.key)?))
 }
 
-/// Returns whether two Pods have the same node selector and required node affinity.
+/// Returns whether two Pods have the same node selector and required node affinity, and must spread over the same labels.
 fn select_alike(one: &Pod, other: &Pod) -> bool {
     let [selector, other_selector] = [one, other].map(|pod| pod.spec.as_ref()?.node_selector.as_ref());
-    selector == other_selector && required_terms(one) == required_terms(other)
+    selector == other_selector && required_terms(one) == required_terms(other) && required_spreads(one).eq(required_spreads(other))
 }
 
 /// Returns weighted preferred terms for each combination of the ranked preferences, with and without those of the
@@ -271,7 +271,7 @@ impl OldNode<'_> {
     }
 
     /// Returns a Pod's node selector as requirements, with the term of its required node affinity that the old node
-    /// satisfies.
+    /// satisfies, and the old node's value of each label that the Pod must spread over.
     fn requirements_of_pod(&self, pod: &Pod) -> Vec<NodeSelectorRequirement> {
         let Some(spec) = &pod.spec else { return Vec::new() };
         let selector = spec.node_selector.iter().flat_map(|selector| selector.iter());
@@ -282,7 +282,8 @@ impl OldNode<'_> {
         };
         let term = terms.iter().find(is_met).or(terms.first());
         let requirements = term.into_iter().flat_map(|term| term.match_expressions.iter().flatten());
-        selector.chain(requirements.map(|requirement| self.with_value(requirement))).collect()
+        let spreads = required_spreads(pod).filter_map(|key| Some(expression(key, "In", vec![self.node.metadata.label(key)?.into()])));
+        selector.chain(requirements.map(|requirement| self.with_value(requirement))).chain(spreads).collect()
     }
 
     /// Returns the requirement with `Exists` replaced by the old node's value. Otherwise Karpenter would invent a

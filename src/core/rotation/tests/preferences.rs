@@ -41,6 +41,17 @@ fn the_placeholder_prefers_a_value_that_a_pod_prefers_or_spreads_over() {
 }
 
 #[test]
+fn a_required_spread_is_required_of_the_placeholder() {
+    let constraint = json!({"topologyKey": CAPACITY, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"});
+    let spec = json!({"topologySpreadConstraints": [constraint]});
+    let required = "arch arm64, capacity-type on-demand; then zone a";
+    assert_eq!(asked(&on_demand(due(), spec.clone())), required);
+
+    let second_pod = on_demand(due(), json!({})).pod("spread", "node-a", |pod| pod).patch(Kind::Pod, "spread", json!({"spec": spec}));
+    assert_eq!(asked(&second_pod), required);
+}
+
+#[test]
 fn without_such_a_preference_karpenter_picks_the_cheapest_node() {
     let spot_first = preferring(&[(1, term(CAPACITY, "In", &["on-demand"])), (100, term(CAPACITY, "In", &["spot"]))]);
     let hostname = preferring(&[(1, term(keys::HOSTNAME_LABEL, "In", &["node-a"]))]);

@@ -56,6 +56,13 @@ pub fn is_placeholder(pod: &Pod, namespace: &str) -> bool {
     pod.metadata.namespace == namespace && pod.metadata.label(keys::SURGE_FOR).is_some()
 }
 
+/// Returns whether the Pod belongs to a Job of noderotation's CronJob, which is in `namespace`.
+pub(crate) fn is_pass(pod: &Pod, namespace: &str) -> bool {
+    pod.metadata.namespace == namespace
+        && pod.metadata.label("app.kubernetes.io/name") == Some(keys::PROGRAM)
+        && is_owned_by(pod, "batch/v1", "Job")
+}
+
 /// Returns the name of the Node that the Pod is scheduled on, if any.
 pub fn node_of(pod: &Pod) -> Option<&str> {
     pod.spec.as_ref()?.node_name.as_deref().filter(|name| !name.is_empty())

@@ -9,9 +9,10 @@ use crate::{
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
+        pod::Pod,
         time::{Time, from_api, later},
     },
-    pods::{budgets::in_namespace_of, eviction, fit, is_placeholder, limits, pod_name, template},
+    pods::{budgets::in_namespace_of, eviction, fit, is_pass, is_placeholder, limits, pod_name, template},
     rotation::{context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
     view::{Missing, Unread},
 };
@@ -83,8 +84,7 @@ fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer)
     if let Some(why) = limits::exceeded_by_pdbs(pods, all) {
         return over_limit(&why);
     }
-    // A placeholder also has `do-not-disrupt`, but its rotation deletes it.
-    let others = volumes.into_iter().filter(|(pod, _)| !is_placeholder(pod, &context.config.placeholder.namespace));
+    let others = volumes.into_iter().filter(|(pod, _)| !is_own(context, pod));
     let evicted = others.filter(|(pod, _)| !not_evicted.iter().any(|other| std::ptr::eq(*other, *pod)));
     let mut held = eviction::holding(evicted, all, context.now);
     let obstacle = if drainer == Drainer::Pass { waiver::apply(context, &mut held)? } else { None };
@@ -96,6 +96,13 @@ fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer)
         remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)),
         ..Blocker::new(code, eviction::describe(&held))
     }))
+}
+
+/// Whether the Pod is a placeholder or runs a pass. Neither holds a node, even with `do-not-disrupt`: a rotation deletes
+/// its placeholder, and a pass ends within two minutes.
+fn is_own(context: &PoolContext<'_>, pod: &Pod) -> bool {
+    let namespace = &context.config.placeholder.namespace;
+    is_placeholder(pod, namespace) || is_pass(pod, namespace)
 }
 
 /// Builds the hold and the `NodeUnjudged` Event for a node whose Pods or PDBs can't be checked.

@@ -16,6 +16,19 @@ fn a_held_node_lets_the_others_go_first_and_is_reported() {
 }
 
 #[test]
+fn the_protected_pod_of_a_pass_holds_no_node() {
+    let with_job = |namespace: &str, name: &str| {
+        let protected = |pod: Object| pod.note(keys::DO_NOT_DISRUPT, "true").label("app.kubernetes.io/name", name);
+        let job = merged(owned("batch/v1", "Job"), &json!({"metadata": {"namespace": namespace}}));
+        due().pod("job", "node-a", protected).patch(Kind::Pod, "job", job)
+    };
+    let own = config().placeholder.namespace;
+    assert_eq!(action(&with_job(&own, "noderotation")), STARTS);
+    assert_tells(&with_job(&own, "backup"), &["NodeHeld"]);
+    assert_tells(&with_job("shop", "noderotation"), &["NodeHeld"]);
+}
+
+#[test]
 fn many_held_nodes_do_not_hide_a_free_one() {
     let mut fleet = held();
     for index in 0..50 {

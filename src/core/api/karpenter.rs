@@ -245,9 +245,12 @@ impl NodePool {
         rank(other).cmp(&rank(self)).then_with(|| other.metadata.name.cmp(&self.metadata.name))
     }
 
-    /// Whether this NodePool has a lower weight than `other`, and may take the Pods for which `other` has no room.
+    /// Whether this NodePool has a lower weight than `other`, and may take the Pods for which `other` has no room. A
+    /// NodePool with a taint of its own is dedicated to its Pods, so they are assumed to select it.
     pub fn takes_overflow_of(&self, other: &Self) -> bool {
-        self.spec.weight.unwrap_or_default() < other.spec.weight.unwrap_or_default() && self.may_take_pods_of(other)
+        let is_lighter = self.spec.weight.unwrap_or_default() < other.spec.weight.unwrap_or_default();
+        let is_dedicated = other.spec.template.spec.taints.iter().any(|taint| !self.spec.template.spec.taints.contains(taint));
+        is_lighter && !is_dedicated && self.may_take_pods_of(other)
     }
 
     /// Whether Karpenter may launch a node in this NodePool for Pods of `other`, judging by taints and architectures.

@@ -116,6 +116,16 @@ fn a_heavier_pool_that_is_always_full_needs_karpenter() {
 }
 
 #[test]
+fn the_pods_of_a_dedicated_pool_do_not_overflow() {
+    let mut builds = pool("builds", &life(), []);
+    builds[0]["spec"]["weight"] = json!(100);
+    builds[0]["spec"]["limits"] = json!({"cpu": 24});
+    builds[0]["spec"]["template"]["spec"]["taints"] = json!([{"key": "builds", "effect": "NoSchedule"}]);
+    let by_placeholder = under(&[builds, pool("rest", &life(), [])], "");
+    assert_eq!((expired(&by_placeholder), remark(&by_placeholder, "FullPoolOverflows")), (0, None));
+}
+
+#[test]
 fn a_fallback_pool_stays_on_demand_by_placeholder_and_returns_to_spot_by_karpenter() {
     let kind = "karpenter.sh/capacity-type";
     let mut spot = allowing(pool("spot", &life(), []), kind, &["spot"]);

@@ -223,7 +223,10 @@ impl Deployment {
 
     /// Returns the condition with the API server's error if a Pod or the new ReplicaSet can't be created.
     pub fn creation_failure(&self) -> Option<&Condition> {
-        self.condition_with("FailedCreate").or_else(|| self.condition_with("ReplicaSetCreateError"))
+        // Kubernetes writes this one without updating `observedGeneration`: see `getNewReplicaSet` in its
+        // `pkg/controller/deployment/sync.go`.
+        let of_replica_set = self.status.conditions.iter().find(|condition| condition.reason == "ReplicaSetCreateError");
+        self.condition_with("FailedCreate").or(of_replica_set)
     }
 
     /// Returns the condition with this reason, unless the status is outdated.

@@ -14,7 +14,24 @@ pub fn is_full(error: &str) -> bool {
     used.iter().all(|(resource, amount)| limited.get(resource).is_some_and(|limit| amount <= limit))
 }
 
+/// Returns whether the quota has room for `count` Pods like the rejected one, once as many old Pods are gone. `charged`
+/// returns what an old Pod uses of a quota's resource, or `None` if the resource counts objects.
+pub(crate) fn fits_successors(error: &str, count: usize, charged: impl Fn(&str) -> Option<Quantity>) -> bool {
+    let Some((requested, (used, limited))) = requested(error).zip(usage_and_limits(error)) else { return false };
+    requested.iter().all(|(resource, new)| {
+        let growth = charged(resource).map_or_else(Quantity::default, |old| new.saturating_sub(old));
+        let after = used.get(resource).map(|used| (0..count).fold(*used, |sum, _| sum.saturating_add(growth)));
+        after.zip(limited.get(resource)).is_some_and(|(after, limit)| after <= *limit)
+    })
+}
+
 type Amounts<'a> = BTreeMap<&'a str, Quantity>;
+
+/// Extracts the `requested` amounts from a quota error.
+fn requested(error: &str) -> Option<Amounts<'_>> {
+    let (_, details) = error.split_once(", requested: ")?;
+    amounts(details.split_once(", used: ")?.0)
+}
 
 /// Extracts the `used` and `limited` amounts from a quota error. Returns `None` for any other message.
 fn usage_and_limits(error: &str) -> Option<(Amounts<'_>, Amounts<'_>)> {

@@ -11,7 +11,7 @@ use super::{is_completed, is_daemonset, is_mirror, pod_name, required_terms};
 use crate::api::{
     keys,
     pod::{Container, ContainerStatus, Pod},
-    quantity::{Resources, UnreadableQuantity},
+    quantity::{Quantity, Resources, UnreadableQuantity},
 };
 
 /// Returns whether a Pod can move to a new node: it is not a DaemonSet, mirror or completed Pod, nor pinned to a node.
@@ -71,6 +71,21 @@ pub fn effective_requests(pod: &Pod) -> Result<Resources, UnreadableQuantity> {
     }
     running.add(&reader.list(format_args!("spec.overhead"), spec.overhead.as_ref())?);
     Ok(running)
+}
+
+/// Returns what a Pod uses of a ResourceQuota's resource, such as `requests.cpu`. It is `None` for one that counts
+/// objects. For limits, only containers and sidecars count, so the result may be too low.
+pub(crate) fn quota_usage(pod: &Pod, resource: &str) -> Option<Quantity> {
+    if resource == "pods" || resource.starts_with("count/") {
+        return None;
+    }
+    let Some(limited) = resource.strip_prefix("limits.") else {
+        return Some(effective_requests(pod).unwrap_or_default().get(resource.trim_start_matches("requests.")));
+    };
+    let spec = pod.spec.as_ref()?;
+    let sidecars = spec.init_containers.iter().flatten().filter(|container| container.restart_policy.as_deref() == Some("Always"));
+    let limit = |container: &Container| Quantity::parse(&container.resources.as_ref()?.limits.as_ref()?.get(limited)?.0);
+    Some(spec.containers.iter().chain(sidecars).filter_map(limit).fold(Quantity::default(), Quantity::saturating_add))
 }
 
 /// Whether the resource can be requested at the Pod level, in `spec.resources`.

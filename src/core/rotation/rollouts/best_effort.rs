@@ -16,6 +16,7 @@ use crate::{
         keys, quota,
         time::Time,
     },
+    pods::requests::quota_usage,
     rotation::{context::PoolContext, notice::Notice},
     view::Missing,
 };
@@ -73,7 +74,12 @@ pub fn quota_error<'a>(
     deployment: &'a Deployment,
     since: Time,
 ) -> Result<Option<&'a str>, Missing> {
-    let Some(failure) = deployment.creation_failure().filter(|failure| quota::is_full(&failure.message)) else { return Ok(None) };
+    let Some(failure) = deployment.creation_failure() else { return Ok(None) };
+    // Admission may have made the new Pod larger than the old one.
+    let fits = quota::fits_successors(&failure.message, opted.pods.len(), |resource| quota_usage(opted.pod, resource));
+    if !quota::is_full(&failure.message) || !fits {
+        return Ok(None);
+    }
     let blocked_since = failure.last_transition_time.unwrap_or(since).max(since);
     let has_waited = context.now - blocked_since >= QUOTA_WAIT.min(context.settings().ready_timeout / 2);
     let has_unready_pod = context.view.pods_of(&opted.workload)?.unready_since(since).next().is_some();

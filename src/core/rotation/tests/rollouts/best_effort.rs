@@ -133,6 +133,28 @@ fn a_quota_that_stays_full_is_followed_by_the_drain_in_the_same_attempt() {
 }
 
 #[test]
+fn a_full_quota_of_replica_sets_is_followed_by_the_drain() {
+    let message = FULL_QUOTA.replace("pods=", "count/replicasets.apps=");
+    let condition = json!({"type": "Progressing", "status": "False", "reason": "ReplicaSetCreateError", "message": message});
+    let status = json!({"observedGeneration": 1, "conditions": [condition]});
+    let blocked = pod_rejected(rolling_by_label(mins(5)), mins(5), "").deployment(json!({"status": status}));
+    assert_tells(&blocked, &[RESTORES, ABANDONED, "count/replicasets.apps"]);
+}
+
+#[test]
+fn a_new_pod_that_is_larger_than_the_old_one_must_fit_the_quota_after_the_eviction() {
+    for resource in ["cpu", "requests.cpu", "limits.cpu"] {
+        let requesting = |cpu: &str| {
+            let error = format!("exceeded quota: team, requested: {resource}={cpu}, used: {resource}=1750m, limited: {resource}=2");
+            let containers = json!([{"name": "app", "resources": {"requests": {"cpu": "500m"}, "limits": {"cpu": "500m"}}}]);
+            pod_rejected(rolling_by_label(mins(5)), mins(5), &error).change(Kind::Pod, "app-a", |pod| pod.spec("containers", containers))
+        };
+        assert_tells(&requesting("750m"), &[RESTORES, ABANDONED]);
+        assert_silent_about(&requesting("751m"), &[RESTORES, ABANDONED]);
+    }
+}
+
+#[test]
 fn a_pod_that_would_not_be_created_after_the_eviction_either_holds_the_node() {
     let over_quota = FULL_QUOTA.replace("used: pods=4", "used: pods=5");
     for message in [&over_quota, "failed quota: team: must specify limits.cpu", r#"violates PodSecurity "restricted:latest""#] {

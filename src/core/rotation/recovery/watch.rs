@@ -75,12 +75,26 @@ fn check(context: &PoolContext<'_>, watch: &Watch, workload: &Workload, pods: us
             return Ok((Some(health), watch.is_broken().then(|| Absence::new(workload, &watch.claim, Stage::Overdue, &why))));
         }
     };
+    if let Some(node) = awaited_node(context, &status, watch, pods) {
+        let why = status.describe(pods, &format!("A Pod has yet to leave Node {node}"));
+        let absence = watch.is_broken().then(|| status.locate(successors, Absence::new(workload, &watch.claim, Stage::Overdue, &why)));
+        return Ok((Some(health), absence));
+    }
     let next = next_health(context, &status, successors, pods, health);
     let absence = next.filter(|next| next.broken_at.is_some()).map(|next| {
         let why = describe(context, &status, successors, pods, next);
         status.locate(successors, Absence::new(workload, &watch.claim, Stage::Overdue, &why))
     });
     Ok((next, absence))
+}
+
+/// Returns the draining node if the workload has enough Ready Pods only with those that have yet to leave it. Behind a
+/// PDB, that is so for a moment before each eviction.
+fn awaited_node<'a>(context: &PoolContext<'a>, status: &WorkloadStatus<'_>, watch: &Watch, pods: usize) -> Option<&'a str> {
+    let node = context.view.claims.get(&watch.claim).filter(|old| old.metadata.is_deleting())?.node()?;
+    let staying = status.replicas.ready.get(node)?.pods;
+    let enough = status.enough(pods);
+    (enough..enough + staying).contains(&status.ready()).then_some(node)
 }
 
 /// Returns the state that follows `health`, or `None` if the workload has recovered or is gone.

@@ -87,6 +87,15 @@ fn a_broken_workload_holds_its_nodes_until_it_has_been_ready_for_settle_timeout(
 }
 
 #[test]
+fn a_broken_workload_is_not_ready_again_while_it_needs_a_pod_on_the_draining_node() {
+    let draining = watched().host("old", |claim| claim.deleting(mins(14))).last_pod("db", |pod| pod.on("node-old"));
+    let workloads = json!([[["shop", "StatefulSet", "db", [1, ""]], 6]]);
+    let watch = json!({"claim": "old", "since": ago(mins(15)), "workloads": workloads, "health": {"brokenAt": ago(mins(2))}});
+    let broken_earlier = draining.moved("web", "watches", json!([watch]));
+    assert_tells(&after_pass(broken_earlier, mins(10)), &["WorkloadNotBack", "has yet to leave Node node-old"]);
+}
+
+#[test]
 fn a_restart_between_two_passes_restarts_the_clock() {
     let restarted = watched().last_pod("db", |pod| pod.ready_for(mins(1)));
     assert_eq!([mins(8), mins(9)].map(|span| is_watched(&restarted.when(now() + span))), [true, false]);

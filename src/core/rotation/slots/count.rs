@@ -66,7 +66,9 @@ fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> u
     let in_flight = state.marks.in_flight() - stuck;
     let recorded = in_flight + state.recovery.settling;
     // For example, Karpenter's attempt for a mark that has been removed.
-    let is_unrecorded = |claim: &&&NodeClaim| claim.is_disrupted_for_drift() && !state.marks.claims.contains_key(&claim.metadata.name);
+    let is_unrecorded = |claim: &&&NodeClaim| {
+        claim.is_disrupted_for_drift() && !state.marks.claims.contains_key(&claim.metadata.name) && !drain::is_stuck(context, claim)
+    };
     let taken = match method {
         Method::Placeholder if context.max_surge() > 1 => in_flight,
         Method::Placeholder => recorded,

@@ -391,3 +391,14 @@ fn a_mark_that_the_record_has_lost_is_taken_back_and_its_name_stays_for_one_pass
     let lost = waiting(mins(1)).change(Kind::NodePool, "web", |pool| pool.unnote(keys::MARKS));
     assert_tells(&lost, &["MarkRemoved", "record 1 NodeClaims"]);
 }
+
+#[test]
+fn a_drift_that_no_pass_recorded_takes_a_place_until_its_drain_is_stuck() {
+    let beside_drain = |since| {
+        let draining = |claim: Object| claim.disrupted("Drifted", since).deleting(since);
+        let fleet = by_karpenter().surge("atOnce", json!(1)).hashed("a", |claim| claim).hashed("b", draining);
+        starts(&fleet.hashed("c", |claim| claim))
+    };
+    assert_eq!(beside_drain(mins(5)), "");
+    assert_eq!(beside_drain(days(1)), "a");
+}

@@ -105,9 +105,14 @@ impl Successors<'_> {
 
     fn update(&mut self, service: &Service, now: Time) {
         self.been_ready.extend(service.serving().map(|pod| pod.id));
-        let elsewhere = service.serving().filter(|pod| pod.node() != Some(self.drain.node())).count();
+        // The move is not to blame for a Pod that stayed, and has failed since.
+        let has_stayed = |pod: &Replica| !pod.is_ending && self.before.serving().any(|old| old.id == pod.id);
+        let present = service.pods.iter().filter(|pod| pod.is_serving || has_stayed(pod));
+        let elsewhere = present.filter(|pod| pod.node() != Some(self.drain.node())).count();
         if elsewhere >= self.enough(service) {
-            self.complete.get_or_insert((now, service.pods.iter().map(|pod| pod.id).max().unwrap_or_default()));
+            let ready_for = service.serving().filter(|pod| self.contains(pod)).map(|pod| since_condition(pod, now)).min();
+            self.complete
+                .get_or_insert((now - ready_for.unwrap_or_default(), service.pods.iter().map(|pod| pod.id).max().unwrap_or_default()));
         } else if service.pods.iter().any(|pod| pod.is_starting && self.contains(pod) && self.been_ready.contains(&pod.id)) {
             self.complete = None;
         }
@@ -115,11 +120,11 @@ impl Successors<'_> {
 
     /// Whether Ready Pods are lacking because one of these has failed, and not only because others are starting.
     fn have_failed(&self, cluster: &Snapshot, service: &Service) -> bool {
-        let is_on_deleted_node = |pod: &Replica| {
-            cluster.pools.iter().flat_map(Pool::claims).any(|claim| claim.metadata.is_deleting() && claim.node() == pod.node())
+        let is_on_live_node = |pod: &Replica| {
+            cluster.pools.iter().flat_map(Pool::claims).any(|claim| !claim.metadata.is_deleting() && claim.node() == pod.node())
         };
         let has_failed = |pod: &&Replica| {
-            let has_crashed = self.been_ready.contains(&pod.id) && !is_on_deleted_node(pod);
+            let has_crashed = self.been_ready.contains(&pod.id) && is_on_live_node(pod);
             has_crashed || since_condition(pod, cluster.now).min(age(pod, cluster.now)) >= self.drain.settings().settle_timeout
         };
         let (failed, starting): (Vec<_>, Vec<_>) =

@@ -34,7 +34,7 @@ pub fn no_healthy_pod_moves_while_workloads_are_broken(history: &History, drains
         let exception = first([
             (Exception::AskedFor, drain.is_asked_for()),
             (Exception::OutOfTime, drain.is_out_of_time(history)),
-            (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift),
+            (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift || takes_freed_place(&retries, drain)),
             (Exception::Retry, harmed.is_none() && is_retry(history, &counting, &retries, drain)),
             (Exception::SettleTimeoutZero, drain.is_unguarded()),
         ]);
@@ -44,6 +44,12 @@ pub fn no_healthy_pod_moves_while_workloads_are_broken(history: &History, drains
         cases.push(Case { words: format!("{}: Pods leave {} ({:?}), although {why}", drain.now(), drain.name(), drain.by), exception });
     }
     cases
+}
+
+/// Whether Karpenter has started this drift beside a retry, in the place of a drain that ended between two passes.
+fn takes_freed_place(retries: &[&Drain<'_>], drain: &Drain<'_>) -> bool {
+    let is_beside_retry = retries.iter().any(|retry| retry.decided == drain.decided && retry.pool.name() == drain.pool.name());
+    drain.by == By::Drift && is_beside_retry && drain.pool.claims().any(|claim| claim.metadata.is_deleting())
 }
 
 /// Whether a broken workload was healthy before its move in this NodePool, and no later node has recovered since.

@@ -3,7 +3,11 @@
 
 use k8s_openapi::api::core::v1::NodeSelectorTerm;
 
-use crate::api::{keys, meta::Meta, pod::Pod};
+use crate::api::{
+    keys,
+    meta::Meta,
+    pod::{Container, Pod},
+};
 
 pub mod budgets;
 pub mod daemons;
@@ -61,6 +65,13 @@ pub(crate) fn is_pass(pod: &Pod, namespace: &str) -> bool {
     pod.metadata.namespace == namespace
         && pod.metadata.label("app.kubernetes.io/name") == Some(keys::PROGRAM)
         && is_owned_by(pod, "batch/v1", "Job")
+}
+
+/// Returns the containers that run for as long as the Pod does.
+fn containers_and_sidecars(pod: &Pod) -> impl Iterator<Item = &Container> {
+    let first = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
+    let sidecars = first.filter(|container| container.restart_policy.as_deref() == Some("Always"));
+    pod.spec.iter().flat_map(|spec| spec.containers.iter()).chain(sidecars)
 }
 
 /// Returns the name of the Node that the Pod is scheduled on, if any.

@@ -6,7 +6,9 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::LabelSelector,
 };
 
-use super::{is_completed, is_daemonset, is_placeholder, pod_name, requests::moves, required_terms, will_be_recreated};
+use super::{
+    containers_and_sidecars, is_completed, is_daemonset, is_placeholder, pod_name, requests::moves, required_terms, will_be_recreated,
+};
 use crate::api::{
     karpenter::{Node, NodeClaim},
     keys, labels,
@@ -92,10 +94,9 @@ pub fn placement_obstacle(pod: &Pod, taints: &[Taint], is_met: impl Fn(&LabelReq
 
 /// Returns the ports of the Pod's containers and sidecars that bind a host port.
 pub fn host_ports(pod: &Pod) -> impl Iterator<Item = &ContainerPort> {
-    let first = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
-    let sidecars = first.filter(|container| container.restart_policy.as_deref() == Some("Always"));
-    let containers = pod.spec.iter().flat_map(|spec| spec.containers.iter()).chain(sidecars);
-    containers.flat_map(|container| container.ports.iter().flatten()).filter(|port| port.host_port.unwrap_or_default() > 0)
+    containers_and_sidecars(pod)
+        .flat_map(|container| container.ports.iter().flatten())
+        .filter(|port| port.host_port.unwrap_or_default() > 0)
 }
 
 /// Whether two ports bind the same host port and protocol on overlapping addresses.

@@ -7,7 +7,7 @@ use k8s_openapi::{
     apimachinery::pkg::api::resource::Quantity as ApiQuantity,
 };
 
-use super::{is_completed, is_daemonset, is_mirror, pod_name, required_terms};
+use super::{containers_and_sidecars, is_completed, is_daemonset, is_mirror, pod_name, required_terms};
 use crate::api::{
     keys,
     pod::{Container, ContainerStatus, Pod},
@@ -82,10 +82,8 @@ pub(crate) fn quota_usage(pod: &Pod, resource: &str) -> Option<Quantity> {
     let Some(limited) = resource.strip_prefix("limits.") else {
         return Some(effective_requests(pod).unwrap_or_default().get(resource.trim_start_matches("requests.")));
     };
-    let spec = pod.spec.as_ref()?;
-    let sidecars = spec.init_containers.iter().flatten().filter(|container| container.restart_policy.as_deref() == Some("Always"));
     let limit = |container: &Container| Quantity::parse(&container.resources.as_ref()?.limits.as_ref()?.get(limited)?.0);
-    Some(spec.containers.iter().chain(sidecars).filter_map(limit).fold(Quantity::default(), Quantity::saturating_add))
+    Some(containers_and_sidecars(pod).filter_map(limit).fold(Quantity::default(), Quantity::saturating_add))
 }
 
 /// Whether the resource can be requested at the Pod level, in `spec.resources`.

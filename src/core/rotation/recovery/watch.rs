@@ -75,16 +75,13 @@ fn check(context: &PoolContext<'_>, watch: &Watch, workload: &Workload, pods: us
             return Ok((Some(health), watch.is_broken().then(|| Absence::new(workload, &watch.claim, Stage::Overdue, &why))));
         }
     };
+    let broken = |why: String| status.locate(successors, Absence::new(workload, &watch.claim, Stage::Overdue, &why));
     if let Some(node) = awaited_node(context, &status, watch, pods) {
-        let why = status.describe(pods, &format!("A Pod has yet to leave Node {node}"));
-        let absence = watch.is_broken().then(|| status.locate(successors, Absence::new(workload, &watch.claim, Stage::Overdue, &why)));
+        let absence = watch.is_broken().then(|| broken(status.describe(pods, &format!("A Pod has yet to leave Node {node}"))));
         return Ok((Some(health), absence));
     }
     let next = next_health(context, &status, successors, pods, health);
-    let absence = next.filter(|next| next.broken_at.is_some()).map(|next| {
-        let why = describe(context, &status, successors, pods, next);
-        status.locate(successors, Absence::new(workload, &watch.claim, Stage::Overdue, &why))
-    });
+    let absence = next.filter(|next| next.broken_at.is_some()).map(|next| broken(describe(context, &status, successors, pods, next)));
     Ok((next, absence))
 }
 

@@ -27,8 +27,8 @@ fn passes_start_nothing(history: &History) -> Ruling {
             let Some(pool) = read.pool(&start.pool) else { continue };
             let gate = || closed_gate(history, pool, read.now);
             let closed = match start.kind {
-                StartKind::Anchor => gate().or(failure_pause(pool, read.now)).or(cooldown(pool, read.now)),
-                StartKind::Mark | StartKind::Prelaunch(_) => gate().or(failure_pause(pool, read.now)),
+                StartKind::Anchor => gate().or(failure_pause(pool, &start.name, read.now)).or(cooldown(pool, read.now)),
+                StartKind::Mark | StartKind::Prelaunch(_) => gate().or(failure_pause(pool, &start.name, read.now)),
                 StartKind::Taint => gate(),
                 // A rotation in flight goes on.
                 StartKind::Surge(_) => None,
@@ -50,7 +50,7 @@ fn karpenter_begins_nothing(history: &History) -> Ruling {
         }
         let now = command.cluster.now;
         let at = later(now, -history.cadence).max(command.read.now);
-        if let Some(gate) = closed_gate(history, pool, at).or(failure_pause(pool, at)) {
+        if let Some(gate) = closed_gate(history, pool, at).or(failure_pause(pool, command.claim, at)) {
             return Err(format!("{now}: Karpenter begins with {} ({:?}) behind the gate {gate}", command.claim, command.origin));
         }
     }
@@ -88,7 +88,12 @@ pub fn closed_gate(history: &History, pool: &Pool, at: Time) -> Option<&'static 
     gates.into_iter().find_map(|(gate, is_closed)| is_closed.then_some(gate))
 }
 
-fn failure_pause(pool: &Pool, at: Time) -> Option<&'static str> {
+/// The pause doesn't apply to a node that a user has requested since the failure.
+fn failure_pause(pool: &Pool, claim: &str, at: Time) -> Option<&'static str> {
+    let requested = pool.claim(claim).and_then(|claim| claim.metadata.stamp(keys::ROTATE_REQUESTED).time());
+    if requested > pool.object.metadata.stamp(keys::LAST_FAILURE_AT).time() {
+        return None;
+    }
     is_paused(pool, keys::LAST_FAILURE_AT, pool.settings()?.failure_pause, at).then_some("failure-pause")
 }
 

@@ -121,11 +121,11 @@ impl<'a> Rules<'a> {
     }
 
     /// Returns when a failed NodeClaim can be retried: after its backoff, or when the next window opens if that is
-    /// sooner. Returns `None` if it is not in backoff.
+    /// sooner. Returns `None` if it is not in backoff, or a user has requested it since.
     pub fn backoff_until(&self, claim: &NodeClaim) -> Option<Time> {
         let failed_at = claim.metadata.stamp(keys::FAILED_AT).time()?;
         // A timestamp from a wrong clock must not block the NodeClaim forever.
-        if failed_at > later(self.now, self.cadence) {
+        if failed_at > later(self.now, self.cadence) || self.is_requested_after(claim, failed_at) {
             return None;
         }
         Some(self.end_of_backoff(failed_at, retry_count(&claim.metadata))).filter(|until| self.now < *until)

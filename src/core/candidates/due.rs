@@ -118,6 +118,11 @@ impl Rules<'_> {
         requested_at(claim).is_some_and(|from| from <= self.now)
     }
 
+    /// Whether a user has requested this NodeClaim's replacement after that time.
+    pub(crate) fn is_requested_after(&self, claim: &NodeClaim, time: Time) -> bool {
+        self.is_asked_for(claim) && requested_at(claim) > Some(time)
+    }
+
     /// Computes the deadline of each of a NodePool's NodeClaims, and when and why it is due, considering both
     /// expiration and `maxAge`. The order is kept.
     pub(super) fn lives<'c>(&self, claims: &[&'c NodeClaim]) -> Vec<Life<'c>> {

@@ -32,7 +32,7 @@ pub struct PoolState {
     pub pace_limit: Option<usize>,
     /// The blockers of the whole NodePool.
     pub blockers: Blockers,
-    /// The NodePool's safeguards while some node is out of time. They are no gate then, but hold every other node.
+    /// The NodePool's blockers that some node overrides. They are no gate then, but hold every other node.
     pub of_each_node: Blockers,
     /// The Event that the `pauseWhile` query pauses the NodePool or has failed, if either is so.
     pub pause_event: Option<Notice>,

@@ -26,6 +26,7 @@ pub fn reason_for(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCod
 pub fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Result<bool, Missing> {
     Ok(match urgency {
         Urgency::Requested => context.rules().is_asked_for(claim),
+        Urgency::RequestedSinceFailure => is_requested_since_failure(context, claim),
         #[expect(deprecated, reason = "the match is exhaustive")]
         Urgency::OnlyUnreadyPods => false,
         _ if is_in_one_off_window(context) && !started_in_regular_window(context, claim) => false,
@@ -34,6 +35,12 @@ pub fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgenc
         Urgency::TwoWindows => urgency::has_waited_two_windows(context, claim),
         Urgency::LastAttempt => urgency::is_last_attempt(context, claim),
     })
+}
+
+/// Whether a user has requested the node since the NodePool's last failure.
+pub fn is_requested_since_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let failed_at = context.pool.metadata.stamp(keys::LAST_FAILURE_AT).time();
+    failed_at.is_some_and(|failed_at| context.rules().is_requested_after(claim, failed_at))
 }
 
 /// Whether any node of the NodePool would expire if it waited longer, and can therefore override safeguards.
@@ -54,7 +61,7 @@ fn started_in_regular_window(context: &PoolContext<'_>, claim: &NodeClaim) -> bo
 /// Builds the Event that reports that this urgency overrides a safeguard for the node.
 pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
     let why = match urgency {
-        Urgency::Requested => "a user requested it",
+        Urgency::Requested | Urgency::RequestedSinceFailure => "a user requested it",
         Urgency::LastChance | Urgency::Backlog => "it would otherwise risk expiring",
         Urgency::TwoWindows => "it never expires and has been due for two windows",
         #[expect(deprecated, reason = "the match is exhaustive")]

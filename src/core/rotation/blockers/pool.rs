@@ -7,14 +7,15 @@ use super::{
     unrecovered_workloads,
 };
 use crate::{
-    api::{budget, karpenter::NodeClaim},
+    api::{budget, karpenter::NodeClaim, keys},
     policy::ReplacementMethod,
     rotation::{context::PoolContext, slots::surge, state::PoolState},
     view::Missing,
 };
 
 /// Returns the state with the NodePool's blockers filled in. While any node is about to run out of window time, a
-/// `pauseWhile` result or a halt applies to each node individually instead of being a gate.
+/// `pauseWhile` result or a halt applies to each node individually instead of being a gate. So does the failure pause
+/// once a user has requested a node during it.
 pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState, Missing> {
     let mut all = Blockers::default();
     let mut paused = None;
@@ -27,6 +28,10 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
     let mut of_each_node = Blockers::default();
     if (paused.is_some() || bad_nodes.is_some()) && overrides::is_any_out_of_time(context)? {
         of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take()));
+    }
+    if is_requested_in_failure_pause(context) {
+        // A failure in this pass has a second gate, which stays.
+        of_each_node.0.extend(all.0.extract_if(.., |gate| gate.code == BlockerCode::FailurePause).next());
     }
     all.0.extend(paused);
     // Messages list these two before all other gates.
@@ -62,6 +67,13 @@ pub fn first_blocking<'a>(
         }
     }
     Ok(None)
+}
+
+/// Whether the NodePool is in its failure pause, and a user has requested one of its nodes since the failure.
+fn is_requested_in_failure_pause(context: &PoolContext<'_>) -> bool {
+    let mut staying = context.claims.iter().filter(|claim| !claim.metadata.is_deleting());
+    context.pause(keys::LAST_FAILURE_AT, context.settings().failure_pause).is_some()
+        && staying.any(|claim| overrides::is_requested_since_failure(context, claim))
 }
 
 /// Whether drifted nodes are waiting for Karpenter under `driftInWindows`, so that a placeholder could take over.

@@ -38,6 +38,9 @@ pub enum Urgency {
     TwoWindows,
     #[deprecated = "no blocker is overridden for this reason"]
     OnlyUnreadyPods,
+    /// A user has requested the node since the NodePool's last failure.
+    #[doc(hidden)]
+    RequestedSinceFailure,
 }
 
 /// Whether a blocker can be overridden.
@@ -192,7 +195,8 @@ blockers! {
     Frozen, "frozen", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], Never, AtItsTime, None,
         "Resume rotations with `unfreeze POOL` or `unfreeze --all`. `status` shows which freeze applies";
     Cooldown, "cooldown", Gate, [Start, Retry], Never, Routinely, None, "Wait, or lower `surge.cooldownAfter`";
-    FailurePause, "failure-pause", Gate, [Start, Retry, KeepMark, OpenDrift], Never, AtItsTime, None, READ_EVENT;
+    FailurePause, "failure-pause", Gate, [Start, Retry, KeepMark, OpenDrift], To(&[RequestedSinceFailure], Lifted),
+        AtItsTime, None, READ_EVENT;
     Staggered, "staggered", Gate, [Start, Retry], Never, Routinely, None, OTHER_POOLS;
     Settling, "settling", Gate, [Start, Retry], Never, Soon, None, NOT_BACK;
     Paused, "paused", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Backlog], Lifted), ByItself, None,
@@ -285,9 +289,10 @@ impl BlockerCode {
     }
 
     /// Whether this blocker is a safeguard against outages: it can be overridden, but not merely because a node's last
-    /// window has opened.
+    /// window has opened, or a user asks for another attempt.
     pub fn is_safeguard(self) -> bool {
-        self.override_effect().is_some() && !self.overridden_by().contains(&Urgency::LastChance)
+        let is_routine = |urgency: &Urgency| matches!(urgency, Urgency::LastChance | Urgency::RequestedSinceFailure);
+        self.override_effect().is_some() && !self.overridden_by().iter().any(is_routine)
     }
 
     /// Returns what happens when this blocker is overridden, or `None` if it never is.

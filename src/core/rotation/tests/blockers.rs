@@ -22,7 +22,8 @@ pub mod troubles;
 
 const ACTS: [Act; 8] = [Act::Start, Act::Retry, Act::KeepMark, Act::GoByMarks, Act::OpenDrift, Act::Drain, Act::Launch, Act::KeepRotation];
 
-const URGENCIES: [Urgency; 5] = [Urgency::Requested, Urgency::LastChance, Urgency::Backlog, Urgency::LastAttempt, Urgency::TwoWindows];
+const URGENCIES: [Urgency; 6] =
+    [Urgency::Requested, Urgency::LastChance, Urgency::Backlog, Urgency::LastAttempt, Urgency::TwoWindows, Urgency::RequestedSinceFailure];
 
 /// The step of the pool `web`.
 fn step(code: Option<BlockerCode>, fleet: Fleet) -> Step {
@@ -74,6 +75,7 @@ fn happens(code: Option<BlockerCode>, act: Act) -> bool {
 fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
     match urgency {
         Urgency::Requested => fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))),
+        Urgency::RequestedSinceFailure => fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(1)))),
         Urgency::LastChance => fleet.old_claim(|claim| claim.age(days(13))),
         Urgency::Backlog => fleet.old_claim(|claim| claim.age(LAST_MOMENT)),
         Urgency::TwoWindows => without_deadline(fleet, days(8)),
@@ -88,7 +90,12 @@ fn yields_to(code: BlockerCode) -> Vec<Urgency> {
         (true, false) => step(Some(code), urgent(hashed(surged(mins(5))), *urgency)).action == Action::Drain,
         (true, true) => false,
     };
-    URGENCIES.into_iter().filter(goes).collect()
+    let mut found = Vec::from_iter(URGENCIES.into_iter().filter(goes));
+    // A request since a failure is a request, too.
+    if found.contains(&Urgency::Requested) {
+        found.retain(|urgency| *urgency != Urgency::RequestedSinceFailure);
+    }
+    found
 }
 
 fn then(code: BlockerCode, urgency: Urgency) -> Then {

@@ -99,3 +99,14 @@ fn windows_that_closed_while_no_pass_ran_count_once_each() {
     // Nothing was due.
     assert_eq!(missed(&fleet().claim("a", |claim| claim.age(mins(5))), "2026-12-02T06:00:00Z"), Some(0));
 }
+
+#[test]
+fn a_request_after_a_failure_ends_the_backoff_and_the_pause_for_that_node_only() {
+    let failed = guards::two().old_claim(|claim| claim.failed(mins(5))).note(keys::LAST_FAILURE_AT, ago(mins(5)));
+    let requested = |since| failed.clone().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(since)));
+    assert!(action(&requested(mins(1))).starts_with("start: starting the rotation of NodeClaim a"));
+    let unready = requested(mins(1)).old_claim(|claim| claim.condition("Ready", "False"));
+    for fleet in [requested(mins(6)), requested(-mins(1)), unready] {
+        assert!(action(&fleet).starts_with("gated: no rotation can start (failure-pause)"), "{}", action(&fleet));
+    }
+}

@@ -19,7 +19,7 @@ use crate::api::{
 };
 
 /// The maximum number of NodeClaims in a record. An object's annotations are limited to 256 KiB.
-pub const MOST: usize = 500;
+pub const MOST: usize = 250;
 /// How many marked NodeClaims may wait while Karpenter launches nodes one at a time. Further ones get placeholders.
 pub const QUEUE: usize = 3;
 /// The value of [`keys::HASH`] on a marked NodeClaim. Karpenter's hashes are numbers.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::{keys, meta::Meta, safe_text};
 
 /// The size limit of the annotation.
-const MOST_BYTES: usize = 16 * 1024;
+pub(crate) const MOST_BYTES: usize = 16 * 1024;
 /// The maximum number of characters stored of each message.
 const MESSAGE_LENGTH: usize = 600;
 /// How many nodes are stored with their messages. The rest usually have the same cause.

@@ -45,6 +45,7 @@ mod repairs;
 mod rollback;
 mod rollouts;
 mod shortage;
+mod sizes;
 mod start;
 mod sweep;
 mod waivers;

@@ -14,11 +14,13 @@ use crate::{
     },
 };
 
-/// The size limit for the workloads in a record. All annotations of an object are limited to 256 KiB, and marks take up
-/// to half.
-pub const BYTES: usize = 96 << 10;
+/// The size limit of a record, without its protected nodes. All annotations of an object are limited to 256 KiB.
+pub const BYTES: usize = 64 << 10;
 /// The part of `BYTES` that remembered workloads can use.
-const BYTES_OF_EARLIER: usize = 32 << 10;
+const BYTES_OF_EARLIER: usize = BYTES / 3;
+/// The size of a drain's entry, without its workloads and the name of its NodeClaim.
+pub(crate) const DRAIN: usize =
+    r#""":{"since":"2030-01-01T00:00:00Z","workloads":[],"ill":[],"first":true,"ended":"2030-01-01T00:00:00Z"},"#.len();
 /// The size of a remembered workload's entry, without the workload's name.
 const EARLIER: usize = r#"{"workload":,"pods":,"at":"2030-01-01T00:00:00Z"},"#.len();
 
@@ -136,7 +138,7 @@ impl Moved {
     /// Returns how many bytes the drains and the broken workloads take in the record. They take precedence over the rest.
     pub fn bytes(&self) -> usize {
         let broken = self.watches.iter().filter(|watch| watch.is_broken());
-        self.drains.values().map(Drained::bytes).chain(broken.map(Watch::bytes)).sum()
+        self.drains.iter().map(|(claim, drained)| DRAIN + claim.len() + drained.bytes()).chain(broken.map(Watch::bytes)).sum()
     }
 
     /// Removes workloads that are not in a drain until the record fits its size limit. Broken ones may never recover, so

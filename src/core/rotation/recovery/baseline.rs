@@ -20,7 +20,7 @@ use crate::{
     },
     rotation::{
         context::PoolContext,
-        records::moved::{Drained, Moved},
+        records::moved::{DRAIN, Drained, Moved},
     },
     view::{Missing, NO_NODE},
 };
@@ -127,6 +127,9 @@ fn store_counts(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is
     let mut unwatched = Vec::new();
     for (claim, counts) in counted {
         let new = || Drained { since, workloads: Default::default(), ill: BTreeSet::new(), is_canary, ended: None, overdue: None };
+        if !moved.drains.contains_key(claim) {
+            room = room.saturating_sub(DRAIN + claim.len());
+        }
         let mut drained = moved.drains.remove(claim).unwrap_or_else(new);
         drained.is_canary |= is_canary;
         let mut workloads = BTreeMap::from_iter(drained.workloads.iter().cloned());

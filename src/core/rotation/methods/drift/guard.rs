@@ -23,7 +23,7 @@ use crate::{
 /// The maximum number of nodes that one pass annotates.
 const IN_A_PASS: usize = 100;
 /// The maximum number of protected nodes. With more, the NodePool disruption budget stays closed.
-const MOST: usize = 500;
+pub(crate) const MOST: usize = 250;
 
 /// The measures that keep held drifted nodes from Karpenter.
 #[derive(Default)]

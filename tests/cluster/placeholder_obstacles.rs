@@ -117,14 +117,22 @@ async fn refuses_the_placeholder(passes: &Passes, claim: &str, mut narrow: Value
     passes.kubectl(&format!("delete resourcequotas,limitranges --all -n {NAMESPACE}")).await;
 }
 
-/// Checks that since then nothing was written to these NodeClaims, their Nodes and their placeholders.
+/// Checks that since then nothing was written to these NodeClaims, their Nodes and their placeholders, except
+/// the taint of a due Node.
 pub async fn untouched(passes: &Passes, written: usize, claims: &[&str]) {
+    let mut writes = passes.writes().split_off(written);
     let mut names = Vec::new();
     for claim in claims {
         let node = passes.node(claim).await;
+        let taints = passes.kubectl(&format!("get node {node} -o jsonpath={{.spec.taints[*].key}}")).await;
+        let first_patch = writes.iter().position(|write| *write == format!("patch nodes {node}"));
+        if let Some(index) = first_patch
+            && taints.contains("noderotation.io/due")
+        {
+            writes.remove(index);
+        }
         names.extend([format!(" nodeclaims {claim}"), format!(" nodes {node}"), format!("pods noderotation-surge-{claim}")]);
     }
-    let mut writes = passes.writes().split_off(written);
     writes.retain(|write| names.iter().any(|name| write.ends_with(name)));
     assert_eq!(writes, [""; 0]);
 }

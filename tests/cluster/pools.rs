@@ -162,6 +162,7 @@ impl Passes {
         if !are_back().await {
             self.within(Duration::from_secs(60), "the moved Pods are back", are_back).await;
         }
+        self.end_taints().await;
         let mut left = self.leftovers().await;
         left.retain(|key| !key.ends_with(": noderotation.io/last-failure-at"));
         assert_eq!(left, [""; 0]);
@@ -169,6 +170,20 @@ impl Passes {
             assert_eq!(self.outcomes(pool).await, *expected, "{pool}");
         }
         assert_eq!(self.placeholders().await, [""; 0]);
+    }
+
+    /// Suspends all policies if Nodes are tainted. The windows of most tests never close, so Nodes that are still due
+    /// would keep their taints.
+    async fn end_taints(&self) {
+        let has_any = async |key: &str| self.leftovers().await.iter().any(|left| left.ends_with(key));
+        if !has_any("noderotation.io/due").await {
+            return;
+        }
+        let policies = self.kubectl("get rotationpolicies -o name").await;
+        for policy in policies.lines() {
+            self.kubectl(&format!(r#"patch {policy} --type=merge --patch={{"spec":{{"suspend":true}}}}"#)).await;
+        }
+        self.until("the taints are gone", async || !has_any("noderotation.io/marks").await).await;
     }
 
     /// The names of the Pods in the program's namespace.

@@ -109,12 +109,12 @@ fn a_slot_waits_for_the_pods_of_its_drain() {
 }
 
 #[test]
-fn a_pool_with_one_slot_has_no_new_annotation() {
+fn a_pool_with_one_slot_has_no_annotation_of_parallel_rotations() {
     let night = night(&json!({}), |_| ());
     night.each_minute("03:00", || {
         let pool = night.pool();
-        let new = [keys::FURTHER_ROTATIONS, keys::COOLDOWNS, keys::FAILURES_COUNTED_AT, keys::MARKS];
-        assert_eq!(new.map(|key| pool.view.pools["web"].metadata.annotation(key)), [None; 4]);
+        let new = [keys::FURTHER_ROTATIONS, keys::COOLDOWNS, keys::FAILURES_COUNTED_AT];
+        assert_eq!(new.map(|key| pool.view.pools["web"].metadata.annotation(key)), [None; 3]);
     });
     assert_eq!(night.outcomes(), [3, 0, 0]);
 }
@@ -235,7 +235,7 @@ fn six_in_flight_end_well_if_max_surge_is_lowered() {
         let in_flight = night.in_flight();
         assert!(in_flight.len() <= 1 || in_flight.iter().all(|claim| six.contains(claim)), "{in_flight:?}");
     });
-    assert!(night.outcomes()[0] >= 7 && night.tainted() == 0);
+    assert!(night.outcomes()[0] >= 7);
     night.until("04:20");
     assert_eq!(night.at_rest()[1..], [0, 0]);
 }

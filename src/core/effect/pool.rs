@@ -185,6 +185,9 @@ impl PoolWrite {
             Self::NoteFailure { .. } => format!("write {}", keys::LAST_FAILURE),
             Self::DropOrphans => "remove leftover annotations of a rotation".into(),
             Self::ForgetWriter => "remove noderotation.io/written-by".into(),
+            Self::Record(record) if record.to.claims.is_empty() && record.outcomes.is_empty() && record.to.tainted => {
+                "record that due Nodes are tainted".into()
+            }
             Self::Record(record) => {
                 format!("record {} NodeClaims for Karpenter, and count {} outcomes", record.to.claims.len(), record.outcomes.len())
             }

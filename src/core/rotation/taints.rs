@@ -1,5 +1,4 @@
-//! Taints the nodes that the open window will replace, so that evicted Pods don't move from one of them to the next. It
-//! applies with `by: Karpenter`, and to placeholders with several slots.
+//! Taints the nodes that the open window will replace, so that evicted Pods don't move from one of them to the next.
 
 use std::collections::BTreeSet;
 
@@ -32,8 +31,7 @@ pub struct Taints {
 
 /// Plans the writes that taint the due nodes of the open window, and that remove taints which are no longer needed.
 pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Missing> {
-    let has_due_nodes = context.census.as_ref().is_some_and(|census| !census.reasons.is_empty());
-    let may_need_some = has_due_nodes && (context.settings().by == ReplacementMethod::Karpenter || context.max_surge() > 1);
+    let may_need_some = may_need_some(context);
     if !may_need_some && !may_have_some(context) {
         return Ok(Taints::default());
     }
@@ -44,7 +42,7 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Miss
     let tainted: Vec<(&str, &str)> = staying.filter(|(_, node)| has_taint(node)).collect();
 
     let are_wanted = are_wanted(context, state);
-    let next = if are_wanted { next_in_window(context) } else { &[] };
+    let next = if are_wanted && may_need_some { next_in_window(context) } else { &[] };
     let write = |node: &str, is_due| context.dispensable(Effect::Node(node.into(), NodeWrite::Taint { is_due })).gone_is_fine();
     let may_add = next.first().is_some_and(|candidate| fits_beside_drains(context, candidate));
     let missing = next.iter().filter(|candidate| may_add && !has_taint(&candidate.node));
@@ -56,9 +54,17 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Miss
     Ok(Taints { writes: added.chain(removed).take(TAINTS_IN_A_PASS).collect(), is_any_left })
 }
 
+/// Returns whether enough nodes are due that a Pod could move from one to another. With one slot, a single due node is
+/// cordoned before any Pod moves.
+fn may_need_some(context: &PoolContext<'_>) -> bool {
+    let due: usize = context.census.iter().flat_map(|census| census.reasons.values()).sum();
+    let has_one_slot = context.settings().by == ReplacementMethod::Placeholder && context.max_surge() == 1;
+    due > usize::from(has_one_slot)
+}
+
 /// Returns whether the NodePool's due nodes should be tainted now.
 fn are_wanted(context: &PoolContext<'_>, state: &PoolState) -> bool {
-    if context.max_surge() == 1 {
+    if context.settings().by == ReplacementMethod::Karpenter {
         return state.blockers.allow(Act::GoByMarks) && !is_at_limits(context, state);
     }
     let is_open = state.blockers.stopping(Act::GoByMarks).all(|blocker| blocker.code == BlockerCode::NotByKarpenter);

@@ -48,6 +48,7 @@ mod shortage;
 mod sizes;
 mod start;
 mod sweep;
+mod taints;
 mod waivers;
 mod watch;
 mod workloads;

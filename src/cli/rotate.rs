@@ -183,7 +183,9 @@ fn describe_override(last_resort: LastResort) -> String {
             "This request overrides the hold: Karpenter deletes any remaining Pods within {}, regardless of PodDisruptionBudgets and do-not-disrupt.",
             time::duration_in_words(grace)
         ),
-        LastResort::Drained | LastResort::OnRequest => "This request overrides the hold: the node will be drained.".into(),
+        LastResort::Drained | LastResort::OnRequest | LastResort::AfterJobs => {
+            "This request overrides the hold: the node will be drained.".into()
+        }
         LastResort::None => "The node is not drained until the hold ends.".into(),
     }
 }

@@ -229,6 +229,9 @@ pub struct WorkloadSpec {
     pub is_deployment: bool,
     /// The value of `noderotation.io/move`. With `rollout` it is a Deployment, and with `drain` its Pods are protected.
     pub moves_by: Option<&'static str>,
+    /// Whether its Pods have `do-not-disrupt`.
+    #[doc(hidden)]
+    pub is_protected: bool,
 }
 
 impl Default for WorkloadSpec {
@@ -252,6 +255,7 @@ impl Default for WorkloadSpec {
             node_label: None,
             is_deployment: false,
             moves_by: None,
+            is_protected: false,
         }
     }
 }

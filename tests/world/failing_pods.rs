@@ -1,4 +1,4 @@
-//! The part of a seed's scenario that the halt is for: new Pods that fail, and busy workloads that must halt nothing.
+//! The themes of some seeds: new Pods that fail, busy workloads that must halt nothing, and streams of Jobs.
 
 use chrono::TimeDelta;
 use noderotation::{
@@ -13,7 +13,10 @@ use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::json;
 
-use crate::scenario::{Meddling, Scenario, begin, one_of, pool};
+use crate::{
+    jobs::add_runner,
+    scenario::{Meddling, Scenario, begin, one_of, pool},
+};
 
 /// The end of the names of the workloads that a fault affects if it doesn't affect all.
 const FRAGILE: &str = "-fragile";
@@ -28,6 +31,8 @@ pub enum Theme {
     /// A few workloads can't restart anywhere.
     Stuck,
     FailingPods,
+    /// Most nodes keep getting new protected Jobs.
+    Jobs,
 }
 
 impl Theme {
@@ -35,6 +40,7 @@ impl Theme {
         match scenario.seed % 16 {
             _ if scenario.calm => Some(Self::Calm),
             2 => Some(Self::Busy),
+            6 => Some(Self::Jobs),
             10 => Some(Self::Stuck),
             1 | 9 | 13 => Some(Self::FailingPods),
             _ => None,
@@ -45,6 +51,9 @@ impl Theme {
 /// Rebuilds the scenarios of some seeds for their theme.
 pub fn add_to_some(scenario: &mut Scenario) {
     let rng = &mut Pcg64Mcg::seed_from_u64(scenario.seed ^ 0xFA11);
+    if Theme::of(scenario) == Some(Theme::Jobs) {
+        return add_streams_of_jobs(scenario, rng);
+    }
     let Some(theme @ (Theme::Busy | Theme::Stuck | Theme::FailingPods)) = Theme::of(scenario) else { return };
     if theme != Theme::FailingPods || rng.random_bool(0.7) {
         remove_troubles(scenario);
@@ -67,7 +76,7 @@ pub fn add_to_some(scenario: &mut Scenario) {
             let period = begin()..later(begin(), scenario.length * 2);
             scenario.pod_fault = Some(PodFault { period, symptom: Symptom::NeverReady, nodes: FaultyNodes::Any, workloads: FRAGILE });
         }
-        Theme::Calm | Theme::FailingPods => {
+        Theme::Calm | Theme::Jobs | Theme::FailingPods => {
             let up = rng.random_range(60..=540);
             scenario.pod_fault = Some(PodFault {
                 period: from..later(from, TimeDelta::hours(rng.random_range(30..90))),
@@ -78,6 +87,22 @@ pub fn add_to_some(scenario: &mut Scenario) {
         }
     }
     scenario.meddling.sort_by_key(|(at, _)| *at);
+}
+
+/// Adds runners to most nodes, and lets nodes live long enough for a window between their first and their last.
+fn add_streams_of_jobs(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
+    if rng.random_bool(0.5) {
+        remove_troubles(scenario);
+    }
+    scenario.policy["maintenanceWindows"][0]["days"] = json!(["Mon-Sun"]);
+    scenario.policy["minRotationChances"] = json!(3);
+    for spec in &mut scenario.pools {
+        for node in 0..spec.nodes.len() {
+            for _ in 0..rng.random_range(0..3) {
+                add_runner(spec, node, one_of(rng, [1500, 2500, 2500, 7000, 40_000]), 300);
+            }
+        }
+    }
 }
 
 fn remove_troubles(scenario: &mut Scenario) {

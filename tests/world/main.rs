@@ -18,6 +18,7 @@ mod held;
 mod history;
 mod interleaved;
 mod invariants;
+mod jobs;
 mod judges;
 mod ledger;
 mod marks;

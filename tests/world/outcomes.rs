@@ -5,6 +5,7 @@ mod canary;
 mod drains;
 mod gathering;
 mod halt;
+mod jobs;
 mod last_pods;
 mod moves;
 mod warnings;
@@ -30,6 +31,8 @@ pub enum Exception {
     NoTimeForAnotherHost,
     /// The node was at its last moment, so the canary, a halt or an incident could not hold it.
     OutOfTime,
+    /// No later window was in time for the node.
+    LastChance,
     /// It is the one node that a halted NodePool tries.
     Retry,
     /// It is tried last, so each of its cases would be an objection without it.
@@ -44,11 +47,12 @@ pub struct Case {
 
 type Judge = fn(&History, &[Drain<'_>]) -> Vec<Case>;
 
-pub const JUDGES: [(&str, Judge); 5] = [
+pub const JUDGES: [(&str, Judge); 6] = [
     ("(halt)", halt::no_healthy_pod_moves_while_workloads_are_broken),
     ("(canary)", canary::a_bad_ami_meets_one_node_at_a_time),
     ("(last Pods)", last_pods::no_eviction_leaves_a_service_without_a_ready_pod),
     ("(warnings)", warnings::no_node_that_has_time_drains_in_an_incident_or_onto_a_bad_image),
+    ("(jobs)", jobs::no_protected_job_is_drained_before_the_last_chance),
     ("(gathering)", gathering::no_host_of_our_choice_gathers_a_service),
 ];
 

@@ -222,7 +222,7 @@ impl Status {
                 view.claims_of(name).filter(|claim| step.assessment.in_flight.iter().all(|flight| flight.claim != claim.metadata.name));
             failed.extend(claims.filter_map(|claim| FailedClaim::from_claim(view.pools.get(name)?, claim, policy, now, config)));
         }
-        let held = steps.values().flat_map(Step::events).filter(|notice| notice.is(Reason::NodeHeld));
+        let held = steps.values().flat_map(Step::events).filter(|notice| notice.is(Reason::NodeHeld) || notice.is(Reason::AwaitingJobs));
         let held = held
             .map(|notice| HeldClaim { pool: notice.pool.clone(), claim: notice.subject.clone(), why: notice.message.clone() })
             .collect();
@@ -323,7 +323,8 @@ impl RotationStatus {
         let claim = view.claims.get(&flight.claim);
         let settings = seen.policy.as_ref().and_then(|policy| view.policies.get(policy)).map(|policy| &policy.settings);
         let until = match flight.state {
-            State::Pending if flight.by == ReplacementMethod::Karpenter => None,
+            // Neither a mark nor a wait for Jobs is rolled back at `readyTimeout`.
+            State::Pending if flight.by == ReplacementMethod::Karpenter || flight.begun.is_none() => None,
             State::None | State::Pending => {
                 flight.since.zip(settings).map(|(since, settings)| later(since.min(now), settings.ready_timeout))
             }

@@ -86,7 +86,7 @@ fn activity_rows(status: &Status) -> Vec<(&str, Styled)> {
         rows.extend(of_pool.iter().take(NAMED).map(|one| (one.pool.as_str(), describe_rotation(one, calendar))));
         rows.extend(of_pool.get(NAMED).map(|one| (one.pool.as_str(), Styled::plain(format!("and {} more", of_pool.len() - NAMED)))));
     }
-    for failed in status.failed.iter().filter(|failed| failed.state == State::Failed).take(NAMED) {
+    for failed in status.failed.iter().filter(|failed| failed.state == State::Failed && failed.attempts > 0).take(NAMED) {
         let again =
             failed.backoff_until.map(|until| format!(", and is not retried before {}", calendar.date_time(until))).unwrap_or_default();
         let attempts = counted(failed.attempts as usize, "failed attempt", "failed attempts");

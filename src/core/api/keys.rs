@@ -58,6 +58,7 @@ keys! {
     HASH_WAS = "noderotation.io/hash-was", "NodeClaim", "version/hash", "The value of `karpenter.sh/nodepool-hash` before the NodeClaim was marked.";
     STATE = "noderotation.io/state", "NodeClaim", "`pending`, `draining`, `failed`, `expired`", "The state of the rotation. `expired` means that something other than noderotation deleted the NodeClaim.";
     STARTED_AT = "noderotation.io/started-at", "NodeClaim", "RFC 3339", "`readyTimeout` counts from here.";
+    AWAITING_JOBS = "noderotation.io/awaiting-jobs", "NodeClaim", "RFC 3339", "While this equals `started-at`, the node is cordoned until its Jobs have finished, and `readyTimeout` doesn't apply.";
     FAILED_AT = "noderotation.io/failed-at", "NodeClaim", "RFC 3339", "`retryBackoff` counts from here.";
     RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "The number of failed attempts.";
     FAILED_ATTEMPT = "noderotation.io/failed-attempt", "NodeClaim", "JSON", "From the second failed attempt on: why the last one failed.";

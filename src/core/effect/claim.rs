@@ -204,5 +204,5 @@ fn failed(patch: Patch, at: Time) -> Patch {
 
 /// Extends the patch to remove the annotations that belong to a single attempt.
 fn end_attempt(claim: &Meta, patch: Patch) -> Patch {
-    patch.clear_all(claim, &[keys::STARTED_AT, keys::SURGE_CLAIM, keys::ROLLOUTS])
+    patch.clear_all(claim, &[keys::STARTED_AT, keys::AWAITING_JOBS, keys::SURGE_CLAIM, keys::ROLLOUTS])
 }

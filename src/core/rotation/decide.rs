@@ -21,7 +21,12 @@ use crate::{
         context::{Config, PoolContext},
         records::{self, Records},
         slots::cluster,
-        stages::{admit::admit, observe::observe, plan::plan, sweep},
+        stages::{
+            admit::admit,
+            observe::observe,
+            plan::{plan, rival},
+            sweep,
+        },
         step::{Planned, Step},
     },
     schedule::window::Schedule,
@@ -59,11 +64,15 @@ pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, s
     let in_flight = cluster::in_flight(view, records, config);
     let claims = claims_by_pool(view);
     let mut decision = Decision::default();
-    for (name, pool) in &view.pools {
-        let claims = claims.get(name.as_str()).map_or(&[][..], Vec::as_slice);
+    let context_of = |name: &str| {
+        let claims = claims.get(name).map_or(&[][..], Vec::as_slice);
+        PoolContext::new((view, now, config), (&view.pools[name], claims), records, schedules, in_flight)
+    };
+    for name in view.pools.keys() {
         let step = || {
-            let context = PoolContext::new((view, now, config), (pool, claims), records, schedules, in_flight);
-            let state = observe(&context)?;
+            let context = context_of(name);
+            let mut state = observe(&context)?;
+            state.rival = rival::find(&context, &state, context_of)?;
             Missing::both(sweep::revert_orphaned_rollouts(&context), plan(context, state))
         };
         // A panic in one NodePool must not stop the others.

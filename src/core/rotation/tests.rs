@@ -29,6 +29,7 @@ mod governance;
 mod guards;
 mod held;
 mod history;
+mod jobs;
 mod judge;
 mod last_moment;
 mod launches;

@@ -59,7 +59,7 @@ pub const METRICS: &[Metric] = &[
     gauge("noderotation_due_by_drift", "NodeClaims that are due only because they are drifted.", |pool| due(pool, Due::Drift)),
     gauge(
         "noderotation_in_progress_since_timestamp",
-        "Start time of the oldest rotation in progress, in Unix seconds; 0 if there is none, and in the pass that starts it.",
+        "Start time of the oldest rotation in progress, in Unix seconds; 0 if there is none, in the pass that starts it, and while it waits for Jobs.",
         |pool| unix_seconds(pool.flights().filter_map(|flight| flight.begun).min()),
     ),
     gauge("noderotation_window_active", "1 while a maintenance window of the NodePool's policy is open.", |pool| {

@@ -201,6 +201,9 @@ impl World {
         if HOLDS.iter().any(|reason| notice.is(*reason)) {
             self.pools[pool].held.entry(notice.subject.clone()).or_insert_with(|| notice.message.clone());
         }
+        if notice.is(Reason::AwaitingJobs) {
+            self.pools[pool].held.remove(&notice.subject);
+        }
         if let Some((_, event)) = TRANSITIONS.iter().find(|(reason, _)| notice.is(*reason)) {
             let (pool, claim, detail) = (notice.pool.clone(), notice.claim().into(), notice.message.clone());
             self.history.push(Entry { at: self.now, pool, claim, event: *event, detail });

@@ -43,7 +43,7 @@ impl WorkloadSpec {
         if let Some(way) = self.moves_by {
             pod.metadata.annotations.insert(keys::MOVE.into(), way.into());
         }
-        if self.moves_by == Some(keys::BY_DRAIN) {
+        if self.is_protected || self.moves_by == Some(keys::BY_DRAIN) {
             pod.metadata.annotations.insert(keys::DO_NOT_DISRUPT.into(), "true".into());
         }
         if self.is_deployment || self.moves_by == Some(keys::BY_ROLLOUT) {

@@ -3,6 +3,7 @@
 
 use super::{
     blocker::Blocker,
+    jobs::{self, Stream},
     overrides,
     pods::{self, Drainer},
     ready_replicas, rejected,
@@ -10,7 +11,12 @@ use super::{
     unrecovered_workloads, urgency,
 };
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, keys, time::to_annotation},
+    api::{
+        events::Reason,
+        karpenter::NodeClaim,
+        keys,
+        time::{Time, to_annotation},
+    },
     policy::ReplacementMethod,
     rotation::{
         context::PoolContext,
@@ -140,13 +146,51 @@ pub fn code_for_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocke
     }
 }
 
+/// Returns the node's stream of new Jobs if `hold` is about those Jobs, isn't overridden, and is its only lasting hold.
+pub fn job_stream(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Stream> {
+    if hold.code != BlockerCode::Work {
+        return None;
+    }
+    let holds = evaluated_holds(context, claim, Act::Start).ok()?;
+    let lasting = Vec::from_iter(holds.iter().filter(|evaluated| !is_brief(context, claim, &evaluated.hold)));
+    match lasting[..] {
+        [EvaluatedHold { hold: Blocker { code: BlockerCode::Work, .. }, overridden: false }] => jobs::stream(context, claim),
+        _ => None,
+    }
+}
+
+/// Whether a node with this hold can be cordoned now, so that its Jobs finish and it gets no new ones.
+pub fn may_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+    job_stream(context, claim, hold).is_some_and(|stream| stream.cordon_at <= context.now)
+}
+
+/// Returns when a node with this hold is cordoned for its Jobs, if that is expected to end the hold. No user has to act
+/// then.
+pub fn planned_cordon(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Time> {
+    job_stream(context, claim, hold).filter(|stream| !stream.has_long_job).map(|stream| stream.cordon_at)
+}
+
 /// Returns the hold as it is reported to users: a lasting one with an Event, and a brief one as the quiet `OwnDrains`.
 pub fn for_report(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Blocker {
     if is_brief(context, claim, &hold) {
         return Blocker::new(BlockerCode::OwnDrains, hold.detail);
     }
-    let event = hold.event().unwrap_or_else(|| node_held_event(context, claim, &hold));
+    let event = match planned_cordon(context, claim, &hold) {
+        Some(cordon_at) => context.notice(Reason::AwaitingJobs, describe_jobs(context, claim, &hold, cordon_at)).on(&claim.metadata.name),
+        None => hold.event().unwrap_or_else(|| node_held_event(context, claim, &hold)),
+    };
     hold.with_event(event)
+}
+
+/// Returns the message about a node that waits for its turn to be cordoned for its Jobs.
+fn describe_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, cordon_at: Time) -> String {
+    format!("{NODE_OF_CLAIM} {} can't be drained now: {}; {}.", claim.metadata.name, hold.detail, describe_cordon(context, cordon_at))
+}
+
+/// Returns the phrase that says when a node is cordoned for its Jobs.
+pub fn describe_cordon(context: &PoolContext<'_>, cordon_at: Time) -> String {
+    let when = if cordon_at <= context.now { "after the other due nodes".into() } else { format!("from {} on", to_annotation(cordon_at)) };
+    format!("it keeps getting new Jobs, so it will be cordoned {when}, and replaced when they have finished")
 }
 
 /// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do.

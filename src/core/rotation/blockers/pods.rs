@@ -12,7 +12,11 @@ use crate::{
         pod::Pod,
         time::{Time, from_api, later},
     },
-    pods::{budgets::in_namespace_of, eviction, fit, is_pass, is_placeholder, limits, pod_name, template},
+    pods::{
+        budgets::in_namespace_of,
+        eviction::{self, HeldPod},
+        fit, is_pass, is_placeholder, limits, pod_name, template,
+    },
     rotation::{context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
     view::{Missing, Unread},
 };
@@ -70,32 +74,51 @@ pub(super) fn hold_for_unreadable_fact(context: &PoolContext<'_>, claim: &NodeCl
 /// Returns a hold, with a remedy, if `do-not-disrupt`, a PDB or a local volume blocks the eviction of one of the node's
 /// Pods.
 fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
+    let Blocking { held, obstacle } = match blocking_pods(context, claim, drainer)? {
+        Ok(blocking) => blocking,
+        Err(excess) => return Ok(Some(unchecked_node_hold(context, claim, BlockerCode::OverLimit, &excess))),
+    };
+    if held.is_empty() {
+        return Ok(None);
+    }
+    let code = if held.iter().all(HeldPod::ends_by_itself) { BlockerCode::Work } else { BlockerCode::Protection };
+    Ok(Some(Blocker {
+        remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)),
+        ..Blocker::new(code, eviction::describe(&held))
+    }))
+}
+
+/// The Pods that would block a node's drain.
+pub(super) struct Blocking<'a> {
+    pub held: Vec<HeldPod<'a>>,
+    /// Why one of them blocks it although it has opted in to eviction.
+    obstacle: Option<String>,
+}
+
+/// Returns the Pods that would block the node's drain, or the size limit that its Pods or PDBs exceed.
+pub(super) fn blocking_pods<'a>(
+    context: &PoolContext<'a>,
+    claim: &NodeClaim,
+    drainer: Drainer,
+) -> Result<Result<Blocking<'a>, String>, Missing> {
     let not_evicted = match drainer {
         Drainer::Karpenter => Vec::new(),
         Drainer::Pass => rollouts::not_evicted(context, claim)?,
     };
     let (pods, all) = (context.view.pods_of_claim(claim)?, &context.view.facts.budgets);
-    let over_limit = |why: &str| Ok(Some(unchecked_node_hold(context, claim, BlockerCode::OverLimit, why)));
-    if let Some(why) = pods.excess() {
-        return over_limit(why);
+    if let Some(excess) = pods.excess() {
+        return Ok(Err(excess.into()));
     }
     let volumes = Missing::all(pods.iter().map(|pod| Ok((pod, volumes::describe_local_volume(context, pod)?))));
     let ((), volumes) = Missing::both(context.view.budgets_of(pods), volumes)?;
-    if let Some(why) = limits::exceeded_by_pdbs(pods, all) {
-        return over_limit(&why);
+    if let Some(excess) = limits::exceeded_by_pdbs(pods, all) {
+        return Ok(Err(excess));
     }
     let others = volumes.into_iter().filter(|(pod, _)| !is_own(context, pod));
     let evicted = others.filter(|(pod, _)| !not_evicted.iter().any(|other| std::ptr::eq(*other, *pod)));
     let mut held = eviction::holding(evicted, all, context.now);
     let obstacle = if drainer == Drainer::Pass { waiver::apply(context, &mut held)? } else { None };
-    if held.is_empty() {
-        return Ok(None);
-    }
-    let code = if held.iter().all(eviction::HeldPod::ends_by_itself) { BlockerCode::Work } else { BlockerCode::Protection };
-    Ok(Some(Blocker {
-        remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)),
-        ..Blocker::new(code, eviction::describe(&held))
-    }))
+    Ok(Ok(Blocking { held, obstacle }))
 }
 
 /// Whether the Pod is a placeholder or runs a pass. Neither holds a node, even with `do-not-disrupt`: a rotation deletes

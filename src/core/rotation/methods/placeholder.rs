@@ -22,6 +22,7 @@
 //! | | `pending` or without a state, and someone else deletes it | [`expired::expire`] |
 //! | | the same, and a user aborts it | [`rollback::abort`] |
 //! | | without a state, and a gate is closed | [`ending::cancel`] |
+//! | | `pending`, and cordoned for its Jobs | [`awaiting_jobs::next_command`] |
 //! | | `pending` or without a state | [`pending::pending`]: waits for the replacement and for the [`rolling_out`] of Deployments that opted in, then drains. Rolls back at `readyTimeout` or after useless launches |
 //! | | `draining` | [`draining::draining`]: monitors the drain, repeats a lost deletion if the replacement exists, and removes the anchor once the drain has released its slot |
 //! | | `failed`, and not counted yet | [`failed::count_failure`] |
@@ -36,7 +37,7 @@ use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, state::State},
     effect::Effect,
     rotation::{
-        blockers::{canary, pool, table::Act},
+        blockers::{canary, jobs, pool, table::Act},
         context::PoolContext,
         rollouts::Record,
         state::PoolState,
@@ -48,6 +49,7 @@ use crate::{
 
 mod abandon;
 mod attempt;
+pub(in crate::rotation) mod awaiting_jobs;
 mod draining;
 mod ending;
 mod expired;
@@ -110,6 +112,7 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -
         State::None | State::Pending if context.is_aborted(name) => rollback::abort(context, claim)?,
         // Anyone who may annotate the NodePool can write an anchor, so the gates are checked again.
         State::None if let Some(gate) = gate => ending::cancel(context, claim, ending::Cancellation::GateClosed(gate)),
+        State::Pending if jobs::are_awaited(claim) && !claim.is("DisruptionReason") => awaiting_jobs::next_command(context, state, claim)?,
         State::None | State::Pending => {
             let of_canary = canary::against_drain(context, &state.recovery, claim)?;
             let against_drain = pool::first_blocking(context, claim, state.stopping(Act::Drain).chain(&of_canary))?;

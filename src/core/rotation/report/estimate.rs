@@ -20,7 +20,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            node, pods,
+            jobs, node, overrides, pods,
             table::{BlockerCode, Then, Urgency},
             urgency::last_chance,
         },
@@ -55,6 +55,9 @@ pub enum LastResort {
     OnRequest,
     /// It is not drained.
     None,
+    /// It is cordoned earlier, and replaced when its Jobs have finished.
+    #[doc(hidden)]
+    AfterJobs,
 }
 
 /// What is expected to happen to a node.
@@ -70,7 +73,7 @@ pub enum Fate {
     Drifts,
     /// It expires at this time, without a rotation.
     Expires(Time),
-    /// It waits for a gate that may open by itself, at an unknown time.
+    /// It waits for a gate that may open by itself, or for its Jobs, for an unknown time.
     Waits,
     /// It is not replaced, and never expires.
     Stays,
@@ -210,6 +213,13 @@ fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<HoldCheck,
     if hold.code == BlockerCode::Unreadable {
         return Ok(HoldCheck::Unread);
     }
+    let cordon = match node::planned_cordon(context, claim, &hold) {
+        _ if is_awaiting_jobs(context, claim) => Some("it is cordoned, and will be replaced when its Jobs have finished".into()),
+        cordon_at => cordon_at.map(|cordon_at| node::describe_cordon(context, cordon_at)),
+    };
+    if let Some(cordon) = cordon {
+        return Ok(HoldCheck::Held(Held { why: format!("{}; {cordon}", hold.detail), last_resort: LastResort::AfterJobs }));
+    }
     let last_resort = match (hold.code.override_effect(), claim.spec.grace()) {
         _ if hold.code.overridden_by() == [Urgency::Requested] => LastResort::OnRequest,
         (None, _) | (Some(Then::NeedsGrace), None) => LastResort::None,
@@ -217,6 +227,11 @@ fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<HoldCheck,
         (Some(Then::AwaitsPods | Then::GoesLast | Then::Lifted), _) => LastResort::Drained,
     };
     Ok(HoldCheck::Held(Held { why: hold.detail, last_resort }))
+}
+
+/// Whether the node is cordoned for its Jobs, and no request or deadline overrides their hold.
+fn is_awaiting_jobs(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    jobs::are_awaited(claim) && matches!(overrides::reason_for(context, claim, BlockerCode::Work), Ok(None))
 }
 
 /// A node that gets a rotation if a window has time for it.
@@ -317,7 +332,8 @@ fn estimate_without_rotation(
     let held = holds.get(name).cloned().flatten();
     let flight = assessment.flights().find(|flight| flight.claim == *name);
     let repair = repairs::from_stored_state(context, claim);
-    let is_leaving = (flight.is_some() && repair.is_none()) || claim.is_leaving();
+    let awaits_jobs = held.as_ref().is_some_and(|held| held.last_resort == LastResort::AfterJobs);
+    let is_leaving = (flight.is_some() && repair.is_none() && !awaits_jobs) || claim.is_leaving();
     let is_drift_free = !context.settings().drift_in_windows || assessment.drift == Drift::NotHeld;
     let drifts = claim.drifted_at().is_some() && is_drift_free && !is_forbidden(context.pool) && !is_protected && held.is_none();
     let obstacle = match held {
@@ -336,6 +352,7 @@ fn estimate_without_rotation(
         _ if drifts => Fate::Drifts,
         _ if may_open && candidate.is_some() => Fate::Waits,
         Some(deadline) => Fate::Expires(deadline),
+        None if awaits_jobs && gate.is_none() => Fate::Waits,
         None => Fate::Stays,
     };
     let in_flight = flight.and_then(|flight| Some((flight.due?, context.now)));
@@ -369,7 +386,7 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
         LastResort::OnRequest => (due == Due::Asked).then_some(from),
         LastResort::Forced(_) if is_left_to_karpenter => Some(from),
         LastResort::Forced(_) | LastResort::Drained if due == Due::Asked => Some(from),
-        LastResort::Forced(_) | LastResort::Drained => Some(from.max(last_chance(context, claim)?)),
+        LastResort::Forced(_) | LastResort::Drained | LastResort::AfterJobs => Some(from.max(last_chance(context, claim)?)),
     }
 }
 

@@ -82,10 +82,13 @@ pub fn update<'a>(
 }
 
 /// Returns the names of the held NodeClaims. Passes read Pods only while a rotation can start, so a name stays until its
-/// node is drained or no longer due.
+/// node is drained, is no longer due, or only needs a cordon for its Jobs.
 fn held_claims(context: &PoolContext<'_>, history: &History, skipped: &[Blocker]) -> BTreeSet<String> {
     let found = skipped.iter().filter_map(Blocker::bucket).filter(|(_, bucket)| *bucket == Bucket::Held);
-    let all: BTreeSet<&str> = found.map(|(claim, _)| claim).chain(history.held.iter().map(String::as_str)).collect();
+    let mut all: BTreeSet<&str> = found.map(|(claim, _)| claim).chain(history.held.iter().map(String::as_str)).collect();
+    for event in skipped.iter().filter_map(|skip| skip.event.as_ref()).filter(|event| event.is(Reason::AwaitingJobs)) {
+        all.remove(event.subject.as_str());
+    }
     let is_waiting = |name: &&str| context.is_due(name) && !context.view.has_drain_begun(name) && !context.is_in_flight(name);
     let mut bytes = 0;
     let fits = |name: &&str| {

@@ -85,6 +85,9 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
     let stalled = &drifted[..stayed_through(1)];
     let causes = Missing::all(stalled.iter().take(NAMED).map(|(_, claim)| explain_stall(context, state, claim)))?;
     for ((since, claim), StallCause { detail: cause, gate }) in stalled.iter().zip(causes) {
+        if next.nodes == 0 && is_on_its_way(context, claim) {
+            continue;
+        }
         let name = &claim.metadata.name;
         let message = format!(
             "NodeClaim {name} on Node {} has been drifted since {}, but has not been replaced: {cause}. Stalled drifted nodes: {}",
@@ -124,6 +127,12 @@ fn start_of_last(context: &PoolContext<'_>, windows: u8) -> Time {
     };
     // Nothing records the progress of drift that Karpenter handles alone, and it can take longer than a short window.
     if context.settings().holds_drift() { start } else { start.min(days_ago) }
+}
+
+/// Whether the node is being rotated, or only waits for its Jobs. That is expected to outlast its first window.
+fn is_on_its_way(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let hold = node::hold(context, claim).unwrap_or_default();
+    context.is_anchored(&claim.metadata.name) || hold.is_some_and(|hold| node::planned_cordon(context, claim, &hold).is_some())
 }
 
 /// Why a drifted node is not replaced.

@@ -10,6 +10,7 @@ use crate::{
     rotation::{
         blockers::{blocker::Blocker, gates::describe_max_in_flight, launches, table::BlockerCode},
         context::Config,
+        methods::placeholder::awaiting_jobs,
         notice::{Notice, Regarding},
         step::{Awaited, Command, Shares, Start, Step, Wait},
     },
@@ -68,10 +69,11 @@ fn enforce_shared_pdbs(steps: &mut Steps) {
     }
 }
 
-/// Returns the steps sorted by the urgency of their starts. Steps without a start come first.
+/// Returns the steps sorted by the urgency of their starts. Steps without a start come first, and waits for Jobs
+/// last.
 fn by_urgency(steps: &mut Steps) -> Vec<&mut Step> {
     let mut steps: Vec<&mut Step> = steps.values_mut().collect();
-    steps.sort_by_key(|step| step.start.as_ref().map(|start| urgency(&start.candidate)));
+    steps.sort_by_key(|step| step.start.as_ref().map(|start| (awaiting_jobs::is_begun_by(start), urgency(&start.candidate))));
     steps
 }
 

@@ -29,6 +29,7 @@ use crate::{
 };
 
 mod rejections;
+pub mod rival;
 mod start;
 
 use start::Planning;

@@ -14,7 +14,7 @@
 //! | is in a NodePool that has only reserved capacity | Placeholder | Karpenter may drain it first, to free its slot |
 //! | has no slot for a mark | Queued | Its facts aren't even read |
 //! | has a workload, and another node with one is the canary | Skip | A canary without a workload has opened the slots |
-//! | is held | Skip, or Held | Held if its hold is overridden: it gets another turn after all free nodes |
+//! | is held | Skip, or Held | Held if its hold is overridden, or it keeps getting new Jobs: it gets another turn after all free nodes |
 //! | has a Pod that has waived its hold | Placeholder | Karpenter would leave the node alone |
 //! | has a Pod that moves by a rollout, and the placeholder lacks the time | Crowded | It gets another turn after all free nodes |
 //! | has a Pod that moves by a rollout | Placeholder | Karpenter would evict it |
@@ -194,8 +194,11 @@ pub fn choose(
     Ok(Choice::Karpenter)
 }
 
-/// Returns `Held` if the candidate's hold is overridden, and otherwise skips it.
+/// Returns `Held` if the candidate's hold is overridden or a cordon ends it, and otherwise skips it.
 fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Result<Choice, Missing> {
+    if node::may_await_jobs(context, claim, &hold) {
+        return Ok(Choice::Held(hold));
+    }
     let wait = node::code_for_wait(context, claim, &hold);
     if node::is_overridden(context, claim, &hold)? && overrides::reason_for(context, claim, wait)?.is_some() {
         return Ok(Choice::Held(hold));

@@ -88,7 +88,7 @@ pub struct InFlight {
     pub state: State,
     /// When the rotation entered `state`.
     pub since: Option<Time>,
-    /// When the rotation started; `None` in the pass that starts it.
+    /// When the rotation started; `None` in the pass that starts it, and while it waits for Jobs.
     #[serde(skip)]
     pub begun: Option<Time>,
     pub waiting_for: String,

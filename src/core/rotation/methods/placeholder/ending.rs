@@ -63,7 +63,7 @@ use crate::{
 pub enum Cancellation<'a> {
     /// A user aborted the rotation before its first attempt.
     Aborted,
-    /// This gate is closed, and the first attempt has not started.
+    /// This gate is closed, and the first attempt has not started or only waits for Jobs.
     GateClosed(&'a Blocker),
     /// Karpenter has started to disrupt the node, and launches its own replacement.
     DisruptedByKarpenter,
@@ -77,6 +77,10 @@ pub enum Cancellation<'a> {
     UnsafeDeletion(&'a str),
     /// The node was cordoned in the hope that this hold would end, and it has not.
     StillHeld(&'a Blocker),
+    /// The wait for the node's Jobs has ended for this reason.
+    JobsStillRunning(&'a str),
+    /// The node only waits for its Jobs, and this NodeClaim needs its slot.
+    SlotNeededBy(&'a str),
     /// A rollout was abandoned, and its Pods can't be evicted either. The caller deletes unused new NodeClaims.
     HeldWithoutRollout(&'a Blocker),
     /// The API server rejected a write that the rotation requires. Rollouts that have started are reverted.
@@ -88,8 +92,8 @@ impl Cancellation<'_> {
     /// retried as soon as nothing blocks it.
     fn backs_off(self) -> bool {
         match self {
-            Self::StillHeld(_) | Self::HeldWithoutRollout(_) | Self::WriteRejected => true,
-            Self::Aborted | Self::GateClosed(_) | Self::DisruptedByKarpenter => false,
+            Self::StillHeld(_) | Self::JobsStillRunning(_) | Self::HeldWithoutRollout(_) | Self::WriteRejected => true,
+            Self::Aborted | Self::GateClosed(_) | Self::DisruptedByKarpenter | Self::SlotNeededBy(_) => false,
             Self::WaitingForWorkload(_) | Self::OwnerDeploying | Self::UnsafeDeletion(_) => false,
         }
     }
@@ -104,6 +108,8 @@ impl Cancellation<'_> {
             Self::OwnerDeploying => "its replacement node is Ready, but a Deployment on the old node is in the middle of a deploy".into(),
             Self::UnsafeDeletion(why) => why.into(),
             Self::StillHeld(hold) => format!("its node is still held: {}", hold.detail),
+            Self::JobsStillRunning(why) => format!("it was cordoned until its Jobs had finished, but {why}"),
+            Self::SlotNeededBy(other) => format!("it was cordoned until its Jobs had finished, but NodeClaim {other} needs its slot"),
             Self::HeldWithoutRollout(hold) => format!("a rollout is not possible, and the node is held: {}", hold.detail),
             Self::WriteRejected => "the API server rejected one of its writes".into(),
         }

@@ -4,6 +4,7 @@ use crate::{
     api::{anchors::Anchor, keys, state::State},
     policy::ReplacementMethod,
     rotation::{
+        blockers::jobs,
         context::PoolContext,
         step::{Action, Drain, InFlight},
     },
@@ -48,6 +49,8 @@ fn in_flight(context: &PoolContext<'_>, anchor: &Anchor) -> InFlight {
     let node = claim.and_then(|claim| claim.node()).map(str::to_owned);
     // A forceful fallback has no attempt. Once the NodeClaim is gone, only the start of the drain is known.
     let begun = started.or(draining).or(since);
+    // A rotation's time limit doesn't include a wait for Jobs.
+    let begun = if claim.is_some_and(jobs::are_awaited) { None } else { begun };
     let due = context.census.as_ref().and_then(|census| census.anchored.get(name).copied());
     InFlight {
         claim: name.into(),

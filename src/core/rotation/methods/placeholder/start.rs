@@ -1,7 +1,7 @@
 //! Starts the rotation of one candidate: checks the limits, does a dry run, writes the anchor, and starts the first
 //! attempt.
 
-use super::{attempt, fallback, other_rotations, replacement::attempt_start, shortage};
+use super::{attempt, awaiting_jobs, fallback, other_rotations, replacement::attempt_start, shortage};
 use crate::{
     api::{
         events::Reason,
@@ -55,7 +55,10 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
     match veto {
         None => attempt::add_attempt(context, claim, from, surge, &mut next),
         // The cordon may end the hold, as when a database operator moves its primary. No node is launched before that.
-        Some(_) => next.effects.extend(attempt::cordon(context, claim, from)),
+        Some(hold) => {
+            next.effects.extend(attempt::cordon(context, claim, from));
+            next.effects.extend(node::may_await_jobs(context, claim, &hold).then(|| awaiting_jobs::begin(context, claim)));
+        }
     }
     check_by_dry_run(context, claim, next)
 }

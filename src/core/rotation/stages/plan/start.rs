@@ -162,11 +162,13 @@ struct Search<'a> {
     slots: Slots<'a>,
     by_placeholder: Option<Start>,
     to_mark: Vec<Selected<'a>>,
-    /// Held nodes whose holds can be overridden.
+    /// Held nodes whose holds can be overridden, or ended by a cordon.
     held: Vec<(Selected<'a>, Blocker)>,
     /// Nodes with Pods that move by a rollout, when there isn't time to replace all of them by placeholder.
     crowded: Vec<Selected<'a>>,
     skipped: Vec<Blocker>,
+    /// Whether a candidate only waits for a slot, or for another rotation.
+    is_any_queued: bool,
     missing: Missing,
     /// The number of candidates whose facts are missing.
     unknown: usize,
@@ -185,6 +187,7 @@ impl<'a> Search<'a> {
             held: Vec::new(),
             crowded: Vec::new(),
             skipped: Vec::new(),
+            is_any_queued: false,
             missing: Missing::default(),
             unknown: 0,
             dry_runs: 0,
@@ -235,12 +238,16 @@ impl<'a> Search<'a> {
             return Ok(());
         }
         let mut held = std::mem::take(&mut self.held);
-        held.sort_by_key(|(selected, hold)| HeldOrder::new(*selected, hold));
+        held.sort_by_cached_key(|(selected, hold)| HeldOrder::new(self.context, *selected, hold));
         self.try_each(held, |search, (selected, hold)| search.try_held(selected, &hold))
     }
 
-    /// Tries to start the rotation of a node that is blocked by `hold`, but is urgent enough to override it.
+    /// Tries to start the rotation of a node that is blocked by `hold`, but is urgent enough to override it, or keeps
+    /// getting new Jobs.
     fn try_held(&mut self, selected: Selected<'a>, hold: &Blocker) -> Result<(), Missing> {
+        if node::may_await_jobs(self.context, selected.claim, hold) {
+            return if self.is_another_node_next() { Ok(()) } else { self.try_placeholder(selected) };
+        }
         let is_for_backlog = overrides::reason_for(self.context, selected.claim, hold.code)? == Some(Urgency::Backlog);
         // No more held nodes start than the remaining time requires.
         if is_for_backlog && self.count_undrained_marks() >= last_moment::excess_nodes(self.context)?.nodes {
@@ -251,6 +258,11 @@ impl<'a> Search<'a> {
             Some(Then::AwaitsPods | Then::NeedsGrace) => self.try_placeholder(selected),
             None => Ok(()),
         }
+    }
+
+    /// Whether an unblocked node starts now or soon. It would end a wait for Jobs, so the cordon would be useless.
+    fn is_another_node_next(&self) -> bool {
+        self.is_any_queued || !self.to_mark.is_empty() || self.skipped.iter().any(|skip| skip.code.row().shown == Shown::Quiet)
     }
 
     /// Calls `turn` for each candidate until a placeholder starts or enough reads are requested. The error has the
@@ -293,7 +305,7 @@ impl<'a> Search<'a> {
                 self.held.push((selected, hold));
             }
             Choice::Crowded => self.crowded.push(selected),
-            Choice::Queued => {}
+            Choice::Queued => self.is_any_queued = true,
             Choice::Skip(blocker) => self.skipped.push(blocker),
         }
         Ok(())
@@ -319,22 +331,28 @@ impl<'a> Search<'a> {
     }
 }
 
-/// The order of held nodes at their last chance.
+/// The order of held nodes that can start.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum HeldOrder {
     /// Nodes whose drains are certain to end come first.
     DrainEnds,
     /// Nodes whose attempts may be canceled again take turns.
     MayBeGivenUp { failed_at: Option<Time> },
+    /// Nodes that wait for their Jobs still have time. They take turns too, because one Job may outlast every wait.
+    AwaitsJobs { failed_at: Option<Time> },
 }
 
 impl HeldOrder {
     /// Returns the sort key of a held node.
-    fn new(Selected { claim, .. }: Selected<'_>, hold: &Blocker) -> Self {
-        if node::drain_ends(claim, hold) {
-            return Self::DrainEnds;
+    fn new(context: &PoolContext<'_>, Selected { claim, .. }: Selected<'_>, hold: &Blocker) -> Self {
+        let failed_at = claim.metadata.stamp(keys::FAILED_AT).time();
+        if node::may_await_jobs(context, claim, hold) {
+            Self::AwaitsJobs { failed_at }
+        } else if node::drain_ends(claim, hold) {
+            Self::DrainEnds
+        } else {
+            Self::MayBeGivenUp { failed_at }
         }
-        Self::MayBeGivenUp { failed_at: claim.metadata.stamp(keys::FAILED_AT).time() }
     }
 }
 

@@ -97,7 +97,9 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
         BlockerCode::SharedBudget => {
             fleet.other_pool("first", days(7)).serving("node-first").serving("node-a").mostly_elsewhere().allowing(1)
         }
-        BlockerCode::Work => pod(fleet, json!({"metadata": {"annotations": {keys::DO_NOT_DISRUPT: "9h"}}})),
+        BlockerCode::Work => {
+            pod(fleet, json!({"metadata": {"annotations": {keys::DO_NOT_DISRUPT: "9h"}, "creationTimestamp": ago(days(30))}}))
+        }
         BlockerCode::Protection => fleet.budgeted(),
         BlockerCode::WorkloadLate => {
             let fleet = fleet.other_pool("other", mins(20)).serving("node-a").unready("node-other", mins(5));

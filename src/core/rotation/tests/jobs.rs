@@ -1,0 +1,186 @@
+//! A due node that keeps getting new protected Jobs is cordoned from its second window on.
+
+use super::{marks::by_karpenter, *};
+use crate::{effect::Effect, rotation::context::Config};
+
+const CORDONS_A: &str = "NodeClaim a: write noderotation.io/awaiting-jobs";
+const UNCORDONS_A: &str = "restore node-a from a";
+
+impl Fleet {
+    /// Adds a protected Job Pod of this age to the node of a claim.
+    pub fn with_job(self, claim: &str, age: TimeDelta) -> Self {
+        let name = format!("job-{}", self.objects.len());
+        let fleet = self.pod(&name, &format!("node-{claim}"), |pod| pod.age(age).note(keys::DO_NOT_DISRUPT, "true"));
+        fleet.patch(Kind::Pod, &name, owned("batch/v1", "Job"))
+    }
+
+    /// Adds a claim that has been due since before the last window, and has a new Job.
+    fn busy(self, claim: &str) -> Self {
+        self.claim(claim, |claim| claim.age(days(10) + hours(12))).with_job(claim, mins(5))
+    }
+
+    /// Cordoned `a` for its Jobs that long ago.
+    fn cordoned(self, since: TimeDelta) -> Self {
+        let waiting = |claim: Object| claim.state("pending").note(keys::STARTED_AT, ago(since)).note(keys::AWAITING_JOBS, ago(since));
+        self.anchored("a").old_claim(waiting).change(Kind::Node, "node-a", |node| node.held("a"))
+    }
+}
+
+/// Nodes that never expire, and have been due by a restart for that long.
+fn restarted(since: TimeDelta) -> Fleet {
+    workloads::without_deadline(due().with_derived_age(), since)
+}
+
+fn always_open(fleet: Fleet) -> Fleet {
+    fleet.setting("maintenanceWindows", json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "00:00", "end": "24:00"}]))
+}
+
+/// Nodes live for 30 days, so that a second window isn't the last one.
+fn long_lived(fleet: Fleet) -> Fleet {
+    let claims = Vec::from_iter(fleet.objects.keys().filter(|(kind, _)| *kind == Kind::NodeClaim).cloned());
+    claims.iter().fold(fleet, |fleet, (kind, name)| fleet.change(*kind, name, |claim| claim.spec("expireAfter", json!("720h"))))
+}
+
+fn busy() -> Fleet {
+    long_lived(fleet().busy("a"))
+}
+
+fn cordons(fleet: &Fleet) -> bool {
+    check(fleet).contains(CORDONS_A)
+}
+
+#[test]
+fn it_is_cordoned_and_nothing_is_launched_or_drained() {
+    assert_snapshot!(check(&busy()), @"
+    asks nodes of web
+    asks node-a, pods on node-a
+    asks budgets in shop
+    web: start: starting the rotation of NodeClaim a on Node node-a, age 252h, deadline 2026-12-21T15:00:00Z
+      anchor web on a | says RotationStarted
+      begin a from [None, Failed] now | refused: SurgeRefused | instead: give up
+      [hold node-a] | instead: step aside
+      NodeClaim a: write noderotation.io/awaiting-jobs | refused: SurgeRefused | instead: step aside
+    ");
+}
+
+#[test]
+fn the_cordon_waits_for_the_second_window_or_for_a_day() {
+    let with_job = |since| restarted(since).with_job("a", mins(5));
+    assert_eq!([days(3), days(4)].map(|since| cordons(&with_job(since))), [false, true]);
+    assert_eq!([hours(23), hours(25)].map(|since| cordons(&always_open(with_job(since)))), [false, true]);
+    let first_window = check(&with_job(days(3)));
+    assert!(first_window.contains("Normal AwaitingJobs") && !first_window.contains("NodeHeld"), "{first_window}");
+    assert!(first_window.contains("it will be cordoned from 2026-12-05T02:00:00Z on"), "{first_window}");
+}
+
+#[test]
+fn it_applies_to_drift_max_age_and_marks() {
+    let never = || fleet().claim("a", |claim| claim.age(days(5)).spec("expireAfter", json!("Never"))).with_job("a", mins(5));
+    assert!(!cordons(&never()));
+    assert!(cordons(&never().setting("replaceDrifted", json!(true)).old_claim(|claim| claim.drifted_since(days(4)))));
+    assert!(cordons(&never().with_derived_age().setting("maxAge", json!("20d")).old_claim(|claim| claim.age(days(18)))));
+    assert!(cordons(&long_lived(by_karpenter().hashed("a", |claim| claim.age(days(11))).with_job("a", mins(5)))));
+}
+
+#[test]
+fn a_single_long_job_or_another_hold_keeps_the_node_uncordoned() {
+    let unready_replica = busy().serving("node-a").unready("node-x", hours(1));
+    for fleet in [restarted(days(4)).with_job("a", days(5)), busy().budgeted(), unready_replica] {
+        let told = check(&fleet);
+        assert!(told.contains("web: idle") && told.contains("Warning NodeHeld"), "{told}");
+    }
+}
+
+#[test]
+fn a_long_job_among_new_ones_is_reported_as_a_hold() {
+    assert_tells(&restarted(days(3)).with_job("a", mins(5)).with_job("a", hours(7)), &["Warning NodeHeld"]);
+}
+
+#[test]
+fn the_wait_outlasts_ready_timeout_without_a_warning() {
+    let waiting = busy().cordoned(mins(50));
+    assert_snapshot!(check(&waiting), @"
+    asks nodes of web
+    asks pods on node-a
+    asks budgets in shop
+    web: await-surge: The node of NodeClaim a is cordoned until its Jobs have finished, or until 2026-12-02T06:00:00Z: Pod shop/job-4: karpenter.sh/do-not-disrupt=true.
+      begin a from [Pending] now | refused: SurgeRefused | instead: give up
+      [hold node-a] | instead: step aside
+      ! Normal AwaitingJobs on NodePool web (a): [the words of the action]
+      wakes 2026-12-02T03:01:00Z
+    ");
+    assert_eq!(only_step(&waiting).assessment.in_flight[0].begun, None);
+}
+
+#[test]
+fn when_the_jobs_have_finished_the_attempt_gets_a_full_ready_timeout() {
+    let finished = long_lived(fleet().claim("a", |claim| claim.age(days(11)))).cordoned(mins(50));
+    assert_tells(&finished, &["web: await-surge", "NodeClaim a: write noderotation.io/started-at"]);
+    assert_tells(&finished.old_claim(|claim| claim.note(keys::STARTED_AT, ago(mins(1)))), &["create the placeholder of a"]);
+}
+
+#[test]
+fn a_request_ends_the_wait() {
+    let requested = busy().cordoned(mins(50)).old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
+    assert_tells(&requested, &["NodeClaim a: write noderotation.io/started-at"]);
+}
+
+#[test]
+fn the_node_is_uncordoned_without_a_failure_when_its_time_is_over() {
+    let waiting = || busy().cordoned(mins(50));
+    for (fleet, why) in [
+        (waiting().when(at("2026-12-02T06:00:00Z")), "the window has closed"),
+        (always_open(busy()).cordoned(hours(6)), "6 hours have passed"),
+        (waiting().note(keys::FREEZE, ago(-hours(1))), "the NodePool is paused"),
+        (waiting().note(keys::ABORT, "a"), "its node is still held"),
+    ] {
+        assert_tells(&fleet, &[why, UNCORDONS_A, "WithoutOutcome"]);
+    }
+    assert!(!check(&always_open(busy()).cordoned(hours(6) - secs(1))).contains(UNCORDONS_A));
+}
+
+#[test]
+fn unblocked_nodes_come_first_and_busy_nodes_take_turns() {
+    assert_tells(&busy().claim("b", |claim| claim), &["starting the rotation of NodeClaim b"]);
+    let both = long_lived(fleet().busy("a").busy("b"));
+    assert_tells(&both, &["starting the rotation of NodeClaim a"]);
+    let tried = both.old_claim(|claim| claim.state("failed").note(keys::FAILED_AT, ago(days(3))));
+    assert_tells(&tried, &["starting the rotation of NodeClaim b"]);
+}
+
+#[test]
+fn the_wait_gives_its_slot_to_a_node_that_can_be_replaced() {
+    let waiting = || busy().cordoned(mins(50));
+    let at_last_chance = waiting().claim("b", |claim| claim.age(days(13))).with_job("b", mins(5));
+    for fleet in [waiting().claim("b", |claim| claim), at_last_chance] {
+        assert_tells(&fleet, &["NodeClaim b needs its slot", UNCORDONS_A]);
+    }
+    let with_free_slot = waiting().claim("b", |claim| claim).surge("maxSurge", json!(2)).proven();
+    for fleet in [long_lived(waiting().busy("b")), waiting().claim("b", |claim| claim).with_job("b", days(1)), with_free_slot] {
+        assert!(!check(&fleet).contains(UNCORDONS_A), "{}", check(&fleet));
+    }
+}
+
+#[test]
+fn under_max_in_flight_it_gives_way_to_other_nodepools() {
+    let steps = |fleet: Fleet, max| {
+        let fleet = fleet.other_pool("other", days(6)).change(Kind::NodeClaim, "other", |claim| claim.spec("expireAfter", json!("720h")));
+        decided(&fleet, &Config { max_in_flight: Some(max), ..config() }).steps
+    };
+    assert_eq!(steps(busy().cordoned(mins(50)), 1)["web"].action, Action::Release);
+    assert_eq!(steps(busy().cordoned(mins(50)), 2)["web"].action, Action::AwaitSurge);
+    let both_start = steps(busy(), 1);
+    assert!(both_start["other"].effects().any(|planned| matches!(planned.effect, Effect::Placeholder(_))));
+    assert_eq!(both_start["web"].action, Action::Gated);
+}
+
+#[test]
+fn drift_that_waits_for_jobs_is_only_stalled_after_its_second_window() {
+    let drifted = |since| {
+        let fleet = fleet().claim("a", |claim| claim.age(days(30)).spec("expireAfter", json!("Never")).drifted_since(since));
+        let progress = json!({"drifted": 1, "movedAt": ago(since)}).to_string();
+        let fleet = fleet.with_derived_age().setting("replaceDrifted", json!(true)).note(keys::DRIFT_PROGRESS, progress);
+        check(&fleet.with_job("a", mins(5))).contains("DriftStalled")
+    };
+    assert_eq!([days(5), days(8)].map(drifted), [false, true]);
+}

@@ -79,6 +79,7 @@ pub struct ConnectionArgs {
 }
 
 /// A client for one cluster, from which a command opens sessions. Creating it sends no request.
+#[derive(Clone)]
 pub struct Connection {
     client: kube::Client,
     /// The API server's URL, for messages.
@@ -90,6 +91,8 @@ pub struct Connection {
     pub setup: SetupArgs,
     /// The clock shared by all sessions from [`Self::unchecked_session`].
     clock: Arc<Clock>,
+    /// See [`Session::with_implicit_rollouts`].
+    are_rollouts_implicit: bool,
 }
 
 /// The clock for log timestamps. While it is unset, the local time is used.
@@ -126,6 +129,7 @@ impl ClusterAccessArgs {
             terms: self.terms(SESSION_TIMEOUT, stop),
             setup: self.setup.clone(),
             clock: Arc::new(Clock::local()),
+            are_rollouts_implicit: false,
         })
     }
 
@@ -140,6 +144,11 @@ impl Connection {
     /// Returns the cluster's name for a prompt: its kubeconfig context, and the URL of its API server.
     pub(super) fn cluster_label(&self) -> String {
         format!("{} ({})", self.context.as_deref().unwrap_or("in-cluster"), self.server)
+    }
+
+    /// Returns a copy whose unchecked sessions have [`Session::with_implicit_rollouts`].
+    pub(super) fn with_implicit_rollouts(&self, are_rollouts_implicit: bool) -> Self {
+        Self { are_rollouts_implicit, ..self.clone() }
     }
 
     /// Opens a session after checking that the required APIs are readable. The check also sets its clock to the
@@ -176,7 +185,9 @@ impl Connection {
 
     /// Returns a new API session without the preflight check that the required APIs are readable.
     pub fn unchecked_session(&self) -> Session {
-        Session::begin(self.client.clone(), self.terms.clone()).with_clock(Arc::clone(&self.clock))
+        Session::begin(self.client.clone(), self.terms.clone())
+            .with_clock(Arc::clone(&self.clock))
+            .with_implicit_rollouts(self.are_rollouts_implicit)
     }
 
     /// Converts a failed preflight check or first read into a command error with exit code 3 and the server's URL.

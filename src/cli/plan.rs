@@ -88,9 +88,9 @@ pub fn run(args: PlanArgs) -> ExitCode {
     args.access.run(async |connection| print_plan(connection, adjust, &args.only, args.output).await)
 }
 
-/// Prints what a pass with these settings would do, for `run --dry-run`, and returns the exit code.
-pub fn dry_run(access: &ClusterAccessArgs, config: &Config) -> ExitCode {
-    access.run(async |connection| print_plan(connection, |_| config.clone(), &PoolFilterArgs::default(), OutputArgs::default()).await)
+/// Prints what a pass would do, for `run --dry-run`. `config` derives its settings from those on the Lease.
+pub(super) async fn print_dry_run(connection: &Connection, config: impl FnOnce(Config) -> Config) -> Result<ExitCode, CommandError> {
+    print_plan(connection, config, &PoolFilterArgs::default(), OutputArgs::default()).await
 }
 
 /// Reads the cluster and prints the plan. Returns the failure code if an object can't be evaluated or a NodePool's step

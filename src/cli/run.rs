@@ -50,7 +50,7 @@ pub struct RunArgs {
     #[command(flatten)]
     access: ClusterAccessArgs,
 
-    /// Record this pass's settings on the Lease, for read-only commands [default: on when using a Pod's ServiceAccount]
+    /// Record this pass's settings on the Lease, and take none from it [default: on when using a Pod's ServiceAccount]
     #[arg(long, env = "NODEROTATION_SCHEDULED", value_parser = BoolishValueParser::new())]
     scheduled: bool,
 
@@ -169,7 +169,10 @@ fn at_least_one(text: &str) -> Result<NonZeroUsize, &'static str> {
 /// Runs one pass, or prints its plan with `--dry-run`. An invalid Pushgateway or Prometheus setting is a usage error.
 pub fn run(args: RunArgs) -> ExitCode {
     if args.dry_run {
-        return plan::dry_run(&args.access, &args.config());
+        return args.access.run(async |connection| {
+            let connection = connection.with_implicit_rollouts(args.are_rollouts_implicit());
+            plan::print_dry_run(&connection, |recorded| args.config_over(Setup::of(&recorded))).await
+        });
     }
     let ReportingArgs { pushgateway, grouping, .. } = &args.reporting;
     let gateway = pushgateway.as_ref().map(|address| Gateway::new(&expand_variables(address), grouping)).transpose();
@@ -197,8 +200,42 @@ impl RunArgs {
     /// Returns the settings to record on the Lease: this pass's own if the CronJob runs it, and otherwise the
     /// previously recorded ones (`before`).
     fn setup_to_record(&self, before: Option<Setup>) -> Option<Setup> {
-        let is_scheduled = self.scheduled || of_own_pod(&self.access.target()).is_some();
-        if is_scheduled { Setup::of(&self.config()) } else { before }
+        if self.is_scheduled() { Setup::of(&self.config()) } else { before }
+    }
+
+    fn is_scheduled(&self) -> bool {
+        self.scheduled || of_own_pod(&self.access.target()).is_some()
+    }
+
+    /// Whether only the Lease can turn on `--rollouts`.
+    fn are_rollouts_implicit(&self) -> bool {
+        !self.is_scheduled() && !self.access.setup.rollouts
+    }
+
+    /// Returns the settings of this pass. An unscheduled one takes those that it wasn't given from the scheduled passes
+    /// (`recorded`), or it would evict Pods that they roll out. The cadence is always its own.
+    fn config_over(&self, recorded: Option<Setup>) -> Config {
+        let mut config = self.config();
+        let Some(recorded) = recorded.filter(|_| !self.is_scheduled()) else { return config };
+        // Only a variable can turn a switch off.
+        let is_unset = |variable| std::env::var_os(variable).is_none_or(|value| value.is_empty());
+        let mut taken = Vec::new();
+        if recorded.rollouts && !config.rollouts && is_unset("NODEROTATION_ROLLOUTS") {
+            config.rollouts = true;
+            taken.push("--rollouts".to_owned());
+        }
+        if recorded.drains && !config.drains && is_unset("NODEROTATION_DRAINS") {
+            config.drains = true;
+            taken.push("--drains".to_owned());
+        }
+        if let (None, Some(max)) = (config.max_in_flight, recorded.max_in_flight) {
+            config.max_in_flight = Some(max.get());
+            taken.push(format!("--max-in-flight={max}"));
+        }
+        if !taken.is_empty() {
+            tracing::info!("using the flags that scheduled passes have recorded on the Lease: {}", taken.join(" "));
+        }
+        config
     }
 
     /// Returns the pass settings that the flags select.

@@ -25,8 +25,8 @@ pub struct SetupArgs {
 
     /// The interval between passes. Each rotation's time limit includes four intervals [default: 1m]
     ///
-    /// Scheduled passes record this flag, --rollouts, --drains and --max-in-flight on the Lease. All commands except `run`
-    /// use the recorded values unless you set the flag.
+    /// Scheduled passes record this flag, --rollouts, --drains and --max-in-flight on the Lease. All other commands use
+    /// the recorded values unless you set the flag. A manual `run` uses all of them except the cadence.
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_span, env = "NODEROTATION_CADENCE", help_heading = HEADING)]
     pub cadence: Option<TimeDelta>,
 

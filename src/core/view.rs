@@ -52,6 +52,10 @@ pub enum Unread {
     OverLimit(String),
     #[error("{0}")]
     Failed(String),
+    /// A pass that took `--rollouts` from the Lease lacks a permission for it. This doesn't fail the pass.
+    #[doc(hidden)]
+    #[error("{0}. Scheduled passes use --rollouts, so run this pass with their permissions")]
+    Forbidden(String),
 }
 
 /// A listed object that can't be parsed. It doesn't affect other objects.

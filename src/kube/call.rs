@@ -73,6 +73,8 @@ pub struct Api {
     pub(super) kept: Ledger,
     /// Whether this pass has waited for a controller to create a Pod. It does so once.
     pub(super) has_waited: AtomicBool,
+    /// Whether `--rollouts` can only have come from the Lease, so that the caller may lack its permissions.
+    pub(super) are_rollouts_implicit: bool,
     pub terms: SessionSettings,
 }
 
@@ -158,6 +160,7 @@ impl Api {
             received: Ledger::new(RECEIVED),
             kept: Ledger::new(KEPT),
             has_waited: AtomicBool::new(false),
+            are_rollouts_implicit: false,
             terms,
         }
     }

@@ -32,9 +32,9 @@ use crate::{
     },
     cluster::Failure,
     compact::{Compactor, PartialPdb},
-    effect::{Fresh, Kind, Target},
+    effect::{Effect, Fresh, Kind, Target},
     pods::workload::Workload,
-    view::{Facts, NO_POOL, Need, PodEvent, Unread, View},
+    view::{Answer, Facts, NO_POOL, Need, PodEvent, Unread, View},
 };
 
 /// How many facts are read concurrently.
@@ -154,12 +154,12 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
         Need::Scales(namespace, controller) => read_scales(api, namespace, controller).await?,
         Need::Deployment(namespace, name) => {
             let target = Target { kind: Kind::Deployment, namespace: namespace.clone(), name: name.clone() };
-            let found = execute::read(api, &target).await?;
+            let found = execute::read(api, &target).await.map_err(|failure| unread_for_rollouts(api, failure))?;
             let deployment = found.and_then(|found| if let Fresh::Deployment(deployment) = found { Some(deployment) } else { None });
             Box::new(|facts| drop(facts.deployments.insert((namespace, name), deployment)))
         }
         Need::RolloutNamespaces => {
-            let found = super::namespaces::opted_in(api).await?;
+            let found = super::namespaces::opted_in(api).await.map_err(|failure| unread_for_rollouts(api, failure))?;
             Box::new(|facts| facts.rollout_namespaces = Some(found))
         }
         Need::BudgetsIn(namespace) => {
@@ -172,6 +172,7 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
         }
         Need::Rehearsal(write) => {
             let answer = dry_run(api, pass, &write.0, view.copy_of(&write.0.target())).await;
+            require_rollout_permission(api, &write.0, &answer)?;
             Box::new(|facts| drop(facts.rehearsals.insert(write, answer)))
         }
         Need::ClaimEvents(reason) => {
@@ -193,6 +194,28 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
             Box::new(|facts| drop(facts.events.insert(pod, newest)))
         }
     })
+}
+
+/// Converts the failure of a read that only rollouts need.
+fn unread_for_rollouts(api: &Api, failure: Failure) -> Unread {
+    match &failure {
+        Failure::Call { why, .. } if api.are_rollouts_implicit && why.starts_with("HTTP 403") => Unread::Forbidden(failure.to_string()),
+        _ => failure.into(),
+    }
+}
+
+/// Fails if a pass that took `--rollouts` from the Lease may not patch this Deployment. If an admission policy rejects
+/// the write instead, it would do so in a scheduled pass too.
+fn require_rollout_permission(api: &Api, write: &Effect, answer: &Answer) -> Result<(), Unread> {
+    match (write, answer) {
+        // The message is from `forbiddenMessage` in `k8s.io/apiserver/pkg/endpoints/handlers/responsewriters/errors.go`.
+        (Effect::Deployment { .. }, Answer::Refused { status: 403, words })
+            if api.are_rollouts_implicit && words.contains("cannot patch resource") =>
+        {
+            Err(Unread::Forbidden(words.clone()))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Reads the desired replicas and `minReadySeconds` of one workload, and returns a closure that stores them.

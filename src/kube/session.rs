@@ -85,6 +85,13 @@ impl Session {
         Self { prometheus: Some(prometheus), ..self }
     }
 
+    /// Makes a missing permission for rollouts hold the nodes that need it, without failing the pass or evicting their
+    /// Pods. That is for a pass which takes `--rollouts` from the Lease.
+    pub(crate) fn with_implicit_rollouts(mut self, are_implicit: bool) -> Self {
+        self.api.are_rollouts_implicit = are_implicit;
+        self
+    }
+
     /// Makes the session use a clock that other sessions share, so that a wrong local clock is reported only once.
     pub fn with_clock(mut self, clock: Arc<Clock>) -> Self {
         self.api.clock = clock;

@@ -14,6 +14,7 @@ mod files;
 mod hangs;
 mod idle;
 mod laptop;
+mod manual_pass;
 #[cfg(target_os = "linux")]
 mod narrow_terminal;
 mod neighbours;

@@ -42,7 +42,7 @@ fn backdate(server: &Server, path: &str, key: &str, minutes: i64) {
 }
 
 /// Adds one node that is due and has 20 days left. It runs the only Pod of the Deployment `shop/api`.
-fn with_due_node(server: Server) -> Server {
+pub fn with_due_node(server: Server) -> Server {
     let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "api-5d", "uid": "u", "controller": true});
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod",
@@ -59,7 +59,7 @@ fn with_due_node(server: Server) -> Server {
     server.with([pool("web"), policy, pod, deployment]).with(node("web-1", wall() - TimeDelta::days(10)))
 }
 
-fn with_labeled_namespace(server: Server) -> Server {
+pub fn with_labeled_namespace(server: Server) -> Server {
     let metadata = json!({"name": "shop", "labels": {"noderotation.io/move": "rollout"}});
     server.with([json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})])
 }

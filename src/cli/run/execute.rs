@@ -134,7 +134,8 @@ async fn connect_and_run(args: &RunArgs, prometheus: Prometheus, stop: &Stop, cl
         }
     };
     let settings = args.access.terms(args.deadline, stop);
-    let mut session = Session::begin(client.clone(), settings.clone()).asking(prometheus);
+    let mut session =
+        Session::begin(client.clone(), settings.clone()).asking(prometheus).with_implicit_rollouts(args.are_rollouts_implicit());
     // This is the only place that sets it, so it can't fail.
     let _ = clock.set(session.clock());
     let failure = match session.take_lease(args.wait_for_lease.unwrap_or_default()).await {
@@ -166,8 +167,9 @@ async fn run_with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &
     let late =
         since.and_then(|since| late_pass_warning(session.now() - since, args.config().cadence)).inspect(|late| tracing::warn!("{late}"));
     let last_look = before.as_ref().and_then(|before| before.looked_at);
-    let setup = args.setup_to_record(before.as_ref().and_then(|before| before.setup));
-    let look = pass::look(&session, &Config { history: Some(Recording { last_look }), ..args.config() }).await;
+    let recorded = before.as_ref().and_then(|before| before.setup);
+    let setup = args.setup_to_record(recorded);
+    let look = pass::look(&session, &Config { history: Some(Recording { last_look }), ..args.config_over(recorded) }).await;
     let this_look = look.as_ref().ok().map(|look| look.now.trunc_subsecs(0));
     if let Ok(look) = &look {
         record_freezes(&session, &freezes_seen, look).await;
@@ -214,15 +216,16 @@ async fn continue_without_clock(args: &RunArgs, mut session: Session, why: &Fail
     if !is_in_flight || session.take_lease(Duration::ZERO).await?.is_some() {
         return Ok(());
     }
-    let look = pass::look(&session, &args.config()).await;
+    let session = session.with_implicit_rollouts(args.are_rollouts_implicit());
+    let recorded = session.lease().await.ok().flatten().and_then(|record| record.setup());
+    let look = pass::look(&session, &args.config_over(recorded)).await;
     let steps = look.iter().flat_map(|look| look.decision.steps.values());
     for step in steps.filter_map(Step::without_clock) {
         let errors = pass::take_step(&session, &step).await.errors.join("; ");
         tracing::info!(nodepool = step.assessment.pool, action = step.action.to_string(), errors, "{}", step.detail);
     }
     let last = LastPass::new(session.now(), ExitCode::Failed as u8, std::iter::empty(), &why.to_string());
-    let setup = args.setup_to_record(session.lease().await.ok().flatten().and_then(|record| record.setup()));
-    session.close(Some(LastPass { setup, ..last })).await;
+    session.close(Some(LastPass { setup: args.setup_to_record(recorded), ..last })).await;
     look.map(drop)
 }
 

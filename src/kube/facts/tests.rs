@@ -74,7 +74,7 @@ async fn large_pods_are_read_in_smaller_pages_until_a_limit_fails_their_node_alo
     assert_eq!(view.facts.pods_on["large"].len(), 5);
     let reason = |unread| match unread {
         Unread::OverLimit(why) => why.split_once("): ").unwrap().1.to_owned(),
-        Unread::Failed(why) => panic!("{why}"),
+        Unread::Failed(why) | Unread::Forbidden(why) => panic!("{why}"),
     };
     let reasons: Vec<String> = view.facts.failed.into_values().map(reason).collect();
     let expected = [

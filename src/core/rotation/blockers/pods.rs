@@ -65,7 +65,7 @@ pub fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -
 pub(super) fn hold_for_unreadable_fact(context: &PoolContext<'_>, claim: &NodeClaim, missing: Missing) -> Result<Blocker, Missing> {
     let (need, unread) = context.view.unread(missing)?;
     let code = match unread {
-        Unread::OverLimit(_) => BlockerCode::OverLimit,
+        Unread::OverLimit(_) | Unread::Forbidden(_) => BlockerCode::OverLimit,
         Unread::Failed(_) => BlockerCode::Unreadable,
     };
     Ok(unchecked_node_hold(context, claim, code, &format!("{need}: {unread}")))

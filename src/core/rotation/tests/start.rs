@@ -42,9 +42,19 @@ fn no_headroom_no_start_and_the_numbers_are_reported() {
 #[test]
 fn the_clamp_is_reported_with_the_start() {
     let fleet = due().old_claim(|claim| claim.status("allocatable", json!({"cpu": "900m"})));
-    let told = "\n  ! Normal SurgeClamped on NodeClaim a (cpu): cpu: the Pods request 1, but Karpenter expects only 900m to be left after DaemonSets: \
-                the placeholder requests the lower amount";
-    assert_tells(&fleet, &["web: start:", "(cpu 900m", told]);
+    assert_snapshot!(check(&fleet), @"
+    asks nodes of web
+    asks node-a, pods on node-a
+    asks budgets in shop
+    asks pods without a node
+    web: start: starting the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
+      anchor web on a | says RotationStarted
+      begin a from [None, Failed] now | refused: SurgeRefused | instead: give up
+      [hold node-a] | instead: step aside
+      create the placeholder of a (cpu 900m) | refused: SurgeRefused | instead: clean up
+      ! Normal SurgeClamped on NodeClaim a (cpu): cpu: the Pods request 1, but Karpenter expects only 900m to be left after DaemonSets: the placeholder requests the lower amount
+      wakes 2026-12-02T03:15:01Z
+    ");
 }
 
 #[test]

@@ -6,7 +6,8 @@ pub mod blocker;
 pub(super) mod canary;
 pub mod daemon_sets;
 pub(super) mod gates;
-pub(super) mod jobs;
+#[doc(hidden)]
+pub mod jobs;
 pub(super) mod last_moment;
 pub(super) mod launches;
 pub(super) mod marks;

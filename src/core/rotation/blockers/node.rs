@@ -213,7 +213,7 @@ fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
     };
     let message =
         format!("{NODE_OF_CLAIM} {name} can't be drained now: {why}. Other nodes are replaced first{last}.{afterwards}{}", advice(hold));
-    context.notice(Reason::NodeHeld, message).on(name)
+    context.notice(Reason::NodeHeld, message).on(name).explaining(hold.code)
 }
 
 /// Returns the remedy for a hold as a sentence with a leading space, or an empty string if there is none.

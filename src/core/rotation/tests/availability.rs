@@ -6,17 +6,6 @@ use super::{
 };
 use crate::api::scale::MinReady;
 
-fn with_min_ready(fleet: Fleet) -> Fleet {
-    Fleet { min_ready: MinReady([(("shop".into(), "StatefulSet".into(), "db".into()), 240)].into()), ..fleet }
-}
-
-/// One Pod of `db` is on `a`. The other has been Ready for so long, after a drain in this pool.
-pub fn just_moved(fleet: Fleet, pool: &str, since: TimeDelta) -> Fleet {
-    let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": ago(since)}]);
-    let pods = fleet.serving("node-a").running("db", "node-x", |pod| pod.status("conditions", ready));
-    with_min_ready(pods.in_doubt(pool, since))
-}
-
 #[test]
 fn the_next_node_waits_for_min_ready_seconds_without_an_alert_and_for_at_most_settle_timeout() {
     let after = |since| just_moved(due(), "web", since);
@@ -38,7 +27,7 @@ fn nodes_of_such_a_workload_are_drained_one_after_the_other_although_most_pods_s
     assert_eq!([marking.clone(), with_min_ready(marking)].map(|fleet| starts(&fleet)), ["a b", "a"]);
 
     let other_pool = wide(due().other_pool("other", mins(20)));
-    let starting = other_pool.clone().unready("node-other", secs(10)).drained("other", 8, recovery::just_gone());
+    let starting = other_pool.clone().unready("node-other", secs(10)).drained("other", 8, just_gone());
     let anchored = other_pool.serving("node-other").change(Kind::NodePool, "other", |pool| pool.note(keys::ACTIVE_ROTATION, "other"));
     for fleet in [starting, anchored.change(Kind::NodeClaim, "other", |claim| claim.state("draining").deleting(mins(1)))] {
         assert_eq!([fleet.clone(), with_min_ready(fleet)].map(|fleet| check(&fleet).contains("web: start:")), [true, false]);

@@ -18,8 +18,6 @@ use crate::{
     },
 };
 
-pub mod troubles;
-
 const ACTS: [Act; 8] = [Act::Start, Act::Retry, Act::KeepMark, Act::GoByMarks, Act::OpenDrift, Act::Drain, Act::Launch, Act::KeepRotation];
 
 const URGENCIES: [Urgency; 6] =

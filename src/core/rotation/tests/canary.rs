@@ -15,31 +15,10 @@ use crate::{
 };
 
 impl Fleet {
-    pub fn canary(self, canary: Value) -> Self {
-        self.moved("web", "canary", canary)
-    }
-
-    /// Adds a Pod of a StatefulSet of this name.
-    pub fn running(self, workload: &str, node: &str, change: impl FnOnce(Object) -> Object) -> Self {
-        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": workload, "uid": workload, "controller": true});
-        let name = format!("{workload}-{}", self.objects.len());
-        let labelled = self.pod(&name, node, |pod| change(pod.label("app", workload)));
-        labelled.patch(Kind::Pod, &name, json!({"metadata": {"ownerReferences": [owner]}}))
-    }
-
     /// Adds a due node with a workload of the same name.
     fn with_workload(self, name: &str) -> Self {
         self.hashed(name, |claim| claim).running(name, &format!("node-{name}"), |pod| pod)
     }
-}
-
-pub fn passed(scope: &str) -> Value {
-    let nodes = json!({"since": ago(mins(25)), "daemonSets": []});
-    json!({"verdict": {"passed": {"at": ago(mins(20)), "scope": scope, "nodes": nodes}}})
-}
-
-pub fn run(claim: &str, scope: &str) -> Value {
-    json!({"claim": claim, "scope": scope, "nodes": {"since": ago(mins(8)), "daemonSets": ["shop/agent"]}})
 }
 
 /// The record that the pass stores.
@@ -65,11 +44,6 @@ pub fn after_pass(fleet: Fleet, span: TimeDelta) -> Fleet {
 
 fn slots() -> Fleet {
     fleet().surge("maxSurge", json!(3))
-}
-
-/// The entry of a drain that began that long ago, and moves the only Pod of this workload.
-fn drain_of(workload: &str, since: TimeDelta) -> Value {
-    json!({"since": ago(since), "workloads": [[["shop", "StatefulSet", workload, [1, ""]], 1]]})
 }
 
 /// The canary `old` has been draining for five minutes, with the new node `new`. `c` is due.
@@ -174,13 +148,6 @@ fn a_pass_lasts_for_the_rotations_in_flight_when_its_window_closes() {
         fleet.proven().setting("maintenanceWindows", json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": "00:00", "end": "02:59"}]))
     };
     assert_eq!([slots(), slots().awaiting(mins(5))].map(|fleet| stored(&closed(fleet)).verdict.covers(Scope::Workloads)), [false, true]);
-}
-
-/// Drains that began half an hour ago have each broken one of these workloads, a quarter of an hour ago.
-pub fn losing(fleet: Fleet, workloads: &[&str]) -> Fleet {
-    let broken = |name: &&str| merged(drain_of(name, mins(30)), &json!({"claim": name, "health": {"brokenAt": ago(mins(15))}}));
-    let crash = |fleet: Fleet, name: &&str| fleet.running(name, "node-bad", |pod| pod.age(mins(29)).condition("Ready", "False"));
-    workloads.iter().fold(fleet.moved("web", "watches", workloads.iter().map(broken).collect()), crash)
 }
 
 /// Two broken workloads halted the NodePool a quarter of an hour ago.

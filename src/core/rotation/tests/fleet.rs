@@ -24,6 +24,12 @@ use crate::{
 // The program's crate includes this file, too.
 #[path = "fleet/answers.rs"]
 mod answers;
+#[path = "fleet/stored.rs"]
+mod stored;
+#[path = "fleet/troubles.rs"]
+pub mod troubles;
+
+pub use stored::*;
 
 /// A Wednesday, an hour into the window.
 pub fn now() -> Time {

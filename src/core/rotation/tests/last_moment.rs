@@ -1,7 +1,6 @@
 //! A safeguard yields for one node, and says so.
 
 use super::{
-    blockers::troubles,
     marks::{budgets, by_karpenter, starts, waiting},
     recovery::LAST_MOMENT,
     *,

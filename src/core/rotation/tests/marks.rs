@@ -1,22 +1,12 @@
 //! The choice of the way, and the limits on marks, taints and the budget for drift.
 
-use super::{canary::passed, *};
+use super::*;
 use crate::{
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite},
     rotation::{blockers::table::BlockerCode, context::Config, records, slots::cluster, step::Step},
 };
 
 impl Object {
-    pub fn drifted(self) -> Self {
-        self.condition("Drifted", "True")
-    }
-
-    pub fn drifted_since(self, since: TimeDelta) -> Self {
-        let mut claim = self.drifted();
-        claim.0["status"]["conditions"].as_array_mut().unwrap().last_mut().unwrap()["lastTransitionTime"] = json!(ago(since));
-        claim
-    }
-
     /// Karpenter began an attempt that long ago.
     pub fn disrupted(self, reason: &str, since: TimeDelta) -> Self {
         let mut claim = self.condition("DisruptionReason", "True");
@@ -27,22 +17,6 @@ impl Object {
 }
 
 impl Fleet {
-    /// Adds a due claim of 4 cpu with the hash of its pool.
-    pub fn hashed(self, name: &str, change: impl FnOnce(Object) -> Object) -> Self {
-        let hashed = |claim: Object| claim.note(keys::HASH, "1").note(keys::HASH_VERSION, "v3");
-        self.claim(name, |claim| change(hashed(claim).status("capacity", json!({"cpu": "4"}))))
-    }
-
-    /// Puts a claim into the record, as marked a minute ago unless `entry` says otherwise.
-    pub fn recorded(self, name: &str, entry: Value) -> Self {
-        let pool = self.get(Kind::NodePool, "web");
-        let stored = pool["metadata"]["annotations"][keys::MARKS].as_str().unwrap_or("{}");
-        let mut marks: Value = serde_json::from_str(stored).unwrap();
-        let marked = json!({"uid": format!("uid-{name}"), "due": "age", "at": ago(mins(1))});
-        marks["claims"][name] = merged(marked, &entry);
-        self.note(keys::MARKS, marks.to_string())
-    }
-
     fn marked(self, name: &str, since: TimeDelta) -> Self {
         let mark = |claim: Object| claim.note(keys::HASH, "noderotation").note(keys::HASH_WAS, "v3/1").drifted();
         self.hashed(name, mark).recorded(name, json!({"at": ago(since)}))
@@ -50,19 +24,6 @@ impl Fleet {
 
     fn with(self, names: &str) -> Self {
         names.split(' ').fold(self, |fleet, name| fleet.hashed(name, |claim| claim))
-    }
-
-    /// The canary of this window has passed.
-    pub fn proven(self) -> Self {
-        self.canary(passed("workloads")).note(keys::LAST_ROTATION_AT, ago(mins(20)))
-    }
-
-    pub fn limits(self, limits: Value, used: Value) -> Self {
-        self.patch(Kind::NodePool, "web", json!({"spec": {"limits": limits}, "status": {"resources": used}}))
-    }
-
-    pub fn budget(self, nodes: &str) -> Self {
-        self.patch(Kind::NodePool, "web", json!({"spec": {"disruption": {"budgets": [{"nodes": nodes}]}}}))
     }
 }
 

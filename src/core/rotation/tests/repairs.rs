@@ -1,7 +1,6 @@
 //! Nodes that passes can't replace: what a pass stores about them, and which remedy works.
 
 use super::{
-    blockers::troubles,
     marks::{by_karpenter, starts},
     *,
 };

@@ -2,11 +2,6 @@
 
 use super::{launches::launched, marks::starts, *};
 
-/// The last attempt of this NodeClaim found no capacity in zone `a`, that long ago.
-pub fn starved(claim: Object, since: TimeDelta) -> Object {
-    claim.failed(since).note(keys::SHORTAGE_OF, json!({"at": ago(since), "labels": {keys::ZONE_LABEL: ["a"]}}).to_string())
-}
-
 fn slots(fleet: Fleet) -> Fleet {
     fleet.surge("maxSurge", json!(3))
 }

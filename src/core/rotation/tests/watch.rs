@@ -24,14 +24,6 @@ impl Object {
 }
 
 impl Fleet {
-    /// The record of a pool whose rotation began 15 minutes ago. The workload had so many Pods, and has had them again
-    /// since then.
-    pub fn watching(self, pool: &str, workload: &str, pods: usize, since: TimeDelta) -> Self {
-        let workloads = json!([[["shop", "StatefulSet", workload, [1, ""]], pods]]);
-        let watch = json!({"claim": "old", "since": ago(mins(15)), "workloads": workloads, "health": {"readyAt": ago(since)}});
-        self.moved(pool, "watches", json!([watch]))
-    }
-
     /// Changes the Pod of this workload that was added last.
     fn last_pod(self, workload: &str, change: impl FnOnce(Object) -> Object) -> Self {
         let numbers = self.objects.keys().filter_map(|(_, name)| name.strip_prefix(workload)?.strip_prefix('-')?.parse::<usize>().ok());
@@ -111,7 +103,7 @@ fn pods_of_a_later_deploy_or_drain_neither_break_a_workload_nor_restart_its_cloc
 
 #[test]
 fn the_crashing_pod_of_a_failed_deploy_breaks_nothing_while_the_moved_pod_is_starting() {
-    let crashing = due().drained("web", 1, recovery::just_gone()).running("db", "node-x", |pod| pod.age(mins(2))).crashed("db");
+    let crashing = due().drained("web", 1, just_gone()).running("db", "node-x", |pod| pod.age(mins(2))).crashed("db");
     let starting = crashing.clone().running("db", "node-y", |pod| pod.starting(mins(2)));
     assert_eq!([crashing, starting].map(|fleet| broken(&fleet)), [1, 0]);
 }
@@ -133,7 +125,7 @@ fn pods_that_are_recreated_again_and_again_break_a_workload_only_if_none_becomes
 
 #[test]
 fn a_workload_has_not_recovered_while_another_drain_evicts_its_unready_pod() {
-    let unready = due().drained("web", 1, recovery::just_gone()).running("db", "node-x", |pod| pod.starting(mins(2)));
+    let unready = due().drained("web", 1, just_gone()).running("db", "node-x", |pod| pod.starting(mins(2)));
     let evicted = |fleet: Fleet| fleet.last_pod("db", |pod| pod.deleting(-mins(10)));
     assert_tells(&evicted(unready.clone()), &["no rotation can start (settling)", "terminating"]);
     assert_eq!(broken(&after_pass(evicted(after_pass(unready.when(now() + mins(8)), mins(1))), mins(10))), 1);

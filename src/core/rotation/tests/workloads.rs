@@ -2,7 +2,7 @@
 
 use super::{
     marks::{by_karpenter, starts, waiting},
-    recovery::{LAST_MOMENT, just_gone},
+    recovery::LAST_MOMENT,
     *,
 };
 use crate::{effect::Effect, view::Need};
@@ -208,11 +208,6 @@ fn a_stored_drain_that_names_a_whole_argo_rollout_is_followed() {
     let fleet = Fleet { scales: [(("Rollout".into(), "cart".into()), 1)].into(), ..due().drained("web", 1, entry) };
     assert_tells(&fleet, &["no rotation can start (settling)"]);
     assert_eq!(starts(&of_rollout(fleet, "blue", "node-x")), "placeholder a");
-}
-
-/// The list of the Pods of `db` ends at a limit.
-pub fn over_limit(fleet: Fleet) -> Fleet {
-    Fleet { is_over_limit: true, ..fleet }
 }
 
 /// The node `a` never expires, and has been due for so long.

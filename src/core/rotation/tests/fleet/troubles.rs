@@ -1,13 +1,6 @@
 //! For each blocker, the change of a cluster that brings it upon the node `a` of the pool `web`.
 
-use super::super::{
-    availability::just_moved,
-    canary::{losing, passed, run},
-    recovery::{just_gone, overdue},
-    shortage::starved,
-    workloads::over_limit,
-    *,
-};
+use super::*;
 use crate::{
     api::query::QueryResult,
     rotation::blockers::table::BlockerCode,

@@ -1,0 +1,179 @@
+//! The workloads of a cluster, and what earlier passes have stored about them and about its nodes.
+
+use super::*;
+use crate::api::scale::MinReady;
+
+impl Object {
+    pub fn drifted(self) -> Self {
+        self.condition("Drifted", "True")
+    }
+
+    pub fn drifted_since(self, since: TimeDelta) -> Self {
+        let mut claim = self.drifted();
+        claim.0["status"]["conditions"].as_array_mut().unwrap().last_mut().unwrap()["lastTransitionTime"] = json!(ago(since));
+        claim
+    }
+}
+
+impl Fleet {
+    /// Adds a Ready Pod of the StatefulSet `db`.
+    pub fn serving(self, node: &str) -> Self {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "db", "controller": true});
+        let name = format!("db-{}", self.objects.len());
+        self.pod(&name, node, |pod| pod.label("app", "db")).patch(Kind::Pod, &name, json!({"metadata": {"ownerReferences": [owner]}}))
+    }
+
+    /// Adds a Pod of it that isn't Ready at this age.
+    pub fn unready(self, node: &str, age: TimeDelta) -> Self {
+        let name = format!("db-{}", self.objects.len());
+        self.serving(node).change(Kind::Pod, &name, |pod| pod.age(age).condition("Ready", "False"))
+    }
+
+    /// The record of a pool with the drain of `old`, before which `db` had so many Ready Pods.
+    pub fn drained(self, pool: &str, ready: usize, entry: Value) -> Self {
+        let drained = json!({"since": ago(mins(30)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], ready]]});
+        self.moved(pool, "drains", json!({"old": merged(drained, &entry)}))
+    }
+
+    /// Replaces one field in the record of moved workloads.
+    pub fn moved(self, pool: &str, field: &str, value: Value) -> Self {
+        let stored = self.get(Kind::NodePool, pool)["metadata"]["annotations"][keys::MOVED].clone();
+        let mut record: Value = serde_json::from_str(stored.as_str().unwrap_or("{}")).unwrap();
+        record[field] = value;
+        self.change(Kind::NodePool, pool, |pool| pool.note(keys::MOVED, record.to_string()))
+    }
+
+    /// One of the two Pods of `db` is on `a`. The other has not come back from a drain in another pool.
+    pub fn half_down(self) -> Self {
+        self.other_pool("other", mins(20)).serving("node-a").unready("node-other", mins(20)).drained("other", 2, overdue())
+    }
+
+    /// Adds three Pods of it on a node that stays, so that one drain or two leave more than half.
+    pub fn mostly_elsewhere(self) -> Self {
+        self.serving("node-z").serving("node-z").serving("node-z")
+    }
+
+    /// The record of a pool in which `db` came back so long ago from a drain, before which it had two Pods.
+    pub fn in_doubt(self, pool: &str, since: TimeDelta) -> Self {
+        let earlier = json!({"workload": ["shop", "StatefulSet", "db", [1, ""]], "pods": 2, "at": ago(since), "inDoubt": true});
+        self.moved(pool, "drains", json!({})).moved(pool, "earlier", json!([earlier]))
+    }
+
+    /// Adds the Pod of the DaemonSet `agent` on a node.
+    pub fn agent(self, node: &str, ready: &str) -> Self {
+        let (name, owner) =
+            (format!("agent-{node}"), json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "agent", "uid": "agent"}));
+        self.pod(&name, node, |pod| pod.condition("Ready", ready)).patch(
+            Kind::Pod,
+            &name,
+            json!({"metadata": {"ownerReferences": [owner]}}),
+        )
+    }
+
+    /// A budget over `db`.
+    pub fn allowing(mut self, disruptions: u32) -> Self {
+        let status = json!({"currentHealthy": 9, "desiredHealthy": 9 - disruptions, "disruptionsAllowed": disruptions, "expectedPods": 9});
+        let spec = json!({"selector": {"matchLabels": {"app": "db"}}});
+        self.budgets.push(json!({"metadata": {"name": "db", "namespace": "shop"}, "spec": spec, "status": status}));
+        self
+    }
+
+    /// The record of a pool whose rotation began 15 minutes ago. The workload had so many Pods, and has had them again
+    /// since then.
+    pub fn watching(self, pool: &str, workload: &str, pods: usize, since: TimeDelta) -> Self {
+        let workloads = json!([[["shop", "StatefulSet", workload, [1, ""]], pods]]);
+        let watch = json!({"claim": "old", "since": ago(mins(15)), "workloads": workloads, "health": {"readyAt": ago(since)}});
+        self.moved(pool, "watches", json!([watch]))
+    }
+
+    pub fn canary(self, canary: Value) -> Self {
+        self.moved("web", "canary", canary)
+    }
+
+    /// Adds a Pod of a StatefulSet of this name.
+    pub fn running(self, workload: &str, node: &str, change: impl FnOnce(Object) -> Object) -> Self {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": workload, "uid": workload, "controller": true});
+        let name = format!("{workload}-{}", self.objects.len());
+        let labelled = self.pod(&name, node, |pod| change(pod.label("app", workload)));
+        labelled.patch(Kind::Pod, &name, json!({"metadata": {"ownerReferences": [owner]}}))
+    }
+
+    /// Adds a due claim of 4 cpu with the hash of its pool.
+    pub fn hashed(self, name: &str, change: impl FnOnce(Object) -> Object) -> Self {
+        let hashed = |claim: Object| claim.note(keys::HASH, "1").note(keys::HASH_VERSION, "v3");
+        self.claim(name, |claim| change(hashed(claim).status("capacity", json!({"cpu": "4"}))))
+    }
+
+    /// Puts a claim into the record, as marked a minute ago unless `entry` says otherwise.
+    pub fn recorded(self, name: &str, entry: Value) -> Self {
+        let pool = self.get(Kind::NodePool, "web");
+        let stored = pool["metadata"]["annotations"][keys::MARKS].as_str().unwrap_or("{}");
+        let mut marks: Value = serde_json::from_str(stored).unwrap();
+        let marked = json!({"uid": format!("uid-{name}"), "due": "age", "at": ago(mins(1))});
+        marks["claims"][name] = merged(marked, &entry);
+        self.note(keys::MARKS, marks.to_string())
+    }
+
+    /// The canary of this window has passed.
+    pub fn proven(self) -> Self {
+        self.canary(passed("workloads")).note(keys::LAST_ROTATION_AT, ago(mins(20)))
+    }
+
+    pub fn limits(self, limits: Value, used: Value) -> Self {
+        self.patch(Kind::NodePool, "web", json!({"spec": {"limits": limits}, "status": {"resources": used}}))
+    }
+
+    pub fn budget(self, nodes: &str) -> Self {
+        self.patch(Kind::NodePool, "web", json!({"spec": {"disruption": {"budgets": [{"nodes": nodes}]}}}))
+    }
+}
+
+pub fn overdue() -> Value {
+    json!({"ended": ago(mins(15)), "overdue": {"at": ago(mins(5)), "moved": 3, "inARow": false}})
+}
+
+pub fn just_gone() -> Value {
+    json!({"ended": ago(mins(1))})
+}
+
+pub fn passed(scope: &str) -> Value {
+    let nodes = json!({"since": ago(mins(25)), "daemonSets": []});
+    json!({"verdict": {"passed": {"at": ago(mins(20)), "scope": scope, "nodes": nodes}}})
+}
+
+pub fn run(claim: &str, scope: &str) -> Value {
+    json!({"claim": claim, "scope": scope, "nodes": {"since": ago(mins(8)), "daemonSets": ["shop/agent"]}})
+}
+
+/// The entry of a drain that began that long ago, and moves the only Pod of this workload.
+pub fn drain_of(workload: &str, since: TimeDelta) -> Value {
+    json!({"since": ago(since), "workloads": [[["shop", "StatefulSet", workload, [1, ""]], 1]]})
+}
+
+/// Drains that began half an hour ago have each broken one of these workloads, a quarter of an hour ago.
+pub fn losing(fleet: Fleet, workloads: &[&str]) -> Fleet {
+    let broken = |name: &&str| merged(drain_of(name, mins(30)), &json!({"claim": name, "health": {"brokenAt": ago(mins(15))}}));
+    let crash = |fleet: Fleet, name: &&str| fleet.running(name, "node-bad", |pod| pod.age(mins(29)).condition("Ready", "False"));
+    workloads.iter().fold(fleet.moved("web", "watches", workloads.iter().map(broken).collect()), crash)
+}
+
+pub fn with_min_ready(fleet: Fleet) -> Fleet {
+    Fleet { min_ready: MinReady([(("shop".into(), "StatefulSet".into(), "db".into()), 240)].into()), ..fleet }
+}
+
+/// One Pod of `db` is on `a`. The other has been Ready for so long, after a drain in this pool.
+pub fn just_moved(fleet: Fleet, pool: &str, since: TimeDelta) -> Fleet {
+    let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": ago(since)}]);
+    let pods = fleet.serving("node-a").running("db", "node-x", |pod| pod.status("conditions", ready));
+    with_min_ready(pods.in_doubt(pool, since))
+}
+
+/// The last attempt of this NodeClaim found no capacity in zone `a`, that long ago.
+pub fn starved(claim: Object, since: TimeDelta) -> Object {
+    claim.failed(since).note(keys::SHORTAGE_OF, json!({"at": ago(since), "labels": {keys::ZONE_LABEL: ["a"]}}).to_string())
+}
+
+/// The list of the Pods of `db` ends at a limit.
+pub fn over_limit(fleet: Fleet) -> Fleet {
+    Fleet { is_over_limit: true, ..fleet }
+}

@@ -19,7 +19,7 @@ mod max_age;
 mod surge;
 mod weight;
 
-use advice::{THROUGHPUT, WINDOW_FIT};
+use advice::{THROUGHPUT, UNLESS_LIMITED, WINDOW_FIT};
 pub use claims::{all_opted_out, blackout_cuts_chances, blackout_cuts_lives, blackout_outlasts_nodes, dearer_capacity_kept};
 pub use drift::{drift_not_held, weekly};
 pub use karpenter::add_slow_launches;
@@ -143,8 +143,12 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
     if let Some(finding) = found.iter_mut().find(|finding| Some(finding.code) == worst) {
         let faster = match policy.settings.by {
             _ if !THROUGHPUT.contains(&finding.code) || derivation.is_pace_limited => None,
-            ReplacementMethod::Placeholder => on.more_surge().map(|more| format!("{more}. Otherwise, {}", on.advice(finding.code))),
-            ReplacementMethod::Karpenter => on.needed_at_once().map(|enough| format!("set {}", on.at_once_in_words(enough))),
+            ReplacementMethod::Placeholder => {
+                on.more_surge().map(|more| format!("{more} {UNLESS_LIMITED}. Otherwise, {}", on.advice(finding.code)))
+            }
+            ReplacementMethod::Karpenter => {
+                on.needed_at_once().map(|enough| format!("set {} {UNLESS_LIMITED}", on.at_once_in_words(enough)))
+            }
         };
         let advice = faster.unwrap_or_else(|| on.advice(finding.code));
         finding.message = format!("{}: {advice}{}", finding.message, on.single_chance_advice(finding.code));

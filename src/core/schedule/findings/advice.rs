@@ -26,6 +26,9 @@ pub(super) const WINDOW_FIT: [Code; 8] = [
 /// The findings which mean that nodes are replaced too slowly.
 pub(super) const THROUGHPUT: [Code; 2] = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
 
+/// The caveat for the advice to replace more nodes at a time. Passes and `check` don't look for limits on the pace.
+pub(super) const UNLESS_LIMITED: &str = "(unless `noderotation plan` reports a PDB or another limit on the pace)";
+
 /// The longest windows that are advised, in hours.
 const LONGEST: i64 = 12;
 /// The longest `expireAfter` that is advised, in days.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{Datelike, TimeDelta};
 use serde_json::{Value, json};
 
-use super::PoolCheck;
+use super::{PoolCheck, advice::UNLESS_LIMITED};
 use crate::{
     api::{
         budget::{self, Obstacle},
@@ -22,8 +22,6 @@ use crate::{
         window::Schedule,
     },
 };
-
-const UNLESS_LIMITED: &str = "(unless `noderotation plan` reports a PDB or another limit on the pace)";
 
 impl PoolCheck<'_> {
     /// Returns a warning if Karpenter can't parse one of the NodePool's disruption budgets.
@@ -61,7 +59,6 @@ impl PoolCheck<'_> {
         let derivation = Derivation::of_pool(&settings, self.schedule, self.pool, nodes, self.derivation.cadence);
         let starts = derivation.throughput(&settings, settings.by).starts_in(window, Case::Expected);
         let windows = nodes.div_ceil(usize::try_from(starts).ok().filter(|starts| *starts > 0)?);
-        // Passes don't look for limits on the pace, so the advice in their Event can't rule one out.
         let faster = match (self.derivation.is_pace_limited, self.settings.replace_drifted) {
             (true, _) => "relax the limit that PaceLimited reports".into(),
             (false, true) => format!("raise surge.maxSurge {UNLESS_LIMITED}"),

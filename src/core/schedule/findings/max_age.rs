@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 
-use super::{Code, Finding};
+use super::{Code, Finding, advice::UNLESS_LIMITED};
 use crate::{
     api::{
         karpenter::NodePool,
@@ -26,8 +26,8 @@ pub fn max_age_not_kept(
         Ok(most) if nodes <= most => return None,
         Ok(most) => {
             let faster = match derivation.is_pace_limited {
-                true => "relax the limit that PaceLimited reports",
-                false => "replace more nodes at a time (surge.maxSurge, or surge.atOnce with by: Karpenter)",
+                true => "relax the limit that PaceLimited reports".into(),
+                false => format!("raise surge.maxSurge, or surge.atOnce with by: Karpenter {UNLESS_LIMITED}"),
             };
             format!(
                 "the windows can replace {most} nodes of the same age in time, but the NodePool has {nodes}. Add windows, make them \

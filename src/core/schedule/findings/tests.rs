@@ -204,7 +204,7 @@ fn hard_cap_exceeded() {
 
 /// Follows the advice at the end of a finding, as an operator would.
 fn follow(advice: &str, spec: &mut Value, pool: &mut Value, claims: &mut usize) {
-    for change in advice.split(", and ") {
+    for change in advice.trim_end_matches(advice::UNLESS_LIMITED).trim_end().split(", and ") {
         let number = || change.rsplit(' ').next().unwrap();
         let window = &mut spec["maintenanceWindows"][0];
         match change.rsplit_once(' ').unwrap().0 {
@@ -273,6 +273,7 @@ fn a_large_pool_is_advised_a_max_surge_that_is_enough() {
         let mut spec = json!({"maintenanceWindows": nightly});
         let finding = found(spec.clone(), json!({}), nodes).remove(0);
         let (advice, _) = finding.rsplit_once(": ").unwrap().1.split_once(". Otherwise").unwrap();
+        assert!(advice.ends_with(advice::UNLESS_LIMITED), "{advice}");
         follow(advice, &mut spec, &mut json!({}), &mut 0);
         assert_eq!((&spec["surge"]["maxSurge"], found(spec.clone(), json!({}), nodes)), (&json!(max_surge), Vec::new()), "{finding}");
     }
@@ -283,7 +284,8 @@ fn throughput_below_arrival() {
     assert_eq!(
         found(json!({}), json!({}), 20),
         ["ThroughputBelowArrival: 20 nodes become due within 6 days 22 hours, but the windows can replace only 20 in 7 days: set \
-          surge.maxSurge to 2. Otherwise, open a window every night"]
+          surge.maxSurge to 2 (unless `noderotation plan` reports a PDB or another limit on the pace). \
+          Otherwise, open a window every night"]
     );
     assert_eq!(found(json!({}), json!({}), 19), NONE);
     // As many as come due is enough.
@@ -304,7 +306,8 @@ fn throughput_burst_shortfall() {
     assert_eq!(
         found(json!({}), template("480h", "1h"), 21),
         ["ThroughputBurstShortfall: if all 21 nodes have the same age, their 2 windows can replace only 20 of them: set surge.maxSurge \
-          to 2. Otherwise, make each window 5h long"]
+          to 2 (unless `noderotation plan` reports a PDB or another limit on the pace). \
+          Otherwise, make each window 5h long"]
     );
     assert_eq!(found(json!({}), template("480h", "1h"), 20), NONE);
 }

@@ -64,18 +64,16 @@ impl Size {
         self.cpu <= room.cpu && self.memory <= room.memory && self.pods <= room.pods && has_devices()
     }
 
-    /// Whether the NodePool's `spec.limits` allow this total capacity and this number of nodes.
+    /// Whether the NodePool's `spec.limits` allow this total capacity and this number of nodes. A malformed limit is ignored.
     pub fn is_within_limits(self, nodes: usize, pool: &NodePool) -> bool {
         let Some(limits) = &pool.spec.limits else { return true };
         let limit = Self::of_raw(limits);
-        let has = |resource: &str| limits.contains_key(resource);
+        let parsed = |resource: &str| limits.get(resource).and_then(Quantity::parse_value);
+        let has = |resource: &str| parsed(resource).is_some();
         (!has("cpu") || self.cpu <= limit.cpu)
             && (!has("memory") || self.memory <= limit.memory)
             && DEVICES.iter().enumerate().all(|(index, device)| !has(device) || self.devices[index] <= limit.devices[index])
-            && limits
-                .get("nodes")
-                .and_then(Quantity::parse_value)
-                .is_none_or(|most| i64::try_from(nodes).is_ok_and(|nodes| nodes <= most.value()))
+            && parsed("nodes").is_none_or(|most| i64::try_from(nodes).is_ok_and(|nodes| nodes <= most.value()))
     }
 
     /// Converts the size to a Kubernetes resource list, as in a Node's `status.capacity`.
@@ -108,9 +106,9 @@ impl Size {
         }
     }
 
-    /// Parses a Kubernetes resource list. A missing resource is 0, and all are 0 if any quantity is malformed.
+    /// Parses a Kubernetes resource list. A missing or malformed quantity is 0.
     pub fn of_raw(raw: &RawResources) -> Self {
-        Resources::from_raw(raw).map(|resources| Self::of(&resources)).unwrap_or_default()
+        Self::of(&Resources(raw.iter().filter_map(|(resource, value)| Some((resource.clone(), Quantity::parse_value(value)?))).collect()))
     }
 
     /// Converts parsed resource quantities to a size, ignoring resources that the simulation does not count.

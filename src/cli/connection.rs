@@ -146,6 +146,11 @@ impl Connection {
         format!("{} ({})", self.context.as_deref().unwrap_or("in-cluster"), self.server)
     }
 
+    /// Returns the kubeconfig context, or `None` in a Pod.
+    pub(super) fn context_name(&self) -> Option<&str> {
+        self.context.as_deref()
+    }
+
     /// Returns a copy whose unchecked sessions have [`Session::with_implicit_rollouts`].
     pub(super) fn with_implicit_rollouts(&self, are_rollouts_implicit: bool) -> Self {
         Self { are_rollouts_implicit, ..self.clone() }

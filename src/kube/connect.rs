@@ -142,6 +142,7 @@ pub fn of_own_pod(target: &Target) -> Option<Config> {
 }
 
 /// Returns the name of the selected kubeconfig context, for messages, or "of this Pod" if there is none.
+#[deprecated = "reads the kubeconfig again, which fails for a pipe"]
 pub fn cluster_name(target: &Target) -> String {
     let current = || read_kubeconfig(target.kubeconfig.as_deref()).ok()?.current_context;
     let context = target.context.clone().or_else(current).filter(|_| of_own_pod(target).is_none());

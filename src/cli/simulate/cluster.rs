@@ -15,10 +15,7 @@ use crate::{
         exit::{CommandError, fail},
     },
     cluster::Cluster,
-    kube::{
-        connect::cluster_name,
-        fleet::{self, fleet},
-    },
+    kube::fleet::{self, fleet},
     pods::{volume_claims, workload::Workload},
     view::{Facts, NO_NODE, NO_POOL, Need, Unread, Unreadable, View},
     world::scenario::objects::Objects,
@@ -38,7 +35,7 @@ pub fn read_fleet(args: &ClusterArgs) -> Result<FleetInput, ExitCode> {
         progress::show("Reading the cluster ");
         let loaded = load(connection).await;
         progress::clear();
-        found = FleetInput { source: Some(format!("Cluster {}", cluster_name(&access.target()))), ..loaded? };
+        found = FleetInput { source: Some(format!("Cluster {}", connection.context_name().unwrap_or("of this Pod"))), ..loaded? };
         Ok(ExitCode::Done)
     });
     if code == ExitCode::Done { Ok(found) } else { Err(code) }

@@ -32,6 +32,7 @@ pub mod envelope;
 mod json;
 mod nodepool;
 mod paths;
+mod policy;
 mod text;
 mod tree;
 mod yaml;
@@ -118,7 +119,9 @@ impl Input {
         policy.problems.splice(..0, envelope::problems(&value, &envelope::API_VERSION, |policy| policy.allow(&["spec"])));
         self.errors.extend(policy.problems.iter().map(|problem| {
             let code = if problem.path == "apiVersion" { "UnknownKind" } else { "InvalidField" };
-            Diagnostic::error(code, object, &problem.path, &problem.message)
+            let meant = if read::is_unknown(problem) { policy::intended_field(&problem.path) } else { None };
+            let hint = meant.map(|meant| format!(". Did you mean {meant}?")).unwrap_or_default();
+            Diagnostic::error(code, object, &problem.path, &format!("{}{hint}", problem.message))
         }));
         self.policies.push((policy, object.clone()));
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 
 use crate::{
-    api::{budget, karpenter::NodePool, time::Time},
+    api::{budget, karpenter::NodePool, keys::NODEPOOL_LABEL, time::Time},
     candidates::{Population, Rules},
     cli::{
         ExitCode,
@@ -99,6 +99,7 @@ pub fn validate_all(input: Input, options: &CheckOptions) -> CheckResult {
     diagnostics.extend(flaws);
     diagnostics.extend(duplicate_names(&policies));
     diagnostics.extend(policies.iter().filter_map(unevaluated_query_note));
+    diagnostics.extend(policies.iter().filter_map(|checked| node_label_warning(checked, &pools)));
     let valid = policies.iter().filter(|checked| checked.policy.is_valid());
     let mut checked: Vec<PolicyOnPool> = valid.map(|checked| check_policy(checked, options, !pools.is_empty(), &mut diagnostics)).collect();
     checked.retain(|on| options.pool.is_some() || (pools.is_empty() && on.derivation.max_age.is_some()));
@@ -123,6 +124,21 @@ fn unevaluated_query_note(checked: &CheckedPolicy) -> Option<Diagnostic> {
     checked.policy.settings.pause_while.as_ref()?;
     let message = "check doesn't evaluate the query: test it in Prometheus, and set --prometheus on the CronJob";
     Some(Diagnostic::new(Severity::Note, "QueryNotEvaluated", &checked.object, "spec.pauseWhile", message))
+}
+
+/// Returns a warning if the policy selects NodePools by the label that Karpenter only sets on their nodes.
+fn node_label_warning(checked: &CheckedPolicy, pools: &[(NodePool, FileObject)]) -> Option<Diagnostic> {
+    let selector = checked.policy.selector.as_ref()?;
+    let in_labels = selector.match_labels.iter().flatten().map(|(key, _)| key);
+    let mut keys = in_labels.chain(selector.match_expressions.iter().flatten().map(|expression| &expression.key));
+    if !keys.any(|key| key == NODEPOOL_LABEL) || pools.iter().any(|(pool, _)| pool.metadata.label(NODEPOOL_LABEL).is_some()) {
+        return None;
+    }
+    let message = format!(
+        "Karpenter sets the label {NODEPOOL_LABEL} on nodes, but not on NodePools: add a label to the NodePool's metadata.labels, and \
+         select that"
+    );
+    Some(Diagnostic::new(Severity::Warning, "SelectsNodeLabel", &checked.object, "spec.nodePoolSelector", &message))
 }
 
 impl PolicyOnPool {

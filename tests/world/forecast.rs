@@ -8,7 +8,7 @@ use crate::{
 use chrono::TimeDelta;
 use futures::FutureExt;
 use noderotation::{
-    api::keys,
+    api::{keys, time::to_annotation},
     cluster::Cluster,
     effect::Kind,
     pass::{Look, look},
@@ -20,6 +20,7 @@ use noderotation::{
     world::{
         fleet::{Placed, PoolSpec, WorkloadSpec},
         history::Event,
+        models::World,
         run::{Passes, run},
         size::Size,
     },
@@ -60,19 +61,20 @@ async fn forecast(cluster: &FaultyCluster, scenario: &Scenario) -> Vec<Node> {
     Basis { view: &view, now, config: &scenario.config, schedules: &schedules }.forecast(&decision.steps["web"].assessment, &holds).nodes
 }
 
-#[test]
-fn twenty_nodes_are_replaced_on_the_days_that_were_predicted() {
+/// Asserts that each node is replaced or expires on the day that was predicted, and returns the estimate. `prepare` has the
+/// changes of a user.
+fn assert_days_are_predicted(max_surge: u32, prepare: fn(&mut World)) -> Vec<Node> {
     let mut scenario = Scenario { pools: vec![fleet()], ..Scenario::quiet() };
     scenario.policy["minRotationChances"] = json!(3);
-    scenario.policy["surge"] = json!({"cooldownAfter": "30m", "provisioningEstimate": "2m", "drainEstimate": "3m"});
+    scenario.policy["surge"] = json!({"maxSurge": max_surge, "cooldownAfter": "30m", "provisioningEstimate": "2m", "drainEstimate": "3m"});
     scenario.policy["maintenanceWindows"][0]["days"] = json!(["Mon-Sun"]);
-    let cluster = FaultyCluster::new(&scenario, None);
-    cluster.world.borrow_mut().annotate(Kind::Node, PROTECTED, keys::DO_NOT_DISRUPT, Some("true"));
+    let (cluster, world) = (FaultyCluster::new(&scenario, None), scenario.world());
+    for world in [&cluster.world, &world] {
+        world.borrow_mut().annotate(Kind::Node, PROTECTED, keys::DO_NOT_DISRUPT, Some("true"));
+        prepare(&mut world.borrow_mut());
+    }
     let nodes = forecast(&cluster, &scenario).now_or_never().unwrap();
-    assert_eq!(nodes.iter().filter(|node| matches!(node.fate, Fate::Replaced(_))).count(), 17, "{nodes:#?}");
 
-    let world = scenario.world();
-    world.borrow_mut().annotate(Kind::Node, PROTECTED, keys::DO_NOT_DISRUPT, Some("true"));
     let passes = Passes { config: scenario.config.clone(), outages: Vec::new() };
     run(&world, Some(&passes), begin() + TimeDelta::days(14));
     let history = &world.borrow().history;
@@ -83,4 +85,34 @@ fn twenty_nodes_are_replaced_on_the_days_that_were_predicted() {
     for node in &nodes {
         assert_eq!(went(node), node.fate.at().map(|at| (node.fate.start().is_none(), at.date_naive())), "{node:?}");
     }
+    nodes
+}
+
+fn count_replaced(nodes: &[Node]) -> usize {
+    nodes.iter().filter(|node| matches!(node.fate, Fate::Replaced(_))).count()
+}
+
+#[test]
+fn twenty_nodes_are_replaced_on_the_days_that_were_predicted() {
+    assert_eq!([1, 3].map(|slots| count_replaced(&assert_days_are_predicted(slots, |_| ()))), [17; 2]);
+}
+
+#[test]
+fn requested_nodes_are_replaced_in_the_first_window_as_predicted_even_if_they_are_held() {
+    let nodes = assert_days_are_predicted(1, |world| {
+        for claim in ["web-0", "web-4"] {
+            world.annotate(Kind::NodeClaim, claim, keys::ROTATE_REQUESTED, Some(&to_annotation(begin())));
+        }
+    });
+    assert_eq!([&nodes[0].claim, &nodes[1].claim], ["web-0", "web-4"]);
+}
+
+#[test]
+fn the_nodes_that_a_freeze_delays_or_lets_expire_are_predicted() {
+    fn freeze(world: &mut World, days: i64) {
+        world.annotate(Kind::NodePool, "web", keys::FREEZE, Some(&to_annotation(begin() + TimeDelta::days(days))));
+    }
+    let delayed = assert_days_are_predicted(3, |world| freeze(world, 9));
+    assert!(delayed[0].fate.start().is_some_and(|at| at > begin() + TimeDelta::days(9)), "{:?}", delayed[0]);
+    assert_eq!(count_replaced(&assert_days_are_predicted(1, |world| freeze(world, 20))), 0);
 }

@@ -27,7 +27,7 @@ use crate::{
         step::{Step, Wait},
     },
     world::{
-        fleet::{Given, LeftOut, Model},
+        fleet::{Given, LeftOut, Model, NodeSpec, Placed, WorkloadSpec},
         history::{Condition, Entry, Event},
         models::{World, pool::Pool},
         run::wait_after,
@@ -378,6 +378,55 @@ fn passes_that_are_left_out_would_have_changed_nothing() {
         scenario.until = day(5);
         let after_each_change = |step: Step| Wait::until(step.wait.until);
         assert_eq!(history(&scenario, wait_after), history(&scenario, after_each_change), "trouble {index}");
+    }
+}
+
+#[test]
+fn a_forecast_that_skips_passes_has_the_history_of_one_that_runs_every_minute() {
+    fn slots(scenario: &mut Scenario) {
+        scenario.policies.get_mut("weekly").unwrap().settings.max_surge = "3".parse().unwrap();
+    }
+    type Change = fn(&mut Scenario);
+    let cases: [(&str, Change); _] = [
+        ("RotationCompleted", slots),
+        ("RolloutStarted", |scenario| {
+            scenario.config.rollouts = true;
+            let single = WorkloadSpec {
+                name: "single".into(),
+                request: Size::pod(10, 10),
+                moves_by: Some(keys::BY_ROLLOUT),
+                ..WorkloadSpec::default()
+            };
+            let nodes = vec![scenario.pools[0].nodes[0].node.clone()];
+            scenario.pools[0].placed.push(Placed { workload: single, nodes });
+        }),
+        ("NewNodesBad", |scenario| {
+            scenario.model.bad_image = Some(day(0)..day(9));
+            let single = |(index, node): (usize, &NodeSpec)| Placed {
+                workload: WorkloadSpec { name: format!("single-{index}"), request: Size::pod(6000, 10), ..WorkloadSpec::default() },
+                nodes: vec![node.node.clone()],
+            };
+            scenario.pools[0].placed = scenario.pools[0].nodes.iter().enumerate().map(single).collect();
+            scenario.pools[0].workloads.clear();
+        }),
+        ("CapacityShortage", |scenario| {
+            slots(scenario);
+            scenario.model.no_capacity = vec![(day(1), day(1) + TimeDelta::hours(3))];
+        }),
+    ];
+    for (reason, trouble) in cases {
+        let mut scenario = Scenario { pools: Numbers { nodes: 6, pools: 1, pods_per_node: 2, ..numbers() }.fleet(day(0)), ..scenario() };
+        (scenario.from, scenario.until) = (day(1), day(1) + TimeDelta::hours(8));
+        (0..).zip(&mut scenario.pools[0].nodes).for_each(|(turn, node)| node.created = day(-8) + TimeDelta::minutes(turn));
+        trouble(&mut scenario);
+        let every_minute = history(&scenario, |_| Wait::until(Time::MIN_UTC));
+        let has_completed = every_minute.0.iter().any(|entry| entry.event == Event::Completed);
+        assert!(
+            has_completed && (reason == "RotationCompleted" || every_minute.1.contains_key(reason)),
+            "{reason}: {:?}",
+            every_minute.1.keys()
+        );
+        assert_eq!(history(&scenario, wait_after), every_minute, "{reason}");
     }
 }
 

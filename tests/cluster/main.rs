@@ -29,10 +29,12 @@ mod forecast;
 mod gates;
 mod halts;
 mod held;
+mod jobs;
 mod kill;
 mod marks;
 mod matrix;
 mod metrics;
+mod no_harm;
 #[allow(dead_code, reason = "shared with the embedded world's own tests")]
 #[path = "../world/operator.rs"]
 mod operator;

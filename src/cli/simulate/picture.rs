@@ -1,6 +1,6 @@
 //! Renders the forecast as an SVG chart of drains by day and hour, with the windows shaded.
 //!
-//! Drains that would overlap share a marker, which shows their number and the outages that they cause.
+//! Drains that would overlap share a marker, which shows their number. A row below each panel counts the outages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,9 +23,9 @@ use crate::{
 /// The size of a panel's plot area. The margins are in the template.
 const WIDTH: f64 = 660.0;
 const HEIGHT: f64 = 240.0;
-/// The space that a marker needs with its two numbers.
+/// The space that a marker needs.
 const MARKER_WIDTH: f64 = 20.0;
-const MARKER_HEIGHT: f64 = 28.0;
+const MARKER_HEIGHT: f64 = 22.0;
 /// The maximum number of drains that a marker's tooltip lists.
 const LISTED: usize = 12;
 /// The maximum number of labeled days.
@@ -54,6 +54,8 @@ struct Panel {
     name: &'static str,
     summary: String,
     markers: Vec<Marker>,
+    /// The center of each column that has outages, with their number.
+    outages: Vec<(f64, usize)>,
 }
 
 struct Marker {
@@ -201,7 +203,11 @@ impl<'a> Plot<'a> {
         outages_of: fn(&PoolForecast) -> &Vec<WorkloadOutage>,
     ) -> Panel {
         let drains = drains(&forecast.pools, timeline, outages_of);
-        Panel { name, summary: summary(&drains, most_at_once(timeline)), markers: self.markers(&drains) }
+        let markers = self.markers(&drains);
+        let columns = markers.chunk_by(|one, other| one.x == other.x);
+        let outages = columns.map(|column| (column[0].x, column.iter().map(|marker| marker.outages).sum()));
+        let outages = outages.filter(|(_, count)| *count > 0).collect();
+        Panel { name, summary: summary(&drains, most_at_once(timeline)), markers, outages }
     }
 
     /// Groups the drains that would overlap, and returns a marker for each group. In a long forecast, several days
@@ -210,7 +216,8 @@ impl<'a> Plot<'a> {
         let days_per_column = (MARKER_WIDTH / self.day_width()).ceil() as usize;
         let mut columns: BTreeMap<usize, Vec<(f64, &DrainBar<'_>)>> = BTreeMap::new();
         for drain in drains {
-            columns.entry(self.day_index(drain.at) / days_per_column).or_default().push((self.coordinates(drain.at).1, drain));
+            let y = self.coordinates(drain.at).1.clamp(MARKER_HEIGHT / 2.0, HEIGHT - MARKER_HEIGHT / 2.0);
+            columns.entry(self.day_index(drain.at) / days_per_column).or_default().push((y, drain));
         }
         let mut markers = Vec::new();
         for (column, mut placed) in columns {

@@ -111,10 +111,10 @@ fn every_drain_and_outage_is_in_the_picture(browser: &Browser) {
         const covers = (one, other) => one !== other && one.left < other.right && other.left < one.right && one.top < other.bottom && other.top < one.bottom;
         const hidden = shapes.filter(box => box.width <= 3 || !isInside(box) || shapes.some(other => covers(box, other))).length;
         const sum = numbers => numbers.reduce((sum, number) => sum + Number(number), 0);
-        const drawn = (name, otherwise) => sum(markers.map(marker => marker.querySelector(name)?.textContent ?? otherwise));
+        const drawn = name => sum([...document.querySelectorAll(`.picture ${name}`)].map(number => number.textContent));
         const rows = name => [...document.querySelectorAll('.comparison tr')].filter(row => name.test(row.cells[0].textContent));
         const listed = name => sum(rows(name).flatMap(row => [...row.querySelectorAll('td')]).map(cell => cell.textContent));
-        return {hidden, drawn: [drawn('.drains', 1), drawn('.outages', 0)], listed: [listed(/^Drains$/), listed(/^Outages/)]};",
+        return {hidden, drawn: [drawn('.marker .drains'), drawn('.outages')], listed: [listed(/^Drains$/), listed(/^Outages/)]};",
     );
     assert!(told["hidden"] == 0 && told["drawn"] == told["listed"] && told["drawn"][0].as_u64() > Some(20), "{told}");
 }

@@ -12,7 +12,7 @@ use super::{
 fn numbers_in(forecast: &Forecast, panel: usize, class: &str) -> Vec<usize> {
     let picture = picture::svg_file(forecast);
     let panel = picture.split(r#"<tspan class="name">"#).nth(panel + 1).unwrap();
-    let tag = format!(r#"<text class="{class}" y=""#);
+    let tag = format!(r#"<text class="{class}" "#);
     panel.split(&tag).skip(1).map(|rest| rest.split(['>', '<']).nth(1).unwrap().parse().unwrap()).collect()
 }
 

@@ -101,5 +101,5 @@ fn a_dump_whose_nodes_have_all_expired_is_not_called_safe() {
 
     let told = stale("simulate").stdout;
     let advised = told.lines().find_map(|line| line.trim().strip_prefix("noderotation ")).unwrap();
-    fed(advised, json!(fleet(2)).to_string()).exits(0).prints("safe? Yes. ").prints("2 nodes in 1 NodePool");
+    fed(advised, json!(fleet(2)).to_string()).exits(0).prints("expire? Yes. ").prints("2 nodes in 1 NodePool");
 }

@@ -12,7 +12,6 @@ use super::{
     tradeoffs,
 };
 use crate::{
-    api::time::Time,
     cli::ExitCode,
     policy::{Policy, resolve::governing},
     world::{
@@ -52,9 +51,6 @@ pub struct InitResult {
     pub manifests: Vec<String>,
     #[serde(skip)]
     pub forecast: Forecast,
-    /// When the simulated new node image arrives, if the forecast has one.
-    #[serde(skip)]
-    pub image_at: Option<Time>,
 }
 
 /// The output of `-o json`.
@@ -132,7 +128,6 @@ impl InitResult {
             left_out: forecast.left_out.clone(),
             manifests: best.policies.into_iter().map(|policy| policy.yaml).collect(),
             forecast,
-            image_at: best.scenario.model.drift_at,
         }
     }
 }

@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::candidate::{EvaluatedCandidate, SearchProgress, play_with_progress};
-use crate::world::{history::Remedy, scenario::forecast::Forecast};
+use crate::{
+    cli::simulate::advice::may_advise_label,
+    world::{history::Remedy, scenario::forecast::Forecast},
+};
 
 /// The optional step of enabling rollouts, with the number of outages before and after.
 #[derive(Serialize)]
@@ -32,6 +35,7 @@ pub fn compare(
 ) -> Option<RolloutComparison> {
     let before = scenario.one_sided_forecast(played.clone());
     let served = before.gaps.iter().filter(|gaps| gaps.kind == "Deployment" && gaps.remedy != Remedy::Replica);
+    let served = served.filter(|gaps| may_advise_label(&before, &gaps.namespace));
     let wanted = BTreeSet::from_iter(served.clone().map(|gaps| gaps.namespace.clone()));
     let namespaces = &wanted - &scenario.given.rollout_namespaces;
     if wanted.is_empty() || (namespaces.is_empty() && scenario.config.rollouts) {

@@ -101,7 +101,7 @@ fn each_pool_gets_its_way_and_the_changes_for_it() {
 fn windows_that_are_too_rare_get_one_more_day_before_every_day() {
     let answer = init(&pool("web", 3, 9, &json!({})), "Sat 01:00-05:00");
     let report = report(&answer);
-    assert!(report.starts_with("Is every node safe? No: no rotation can start in web."), "{report}");
+    assert!(report.starts_with("Are all nodes replaced in a window, before they expire? No: no rotation can start in web."), "{report}");
     assert!(report.contains("--window 'Wed,Sat 01:00-05:00 UTC'"), "{report}");
 }
 
@@ -148,7 +148,7 @@ fn max_surge_goes_above_the_budget_only_against_an_expiry_and_says_so() {
 fn the_new_image_comes_at_noon_just_before_most_nodes_are_due() {
     let image = |(oldest, from)| {
         let answer = try_init(&pool("web", 2, oldest, &json!({})), &["--from", from, "--window", NIGHTS]).unwrap();
-        to_annotation(answer.image_at.unwrap())
+        to_annotation(answer.forecast.new_ami_at.unwrap())
     };
     assert_eq!([(2, "2026-12-01"), (13, "2026-12-01T14:00:00Z")].map(image), ["2026-12-10T11:00:00Z", "2026-12-04T11:00:00Z"]);
 }
@@ -213,7 +213,7 @@ fn a_cluster_that_keeps_images_in_the_windows_by_itself_is_reported_to_need_noth
     let closed = json!({"nodes": "0", "reasons": ["Drifted"], "schedule": "0 5 * * *", "duration": "20h"});
     let answer = init(&never_expiring(json!([closed, {"nodes": "10%"}])), "daily 01:00-05:00");
     let report = report(&answer);
-    assert!(report.contains("safe? Yes, also without noderotation"), "{report}");
+    assert!(report.contains("expire? Yes, also without noderotation"), "{report}");
     assert!(report.contains("1. (Optional) This cluster doesn't need noderotation. It would only add"), "{report}");
 }
 
@@ -267,7 +267,7 @@ fn on_the_first_nodepool_of_karpenters_guide_no_warning_is_about_the_policy() {
     let answer = init(&pool("default", 22, 25, &life), NIGHTS);
     let (pool, report) = (&answer.forecast.pools[0], report(&answer));
     assert_eq!(Vec::from_iter(pool.conditions.iter().map(|met| met.reason)), ["DriftSpansWindows", "TGPUnset"]);
-    assert!(report.contains("takes more than one window") && !report.contains("maxSurge"), "{report}");
+    assert!(report.contains("takes 3 windows.") && !report.contains("maxSurge"), "{report}");
     assert!(wide(&text::report(&answer, &CommandLine::default()), PIPE).contains("window of 4h"));
 }
 
@@ -286,7 +286,13 @@ fn single_deployments_get_the_offer_of_rollouts_with_a_column_in_the_table() {
     let outages = output.lines().find_map(|line| line.strip_prefix("Outages inside windows")).unwrap();
     assert_eq!(Vec::from_iter(outages.split_whitespace()), ["0", "3", "0"], "{output}");
     assert!(output.contains("kubectl label namespace shop noderotation.io/move=rollout --field-manager=noderotation\n"), "{output}");
-    assert!(output.contains("revisionHistoryLimit") && output.contains("Recreate, which allows no rollout (shop/cart)"), "{output}");
+    assert!(
+        output.contains("no node expires. Drains still cause 3 outages.") && output.contains("assuming a new AMI on Thu 3 Dec"),
+        "{output}"
+    );
+    let in_system = Vec::from_iter(fleet.iter().map(|object| object.to_string().replace("shop", "kube-system").parse().unwrap()));
+    assert!(!report(&init(&in_system, NIGHTS)).contains("kubectl label"));
+    assert!(output.contains("revisionHistoryLimit") && output.contains("are assumed to allow a rollout: shop/cart"), "{output}");
 
     fleet.push(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"}, "spec": {}}));
     fleet.push(

@@ -5,7 +5,7 @@ use crate::{
     api::safe_text::first_of,
     cli::simulate::{
         command_line::CommandLine,
-        report::{ForecastReport, Parts, calendar},
+        report::{ForecastReport, Parts},
         warnings::Warning,
     },
 };
@@ -38,18 +38,14 @@ pub fn report<'a>(answer: &'a InitResult, command: &CommandLine) -> ForecastRepo
     ForecastReport::new(&answer.forecast, parts)
 }
 
-/// Returns the lines that `init` adds to the report's assumptions: about the simulated new node image, the NodePool
-/// changes, and Deployments that were not read.
-fn assumptions(InitResult { forecast, image_at, rollouts, .. }: &InitResult) -> Vec<String> {
-    let image = match image_at {
-        Some(at) => format!("a new node image (AMI) makes all nodes drift on {}", calendar(forecast).date_time(*at)),
-        None => "no new node image (AMI) arrives".into(),
-    };
+/// Returns the lines that `init` adds to the report's assumptions: about the NodePool changes, and about Deployments that
+/// were not read.
+fn assumptions(InitResult { rollouts, .. }: &InitResult) -> Vec<String> {
     let unread = rollouts.iter().map(|rollouts| &rollouts.unread).filter(|unread| !unread.is_empty()).map(|unread| {
         format!(
-            "Deployments that were not read don't have the strategy Recreate, which allows no rollout ({})",
+            "these Deployments were not read, so their strategies are assumed to allow a rollout: {}",
             first_of(unread, NAMED, [", "; 2])
         )
     });
-    [image, "the figures with noderotation include the required changes of NodePools".into()].into_iter().chain(unread).collect()
+    ["the figures with noderotation include the required changes of NodePools".into()].into_iter().chain(unread).collect()
 }

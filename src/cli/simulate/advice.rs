@@ -151,9 +151,15 @@ fn daily_windows(forecast: &Forecast) -> Option<NextStep> {
 /// Returns a step to enable rollouts if they would prevent outages and aren't fully set up yet.
 pub fn rollouts_for_outages(forecast: &Forecast) -> Option<NextStep> {
     let served = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == Remedy::Rollout);
-    let wanted = BTreeSet::from_iter(served.map(|gaps| gaps.namespace.clone()));
+    let wanted = BTreeSet::from_iter(served.map(|gaps| gaps.namespace.clone()).filter(|namespace| may_advise_label(forecast, namespace)));
     let unlabeled = &wanted - &forecast.rollout_namespaces;
     (!unlabeled.is_empty() || (!wanted.is_empty() && !forecast.has_rollouts)).then(|| enable_rollouts(forecast, &unlabeled))
+}
+
+/// Whether a command may opt in this namespace. System namespaces are left out: their workloads belong to the cluster
+/// or to its add-ons, which may revert a change of their Pod templates.
+pub fn may_advise_label(forecast: &Forecast, namespace: &str) -> bool {
+    !namespace.starts_with("kube-") || forecast.rollout_namespaces.contains(namespace)
 }
 
 /// Returns the step that installs the rollouts component if needed, and labels these namespaces.

@@ -22,7 +22,7 @@ use crate::{
     },
 };
 
-pub const QUESTION: &str = "Is every node safe?";
+pub const QUESTION: &str = "Are all nodes replaced in a window, before they expire?";
 /// The notice that precedes the verdict for the example fleet.
 pub const EXAMPLE: &str = "This is an example fleet. Use --from-cluster to forecast your own cluster.";
 /// The headings of [`ForecastReport::workloads`].
@@ -74,11 +74,15 @@ impl<'a> ForecastReport<'a> {
         Self::new(forecast, Parts { steps, ..Parts::default() })
     }
 
-    /// Describes the cluster and the period in one line.
+    /// Describes the cluster, the period and the assumed AMI in one line.
     pub fn scope(&self) -> String {
         let forecast = self.forecast;
+        let ami = match forecast.new_ami_at {
+            Some(at) => format!("assuming a new AMI on {}", calendar(forecast).day(at)),
+            None => "assuming no new AMI".into(),
+        };
         format!(
-            "{}{} in {}, {} from {}",
+            "{}{} in {}, {} from {}, {ami}",
             forecast.source.as_ref().map(|source| format!("{source}: ")).unwrap_or_default(),
             counted(forecast.sum(|pool| pool.nodes), "node", "nodes"),
             counted(forecast.pools.len(), "NodePool", "NodePools"),

@@ -12,8 +12,17 @@ use crate::{
     },
 };
 
-/// Returns the answer to "Is every node safe?", with the cause or the exceptions.
+/// Returns the answer to the report's question, and the number of outages that remain.
 pub fn verdict(forecast: &Forecast) -> Styled {
+    let Styled(answer, tone) = about_nodes(forecast);
+    match forecast.sum(|pool| pool.with.gaps.all()) {
+        0 => Styled(answer, tone),
+        outages => Styled(format!("{answer} Drains still cause {}.", counted(outages, "outage", "outages")), tone.max(Tone::Warning)),
+    }
+}
+
+/// Returns whether all nodes are replaced in time, with the cause or the exceptions.
+fn about_nodes(forecast: &Forecast) -> Styled {
     let exceptions: BTreeSet<Exception> = forecast.pools.iter().flat_map(|pool| pool.verdict.exceptions.keys()).copied().collect();
     let phrase = |kind: Exception| {
         format!("{} ({})", describe_exception(kind), list_pools_where(forecast, |pool| pool.verdict.exceptions.contains_key(&kind)))

@@ -76,7 +76,7 @@ fn short_finding_text(finding: &Finding) -> Option<String> {
     match finding.code {
         // The verdict has an exception for it.
         Code::StaticNodePool => None,
-        Code::DriftSpansWindows => Some("a new node image takes more than one window. `-o wide` says how many.".into()),
+        Code::DriftSpansWindows => finding.message.split(", because").next().map(|how_many| format!("{how_many}.")),
         Code::ThroughputBurstShortfall => {
             Some("if all nodes ever have the same age, the windows are too short for them. `-o wide` has the figures.".into())
         }

@@ -69,6 +69,10 @@ pub struct Forecast {
     /// A warning if a namespace's opt-in label has no effect.
     #[serde(skip)]
     pub label_without_effect: Option<String>,
+    /// When the assumed new node image (AMI) makes all nodes drift.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub new_ami_at: Option<Time>,
 }
 
 /// The number of nodes that are replaced for drift, in all NodePools together.
@@ -206,6 +210,7 @@ impl Forecast {
             has_rollouts: scenario.config.rollouts,
             rollout_namespaces: scenario.given.rollout_namespaces.clone(),
             label_without_effect: label_without_effect(&scenario.config, &scenario.given.rollout_namespaces),
+            new_ami_at: scenario.model.drift_at.or(scenario.model.bad_image.as_ref().map(|period| period.start)),
         }
     }
 

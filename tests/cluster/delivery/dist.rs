@@ -38,7 +38,7 @@ async fn the_downloads_install_the_program_and_the_command() {
     for command in of_page(&root(), "docs/install.md", RunBy::Dist) {
         type_in(&command.replace("/usr/local/bin", "programs").replace("amd64", architecture));
     }
-    assert!(type_in("noderotation simulate").contains("Is every node safe? Yes."));
+    assert!(type_in("noderotation simulate").contains("Are all nodes replaced in a window, before they expire? Yes."));
 
     type_in("kubectl apply --server-side -f install.yaml && kubectl wait --for=condition=Established crd/rotationpolicies.noderotation.io");
     let cronjob = list(&plane, &["cronjobs", "--all-namespaces"]).await.remove(0).to_string();

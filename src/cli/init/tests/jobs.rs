@@ -26,7 +26,7 @@ fn busy_nodes_get_a_new_ami_within_four_nights_and_need_nobody() {
         let forecast = &answer.forecast;
         let is_old = |claim: &str| claim.len() == "ci-0".len();
         let gone = Vec::from_iter(forecast.timeline.iter().filter(|entry| entry.event == Event::Gone && is_old(&entry.claim)));
-        let new_ami = answer.image_at.unwrap();
+        let new_ami = answer.forecast.new_ami_at.unwrap();
         assert_eq!((gone.len(), forecast.pools[0].with.forced), (6, 0), "{text}");
         assert!(gone[5].at - new_ami < TimeDelta::days(4), "{:?} after {new_ami}", gone[5]);
     }

@@ -30,7 +30,7 @@ fn a_node_that_expires_before_the_first_window_closes_is_an_exception_and_needs_
         assert_eq!(forecasts, ["Forecast #1 (maxSurge 1)"], "{expiry}");
         let report = report(&answer);
         assert!(
-            report.starts_with("Is every node safe? Yes, except for nodes that expire before the first window closes (web)."),
+            report.starts_with("Are all nodes replaced in a window, before they expire? Yes, except for nodes that expire before the first window closes (web)."),
             "{report}"
         );
         assert!(report.matches("first window").count() == 1 && report.contains("noderotation open web --for 4h\n"), "{report}");

@@ -74,7 +74,7 @@ fn assert_one_verdict(answer: &InitResult, seed: u64) {
         (ExitCode::Done, false) => "Yes, except",
         _ => "No",
     };
-    assert!(report.starts_with(&format!("Is every node safe? {word}")), "seed {seed}: {report}");
+    assert!(report.starts_with(&format!("Are all nodes replaced in a window, before they expire? {word}")), "seed {seed}: {report}");
     assert!(json["answers"][0].as_str().unwrap().starts_with(word), "seed {seed}: {json}");
     assert_eq!([json["safe"] == true, json["troubles"] == json!({})], [word != "No"; 2], "seed {seed}");
     assert!(FINDINGS.iter().all(|(_, code, ..)| !json["answers"][2].to_string().contains(code)), "seed {seed}: {report}");

@@ -4,7 +4,12 @@ use chrono::{Days, Months, NaiveDate, TimeDelta};
 use serde_json::{Value, json};
 
 use super::{Forecast, of_yaml};
-use crate::{api::time::to_annotation, fixture::at, world::history::Event};
+use crate::{
+    api::time::to_annotation,
+    fixture::at,
+    fleet::typed,
+    world::{history::Event, size::Size},
+};
 
 pub(super) fn ago(hours: i64) -> String {
     to_annotation(at("2026-12-01T00:00:00Z") - TimeDelta::hours(hours))
@@ -70,6 +75,7 @@ fn a_made_up_fleet_fits_its_pool_and_leaves_room_for_a_replacement() {
     let limits =
         [json!({"memory": "100Gi"}), json!({"nodes": 5}), json!({"cpu": 8}), json!({"nodes": 1}), json!({"cpu": 0}), json!({"cpu": "1k"})];
     assert_eq!(limits.map(|limits| under("limits", limits).pools[0].nodes), [2, 4, 1, 1, 0, 56]);
+    assert!(Size::instance(8, 32).is_within_limits(1, &typed(&json!({"spec": {"limits": {"cpu": 8, "memory": "lots"}}}))));
     assert_eq!(under("replicas", json!(3)).pools[0].nodes, 3);
 }
 
@@ -219,7 +225,7 @@ fn a_node_that_expired_weeks_ago_and_still_drains_is_no_yes() {
     let forecast = forecast(&[web, pods("api", "web", [0], |_| ())], "1 --max-age 21d");
     assert!(assumes(&forecast, "whose drain is stuck remain stuck (web-0 with Pod shop/api-web-0)"), "{:?}", forecast.assumed);
     let summary = super::summary(&forecast);
-    assert!(summary.contains("safe? Yes, except for held nodes (web).") && summary.contains("Some nodes exceed maxAge"), "{summary}");
+    assert!(summary.contains("expire? Yes, except for held nodes (web).") && summary.contains("Some nodes exceed maxAge"), "{summary}");
 }
 
 #[test]

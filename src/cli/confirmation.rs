@@ -50,7 +50,7 @@ impl ConfirmArgs {
         annotation: (&str, Option<&str>),
     ) -> Result<Session, CommandError> {
         self.confirm(connection, change)?;
-        annotate(connection, object, annotation).await
+        annotate(connection, object, &[annotation]).await
     }
 
     /// Prints the cluster's name and the change, and asks the user to confirm it unless `--yes` is set.
@@ -75,21 +75,22 @@ impl ConfirmArgs {
     }
 }
 
-/// Sets or removes an annotation on a NodePool or NodeClaim, and returns the API session that wrote it.
+/// Sets or removes annotations on a NodePool or NodeClaim in one patch, and returns the API session that wrote them.
 ///
-/// A conflict is retried only while the object's UID, deletion timestamp and this annotation are still as in `shown`.
+/// A conflict is retried only while the object's UID, deletion timestamp and these annotations are still as in `shown`.
 pub async fn annotate(
     connection: &Connection,
     (kind, shown): (Kind, &Meta),
-    (key, value): (&str, Option<&str>),
+    annotations: &[(&str, Option<&str>)],
 ) -> Result<Session, CommandError> {
     // Open a new session: the first one may have timed out while the prompt was waiting.
     let session = connection.session().await?;
     let target = Target { kind, namespace: String::new(), name: shown.name.clone() };
-    let facts = |object: &Meta| (object.uid.clone(), object.deletion_timestamp, object.annotation(key).map(str::to_owned));
+    let values = |object: &Meta| Vec::from_iter(annotations.iter().map(|(key, _)| object.annotation(key).map(str::to_owned)));
+    let facts = |object: &Meta| (object.uid.clone(), object.deletion_timestamp, values(object));
     let mut seen = shown.clone();
     for _ in 0..TRIES {
-        match session.annotate(&target, &seen, key, value).await? {
+        match session.annotate_all(&target, &seen, annotations).await? {
             Written::Landed => return Ok(session),
             Written::Gone => return Err(with_nothing_changed(format!("{target} no longer exists")).into()),
             Written::Changed => {}

@@ -7,21 +7,19 @@ use clap::Args;
 use super::{
     ExitCode,
     calendar::{Calendar, is_indefinite},
-    confirmation::ConfirmArgs,
+    confirmation::{ConfirmArgs, annotate},
     connection::Connection,
-    exit::{CommandError, fail},
+    exit::{CommandError, fail, print_to_stderr},
     pool_filter::ensure_exists,
-    screen::counted,
     value_parsers,
 };
 use crate::{
     api::{
-        anchors::Anchor,
-        budget::{self, NO_DRIFT, Obstacle},
-        karpenter::{NodeClaim, NodePool},
+        karpenter::NodePool,
         keys,
         shared::Shared,
         time::{Time, later, parse_annotation, to_annotation},
+        zone::Zone,
     },
     cluster::Cluster,
     effect::Kind,
@@ -29,14 +27,19 @@ use crate::{
         lease::{Record, freezes::Freeze},
         session::Session,
     },
-    policy::drift::is_forbidden,
     view::View,
 };
+
+mod effects;
+pub mod reason;
+
+/// The patch of `unfreeze`.
+const NO_FREEZE: [(&str, Option<&str>); 2] = [(keys::FREEZE, None), (keys::FREEZE_REASON, None)];
 
 const FREEZE_EXAMPLES: &str = "\
 Examples:
   # Emergency stop: pause all NodePools until you run `unfreeze --all`
-  noderotation freeze --all
+  noderotation freeze --all --reason 'checkout is down, incident 4711'
 
   # Pause one NodePool for two hours
   noderotation freeze web --for 2h
@@ -71,6 +74,10 @@ pub struct FreezeArgs {
     #[arg(long = "for", id = "span", value_name = "DURATION", value_parser = value_parsers::parse_span)]
     span: Option<TimeDelta>,
 
+    /// Why rotations are paused, for whoever runs `status` next. One line of up to 200 characters is kept
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+
     #[command(flatten)]
     pub confirmation: ConfirmArgs,
 }
@@ -96,48 +103,73 @@ fn indefinite_end() -> Time {
     DateTime::from_timestamp(253_402_300_799, 0).unwrap_or(Time::MAX_UTC)
 }
 
+impl FreezeArgs {
+    /// Returns when the freeze ends. Fails if that is in the past.
+    fn end(&self, now: Time) -> Result<Time, CommandError> {
+        let until = self.until.or_else(|| self.span.map(|span| later(now, span))).unwrap_or_else(indefinite_end);
+        if until <= now {
+            return Err(fail(ExitCode::Usage, &format!("{} is in the past: choose a later end for the freeze", to_annotation(until))));
+        }
+        Ok(until)
+    }
+
+    /// Returns the values of the annotations for the freeze and for its reason.
+    fn values(&self, until: Time) -> (String, Option<String>) {
+        (to_annotation(until), self.reason.as_deref().map(|text| reason::write(text, until)))
+    }
+}
+
 /// Freezes one NodePool, or all of them, after confirmation. Returns the message to print.
 pub async fn freeze(args: &FreezeArgs, connection: &Connection) -> Result<String, CommandError> {
+    let Some(name) = &args.pool else { return freeze_all(args, connection).await };
     let session = connection.session().await?;
-    let now = session.now();
-    let until = args.until.or_else(|| args.span.map(|span| later(now, span))).unwrap_or_else(indefinite_end);
-    let stamp = to_annotation(until);
-    if until <= now {
-        return Err(fail(ExitCode::Usage, &format!("{stamp} is in the past: choose a later end for the freeze")));
-    }
-    let Some(name) = &args.pool else { return freeze_all(args, connection, &session, until).await };
+    let until = args.end(session.now())?;
     let (view, pool) = load_pool(&session, name).await?;
-    let calendar = Calendar::for_pool(&view, name, now);
-    let change =
-        describe_freeze(&pool, until, calendar) + &expiration_warning(view.claims_of(name), until, calendar) + &drift_warning([&*pool]);
-    args.confirmation.confirm_and_annotate(connection, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
-    Ok(format!("NodePool {name} is frozen until {}.", describe_end(until, name, calendar)))
+    let calendar = Calendar::for_pool(&view, name, session.now());
+    let end = describe_end(until, name, calendar);
+    let earlier = describe_previous_end(pool.metadata.annotation(keys::FREEZE), calendar);
+    let effects = effects::describe(&view, &[&pool], until, calendar);
+    args.confirmation.confirm(connection, &format!("NodePool {name}: no rotation starts until {end}{earlier}.{effects}"))?;
+    let (stamp, reason) = args.values(until);
+    annotate(connection, (Kind::NodePool, &pool.metadata), &[(keys::FREEZE, Some(&stamp)), (keys::FREEZE_REASON, reason.as_deref())])
+        .await?;
+    Ok(format!("NodePool {name} is frozen until {end}."))
 }
 
 /// Freezes all NodePools by annotating the Lease, after confirmation. Returns the message to print.
-async fn freeze_all(args: &FreezeArgs, connection: &Connection, session: &Session, until: Time) -> Result<String, CommandError> {
-    let before = existing_lease(session, connection).await?.freeze;
-    // An emergency stop must work even if these lists fail.
-    let view = session.load_as_stored().await;
-    let zone = view.iter().flat_map(|view| view.policies.values()).map(|policy| policy.settings.zone()).next();
-    let calendar = Calendar { now: session.now(), zone: zone.unwrap_or_default() };
-    let rest = match &view {
-        Ok(view) => {
-            expiration_warning(view.claims.values().map(|claim| &**claim), until, calendar)
-                + &drift_warning(view.pools.values().map(|pool| &**pool))
-        }
-        Err(failure) => format!("\nKarpenter may continue to replace drifted nodes. The NodePools can't be read: {failure}"),
+///
+/// It lists the cluster only afterward: an emergency stop must not wait for lists, or fail with them.
+async fn freeze_all(args: &FreezeArgs, connection: &Connection) -> Result<String, CommandError> {
+    let session = connection.unchecked_session();
+    let before = match existing_lease(&session, connection).await {
+        Ok(lease) => lease.freeze,
+        // The error of the preflight check is more specific.
+        Err(error) => return connection.session().await.and(Err(error)),
     };
-    let end = describe_end(until, "--all", calendar);
-    let earlier = describe_previous_end(before.as_deref(), calendar);
-    args.confirmation.confirm(
-        connection,
-        &format!("All NodePools: no rotation starts until {end}{earlier}. Drains that have already started continue.{rest}"),
-    )?;
-    let session = connection.session().await?;
-    let held = session.annotate_lease(keys::FREEZE, Some(&to_annotation(until))).await?.held(session.now());
-    let pass = if held.is_some() { " A pass is running now, and may still take one step in each NodePool." } else { "" };
-    Ok(format!("All NodePools are frozen until {end}.{pass}"))
+    let until = args.end(session.now())?;
+    let utc = Calendar { now: session.now(), zone: Zone::UTC };
+    let end = describe_end(until, "--all", utc) + &describe_previous_end(before.as_deref(), utc);
+    args.confirmation
+        .confirm(connection, &format!("All NodePools: no rotation starts until {end}. Drains that have already started continue."))?;
+
+    let (session, (stamp, reason)) = (connection.unchecked_session(), args.values(until));
+    let lease = session.annotate_lease_with_all(&[(keys::FREEZE, Some(&stamp)), (keys::FREEZE_REASON, reason.as_deref())]).await?;
+    print_to_stderr("The freeze is set. Listing the rotations in flight.");
+    let pass =
+        if lease.held(session.now()).is_some() { " A pass is running now, and may still take one step in each NodePool." } else { "" };
+    let (calendar, effects) = match session.load_as_stored().await {
+        Ok(view) => {
+            let calendar = Calendar { zone: view.policies.values().next().map(|policy| policy.settings.zone()).unwrap_or_default(), ..utc };
+            (calendar, effects::describe(&view, &Vec::from_iter(view.pools.values().map(|pool| &**pool)), until, calendar))
+        }
+        Err(failure) => (
+            utc,
+            format!(
+                "\nDrains may be in progress, and Karpenter may continue to replace drifted nodes. The cluster can't be read: {failure}"
+            ),
+        ),
+    };
+    Ok(format!("All NodePools are frozen until {}.{pass}{effects}", describe_end(until, "--all", calendar)))
 }
 
 /// Removes the freeze of one NodePool, or the cluster-wide freeze, after confirmation. Returns the message to print.
@@ -156,8 +188,8 @@ pub async fn unfreeze(args: &UnfreezeArgs, connection: &Connection) -> Result<St
         "NodePool {name}: the freeze until {} will be removed, and rotations can start again.",
         calendar.localize_timestamps(frozen)
     );
-    let session =
-        args.confirmation.confirm_and_annotate(connection, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, None)).await?;
+    args.confirmation.confirm(connection, &change)?;
+    let session = annotate(connection, (Kind::NodePool, &pool.metadata), &NO_FREEZE).await?;
     forget_freezes(&session, |pool, _| pool == name).await;
     Ok(format!("NodePool {name} is no longer frozen.{but}"))
 }
@@ -169,7 +201,7 @@ async fn unfreeze_all(args: &UnfreezeArgs, connection: &Connection) -> Result<&'
     }
     args.confirmation.confirm(connection, "All NodePools: the freeze will be removed, and rotations can start again.")?;
     let session = connection.session().await?;
-    session.annotate_lease(keys::FREEZE, None).await?;
+    session.annotate_lease_with_all(&NO_FREEZE).await?;
     forget_freezes(&session, |_, freeze| freeze.all).await;
     Ok("The freeze of all NodePools was removed. Freezes of individual NodePools remain.")
 }
@@ -204,43 +236,6 @@ fn describe_previous_end(before: Option<&str>, calendar: Calendar) -> String {
     before.map(|before| format!(" (previously until {})", calendar.localize_timestamps(before))).unwrap_or_default()
 }
 
-/// Returns a line that warns about nodes that expire during the freeze, or an empty string if none do.
-fn expiration_warning<'a>(claims: impl Iterator<Item = &'a NodeClaim>, until: Time, calendar: Calendar) -> String {
-    let deadlines = claims.filter(|claim| !claim.is_leaving()).filter_map(NodeClaim::deadline);
-    let deadlines: Vec<Time> = deadlines.filter(|deadline| *deadline < until).collect();
-    let Some(first) = deadlines.iter().min() else { return String::new() };
-    let nodes = if is_indefinite(until) { "nodes".into() } else { counted(deadlines.len(), "node", "nodes") };
-    format!("\nKarpenter still expires {nodes} during the freeze, starting {}.", calendar.date_time_with_zone(*first))
-}
-
-/// Describes a freeze for the confirmation prompt: when it ends, and what happens to each rotation in flight.
-fn describe_freeze(pool: &NodePool, until: Time, calendar: Calendar) -> String {
-    let name = &pool.metadata.name;
-    let span = describe_end(until, name, calendar) + &describe_previous_end(pool.metadata.annotation(keys::FREEZE), calendar);
-    let flight = |anchor: Anchor| {
-        let fate =
-            if anchor.is_draining() { "is already draining, and continues" } else { "is paused, and will be rolled back at readyTimeout" };
-        format!("\nThe rotation of NodeClaim {} {fate}.", anchor.claim)
-    };
-    let flight = String::from_iter(Anchor::all(&pool.metadata).into_iter().map(flight));
-    format!("NodePool {name}: no rotation starts until {span}.{flight}")
-}
-
-/// Returns a line that lists the NodePools in which Karpenter still replaces drifted nodes during a freeze, or an empty
-/// string.
-fn drift_warning<'a>(pools: impl IntoIterator<Item = &'a NodePool>) -> String {
-    let is_closed_by_passes = |pool| budget::has_ours(pool) && !matches!(budget::obstacle(pool), Some(Obstacle::PutBack(_)));
-    let free = pools.into_iter().filter(|pool| !is_closed_by_passes(pool) && !is_forbidden(pool));
-    let names: Vec<&str> = free.map(|pool| pool.metadata.name.as_str()).collect();
-    if names.is_empty() {
-        return String::new();
-    }
-    format!(
-        "\nKarpenter still replaces drifted nodes in: {}. To stop that, add the disruption budget {NO_DRIFT} to each NodePool.",
-        names.join(", ")
-    )
-}
-
 /// Reads the cluster, and returns it with the named NodePool. Fails if that NodePool is missing or unreadable.
 async fn load_pool(session: &Session, name: &str) -> Result<(View, Shared<NodePool>), CommandError> {
     let view = session.load_as_stored().await?;
@@ -248,28 +243,4 @@ async fn load_pool(session: &Session, name: &str) -> Result<(View, Shared<NodePo
     let unreadable = || format!("NodePool {name} can't be read: run `noderotation plan` to see why");
     let pool = view.pools.get(name).cloned().ok_or_else(unreadable)?;
     Ok((view, pool))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fixture::{NOW, at, view};
-
-    #[test]
-    fn a_freeze_is_described_with_the_rotations_and_expirations_of_its_pool() {
-        let view = view();
-        let calendar = Calendar::for_pool(&view, "web", at(NOW));
-        let text = |pool: &str, until: Time| describe_freeze(&view.pools[pool], until, calendar);
-        assert_eq!(text("web", indefinite_end()), "NodePool web: no rotation starts until you run `noderotation unfreeze web`.");
-        assert_eq!(
-            text("batch", at("2026-12-05T04:00:00Z")),
-            "NodePool batch: no rotation starts until Sat 5 Dec 05:00 Europe/Berlin.\nThe rotation of NodeClaim batch-1 is paused, and will be rolled back at readyTimeout."
-        );
-        let expiries = |until| expiration_warning(view.claims_of("web"), at(until), calendar);
-        assert_eq!(expiries("2026-12-06T08:00:00Z"), "");
-        assert_eq!(
-            expiries("2026-12-07T00:00:00Z"),
-            "\nKarpenter still expires 2 nodes during the freeze, starting Sun 6 Dec 09:00 Europe/Berlin."
-        );
-    }
 }

@@ -165,7 +165,7 @@ fn open_window(pool: &NodePool, now: Time) -> Option<Occurrence> {
 
 /// Stores a one-off window in the NodePool's annotation.
 async fn write_window(connection: &Connection, pool: &NodePool, window: Occurrence) -> Result<(), CommandError> {
-    annotate(connection, (Kind::NodePool, &pool.metadata), (keys::OPEN, Some(&one_off_window::annotation(window)))).await.map(drop)
+    annotate(connection, (Kind::NodePool, &pool.metadata), &[(keys::OPEN, Some(&one_off_window::annotation(window)))]).await.map(drop)
 }
 
 /// Lists the NodePools for a message, such as `NodePool web` or `NodePools api, web`.

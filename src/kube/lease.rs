@@ -5,7 +5,7 @@
 //! Times are the server's. A pass stops writing 10 s before the end, since a write may take that long. Each write is
 //! conditional on its object's version, too. The known crates use the local clock, and renew for ever.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use chrono::TimeDelta;
 use rand::{RngCore, TryRngCore, rngs::OsRng};
@@ -158,7 +158,12 @@ pub async fn look(api: &Api) -> Result<Option<Record>, Failure> {
 
 /// Sets an annotation on the Lease (`None` removes it), even while another process holds it. Returns the updated Lease.
 pub async fn annotate(api: &Api, key: &str, value: Option<&str>) -> Result<Record, Failure> {
-    write(api, patch(api, &json!({"metadata": {"annotations": {key: value}}})))
+    annotate_all(api, &[(key, value)]).await
+}
+
+/// Sets or removes several annotations on the Lease in one patch.
+pub(super) async fn annotate_all(api: &Api, annotations: &[(&str, Option<&str>)]) -> Result<Record, Failure> {
+    write(api, patch(api, &json!({"metadata": {"annotations": BTreeMap::from_iter(annotations.iter().copied())}})))
         .await
         .map_err(|error| error.failure(&describe_request(api, "annotate")))
 }

@@ -2,9 +2,12 @@
 //! user was shown. They need no Lease, since passes only read them, so a NodePool can be frozen while a pass is
 //! running.
 
+use std::collections::BTreeMap;
+
 use serde_json::json;
 
 use super::{
+    lease::{self, Record},
     resource::{collection, merge},
     session::Session,
 };
@@ -22,7 +25,23 @@ pub enum Written {
 impl Session {
     /// Sets an annotation on an object (`None` removes it), unless the object has changed since it was read as `seen`.
     pub async fn annotate(&self, target: &Target, seen: &Meta, key: &str, value: Option<&str>) -> Result<Written, Failure> {
-        let metadata = json!({"resourceVersion": seen.resource_version, "uid": seen.uid, "annotations": {key: value}});
+        self.annotate_all(target, seen, &[(key, value)]).await
+    }
+
+    /// Sets or removes several annotations on the Lease in one patch, and returns the updated Lease.
+    pub(crate) async fn annotate_lease_with_all(&self, annotations: &[(&str, Option<&str>)]) -> Result<Record, Failure> {
+        lease::annotate_all(&self.api, annotations).await
+    }
+
+    /// Sets or removes several annotations in one patch, unless the object has changed since it was read as `seen`.
+    pub(crate) async fn annotate_all(
+        &self,
+        target: &Target,
+        seen: &Meta,
+        annotations: &[(&str, Option<&str>)],
+    ) -> Result<Written, Failure> {
+        let annotations = BTreeMap::from_iter(annotations.iter().copied());
+        let metadata = json!({"resourceVersion": seen.resource_version, "uid": seen.uid, "annotations": annotations});
         match self.api.write_without_lease(merge(&collection(target), &target.name, &json!({"metadata": metadata}))).await {
             Ok(_) => Ok(Written::Landed),
             Err(error) if error.code() == Some(409) => Ok(Written::Changed),

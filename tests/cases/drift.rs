@@ -166,9 +166,8 @@ fn a_freeze_names_the_pools_in_which_karpenter_goes_on() {
     let server = Server::healthy();
     server.run("run").exits(0);
     let server = server.with(pools);
-    for which in ["--all", "free"] {
-        server.run(&format!("freeze --yes {which}")).exits(0).logs("Karpenter still replaces drifted nodes in: free. ");
-    }
+    server.run("freeze --yes --all").exits(0).prints("Karpenter still replaces drifted nodes in: free. ");
+    server.run("freeze --yes free").exits(0).logs("Karpenter still replaces drifted nodes in: free. ");
     server.run("freeze --yes held").exits(0).never_says("Karpenter still replaces");
 }
 

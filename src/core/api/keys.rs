@@ -19,8 +19,8 @@ pub struct Key {
 }
 
 macro_rules! keys {
-    ($($name:ident = $key:literal, $on:literal, $value:literal, $purpose:literal;)*) => {
-        $(#[doc = $purpose] pub const $name: &str = $key;)*
+    ($($(#[$attribute:meta])? $name:ident = $key:literal, $on:literal, $value:literal, $purpose:literal;)*) => {
+        $(#[doc = $purpose] $(#[$attribute])? pub const $name: &str = $key;)*
         /// All of noderotation's annotations and labels, in the order of the docs' table.
         pub const ANNOTATIONS: &[Key] = &[$(Key { key: $key, on: $on, value: $value, purpose: $purpose }),*];
     };
@@ -46,6 +46,8 @@ keys! {
     WINDOW_SETTLED_AT = "noderotation.io/window-settled-at", "NodePool", "RFC 3339, policy UID/generation", "The time up to which missed windows have been counted, and under which policy.";
     HISTORY = "noderotation.io/history", "NodePool", "JSON", "Recent windows, replaced nodes, restarts, drift rollouts and missed passes, and the next expiration times. At most 32 KiB.";
     FREEZE = "noderotation.io/freeze", "NodePool, Lease", "RFC 3339", "Set by a user: no rotation starts before this time. On the Lease, it pauses all NodePools.";
+    #[doc(hidden)]
+    FREEZE_REASON = "noderotation.io/freeze-reason", "NodePool, Lease", "RFC 3339, a space, text", "Set by `freeze --reason`: why the freeze that ends at this time was set. Only `status` reads it.";
     OPEN = "noderotation.io/open", "NodePool", "RFC 3339/RFC 3339", "Set by a user: a one-off window of at most 24 hours. A pass removes it after it ends.";
     ABORT = "noderotation.io/abort", "NodePool", "NodeClaim name, …", "Set by a user: the rotations of these NodeClaims are rolled back, unless their drains have started.";
     RESTART_REQUESTED = "noderotation.io/restart-requested", "NodePool", "RFC 3339", "Set by a user: every NodeClaim created before this time is due. It is removed when the last of them is gone.";
@@ -58,6 +60,7 @@ keys! {
     HASH_WAS = "noderotation.io/hash-was", "NodeClaim", "version/hash", "The value of `karpenter.sh/nodepool-hash` before the NodeClaim was marked.";
     STATE = "noderotation.io/state", "NodeClaim", "`pending`, `draining`, `failed`, `expired`", "The state of the rotation. `expired` means that something other than noderotation deleted the NodeClaim.";
     STARTED_AT = "noderotation.io/started-at", "NodeClaim", "RFC 3339", "`readyTimeout` counts from here.";
+    #[doc(hidden)]
     AWAITING_JOBS = "noderotation.io/awaiting-jobs", "NodeClaim", "RFC 3339", "While this equals `started-at`, the node is cordoned until its Jobs have finished, and `readyTimeout` doesn't apply.";
     FAILED_AT = "noderotation.io/failed-at", "NodeClaim", "RFC 3339", "`retryBackoff` counts from here.";
     RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "The number of failed attempts.";

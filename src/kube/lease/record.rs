@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{freezes::Seen, setup::Setup};
 use crate::api::{
-    keys::{FREEZE, FREEZES_SEEN, LAST_PASS},
+    keys::{FREEZE, FREEZE_REASON, FREEZES_SEEN, LAST_PASS},
     query::QueryResult,
     time::{Time, later, parse_annotation, to_annotation},
 };
@@ -50,6 +50,9 @@ pub struct Record {
     /// The value of the freeze of all NodePools.
     pub freeze: Option<String>,
     pub freezes_seen: Seen,
+    /// The stored reason for the freeze of all NodePools.
+    #[doc(hidden)]
+    pub freeze_reason: Option<String>,
 }
 
 impl Record {
@@ -68,6 +71,7 @@ impl Record {
             transitions: spec["leaseTransitions"].as_i64().unwrap_or(0),
             last: metadata["annotations"][LAST_PASS].as_str().and_then(|text| serde_json::from_str(text).ok()),
             freeze: metadata["annotations"][FREEZE].as_str().map(str::to_owned),
+            freeze_reason: metadata["annotations"][FREEZE_REASON].as_str().map(str::to_owned),
             freezes_seen: serde_json::from_str(&text(&metadata["annotations"][FREEZES_SEEN])).unwrap_or_default(),
         }
     }

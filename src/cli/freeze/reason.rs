@@ -1,0 +1,19 @@
+//! Stores the text of `freeze --reason`. The annotation begins with the end of its freeze, so that it doesn't apply to
+//! a later freeze that `kubectl` or an older version sets.
+
+use crate::api::{
+    safe_text::one_line,
+    time::{Time, to_annotation},
+};
+
+/// The most characters that are stored and shown.
+const LONGEST: usize = 200;
+
+/// Returns the value of the annotation. A long text is shortened, because nothing may fail an emergency stop.
+pub fn write(reason: &str, until: Time) -> String {
+    format!("{} {}", to_annotation(until), shorten(reason))
+}
+
+fn shorten(reason: &str) -> String {
+    one_line(reason.trim()).chars().take(LONGEST).collect()
+}

@@ -116,7 +116,7 @@ fn a_rejected_rollout_that_holds_the_node_is_reported() {
         "status": {"currentHealthy": 1, "desiredHealthy": 1, "disruptionsAllowed": 0, "expectedPods": 1},
     });
     let labeled = with_labeled_namespace(rejecting("PATCH /apis/apps/v1")).with([pdb]);
-    for (server, remedy) in [(annotated, "noderotation.io/move: evict"), (labeled, "Add a replica")] {
+    for (server, remedy) in [(annotated, "noderotation.io/move: evict"), (labeled, "Relax the PDB")] {
         for window in [Window::Open, Window::Closed] {
             pass(&server, window);
             assert_needs_you(&server, &["ip-web-1", "denied by the webhook", remedy]);

@@ -14,6 +14,7 @@ mod fleets;
 mod gaps;
 mod lead_time;
 mod operators;
+mod remedies;
 mod reports;
 
 #[derive(Debug, Parser)]

@@ -305,7 +305,13 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
 
 /// Returns the advice for a node that this Deployment's rollout holds.
 fn remedy(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Option<String> {
-    let allow_write = || format!("Allow that update, or allow eviction with {}: {} in its Pod template", keys::MOVE, keys::BY_EVICTION);
+    let allow_write = || {
+        format!(
+            "Allow that update, or allow eviction with {}: {} in its Pod template, which restarts the Pod",
+            keys::MOVE,
+            keys::BY_EVICTION
+        )
+    };
     best_effort::ways_to_opt_out(opted).or_else(|| is_rejected(context, opted).then(allow_write))
 }
 

@@ -78,9 +78,9 @@ impl Terminal {
         self.run("kubectl wait --for=condition=Established crd --all").succeeded();
     }
 
-    /// Creates a namespace, a Node, a policy, the objects of a pass, and a Job of the CronJob. Nothing is rotated.
+    /// Creates a Deployment, a Node, a policy, the objects of a pass, and a Job of the CronJob. Nothing is rotated.
     async fn fill(&mut self, gateway: &Pushgateway) {
-        self.run("kubectl create namespace shop").succeeded();
+        self.run("kubectl create namespace shop && kubectl create deployment api -n shop --image=none --replicas=0").succeeded();
         let pool = pool("web");
         self.plane.part_filled_fleet(&pool, 1).await.unwrap();
         self.plane.apply_objects(&[policy("web").with("suspend", true)]).await.unwrap();

@@ -68,7 +68,7 @@ fn blocking_pdb_warning(context: &PoolContext<'_>, claim: &NodeClaim, budget: &s
         let pods = first_of(BTreeSet::from_iter(held), NAMED, [", "; 2]);
         let message = format!(
             "PodDisruptionBudget {budget} allows no disruptions. Unless that changes, Karpenter forcibly deletes these Pods when \
-             NodeClaim {name} has been draining for {grace}: {pods}. Add a replica, or relax the PDB."
+             NodeClaim {name} has been draining for {grace}: {pods}. Make the PDB allow a disruption."
         );
         context.notice(Reason::ForceExpected, message).on(name)
     })

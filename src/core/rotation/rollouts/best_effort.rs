@@ -14,6 +14,7 @@ use crate::{
         events::Reason,
         karpenter::NodeClaim,
         keys, quota,
+        safe_text::shell_word,
         time::Time,
     },
     pods::requests::quota_usage,
@@ -25,6 +26,9 @@ use crate::{
 const QUOTA_WAIT: TimeDelta = TimeDelta::minutes(3);
 /// A deploy whose Pod is still not Ready at this age is stuck, whatever its `progressDeadlineSeconds`.
 const STUCK_AFTER: TimeDelta = TimeDelta::hours(1);
+
+/// The patch that sets the strategy `Recreate`. The API server rejects that next to the default `rollingUpdate`.
+const RECREATE: &str = r#"{"spec":{"strategy":{"type":"Recreate","rollingUpdate":null}}}"#;
 
 /// The reason why a rollout that had begun was abandoned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,10 +106,12 @@ pub fn has_opted_out(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Result<b
 pub fn ways_to_opt_out(opted: &OptedIn<'_>) -> Option<String> {
     (opted.opt_in() == OptIn::Label).then(|| {
         format!(
-            "Fix the Deployment, or allow its Pod to be evicted: add {key}: {} to the annotations of its Pod template, set its \
-             strategy to Recreate, or run `kubectl label namespace {} {key}-`",
+            "Fix the Deployment, or allow its Pod to be evicted: add {key}: {} to the annotations of its Pod template, which restarts \
+             the Pod, or run `kubectl patch deployment {} -n {namespace} --type=merge -p '{RECREATE}'`, or `kubectl label namespace \
+             {namespace} {key}-`",
             keys::BY_EVICTION,
-            opted.workload.namespace(),
+            shell_word(opted.workload.name()),
+            namespace = opted.workload.namespace(),
             key = keys::MOVE
         )
     })

@@ -1,11 +1,17 @@
 //! Parses the command line and dispatches to one module per command. Doc comments on arguments are the help text.
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{
+    CommandFactory, FromArgMatches, Parser, Subcommand,
+    error::{ContextKind, ContextValue},
+};
 
 use crate::CRD;
 
 #[cfg(feature = "cluster")]
 mod abort;
+#[cfg(test)]
+#[cfg(feature = "cluster")]
+mod agreement;
 mod calendar;
 mod check;
 mod completion;
@@ -142,7 +148,8 @@ impl Cli {
         if name.is_some_and(|name| name.starts_with("kubectl-")) {
             command = command.bin_name("kubectl noderotation");
         }
-        command.try_get_matches().and_then(|matches| Self::from_arg_matches(&matches)).unwrap_or_else(|error| exit::exit_with_usage(&error))
+        let parsed = command.try_get_matches().and_then(|matches| Self::from_arg_matches(&matches));
+        parsed.unwrap_or_else(|error| exit::exit_with_usage(&suggest_synonym(error)))
     }
 
     /// Runs the parsed command, and returns its exit code.
@@ -157,6 +164,18 @@ impl Cli {
             Command::Completion(args) => completion::run(args),
         }
     }
+}
+
+/// Suggests the command that has the meaning of an unknown one. clap only knows which commands are spelled alike.
+fn suggest_synonym(mut error: clap::Error) -> clap::Error {
+    let meant = match error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).as_deref() {
+        Some("pause" | "stop" | "suspend") => "freeze",
+        Some("resume" | "unpause") => "unfreeze",
+        Some("cancel") => "abort",
+        _ => return error,
+    };
+    error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(vec![meant.into()]));
+    error
 }
 
 #[cfg(feature = "cluster")]

@@ -52,7 +52,7 @@ pub async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config,
         selected_claims(view.claims_of(pool), depth(pool)).into_iter().map(|claim| ((*pool).clone(), claim)).collect::<Vec<_>>()
     };
     let wanted: Vec<(String, String)> = pools.iter().flat_map(wanted).collect();
-    let mut holds = Holds::new();
+    let mut holds = known_holds(Basis { view, now: *now, config, schedules: &schedules });
     for batch in wanted.chunks(BATCH) {
         let session = connection.unchecked_session();
         for _ in 0..ROUNDS {
@@ -76,6 +76,20 @@ pub async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config,
         }
     }
     compute(look, config, &holds)
+}
+
+/// Returns the holds of the nodes whose Pods have been read already. That costs no request.
+fn known_holds(basis: Basis<'_>) -> Holds {
+    let view = basis.view;
+    let is_read = |claim: &&NodeClaim| !claim.is_leaving() && claim.node().is_some_and(|node| view.facts.pods_on.contains_key(node));
+    let mut holds = Holds::new();
+    for pool in view.pools.keys() {
+        let claims = Vec::from_iter(view.claims_of(pool).filter(is_read).map(|claim| claim.metadata.name.clone()));
+        if !claims.is_empty() {
+            basis.add_holds(pool, &claims, &mut holds);
+        }
+    }
+    holds
 }
 
 /// Returns the names of the NodeClaims that `depth` selects, earliest deadline first. Those being removed are skipped.
@@ -105,12 +119,8 @@ pub fn calendar(Look { view, decision, now }: &Look) -> Calendar {
 }
 
 #[cfg(test)]
-/// Returns the forecasts for a View that already contains all Nodes and Pods.
+/// Returns the forecasts from the Nodes and Pods that the View already contains.
 pub fn from_complete_view(look: &Look, config: &Config) -> Forecasts {
     let basis = Basis { view: &look.view, now: look.now, config, schedules: &schedules(&look.view, look.now) };
-    let mut holds = Holds::new();
-    for pool in look.decision.steps.keys() {
-        basis.add_holds(pool, &selected_claims(look.view.claims_of(pool), Depth::All), &mut holds);
-    }
-    compute(look, config, &holds)
+    compute(look, config, &known_holds(basis))
 }

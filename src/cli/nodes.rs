@@ -134,7 +134,7 @@ fn render(nodes: &NodeList, format: Format, screen: Screen) -> String {
 }
 
 /// The filter that the NAME argument sets. The default selects all nodes.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct NodeFilter {
     pool: Option<String>,
     claim: Option<String>,
@@ -158,4 +158,11 @@ impl NodeFilter {
     fn has(&self, claim: &NodeClaim) -> bool {
         self.has_pool(claim.pool()) && self.claim.as_ref().is_none_or(|name| *name == claim.metadata.name)
     }
+}
+
+#[cfg(test)]
+/// Returns the default screen in a pipe.
+pub(super) fn screen(look: &crate::pass::Look, forecasts: forecast::Forecasts) -> String {
+    let screen = Screen { width: None, height: None, color: false, headers: true };
+    render(&NodeList::new(look, forecasts, &NodeFilter::default(), None), Format::Table, screen)
 }

@@ -12,6 +12,7 @@ use super::{
     pool_filter::PoolFilterArgs,
     relative_time::TimeFormatter,
     screen::{Format, OutputArgs, Screen, to_json_or_yaml},
+    slow_drains,
 };
 use crate::{
     api::keys::SURGE_PRIORITY_CLASS,
@@ -102,7 +103,9 @@ async fn print_plan(
     output: OutputArgs,
 ) -> Result<ExitCode, CommandError> {
     let (mut look, lease, config) = connection.look(filter, adjust).await?;
-    let forecasts = read(connection, &mut look, &config, |_| if filter.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
+    let mut forecasts =
+        read(connection, &mut look, &config, |_| if filter.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
+    slow_drains::add_known(&look, &config, &mut forecasts);
     let mut plan = Plan::new(&look, forecasts);
     let is_governed = plan.pools.iter().any(|pool| pool.policy.is_some());
     plan.without_passes = missed_passes_warning(&lease, look.now, config.cadence, plan.calendar).filter(|_| is_governed);
@@ -132,4 +135,4 @@ pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, formatter
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -123,7 +123,7 @@ fn find_claim<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
 }
 
 /// Describes the effect of requesting this NodeClaim's rotation. The error says why the request would have no effect.
-fn describe_request(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String, String> {
+pub(super) fn describe_request(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String, String> {
     let name = &claim.metadata.name;
     if claim.metadata.is_deleting() {
         return Err(format!("NodeClaim {name} is already being deleted"));
@@ -167,8 +167,10 @@ fn describe_fate(node: &Node, calendar: Calendar) -> String {
     let why =
         if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", describe::explain(node, calendar)) };
     match node.fate {
-        Fate::Replaced(at) | Fate::LastChance(at) if at <= calendar.now => "will be replaced now".into(),
-        Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced on {}", calendar.date_time_with_zone(at)),
+        Fate::Replaced(at) | Fate::LastChance(at) => {
+            let zone = if calendar.now < at { format!(" {}", calendar.zone) } else { String::new() };
+            calendar.localize_timestamps(&describe::outlook(node, calendar.now)) + &zone
+        }
         Fate::Leaving | Fate::Drifts => "will be replaced by Karpenter even without this request".into(),
         Fate::Expires(at) => format!("can't be replaced before it expires on {}{why}", calendar.date_time_with_zone(at)),
         Fate::Waits | Fate::Stays => format!("can't be replaced for now{why}"),
@@ -186,6 +188,7 @@ fn describe_override(last_resort: LastResort) -> String {
         LastResort::Drained | LastResort::OnRequest | LastResort::AfterJobs => {
             "This request overrides the hold: the node will be drained.".into()
         }
+        LastResort::OnlyBeforeExpiration => "This request doesn't override the hold. The node is replaced sooner if the hold ends.".into(),
         LastResort::None => "The node is not drained until the hold ends.".into(),
     }
 }

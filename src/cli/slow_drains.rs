@@ -1,4 +1,4 @@
-//! Finds the Pods that block stuck drains, for `nodes` and `status`.
+//! Finds the Pods that block stuck drains, for the commands.
 
 use std::collections::BTreeSet;
 
@@ -11,17 +11,23 @@ use crate::{
         decide::{ROUNDS, schedules},
         report::estimate::Basis,
     },
+    view::Need,
 };
 
 /// Reads the Pods of the nodes whose drains are stuck, and records in `forecasts` which Pods block each drain.
-pub async fn read_blocking_pods(connection: &Connection, Look { view, now, .. }: &mut Look, config: &Config, forecasts: &mut Forecasts) {
-    let (session, schedules) = (connection.unchecked_session(), schedules(view, *now));
+pub async fn read_blocking_pods(connection: &Connection, look: &mut Look, config: &Config, forecasts: &mut Forecasts) {
+    let session = connection.unchecked_session();
     for _ in 0..ROUNDS {
-        let basis = Basis { view, now: *now, config, schedules: &schedules };
-        let needs: BTreeSet<_> = forecasts.iter_mut().flat_map(|(pool, forecast)| basis.add_hanging(pool, forecast)).collect();
+        let needs = add_known(look, config, forecasts);
         if needs.is_empty() {
             return;
         }
-        session.read(view, &needs).await;
+        session.read(&mut look.view, &needs).await;
     }
+}
+
+/// Records the stuck drains in `forecasts` without a request. Returns what must be read to name their Pods.
+pub fn add_known(Look { view, now, .. }: &Look, config: &Config, forecasts: &mut Forecasts) -> BTreeSet<Need> {
+    let basis = Basis { view, now: *now, config, schedules: &schedules(view, *now) };
+    forecasts.iter_mut().flat_map(|(pool, forecast)| basis.add_hanging(pool, forecast)).collect()
 }

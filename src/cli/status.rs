@@ -22,6 +22,7 @@ use crate::{
 };
 
 mod clusters;
+mod freezes;
 mod history;
 mod model;
 mod problems;
@@ -176,4 +177,4 @@ pub fn render(status: &Status, format: Format, screen: Screen, formatter: TimeFo
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

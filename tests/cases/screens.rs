@@ -41,7 +41,8 @@ fn policies_that_do_nothing_need_you() {
     server.run("status").prints("Action needed: RotationPolicy nights governs no NodePool, and these NodePools have no policy: db, web.");
     change(&server, &format!("{POOLS}/db"), json!({"metadata": {"labels": {"workload": "api"}}}));
     server.run("plan").prints(
-        "No node with a policy will expire. 2 held nodes are drained by force. 2 other nodes have no policy, and Karpenter will expire 2",
+        "No node with a policy will expire. 2 held nodes are drained by force, the first on Thu 21 Jan. 2 other nodes have no policy, and \
+         Karpenter will expire 2",
     );
     server.cluster.store(|store| store.objects.remove(NIGHTS));
     server.run("status").prints("Action needed: There is no RotationPolicy");
@@ -136,7 +137,7 @@ fn a_node_that_anybody_deleted_and_whose_drain_hangs_is_reported_with_its_pod() 
     server
         .run("status --exit-code")
         .exits(1)
-        .prints("Action needed: db: Node ip-db-1 was deleted on Wed 23 Dec 22:00, and its drain is stuck: ")
+        .prints("Action needed: db: Node ip-db-1 has been draining since Wed 23 Dec 22:00, and is stuck: ")
         .prints("shop/db-1")
         .prints("1 not scheduled");
     server.run("nodes db-1").prints("its drain is stuck").prints("shop/db-1");

@@ -17,7 +17,7 @@ fn a_freeze_of_all_pools_stops_starts_and_drains_until_it_is_ended() {
     cluster.run("freeze --all --yes -n typo").logs("there is no Lease in namespace typo");
     cluster.ok("freeze --all --yes");
     cluster.ok("unfreeze frozen --yes").prints("The freeze of all NodePools still applies");
-    cluster.ok("status").prints("All NodePools: frozen until further notice");
+    cluster.ok("status").prints("All NodePools are frozen indefinitely");
     cluster.ok("run").logs("all NodePools are paused (freeze --all)");
     cluster.annotate(LEASE, "freeze", Some("true"));
     cluster.ok("run").logs("freeze on the Lease: \"true\" is not an RFC 3339 timestamp");

@@ -6,7 +6,7 @@ use crate::{
     api::{
         keys,
         state::Due,
-        time::{Time, later},
+        time::{Time, later, to_annotation},
     },
     cli::{
         calendar::Calendar,
@@ -17,6 +17,7 @@ use crate::{
         blockers::blocker::Blocker,
         report::estimate::{Fate, Forecast, Held, LastResort, Node, Obstacle},
     },
+    view::{Unread, View},
 };
 
 /// Passes are overdue after this many cadences. A single skipped or hanging pass is harmless, as the next one catches
@@ -31,6 +32,7 @@ pub fn display_name(node: &Node) -> &str {
 /// Returns the table cell that says when a node is replaced or expires.
 pub fn replacement_time(node: &Node, calendar: Calendar) -> Styled {
     match node.fate {
+        Fate::Leaving if node.hangs_on().is_some() => Styled("its drain is stuck".into(), Tone::Bad),
         Fate::Leaving => Styled("now".into(), Tone::Good),
         Fate::Replaced(at) => Styled::plain(format!("{}, about {}", calendar.day(at), calendar.time_of_day(at))),
         Fate::LastChance(at) if is_forced(node) => Styled(format!("{}, by force", calendar.day(at)), Tone::Warning),
@@ -39,6 +41,22 @@ pub fn replacement_time(node: &Node, calendar: Calendar) -> Styled {
         Fate::Expires(at) => Styled(format!("expires {}", calendar.date_time(at)), Tone::Bad),
         Fate::Waits => Styled("unknown".into(), Tone::Warning),
         Fate::Stays => Styled::plain("never"),
+    }
+}
+
+/// Returns when a node is replaced or expires, as the rest of a sentence that starts with the node. Times are in RFC 3339.
+pub fn outlook(node: &Node, now: Time) -> String {
+    let ignores_requests = matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::OnlyBeforeExpiration, .. })));
+    let is_requested = matches!(node.due, Some((Due::Asked, _))) && !ignores_requests;
+    let when = |at: Time| if at <= now { "now".into() } else { format!("on {}", to_annotation(at)) };
+    match node.fate {
+        Fate::Leaving => "is being replaced".into(),
+        Fate::LastChance(at) if is_forced(node) => format!("will be replaced by force {}", when(at)),
+        Fate::LastChance(at) if !is_requested && now < at => format!("will be replaced at the latest {}", when(at)),
+        Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced {}", when(at)),
+        Fate::Drifts => "has drifted, so Karpenter replaces it at any hour".into(),
+        Fate::Expires(at) => format!("will expire on {}", to_annotation(at)),
+        Fate::Waits | Fate::Stays => "can't be replaced for now".into(),
     }
 }
 
@@ -94,6 +112,9 @@ fn describe_problem(first: &Node, count: usize, calendar: Calendar) -> Option<St
     let why = explain(first, calendar);
     let which = if count == 1 { "" } else { ", the first" };
     Some(match first.fate {
+        Fate::Leaving if first.hangs_on().is_some() => {
+            Styled(format!("{}: {why}", counted(count, "drain is stuck", "drains are stuck")), Tone::Bad)
+        }
         Fate::Leaving | Fate::Replaced(_) => return None,
         Fate::Stays if first.due.is_none() => return None,
         Fate::Stays => Styled(format!("{}: {why}", counted(count, "node is not replaced", "nodes are not replaced")), Tone::Warning),
@@ -116,7 +137,7 @@ fn describe_problem(first: &Node, count: usize, calendar: Calendar) -> Option<St
 
 /// Returns the headline that says how many nodes will expire. Nodes without a policy are counted separately, because
 /// that may be intended.
-pub fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> Styled {
+pub fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>, calendar: Calendar) -> Styled {
     let nodes: Vec<&Node> = forecasts.into_iter().flat_map(|forecast| &forecast.nodes).collect();
     let (alone, governed): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(|node| node.obstacle == Some(Obstacle::NoPolicy));
     let expiring = governed.iter().filter(|node| matches!(node.fate, Fate::Expires(_))).count();
@@ -130,12 +151,15 @@ pub fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Forecas
         (0, _) => Styled(format!("{waiting} of {all} may expire, because rotations are blocked."), Tone::Warning),
         _ => Styled(format!("Karpenter will expire {expiring} of {all}."), Tone::Bad),
     };
-    let forced = governed.iter().filter(|node| matches!(node.fate, Fate::LastChance(_)) && is_forced(node)).count();
+    let forced = Vec::from_iter(governed.iter().filter(|node| is_forced(node)).filter_map(|node| node.fate.start()));
     let lost = alone.iter().filter(|node| matches!(node.fate, Fate::Expires(_))).count();
-    answer.extend((forced > 0).then(|| format!(" {} by force.", counted(forced, "held node is drained", "held nodes are drained"))));
+    if let Some(first) = forced.iter().min() {
+        let nodes = counted(forced.len(), "held node is drained by force", "held nodes are drained by force, the first");
+        answer += &format!(" {nodes} on {}.", calendar.day(*first));
+    }
     answer.extend((!alone.is_empty()).then(|| format!(" {} no policy", counted(alone.len(), "other node has", "other nodes have"))));
     answer.extend((!alone.is_empty()).then(|| if lost > 0 { format!(", and Karpenter will expire {lost} of these.") } else { ".".into() }));
-    Styled(answer, if forced + lost > 0 { tone.max(Tone::Warning) } else { tone })
+    Styled(answer, if forced.len() + lost > 0 { tone.max(Tone::Warning) } else { tone })
 }
 
 /// Counts the nodes that are forecast to be replaced although their Pods weren't read, and so may still block the
@@ -143,6 +167,12 @@ pub fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Forecas
 pub fn count_unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> usize {
     let nodes = forecasts.into_iter().flat_map(|forecast| &forecast.nodes);
     nodes.filter(|node| matches!(node.fate, Fate::Replaced(_)) && !node.is_checked).count()
+}
+
+/// Returns a warning if a request has failed, because the objects that it would have listed may hold a node.
+pub fn incomplete_warning(view: &View) -> Option<String> {
+    let (need, why) = view.facts.failed.iter().find(|(_, why)| matches!(why, Unread::Failed(_)))?;
+    Some(format!("This answer is incomplete, because {need} can't be read: {why}."))
 }
 
 /// Returns a warning if no pass has ever run or passes are overdue, because the forecast relies on them.

@@ -3,7 +3,7 @@
 
 use crate::api::{
     safe_text::one_line,
-    time::{Time, to_annotation},
+    time::{Time, parse_annotation, to_annotation},
 };
 
 /// The most characters that are stored and shown.
@@ -12,6 +12,12 @@ const LONGEST: usize = 200;
 /// Returns the value of the annotation. A long text is shortened, because nothing may fail an emergency stop.
 pub fn write(reason: &str, until: Time) -> String {
     format!("{} {}", to_annotation(until), shorten(reason))
+}
+
+/// Returns the reason in the annotation, if it belongs to the freeze that ends at `until`.
+pub fn read(stored: &str, until: Time) -> Option<String> {
+    let (end, reason) = stored.split_once(' ')?;
+    (parse_annotation(end)? == until).then(|| shorten(reason)).filter(|reason| !reason.is_empty())
 }
 
 fn shorten(reason: &str) -> String {

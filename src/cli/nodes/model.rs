@@ -36,6 +36,11 @@ pub struct NodeList {
     pub calendar: Calendar,
     #[serde(skip)]
     pub without_passes: Option<String>,
+    /// The warning to show if a request has failed.
+    #[serde(skip)]
+    pub incomplete: Option<String>,
+    #[serde(skip)]
+    pub(super) filter: NodeFilter,
 }
 
 #[derive(Serialize)]
@@ -86,7 +91,8 @@ impl NodeList {
         let unreadable = view.unreadable.iter().filter(|broken| broken.kind == "NodeClaim" && filter.claim.is_none());
         let unreadable = unreadable.filter(|broken| filter.has_pool(broken.pool.as_deref()));
         let errors = unreadable.map(|broken| (format!("NodeClaim {}", broken.name), broken.why.clone())).collect();
-        Self { now: calendar.now, nodes, replaced: Vec::new(), errors, calendar, without_passes: None }
+        let incomplete = describe::incomplete_warning(view);
+        Self { now: calendar.now, nodes, replaced: Vec::new(), errors, calendar, without_passes: None, incomplete, filter: filter.clone() }
     }
 }
 

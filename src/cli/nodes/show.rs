@@ -3,9 +3,13 @@
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
+use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::model::{NodeList, NodeRow};
+use super::{
+    NodeFilter,
+    model::{NodeList, NodeRow},
+};
 use crate::{
     api::time::duration_in_words,
     cli::{
@@ -45,11 +49,7 @@ pub fn table(nodes: &NodeList, wide: bool, screen: Screen) -> String {
             or_dash(row.pool.as_ref()),
             Styled(short_duration(nodes.now - row.created_at), if row.too_old { Tone::Bad } else { Tone::Plain }),
             or_dash(row.image.as_deref().map(|image| if wide { image.into() } else { shorten_image(image) })),
-            if row.forecast.hangs_on().is_some() {
-                Styled("its drain is stuck".into(), Tone::Bad)
-            } else {
-                replacement_time(&row.forecast, calendar)
-            },
+            replacement_time(&row.forecast, calendar),
         ];
         if wide {
             cells.extend([Styled::plain(&row.claim), or_dash(row.deadline.map(|deadline| calendar.date_time(deadline)))]);
@@ -75,14 +75,20 @@ fn shorten_image(image: &str) -> String {
 
 /// Returns the lines above the table: errors, whether a node exceeds its maximum age, and missing passes.
 fn summary_lines(nodes: &NodeList) -> Vec<Styled> {
-    let mut lines: Vec<Styled> = nodes.errors.iter().map(|(name, why)| Styled(format!("{name} can't be read: {why}"), Tone::Bad)).collect();
+    let mut lines = Vec::from_iter(nodes.incomplete.clone().map(|line| Styled(line, Tone::Bad)));
+    lines.extend(nodes.errors.iter().map(|(name, why)| Styled(format!("{name} can't be read: {why}"), Tone::Bad)));
     lines.extend(nodes.replaced.iter().map(|node| Styled::plain(node.describe(nodes.calendar))));
     let Some(oldest) = nodes.nodes.iter().map(|row| row.created_at).min() else {
         lines.extend(nodes.replaced.is_empty().then(|| Styled::plain("Karpenter has no nodes here.")));
         return lines;
     };
     let all = counted(nodes.nodes.len(), "node", "nodes");
-    let fleet = format!("Karpenter has {all}, up to {} old.", duration_in_words(nodes.now - oldest));
+    let age = duration_in_words(nodes.now - oldest);
+    let fleet = match &nodes.filter {
+        NodeFilter { claim: Some(_), .. } => format!("Node {} is {age} old.", display_name(&nodes.nodes[0].forecast)),
+        NodeFilter { pool: Some(pool), .. } => format!("NodePool {pool} has {all}, up to {age} old."),
+        NodeFilter { pool: None, .. } => format!("Karpenter has {all}, up to {age} old."),
+    };
     let limits: BTreeSet<Option<TimeDelta>> = nodes.nodes.iter().map(|row| row.max_age).collect();
     let limit = match Vec::from_iter(limits)[..] {
         [None] => None,
@@ -105,12 +111,17 @@ fn summary_lines(nodes: &NodeList) -> Vec<Styled> {
 
 /// Renders one CSV record for each node, after a header row if `headers` is set.
 pub fn csv(nodes: &NodeList, headers: bool) -> String {
-    let rows = nodes.nodes.iter().map(|row| {
+    csv_of(&nodes.nodes, COLUMNS, headers)
+}
+
+/// Renders these fields of each row as a CSV record.
+pub fn csv_of<const N: usize>(rows: &[impl Serialize], columns: [&str; N], headers: bool) -> String {
+    let rows = rows.iter().map(|row| {
         let row = json!(row);
-        COLUMNS.map(|column| cell(&row[column]))
+        columns.map(|column| cell(&row[column]))
     });
     let mut writer = csv::Writer::from_writer(Vec::new());
-    for record in headers.then(|| COLUMNS.map(str::to_owned)).into_iter().chain(rows) {
+    for record in headers.then(|| columns.map(str::to_owned)).into_iter().chain(rows) {
         // Records of one length, into memory: writing has no way to fail.
         let _ = writer.write_record(record);
     }

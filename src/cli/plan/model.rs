@@ -18,7 +18,7 @@ use crate::{
     candidates::{Bucket, Candidate},
     cli::{
         calendar::Calendar,
-        forecast::{Forecasts, calendar},
+        forecast::{Forecasts, calendar, describe::incomplete_warning},
     },
     pass::Look,
     policy::{Policy, ReplacementMethod},
@@ -52,6 +52,9 @@ pub struct Plan {
     /// The warning to show if no passes are running.
     #[serde(skip)]
     pub without_passes: Option<String>,
+    /// The warning to show if a request has failed.
+    #[serde(skip)]
+    pub incomplete: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -198,6 +201,7 @@ impl Plan {
             errors: decision.errors.clone().into_iter().chain(unreadable).collect(),
             calendar: calendar(look),
             without_passes: None,
+            incomplete: incomplete_warning(view),
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::{
         screen::{Screen, Styled, Tone, counted, or_dash},
     },
     rotation::{
-        blockers::table::BlockerCode,
+        blockers::table::{BlockerCode, Ends},
         report::estimate::{Fate, Node},
     },
     schedule::findings::{Code, Level},
@@ -30,10 +30,14 @@ const NAMED: usize = 5;
 /// Renders the first lines of the plan: freezes, one-off windows, whether nodes will expire, and missing passes.
 pub fn headline(plan: &Plan, screen: Screen) -> String {
     let calendar = plan.calendar;
-    let mut lines = freeze_lines(plan).into_iter().map(|line| Styled(line, Tone::Warning)).collect::<Vec<_>>();
+    let mut lines = Vec::from_iter(plan.incomplete.clone().map(|line| Styled(line, Tone::Bad)));
+    lines.extend(freeze_lines(plan).into_iter().map(|line| Styled(line, Tone::Warning)));
     lines.extend(one_off_window_lines(plan).into_iter().map(|line| Styled(line, Tone::Warning)));
     let Styled(answer, tone) = match plan.errors.len() {
-        0 => describe::summarize_expirations(plan.pools.iter().map(|pool| &pool.ends)),
+        0 => match describe::summarize_expirations(plan.pools.iter().map(|pool| &pool.ends), calendar) {
+            Styled(_, Tone::Good) if plan.incomplete.is_some() => Styled("It is unknown whether nodes will expire.".into(), Tone::Bad),
+            answer => answer,
+        },
         count => Styled(
             format!("It is unknown whether nodes will expire: {} be evaluated.", counted(count, "object can't", "objects can't")),
             Tone::Bad,
@@ -112,11 +116,16 @@ fn render_unchecked_note(plan: &Plan, screen: Screen) -> String {
 fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
     let nodes = &pool.ends.nodes;
     let mut next = Vec::from_iter(pool.step.error.as_ref().map(|error| Styled(format!("passes are failing: {error}"), Tone::Bad)));
-    let leaving = nodes.iter().filter(|node| node.fate == Fate::Leaving).count();
+    let leaving = nodes.iter().filter(|node| node.fate == Fate::Leaving && node.hangs_on().is_none()).count();
     next.extend(
         (leaving > 0)
             .then(|| Styled(counted(leaving, "node is being replaced or deleted", "nodes are being replaced or deleted"), Tone::Good)),
     );
+    for flight in pool.in_flight.iter().chain(&pool.further_in_flight).take(NAMED) {
+        let Some(gate) = &flight.gate else { continue };
+        let node = flight.node.as_ref().unwrap_or(&flight.claim);
+        next.push(Styled(format!("the drain of {node} is blocked ({})", gate.code), Tone::Warning));
+    }
     let mut days = nodes.iter().filter_map(|node| if let Fate::Replaced(at) = node.fate { Some(at) } else { None }).peekable();
     if let Some(first) = days.peek().copied() {
         let count = days.filter(|at| calendar.day(*at) == calendar.day(first)).count();
@@ -163,7 +172,12 @@ fn describe_pool(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
     let mut lines = vec![Styled::plain(format!("NodePool {} uses RotationPolicy {policy}. {life}", pool.name))];
     let message = |tone, lead: &str, text: &str| Styled(format!("{lead}: {}", calendar.localize_timestamps(text)), tone);
     for gate in pool.gates.iter().filter(|gate| gate.code != BlockerCode::Finding) {
-        lines.push(message(if gate.is_lasting() { Tone::Bad } else { Tone::Plain }, &format!("Blocked ({})", gate.code), &gate.detail));
+        let lead = match gate.code.row().ends {
+            _ if gate.code == BlockerCode::WindowClosed => "Waiting for the window".into(),
+            Ends::Routinely | Ends::Soon => format!("Waiting ({})", gate.code),
+            Ends::AtItsTime | Ends::ByItself | Ends::ByChoice | Ends::ByRepair => format!("Blocked ({})", gate.code),
+        };
+        lines.push(message(if gate.is_lasting() { Tone::Bad } else { Tone::Plain }, &lead, &gate.detail));
     }
     for finding in &pool.findings {
         let is_fatal = finding.code.level() == Level::Fatal;

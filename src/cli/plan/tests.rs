@@ -18,6 +18,11 @@ fn plan(pool: Option<&str>) -> Plan {
     Plan::new(&look, from_complete_view(&look, &fixture::config()))
 }
 
+/// The screen of `plan POOL` in a pipe.
+pub fn screen(look: &Look, forecasts: crate::cli::forecast::Forecasts) -> String {
+    render(&Plan::new(look, forecasts), true, Format::Table, Screen { width: None, ..SCREEN }, TimeFormatter::at(look.now))
+}
+
 fn rendered(pool: Option<&str>, format: Format, screen: Screen) -> String {
     render(
         &plan(pool),

@@ -6,6 +6,7 @@ use chrono::{SubsecRound, TimeDelta};
 use serde::Serialize;
 
 use super::{
+    freezes::{self, FrozenPool},
     history::{self, PoolHistory, Progress},
     problems::{self, Note},
 };
@@ -25,10 +26,11 @@ use crate::{
         calendar::Calendar,
         forecast::{Forecasts, calendar, describe::OVERDUE_CADENCES},
     },
-    kube::lease::{LastPass, Record, freezes::Freeze},
+    kube::lease::{LastPass, Record},
     pass::Look,
     policy::{Policy, ReplacementMethod},
     rotation::{
+        blockers::table::BlockerCode,
         context::Config,
         notice::NODE_OF_CLAIM,
         rollouts,
@@ -67,7 +69,7 @@ pub struct Status {
     pub failed: Vec<FailedClaim>,
     /// NodeClaims that are due, and whose nodes can't be drained now.
     pub held: Vec<HeldClaim>,
-    /// Notes on restarts, pauses, problems with marks or drift, and a Namespace label that has no effect.
+    /// Notes on requests, restarts, pauses, problems with marks or drift, and a Namespace label that has no effect.
     pub notes: Vec<Note>,
     /// Active freezes, and those that were removed early.
     pub freezes: Vec<FrozenPool>,
@@ -136,6 +138,9 @@ pub struct RotationStatus {
     /// Whether the NodeClaim is being deleted, so that its drain has begun.
     #[serde(skip)]
     pub is_deleting: bool,
+    /// The gate that keeps its drain from beginning.
+    #[serde(skip)]
+    pub gate: Option<BlockerCode>,
     pub by: ReplacementMethod,
     /// Why the node is due.
     pub reason: Option<Due>,
@@ -184,14 +189,6 @@ pub struct PoolTotals {
     pub due: BTreeMap<Due, usize>,
 }
 
-/// The freeze that applies to one NodePool.
-#[derive(Serialize)]
-pub struct FrozenPool {
-    pub pool: String,
-    #[serde(flatten)]
-    pub freeze: Freeze,
-}
-
 impl Status {
     /// Builds the status from a pass's view and decision, the forecasts, and the result of reading the Lease.
     pub fn new(
@@ -211,7 +208,8 @@ impl Status {
             is_noted && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
         });
         // Without the Lease, the flags of the passes are unknown.
-        let notes = notes.map(Note::from_notice).chain(label_without_effect(view, config).filter(|_| lease.is_ok())).collect();
+        let label = if lease.is_ok() { label_without_effect(view, config) } else { None };
+        let notes = problems::requests(look, forecasts).into_iter().chain(notes.map(Note::from_notice)).chain(label).collect();
         let outages = [Reason::NewNodesBad, Reason::WorkloadNotBack].into_iter();
         let outages = outages.flat_map(|reason| steps.values().flat_map(Step::events).filter(move |notice| notice.is(reason)));
         let not_back = outages.map(Note::from_notice).chain(problems::outages_after_forced_drains(look)).collect();
@@ -224,12 +222,12 @@ impl Status {
         }
         let held = steps.values().flat_map(Step::events).filter(|notice| notice.is(Reason::NodeHeld) || notice.is(Reason::AwaitingJobs));
         let held = held
-            .map(|notice| HeldClaim { pool: notice.pool.clone(), claim: notice.subject.clone(), why: notice.message.clone() })
+            .map(|notice| (notice, Note::with_estimate(notice, forecasts, now)))
+            .map(|(notice, note)| HeldClaim { pool: note.pool, claim: notice.subject.clone(), why: note.message })
             .collect();
         let governed = steps.iter().filter(|(_, step)| step.assessment.governed);
         let outcomes = governed.map(|(name, step)| PoolTotals::new(view, name, &step.assessment)).collect();
-        let freezes = lease.clone().ok().flatten().unwrap_or_default().freezes_seen.updated(view, now).0.into_iter();
-        let freezes = freezes.filter(|(pool, _)| steps.contains_key(pool)).map(|(pool, freeze)| FrozenPool { pool, freeze }).collect();
+        let freezes = freezes::collect(look, &lease.clone().ok().flatten().unwrap_or_default(), now);
         let (history, rollouts) = history::collect(look, forecasts);
         Self {
             now,
@@ -239,9 +237,9 @@ impl Status {
             failed,
             held,
             notes,
+            needs_you: problems::find_all(look, forecasts, &freezes),
             freezes,
             outcomes,
-            needs_you: problems::find_all(look, forecasts),
             rollouts,
             history,
             calendar: calendar(look),
@@ -351,6 +349,7 @@ impl RotationStatus {
             blocked: flight.drain >= Drain::Blocked,
             stuck: flight.drain == Drain::Stuck,
             is_deleting: claim.is_some_and(|claim| claim.metadata.is_deleting()),
+            gate: flight.gate.map(|gate| gate.code),
             by: flight.by,
             reason: flight.due,
             replaced: claim.is_none() && anchor.is_some_and(|anchor| anchor.is_draining()),

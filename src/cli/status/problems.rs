@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use chrono::TimeDelta;
 use serde::Serialize;
 
+use super::freezes::FrozenPool;
 use crate::{
     api::{
         events::Reason,
-        keys,
         safe_text::first_of,
+        state::Due,
         time::{Time, later, to_annotation},
     },
     cli::{
-        calendar::is_indefinite,
         forecast::{self, Forecasts, describe},
         screen::Styled,
     },
@@ -21,9 +21,9 @@ use crate::{
     policy::resolve::governing,
     rotation::{
         blockers::{blocker::Blocker, table::BlockerCode},
-        notice::Notice,
+        notice::{Notice, OTHERS_FIRST},
         report::estimate::{Fate, Node},
-        step::{Assessment, Step},
+        step::{Assessment, Drain, Step},
     },
     schedule::findings::Code,
 };
@@ -51,9 +51,7 @@ const PROBLEM_REASONS: [Reason; 16] = [
 const NAMED: usize = 5;
 /// An expiration within this time needs action. `plan` shows later ones.
 const SOON: TimeDelta = TimeDelta::days(1);
-/// A freeze that ends further in the future than this needs action, because no user will wait for its end.
-const LONG_FREEZE: TimeDelta = TimeDelta::days(365);
-/// The reason of the note about such a freeze.
+/// The reason of the note about a freeze that no user will wait for.
 pub const FROZEN: &str = "Frozen";
 
 /// A message about a NodePool, or about the whole cluster if `pool` is empty.
@@ -69,20 +67,35 @@ impl Note {
     pub fn from_notice(notice: &Notice) -> Self {
         Self { pool: notice.pool.clone(), reason: notice.reason, message: notice.message.clone() }
     }
+
+    /// Copies an Event. If it is about a held node, the message also says when that node is replaced.
+    pub fn with_estimate(notice: &Notice, forecasts: &Forecasts, now: Time) -> Self {
+        let mut note = Self::from_notice(notice);
+        let mut nodes = forecasts.get(&notice.pool).into_iter().flat_map(|forecast| &forecast.nodes);
+        if notice.is(Reason::NodeHeld)
+            && let Some(node) = nodes.find(|node| node.claim == notice.subject && node.obstacle.is_some())
+        {
+            let lead =
+                if matches!(node.due, Some((Due::Asked, _))) { "A user has requested it, and it" } else { "Unless that changes, it" };
+            note.message = note.message.replacen(OTHERS_FIRST, &format!("{lead} {}", describe::outlook(node, now)), 1);
+        }
+        note
+    }
 }
 
 /// Returns all NodePool problems that need action, the most serious first.
-pub fn find_all(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+pub fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> Vec<Note> {
     let steps = &look.decision.steps;
     let events = |reason: &Reason| {
-        steps.values().flat_map(Step::events).filter(|notice| notice.is(*reason)).map(Note::from_notice).collect::<Vec<_>>()
+        let notices = steps.values().flat_map(Step::events).filter(|notice| notice.is(*reason));
+        Vec::from_iter(notices.map(|notice| Note::with_estimate(notice, forecasts, look.now)))
     };
     let (root_causes, rest) = PROBLEM_REASONS.split_at(1);
     let (outages, others) = rest.split_at(3);
     let mut needs: Vec<Note> = root_causes.iter().flat_map(events).chain(outages_after_forced_drains(look)).collect();
     needs.extend(outages.iter().flat_map(events));
-    needs.extend(steps.values().flat_map(|step| stuck_external_drains(look, &step.assessment, forecasts)));
-    needs.extend(long_freezes(look));
+    needs.extend(steps.values().flat_map(|step| unreported_stuck_drains(look, &step.assessment, forecasts)));
+    needs.extend(long_freezes(look, freezes));
     let mut add = |pool: &String, reason, message| needs.push(Note { pool: pool.clone(), reason, message });
     for (pool, error) in &look.decision.errors {
         add(pool, "Unjudged", format!("the NodePool can't be evaluated: {error}"));
@@ -121,36 +134,53 @@ pub fn outages_after_forced_drains(look: &Look) -> impl Iterator<Item = Note> {
     })
 }
 
-/// Returns a note for each stuck drain that noderotation didn't start. Passes only report their own drains.
-fn stuck_external_drains(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
+/// Returns a note for each stuck drain that no Event reports: passes only report their own drains, and only once those
+/// are late.
+fn unreported_stuck_drains(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
+    let is_reported = |node: &&Node| seen.flights().any(|flight| flight.claim == node.claim && flight.drain >= Drain::Blocked);
     let note = |node: &Node| {
-        let why = node.hangs_on().filter(|_| seen.flights().all(|flight| flight.claim != node.claim))?;
-        let claim = look.view.claims.get(&node.claim)?;
-        let deleted = claim.metadata.deletion_timestamp?;
-        let end = match claim.spec.grace().map(|grace| later(deleted, grace)) {
-            None => "Without terminationGracePeriod, Karpenter waits indefinitely".into(),
-            Some(end) if look.now < end => format!("Karpenter forces the drain at {}", to_annotation(end)),
-            Some(_) => "Its terminationGracePeriod has passed: check Karpenter's logs".into(),
-        };
-        let message = format!("NodeClaim {} was deleted on {}, and its drain is stuck: {why}. {end}.", node.claim, to_annotation(deleted));
+        let why = node.hangs_on()?;
+        let deleted = to_annotation(look.view.claims.get(&node.claim)?.metadata.deletion_timestamp?);
+        let message = format!("NodeClaim {} has been draining since {deleted}, and is stuck: {why}", node.claim);
         Some(Note { pool: seen.pool.clone(), reason: "DrainHangs", message })
     };
-    forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter_map(note).collect()
+    forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(|node| !is_reported(node)).filter_map(note).collect()
 }
 
 /// Returns notes for governed NodePools that are frozen for more than a year. `freeze --all` gets a single note.
-fn long_freezes(Look { view, decision, now }: &Look) -> Vec<Note> {
-    let governed = decision.steps.values().map(|step| &step.assessment).filter(|seen| seen.governed);
-    let frozen = governed.filter_map(|seen| Some((&seen.pool, seen.freeze_until.filter(|until| *until > later(*now, LONG_FREEZE))?)));
-    let is_by_lease = |pool: &str| view.pools.get(pool).is_some_and(|pool| pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some());
-    let (by_lease, single): (Vec<_>, Vec<_>) = frozen.partition(|(pool, _)| is_by_lease(pool));
-    let note = |pool: &str, subject: &str, argument: &str, until: Time| {
-        let length = if is_indefinite(until) { "indefinitely" } else { "for more than a year" };
-        let message = format!("{subject} frozen {length}. To resume rotations, run `noderotation unfreeze {argument}`.");
+fn long_freezes(look @ Look { decision, now, .. }: &Look, freezes: &[FrozenPool]) -> Vec<Note> {
+    let is_governed = |frozen: &&FrozenPool| decision.steps.get(&frozen.pool).is_some_and(|step| step.assessment.governed);
+    let long = freezes.iter().filter(|frozen| frozen.is_long(*now)).filter(is_governed);
+    let (of_all, single): (Vec<_>, Vec<_>) = long.partition(|frozen| frozen.freeze.all);
+    let note = |frozen: &FrozenPool| {
+        let (pool, subject, argument) = match frozen.freeze.all {
+            true => ("", "All NodePools are", "--all"),
+            false => (frozen.pool.as_str(), "the NodePool is", frozen.pool.as_str()),
+        };
+        let message = format!(
+            "{subject} {} No rotation starts, but nodes still expire. Once the cause is resolved, run `noderotation unfreeze {argument}`.",
+            frozen.describe(forecast::calendar(look))
+        );
         Note { pool: pool.into(), reason: FROZEN, message }
     };
-    let of_all = by_lease.first().map(|(_, until)| note("", "All NodePools are", "--all", *until));
-    of_all.into_iter().chain(single.into_iter().map(|(pool, until)| note(pool, "the NodePool is", pool, until))).collect()
+    of_all.into_iter().take(1).chain(single).map(note).collect()
+}
+
+/// Returns a note for each node that a user has requested, unless it is in flight or reported as held.
+pub fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+    let mut notes = Vec::new();
+    for (pool, step) in &look.decision.steps {
+        let is_shown = |node: &&Node| {
+            step.assessment.flights().any(|flight| flight.claim == node.claim)
+                || step.events().any(|event| event.is(Reason::NodeHeld) && event.subject == node.claim)
+        };
+        let nodes = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes);
+        for node in nodes.filter(|node| matches!(node.due, Some((Due::Asked, _)))).filter(|node| !is_shown(node)) {
+            let message = format!("NodeClaim {} was requested by a user, and {}", node.claim, describe::outlook(node, look.now));
+            notes.push(Note { pool: pool.clone(), reason: "Requested", message });
+        }
+    }
+    notes
 }
 
 /// Returns a message if NodePools seem to lack a policy by mistake: there is no policy at all, or one governs no

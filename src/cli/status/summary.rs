@@ -1,10 +1,11 @@
-//! Renders the default output of `status`: problems first, then rotations, restarts and drift, then the last window.
+//! Renders the default output of `status`: problems and freezes first, then what is in progress, then the past.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
 use super::{
+    freezes,
     history::{PoolHistory, Progress},
     model::{RotationStatus, Status},
     problems::Note,
@@ -24,6 +25,7 @@ use crate::{
         outcomes::{self, PoolOutcomes},
         screen::{Screen, Styled, Tone, counted},
     },
+    policy::ReplacementMethod,
 };
 
 /// How long finished restarts, finished drift replacements and missed passes are shown.
@@ -34,11 +36,15 @@ const NAMED: usize = 10;
 /// Renders the whole default screen of `status`.
 pub fn render(status: &Status, screen: Screen) -> String {
     let mut text = headline(status, screen);
-    let rows = activity_rows(status).into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), sentence]).collect();
-    let work = Screen { headers: false, ..screen }.table_or_list(&["", ""], rows, &[]);
+    // A long freeze is among the problems.
+    text += &screen.lines(&freezes::describe(status.freezes.iter().filter(|frozen| !frozen.is_long(status.now)), status.calendar));
+    let table = |rows: Vec<(&str, Styled)>| {
+        let rows = rows.into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), sentence]).collect();
+        Screen { headers: false, ..screen }.table_or_list(&["", ""], rows, &[])
+    };
     let passes = Some(wide::describe_passes(status, screen)).filter(|_| !status.passes.need_action());
     let passes = passes.map(|passes| screen.wrap(&passes, 0) + "\n").unwrap_or_default();
-    for part in [work, screen.lines(&describe_history(status)), wide::render_freezes(status, screen).trim_start().into(), passes] {
+    for part in [table(present_rows(status)), table(past_rows(status)), screen.lines(&describe_history(status)), passes] {
         if !part.is_empty() {
             text += &format!("\n{part}");
         }
@@ -53,14 +59,20 @@ pub fn describe_problems(status: &Status, screen: Screen) -> Vec<String> {
         pool => format!("{pool}: {}", status.localize_message(&note.message)),
     };
     let of_passes = status.passes.need_action().then(|| wide::describe_passes(status, Screen { color: false, ..screen }));
-    status.needs_you.iter().map(sentence).chain(of_passes).collect()
+    status.needs_you.iter().filter(|note| !is_repeated(status, note)).map(sentence).chain(of_passes).collect()
+}
+
+/// Whether this is the `DrainBlocked` of a drain that is also reported as stuck. Both messages begin with the NodeClaim.
+fn is_repeated(status: &Status, note: &Note) -> bool {
+    let is_about = |flight: &RotationStatus| note.message.starts_with(&format!("NodeClaim {} ", flight.claim));
+    note.reason == Reason::DrainBlocked.about().name && status.in_flight.iter().any(|flight| flight.stuck && is_about(flight))
 }
 
 /// Renders the first lines of the screen: the problems that need action, and the number of rotations in flight.
 pub fn headline(status: &Status, screen: Screen) -> String {
     let calendar = status.calendar;
     let mut needs = describe_problems(status, screen);
-    if let more @ 1.. = status.needs_you.len().saturating_sub(NAMED) {
+    if let more @ 1.. = needs.len().saturating_sub(NAMED + usize::from(status.passes.need_action())) {
         needs.splice(NAMED..NAMED + more, [format!("{more} more problems. Use -o json to list all.")]);
     }
     let mut lines: Vec<Styled> = needs.into_iter().map(|need| Styled(format!("Action needed: {need}"), Tone::Bad)).collect();
@@ -74,34 +86,17 @@ pub fn headline(status: &Status, screen: Screen) -> String {
     screen.lines(&lines)
 }
 
-/// Returns (NodePool, sentence) rows for restarts, drift, rotations in flight, failed attempts and notes, sorted by
-/// NodePool.
-fn activity_rows(status: &Status) -> Vec<(&str, Styled)> {
+/// Returns (NodePool, sentence) rows for rotations in flight, unfinished restarts and drift, and notes, sorted by NodePool.
+fn present_rows(status: &Status) -> Vec<(&str, Styled)> {
     let calendar = status.calendar;
-    let is_recent = |rollout: &&Progress| rollout.ended_at.is_none_or(|at| status.now - at < RECENT);
-    let last_of_kind: BTreeMap<(&str, bool), &Progress> =
-        status.rollouts.iter().filter(is_recent).map(|one| ((one.pool.as_str(), one.kind == RolloutKind::Drift), one)).collect();
-    let mut rows: Vec<(&str, Styled)> = last_of_kind.iter().map(|((pool, _), one)| (*pool, describe_progress(one, calendar))).collect();
+    let mut rows = Vec::new();
     for of_pool in status.in_flight.chunk_by(|one, other| one.pool == other.pool) {
-        rows.extend(of_pool.iter().take(NAMED).map(|one| (one.pool.as_str(), describe_rotation(one, calendar))));
+        rows.extend(of_pool.iter().take(NAMED).map(|one| (one.pool.as_str(), describe_rotation(one, status))));
         rows.extend(of_pool.get(NAMED).map(|one| (one.pool.as_str(), Styled::plain(format!("and {} more", of_pool.len() - NAMED)))));
     }
-    for failed in status.failed.iter().filter(|failed| failed.state == State::Failed && failed.attempts > 0).take(NAMED) {
-        let again =
-            failed.backoff_until.map(|until| format!(", and is not retried before {}", calendar.date_time(until))).unwrap_or_default();
-        let attempts = counted(failed.attempts as usize, "failed attempt", "failed attempts");
-        rows.push((
-            &failed.pool,
-            Styled(format!("{} has {attempts}{again}", status.nodes.get(&failed.claim).unwrap_or(&failed.claim)), Tone::Warning),
-        ));
-    }
-    rows.extend(
-        status
-            .outcomes
-            .iter()
-            .filter_map(|of| Some((of.pool.as_str(), describe_last_failure(status, &of.pool, of.last_failure.as_ref()?)?))),
-    );
-    let has_progress = |pool: &str| last_of_kind.get(&(pool, false)).is_some_and(|restart| restart.ended_at.is_none());
+    let unfinished = Vec::from_iter(last_rollouts(status).filter(|rollout| rollout.ended_at.is_none()));
+    rows.extend(unfinished.iter().map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
+    let has_progress = |pool: &str| unfinished.iter().any(|one| one.pool == pool && one.kind == RolloutKind::Restart);
     for note in status.notes.iter().filter(|note| status.needs_you.iter().all(|need| need.message != note.message)) {
         if note.reason != Reason::RestartPending.about().name || !has_progress(&note.pool) {
             rows.push((&note.pool, Styled::plain(status.localize_message(&note.message))));
@@ -109,6 +104,32 @@ fn activity_rows(status: &Status) -> Vec<(&str, Styled)> {
     }
     rows.sort_by_key(|(pool, _)| *pool);
     rows
+}
+
+/// Returns (NodePool, sentence) rows for failed attempts, and for restarts and drift that have ended, sorted by NodePool.
+fn past_rows(status: &Status) -> Vec<(&str, Styled)> {
+    let calendar = status.calendar;
+    let mut rows = Vec::new();
+    for failed in status.failed.iter().filter(|failed| failed.state == State::Failed && failed.attempts > 0).take(NAMED) {
+        let again =
+            failed.backoff_until.map(|until| format!(", and is not retried before {}", calendar.date_time(until))).unwrap_or_default();
+        let attempts = counted(failed.attempts as usize, "failed attempt", "failed attempts");
+        let node = status.nodes.get(&failed.claim).unwrap_or(&failed.claim);
+        rows.push((failed.pool.as_str(), Styled(format!("{node} has {attempts}{again}"), Tone::Warning)));
+    }
+    for totals in &status.outcomes {
+        let failure = totals.last_failure.as_ref().and_then(|failure| describe_last_failure(status, &totals.pool, failure));
+        rows.extend(failure.map(|sentence| (totals.pool.as_str(), sentence)));
+    }
+    let is_recent = |rollout: &&Progress| rollout.ended_at.is_some_and(|at| status.now - at < RECENT);
+    rows.extend(last_rollouts(status).filter(is_recent).map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
+    rows.sort_by_key(|(pool, _)| *pool);
+    rows
+}
+
+/// Returns the last restart and the last drift replacement of each NodePool.
+fn last_rollouts(status: &Status) -> impl Iterator<Item = &Progress> {
+    BTreeMap::from_iter(status.rollouts.iter().map(|one| ((&one.pool, one.kind == RolloutKind::Drift), one))).into_values()
 }
 
 /// Describes why the NodePool's last attempt failed. Returns `None` if the NodeClaim is no longer listed as failed, and
@@ -146,20 +167,27 @@ fn describe_progress(rollout: &Progress, calendar: Calendar) -> Styled {
 }
 
 /// Describes a rotation in flight: its node, its state, and what it is waiting for.
-fn describe_rotation(flight: &RotationStatus, calendar: Calendar) -> Styled {
+fn describe_rotation(flight: &RotationStatus, status: &Status) -> Styled {
+    let calendar = status.calendar;
+    let is_held = status.held.iter().any(|held| held.claim == flight.claim);
     let name = flight.node.as_ref().unwrap_or(&flight.claim);
     if flight.replaced {
         return Styled(format!("{name} was replaced"), Tone::Good);
     }
     let since = flight.since.map(|since| format!(" since {}", calendar.date_time(since))).unwrap_or_default();
     let state = match flight.state {
+        State::None | State::Pending if is_held || (flight.gate.is_some() && flight.by == ReplacementMethod::Placeholder) => {
+            "has been cordoned"
+        }
         State::None | State::Pending => "has been waiting for its replacement",
         State::Draining => "has been draining",
         State::Failed => "has been rolling back",
         State::Expired => "has been terminating (deleted outside noderotation)",
     };
-    let is_ordinary_drain = flight.state == State::Draining && flight.is_deleting && !flight.blocked;
-    let why = if is_ordinary_drain { String::new() } else { format!(": {}", calendar.localize_timestamps(&flight.waiting_for)) };
+    let is_draining = flight.state == State::Draining && flight.is_deleting;
+    // What blocks a drain is among the problems.
+    let is_explained = is_draining || status.needs_you.iter().any(|need| need.message == flight.waiting_for);
+    let why = if is_explained { String::new() } else { format!(": {}", status.localize_message(&flight.waiting_for)) };
     Styled::plain(format!("{name} {state}{since}{why}"))
 }
 

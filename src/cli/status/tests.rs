@@ -26,6 +26,13 @@ fn rendered(status: &Status, format: Format, screen: Screen) -> String {
     render(status, format, screen, TimeFormatter { now: fixture::at(fixture::NOW), zone: "America/New_York".parse().ok() })
 }
 
+/// The default screen in a pipe, while passes are running.
+pub fn screen(look: &Look, forecasts: &forecast::Forecasts, config: &Config) -> String {
+    let spec = json!({"holderIdentity": "", "renewTime": look.now});
+    let status = Status::new(look, forecasts, Ok(Some(Record::read(&json!({"spec": spec})))), config);
+    rendered(&status, Format::Table, Screen { width: None, ..SCREEN })
+}
+
 #[test]
 fn rotations_in_flight_are_shown_with_what_they_wait_for() {
     let status = status(lease("", "01:59:20", None));
@@ -88,7 +95,7 @@ fn a_freeze_is_shown_either_as_indefinite_or_with_its_date() {
         assert!(!text.contains("2099") && !text.contains("9999") && text.contains("frozen indefinitely"), "{text}");
     }
     let text = frozen_until("2030-01-07T06:00:00Z");
-    assert!(text.contains("frozen for more than a year") && text.contains("frozen until Mon 7 Jan 2030"), "{text}");
+    assert!(text.starts_with("Action needed: web: the NodePool is frozen until Mon 7 Jan 2030"), "{text}");
 }
 
 #[test]

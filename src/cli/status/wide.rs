@@ -1,19 +1,22 @@
-//! Renders the tables of `status -o wide`, and the paragraphs on freezes and passes that both formats share.
+//! Renders the tables of `status -o wide`, and the paragraph on passes that both formats share.
 
-use std::{collections::BTreeMap, fmt::Write};
+use std::fmt::Write;
 
-use super::model::{FailedClaim, PoolTotals, RotationStatus, Status};
+use super::{
+    freezes,
+    model::{FailedClaim, PoolTotals, RotationStatus, Status},
+};
 use crate::{
     api::query::QueryResult,
     api::{
         state::State,
-        time::{Time, parse_annotation, to_annotation},
+        time::{Time, parse_annotation},
     },
     cli::{
         relative_time::{TimeFormatter, relative_to, short_duration},
         screen::{Screen, Styled, Tone, or_dash},
     },
-    kube::lease::{LastPass, freezes::Freeze},
+    kube::lease::LastPass,
 };
 
 /// Renders the wide output below the headline: rotations in flight, failed NodeClaims, notes, freezes, totals and
@@ -47,7 +50,9 @@ pub fn render(status: &Status, screen: Screen, formatter: TimeFormatter) -> Stri
         let line = format!("{}: {}", screen.paint(pool, Tone::Strong), status.calendar.localize_timestamps(&message));
         let _ = writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, screen.wrap(&line, 2));
     }
-    text.push_str(&render_freezes(status, screen));
+    if !status.freezes.is_empty() {
+        let _ = write!(text, "\n{}", screen.lines(&freezes::describe(&status.freezes, status.calendar)));
+    }
     if !status.outcomes.is_empty() {
         let rows = status.outcomes.iter().map(|one| totals_row(one, now)).collect();
         let headers =
@@ -56,24 +61,6 @@ pub fn render(status: &Status, screen: Screen, formatter: TimeFormatter) -> Stri
     }
     let _ = writeln!(text, "\n{}", screen.wrap(&describe_passes(status, screen), 0));
     text
-}
-
-/// Renders one paragraph for each distinct freeze, with the NodePools that it applies to.
-pub fn render_freezes(status: &Status, screen: Screen) -> String {
-    let mut pools: BTreeMap<Freeze, Vec<&str>> = BTreeMap::new();
-    status.freezes.iter().for_each(|frozen| pools.entry(frozen.freeze).or_default().push(&frozen.pool));
-    let paragraph = |(freeze, pools): (Freeze, Vec<&str>)| {
-        let (pools, until) = (
-            if freeze.all { "All NodePools".into() } else { pools.join(", ") },
-            status.calendar.localize_timestamps(&to_annotation(freeze.until)),
-        );
-        let message = match freeze.removed_at.map(|removed| relative_to(removed, status.now)) {
-            Some(ago) => screen.paint(&format!("the freeze until {until} was removed early, {ago}."), Tone::Bad),
-            None => format!("frozen until {until}."),
-        };
-        format!("\n{}\n", screen.wrap(&format!("{}: {message}", screen.paint(&pools, Tone::Strong)), 2))
-    };
-    pools.into_iter().map(paragraph).collect()
 }
 
 /// Returns the suffix and tone that flag a rotation's drain as stuck or blocked. The suffix is empty otherwise.

@@ -5,10 +5,19 @@ use std::{
     hash::BuildHasher,
 };
 
+use chrono::TimeDelta;
 use k8s_openapi::{api::policy::v1::PodDisruptionBudget, apimachinery::pkg::apis::meta::v1::LabelSelector};
 use rustc_hash::FxBuildHasher;
 
-use crate::api::{labels, pod::Pod, shared::Shared};
+use crate::api::{
+    labels,
+    pod::Pod,
+    shared::Shared,
+    time::{Time, from_api},
+};
+
+/// How long after a drain its moved Pods are assumed to be still starting.
+pub(crate) const STARTING: TimeDelta = TimeDelta::minutes(5);
 
 /// The PDBs of one namespace, indexed by the labels that they select.
 #[derive(Debug, Clone, Default)]
@@ -102,6 +111,26 @@ pub(super) fn size(selector: &LabelSelector) -> usize {
     let expressions =
         selector.match_expressions.iter().flatten().map(|expression| expression.values.as_ref().map_or(1, |values| values.len().max(1)));
     expressions.sum::<usize>() + selector.match_labels.iter().flatten().count()
+}
+
+/// Whether a `minAvailable` PDB has only just stopped allowing disruptions, so that it is probably waiting for the
+/// successor of an evicted Pod.
+///
+/// With an integer `minAvailable`, `expectedPods` counts only existing Pods, so it drops by one until the successor is
+/// created. See `getExpectedPodCount` in Kubernetes' `pkg/controller/disruption/disruption.go`.
+pub(crate) fn awaits_a_successor(budget: &PodDisruptionBudget, now: Time) -> bool {
+    let Some((created, used_up)) = budget.metadata.creation_timestamp.as_ref().map(from_api).zip(exhausted_at(budget)) else {
+        return false;
+    };
+    let counts_pods = budget.spec.as_ref().is_some_and(|spec| spec.min_available.is_some());
+    counts_pods && used_up - created > STARTING && now - used_up < STARTING
+}
+
+/// Returns when the PDB stopped allowing disruptions, or `None` if it allows them.
+pub(crate) fn exhausted_at(budget: &PodDisruptionBudget) -> Option<Time> {
+    let mut conditions = budget.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let used_up = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.status == "False");
+    used_up.map(|condition| from_api(&condition.last_transition_time))
 }
 
 #[deprecated = "renamed to `in_namespace_of`"]

@@ -19,7 +19,7 @@ pub(super) mod policy;
 pub(super) mod pool;
 pub mod ready_replicas;
 pub(super) mod rejected;
-mod remedy;
+pub(super) mod remedy;
 pub(super) mod replacement;
 pub mod table;
 pub(super) mod unrecovered_workloads;

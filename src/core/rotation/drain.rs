@@ -18,6 +18,7 @@ use crate::{
         limits, pod_name,
     },
     rotation::{
+        blockers::remedy,
         context::PoolContext,
         step::{Action, Awaited, Command, Drain, Planned, Wait},
     },
@@ -44,24 +45,22 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     let blockers = &found.summary;
     // The blockers are part of the subject, so that a change is reported in a new Event.
     let subject = format!("{name}: {blockers}");
-    let forced = match claim.spec.grace() {
-        Some(grace) => format!("Karpenter will force the drain at {}", to_annotation(later(since, grace))),
-        None => "Karpenter will never force the drain, because terminationGracePeriod is not set".into(),
-    };
     let drains = format!(
-        "NodeClaim {name} has been draining for {} (expected {}): {blockers}. {forced}.",
+        "NodeClaim {name} has been draining for {} (expected {}): {blockers}. {}",
         format_duration(elapsed),
-        format_duration(estimate)
+        format_duration(estimate),
+        describe_outlook(context, claim)
     );
     next.events.push(context.notice(Reason::DrainBlocked, drains.clone()).on(&subject));
     next.drain = Drain::Blocked;
     if elapsed > bound {
         let stuck = format!(
             "NodeClaim {name} has been draining for {}, longer than its limit of {}: {blockers}. {}. noderotation does not force \
-             drains.",
+             drains. {}",
             format_duration(elapsed),
             format_duration(bound),
-            effect_on_other_nodes(context, name)
+            effect_on_other_nodes(context, name),
+            describe_outlook(context, claim)
         );
         next.events.push(context.notice(Reason::DrainStuck, stuck).on(&subject));
         next.drain = Drain::Stuck;
@@ -69,6 +68,19 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
         next.wait = Wait::until(first_second_after(since, bound));
     }
     Ok(next.waiting(drains.replace(blockers, &found.all())))
+}
+
+/// Returns the sentences that say when Karpenter forces a blocked drain, and how to unblock it.
+pub(crate) fn describe_outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
+    let forced = match claim.metadata.deletion_timestamp.zip(claim.spec.grace()).map(|(since, grace)| later(since, grace)) {
+        Some(end) if context.now < end => format!("Karpenter will force the drain at {}.", to_annotation(end)),
+        Some(_) => "Its terminationGracePeriod has passed: check Karpenter's logs.".into(),
+        None => "Karpenter will never force the drain, because terminationGracePeriod is not set.".into(),
+    };
+    match remedy::for_drain(context, claim) {
+        Some(remedy) => format!("{forced} {remedy}."),
+        None => forced,
+    }
 }
 
 /// Returns a sentence for an Event that says whether other nodes wait for the stuck drain of this NodeClaim.

@@ -11,6 +11,9 @@ use crate::{
 
 /// The prefix of a message that identifies a Node by its NodeClaim's name. `status` shows the Node's name instead.
 pub const NODE_OF_CLAIM: &str = "The node of NodeClaim";
+/// The words of `NodeHeld` that `status` replaces with its estimate.
+#[doc(hidden)]
+pub const OTHERS_FIRST: &str = "Other nodes are replaced first";
 
 /// The object that an Event is attached to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -19,8 +19,8 @@ use crate::{
     },
     policy::ReplacementMethod,
     rotation::{
-        context::PoolContext,
-        notice::{NODE_OF_CLAIM, Notice},
+        context::{LookAhead, PoolContext},
+        notice::{NODE_OF_CLAIM, Notice, OTHERS_FIRST},
         rollouts,
         state::Recovery,
     },
@@ -193,27 +193,37 @@ pub fn describe_cordon(context: &PoolContext<'_>, cordon_at: Time) -> String {
     format!("it keeps getting new Jobs, so it will be cordoned {when}, and replaced when they have finished")
 }
 
-/// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do.
+/// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do. Commands
+/// take the time from the estimate instead, which also knows the gates and the other nodes.
 fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Notice {
     let (name, why) = (&claim.metadata.name, &hold.detail);
+    let outlook = if context.config.look_ahead == LookAhead::Nowhere { describe_last_resort(context, claim, hold) } else { ".".into() };
+    let message = format!("{NODE_OF_CLAIM} {name} can't be drained now: {why}. {OTHERS_FIRST}{outlook}{}", advice(hold));
+    context.notice(Reason::NodeHeld, message).on(name).explaining(hold.code)
+}
+
+/// Returns what happens to a node if its hold remains, as the rest of the sentence that [`OTHERS_FIRST`] begins.
+fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> String {
     let (then, afterwards) = match (claim.spec.grace(), hold.code.override_effect()) {
         (Some(_), _) | (None, None | Some(Then::Lifted | Then::GoesLast)) => ("replaced anyway", ""),
-        (None, Some(Then::AwaitsPods)) => ("cordoned", " It is removed when these Pods have finished."),
+        (None, Some(Then::AwaitsPods)) => ("replaced anyway", " Its drain then waits until these Pods have finished."),
         (None, Some(Then::NeedsGrace)) => ("cordoned", " It is drained as soon as nothing blocks the drain."),
     };
-    let last = urgency::last_chance(context, claim).filter(|last| *last > context.now);
-    let last = last.map(|last| format!("; this one can be {then} from {}", to_annotation(last))).unwrap_or_default();
-    let last = match hold.code.overridden_by() {
-        [Urgency::Requested] => format!("; this one is left to expire, unless you run `noderotation rotate {name}`"),
+    let when = match hold.code.overridden_by() {
+        [Urgency::Requested, ..] if context.rules().is_asked_for(claim) => {
+            format!("; then this one is {then}, because a user requested it")
+        }
+        [Urgency::Requested] => format!("; this one is left to expire, unless you run `noderotation rotate {}`", claim.metadata.name),
         [.., Urgency::TwoWindows] if claim.deadline().is_none() => "; this one is replaced once it has been due for two windows".into(),
         urgencies if urgencies.contains(&Urgency::Backlog) && claim.deadline().is_some() => {
             "; this one is replaced at the last moment before it expires".into()
         }
-        _ => last,
+        _ => match urgency::last_chance(context, claim) {
+            Some(last) if last > context.now => format!("; this one can be {then} from {}", to_annotation(last)),
+            Some(_) | None => String::new(),
+        },
     };
-    let message =
-        format!("{NODE_OF_CLAIM} {name} can't be drained now: {why}. Other nodes are replaced first{last}.{afterwards}{}", advice(hold));
-    context.notice(Reason::NodeHeld, message).on(name).explaining(hold.code)
+    format!("{when}.{afterwards}")
 }
 
 /// Returns the remedy for a hold as a sentence with a leading space, or an empty string if there is none.
@@ -223,7 +233,7 @@ pub fn advice(hold: &Blocker) -> String {
         (None, _) if hold.code == BlockerCode::OwnerDeploys => return String::new(),
         (None, _) if hold.code == BlockerCode::WorkloadDown => &format!(
             "Fix the unavailable Pod. If it is unready by design, such as a standby that waits to become the leader, annotate it and \
-             its Pod template with {}: \"true\"",
+             its Pod template with {}: \"true\". A change of the template restarts the Pods",
             keys::STANDBY
         ),
         (None, Some(Check::Rollouts)) => "Fix the Deployment",

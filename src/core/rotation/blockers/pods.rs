@@ -1,6 +1,5 @@
 //! Finds the holds that a node's Pods cause: `do-not-disrupt` annotations, PDBs and local volumes.
 
-use chrono::TimeDelta;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
 use super::{blocker::Blocker, remedy, table::BlockerCode, volumes, waiver};
@@ -10,19 +9,16 @@ use crate::{
         karpenter::{NodeClaim, NodePool},
         keys,
         pod::Pod,
-        time::{Time, from_api, later},
+        time::later,
     },
     pods::{
-        budgets::in_namespace_of,
+        budgets::{STARTING, awaits_a_successor, exhausted_at, in_namespace_of},
         eviction::{self, HeldPod},
         fit, is_pass, is_placeholder, limits, pod_name, template,
     },
     rotation::{context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
     view::{Missing, Unread},
 };
-
-/// How long after a drain its moved Pods are assumed to be still starting.
-const STARTING: TimeDelta = TimeDelta::minutes(5);
 
 /// Who starts the drain of a node.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -139,31 +135,12 @@ fn unchecked_node_hold(context: &PoolContext<'_>, claim: &NodeClaim, code: Block
 pub fn is_held_only_by_recovering_pdbs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     let pods = context.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
     let can_allow = |budget: &PodDisruptionBudget| {
-        budget.status.as_ref().is_some_and(|status| status.expected_pods > status.desired_healthy) || awaits_a_successor(context, budget)
+        budget.status.as_ref().is_some_and(|status| status.expected_pods > status.desired_healthy)
+            || awaits_a_successor(budget, context.now)
     };
     let volumes = pods.iter().map(|pod| (pod, volumes::describe_local_volume(context, pod).unwrap_or_default()));
     let other_holds = || eviction::holding(volumes, &Default::default(), context.now);
     matches!(hold.code, BlockerCode::Work | BlockerCode::Protection) && pdbs_of(context, claim).all(can_allow) && other_holds().is_empty()
-}
-
-/// Whether a `minAvailable` PDB has only just stopped allowing disruptions, so that it is probably waiting for the
-/// successor of an evicted Pod.
-///
-/// With an integer `minAvailable`, `expectedPods` counts only existing Pods, so it drops by one until the successor is
-/// created. See `getExpectedPodCount` in Kubernetes' `pkg/controller/disruption/disruption.go`.
-fn awaits_a_successor(context: &PoolContext<'_>, budget: &PodDisruptionBudget) -> bool {
-    let Some((created, used_up)) = budget.metadata.creation_timestamp.as_ref().map(from_api).zip(exhausted_at(budget)) else {
-        return false;
-    };
-    let counts_pods = budget.spec.as_ref().is_some_and(|spec| spec.min_available.is_some());
-    counts_pods && used_up - created > STARTING && context.now - used_up < STARTING
-}
-
-/// Returns when the PDB stopped allowing disruptions, or `None` if it allows them.
-fn exhausted_at(budget: &PodDisruptionBudget) -> Option<Time> {
-    let mut conditions = budget.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let used_up = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.status == "False");
-    used_up.map(|condition| from_api(&condition.last_transition_time))
 }
 
 /// Whether the node is held only because recently moved Pods exhaust its PDBs. That applies for five minutes after any

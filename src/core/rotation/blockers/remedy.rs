@@ -1,4 +1,4 @@
-//! Chooses the advice for a held node. `cli/simulate/tests/remedies.rs` tries each change that it
+//! Chooses the advice for a held node or a blocked drain. `cli/simulate/tests/remedies.rs` tries each change that it
 //! advises.
 
 use k8s_openapi::{api::policy::v1::PodDisruptionBudget, apimachinery::pkg::util::intstr::IntOrString};
@@ -6,9 +6,9 @@ use k8s_openapi::{api::policy::v1::PodDisruptionBudget, apimachinery::pkg::util:
 use crate::{
     api::{karpenter::NodeClaim, keys, pod::Pod},
     pods::{
-        budgets::in_namespace_of,
-        eviction::{Cause, HeldPod},
-        has_volume, runs_to_completion,
+        budgets::{awaits_a_successor, in_namespace_of},
+        eviction::{self, Cause, HeldPod},
+        has_volume, limits, runs_to_completion,
         workload::Workload,
     },
     rotation::{context::PoolContext, rollouts},
@@ -34,6 +34,50 @@ pub fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldP
         Cause::LocalVolume => "Migrate the data to another node, then delete the Pod and its PersistentVolumeClaim".into(),
         cause @ (Cause::SeveralBudgets | Cause::BudgetUnjudged | Cause::BudgetUsedUp) => repair_pdb(cause)?.into(),
     })
+}
+
+/// Returns advice on how to unblock a drain that has begun. It is too late for a rollout then.
+pub(crate) fn for_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
+    let held = blocking_drain(context, claim);
+    let HeldPod { pod, holds } = held.iter().find(|held| !held.ends_by_itself())?;
+    match holds.last()?.cause {
+        Cause::Protected => Some(format!("Remove {} from the Pod. {DOWNTIME}", keys::DO_NOT_DISRUPT)),
+        Cause::BudgetAllowsNothing if has_operator(pod) => Some("Use the Pod's operator to move it".into()),
+        Cause::BudgetAllowsNothing => Some(change_pdb(context, pod)),
+        cause => repair_pdb(cause).map(str::to_owned),
+    }
+}
+
+/// Whether a Pod blocks the node's drain until a user acts or Karpenter forces it.
+pub(crate) fn is_drain_hopeless(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let is_permanent = |pod: &Pod, cause: Cause| match cause {
+        Cause::Protected | Cause::SeveralBudgets => true,
+        Cause::BudgetAllowsNothing => pdb_of(context, pod).is_some_and(|budget| !awaits_a_successor(budget, context.now)),
+        _ => false,
+    };
+    let may_move = |held: &HeldPod<'_>| held.ends_by_itself() || eviction::has_opted_in(held.pod);
+    blocking_drain(context, claim).iter().any(|held| !may_move(held) && held.holds.iter().any(|hold| is_permanent(held.pod, hold.cause)))
+}
+
+/// Whether only Pods that an operator might move hold the node, as it does with the primary of a database.
+pub(crate) fn may_operator_end_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let held = blocking_drain(context, claim);
+    let may_move = |held: &HeldPod<'_>| {
+        let has_strict_pdb = held.holds.iter().all(|hold| hold.cause == Cause::BudgetAllowsNothing);
+        has_strict_pdb && Workload::of(held.pod).is_some_and(|workload| !["Deployment", "ReplicaSet"].contains(&workload.kind()))
+    };
+    !held.is_empty() && held.iter().all(may_move)
+}
+
+/// Returns the Pods that Karpenter would evict first, and can't. It is empty unless they and their PDBs have been read.
+fn blocking_drain<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<HeldPod<'a>> {
+    let budgets = &context.view.facts.budgets;
+    match context.view.pods_of_claim(claim) {
+        Ok(pods) if limits::exceeded_by_pdbs(pods, budgets).is_none() => {
+            eviction::holding(eviction::first_tier(pods, context.now).into_iter().map(|pod| (pod, None)), budgets, context.now)
+        }
+        Ok(_) | Err(_) => Vec::new(),
+    }
 }
 
 /// Returns the advice for a PDB that would allow the eviction if it worked as intended.

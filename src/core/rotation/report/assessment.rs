@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    api::{history::History, keys},
+    api::{history::History, keys, state::State},
     candidates::{Bucket, Census},
+    policy::ReplacementMethod,
     rotation::{
-        blockers::blocker::Blocker,
+        blockers::{blocker::Blocker, pool, table::Act},
         context::PoolContext,
         state::{Absence, PoolState, Recovery},
         step::{Assessment, Command, Drift, InFlight},
@@ -23,6 +24,8 @@ pub fn build(
     marked: Vec<InFlight>,
     drift: Drift,
 ) -> Assessment {
+    let with_gate = |flight: &InFlight| InFlight { gate: gate_of(&context, &state, flight), ..flight.clone() };
+    let (anchored, marked) = (Vec::from_iter(state.anchored.iter().map(with_gate)), Vec::from_iter(marked.iter().map(with_gate)));
     let mut census = context.census.take().unwrap_or_default();
     reclassify_skipped(&mut census, skipped);
     let describe = |(flight, command): (InFlight, &Command)| InFlight {
@@ -31,7 +34,7 @@ pub fn build(
         drain: command.drain,
         ..flight
     };
-    let in_flight = Vec::from_iter(state.anchored.into_iter().zip(running).map(describe));
+    let in_flight = Vec::from_iter(anchored.into_iter().zip(running).map(describe));
     let limited = |nodes| context.derivation.limited_to(nodes, context.settings(), context.schedule);
     Assessment {
         pool: context.name().into(),
@@ -65,6 +68,15 @@ pub fn build(
         held: 0,
         oldest_age: census.oldest.map(|created| context.now - created),
         totals: context.stored.totals.clone().unwrap_or_default(),
+    }
+}
+
+/// Returns the gate that keeps a rotation in flight from beginning its drain.
+fn gate_of(context: &PoolContext<'_>, state: &PoolState, flight: &InFlight) -> Option<Blocker> {
+    let claim = context.claim(&flight.claim).filter(|claim| !claim.is_leaving() && flight.state != State::Draining)?;
+    match flight.by {
+        ReplacementMethod::Placeholder => pool::first_blocking(context, claim, state.stopping(Act::Drain)).ok()?.cloned(),
+        ReplacementMethod::Karpenter => state.blockers.against_marks().cloned(),
     }
 }
 

@@ -20,19 +20,21 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            jobs, node, overrides, pods,
-            table::{BlockerCode, Then, Urgency},
+            table::{BlockerCode, Urgency},
             urgency::last_chance,
         },
         context::{Config, PoolContext, Schedules},
         records,
-        step::{Assessment, Drift},
+        step::{Assessment, Drift, InFlight},
     },
     schedule::derive::Derivation,
     view::{Missing, Need, View},
 };
 
 mod hanging;
+mod holds;
+
+use holds::{HoldCheck, check_hold};
 
 /// The holds of the nodes whose Pods were read, by NodeClaim.
 pub type Holds = BTreeMap<String, Option<Held>>;
@@ -58,6 +60,9 @@ pub enum LastResort {
     /// It is cordoned earlier, and replaced when its Jobs have finished.
     #[doc(hidden)]
     AfterJobs,
+    /// It is drained before it expires, and a request doesn't make that sooner.
+    #[doc(hidden)]
+    OnlyBeforeExpiration,
 }
 
 /// What is expected to happen to a node.
@@ -192,48 +197,6 @@ impl Basis<'_> {
     }
 }
 
-/// The result of checking one node for a lasting hold.
-enum HoldCheck {
-    Free,
-    Held(Held),
-    Unread,
-}
-
-/// Checks whether something lasting keeps this node from being replaced, and what happens at its last chance.
-fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<HoldCheck, Missing> {
-    if claim.node().is_none() {
-        return Ok(HoldCheck::Free);
-    }
-    let (hold, irreplaceable) = Missing::both(node::hold(context, claim), pods::unschedulable_pod_blocker(context, claim))?;
-    let hold = hold.filter(|hold| !node::is_brief(context, claim, hold));
-    // A full NodePool is a gate for all its nodes.
-    let is_full = headroom::full(context.pool, context.claims.len()).is_some();
-    let no_placeholder = repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full);
-    let Some(hold) = irreplaceable.or(no_placeholder).or(hold) else { return Ok(HoldCheck::Free) };
-    if hold.code == BlockerCode::Unreadable {
-        return Ok(HoldCheck::Unread);
-    }
-    let cordon = match node::planned_cordon(context, claim, &hold) {
-        _ if is_awaiting_jobs(context, claim) => Some("it is cordoned, and will be replaced when its Jobs have finished".into()),
-        cordon_at => cordon_at.map(|cordon_at| node::describe_cordon(context, cordon_at)),
-    };
-    if let Some(cordon) = cordon {
-        return Ok(HoldCheck::Held(Held { why: format!("{}; {cordon}", hold.detail), last_resort: LastResort::AfterJobs }));
-    }
-    let last_resort = match (hold.code.override_effect(), claim.spec.grace()) {
-        _ if hold.code.overridden_by() == [Urgency::Requested] => LastResort::OnRequest,
-        (None, _) | (Some(Then::NeedsGrace), None) => LastResort::None,
-        (Some(Then::AwaitsPods | Then::NeedsGrace), Some(grace)) => LastResort::Forced(grace),
-        (Some(Then::AwaitsPods | Then::GoesLast | Then::Lifted), _) => LastResort::Drained,
-    };
-    Ok(HoldCheck::Held(Held { why: hold.detail, last_resort }))
-}
-
-/// Whether the node is cordoned for its Jobs, and no request or deadline overrides their hold.
-fn is_awaiting_jobs(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    jobs::are_awaited(claim) && matches!(overrides::reason_for(context, claim, BlockerCode::Work), Ok(None))
-}
-
 /// A node that gets a rotation if a window has time for it.
 struct Queued {
     /// Its index in the forecast's nodes.
@@ -267,6 +230,7 @@ fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -
         let is_left_to_karpenter = settings.drift_in_windows && claim.drifted_at().is_some();
         let stops_only_placeholders = |gate: &Blocker| matches!(gate.code, BlockerCode::StaticPool | BlockerCode::StuckDrains);
         let gate = gate.as_ref().filter(|gate| !(is_left_to_karpenter && stops_only_placeholders(gate)));
+        let gate = gate.filter(|gate| gate.closes_pool() || !rules.is_asked_for(claim));
         let node = estimate_without_rotation(context, assessment, claim, candidate.as_ref(), holds, gate);
         queue.extend(candidate.filter(|_| gate.is_none_or(is_overridden_before_expiration)).and_then(|candidate| {
             let slot_is_free = if is_left_to_karpenter { context.now } else { slot_is_free? };
@@ -290,15 +254,31 @@ fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -
             None => node.obstacle = Some(why_too_late(context, assessment, queued, from)),
         }
     }
+    name_gates_of_flights(assessment, &mut nodes);
     nodes.sort_by_key(Node::order);
     Forecast { nodes, rotation: derivation.t_rot_est }
 }
 
+/// Sets the obstacle of each node whose rotation is in flight and stopped by a gate, even if that gate opens in time.
+fn name_gates_of_flights(assessment: &Assessment, nodes: &mut [Node]) {
+    for flight in assessment.flights() {
+        if let Some(gate) = &flight.gate
+            && let Some(node) = nodes.iter_mut().find(|node| node.claim == flight.claim)
+        {
+            node.obstacle.get_or_insert_with(|| Obstacle::Gate(gate.clone()));
+        }
+    }
+}
+
 /// Returns the gate that blocks the NodePool for an unknown time, preferring one that needs a user's action.
 fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment) -> Option<Blocker> {
+    // Passes list a halt as a gate only when it stops a start.
+    let halt =
+        assessment.are_nodes_bad.then(|| Blocker::new(BlockerCode::NewNodesBad, "the NodePool is halted, because its new nodes are bad"));
     let closed = assessment
         .gates
         .iter()
+        .chain(&halt)
         .filter(|gate| gate.is_open_ended())
         .min_by_key(|gate| (!gate.is_lasting(), is_overridden_before_expiration(gate)))
         .cloned();
@@ -333,7 +313,8 @@ fn estimate_without_rotation(
     let flight = assessment.flights().find(|flight| flight.claim == *name);
     let repair = repairs::from_stored_state(context, claim);
     let awaits_jobs = held.as_ref().is_some_and(|held| held.last_resort == LastResort::AfterJobs);
-    let is_leaving = (flight.is_some() && repair.is_none() && !awaits_jobs) || claim.is_leaving();
+    let is_stopped = |flight: &InFlight| flight.gate.is_some() || repair.is_some() || (held.is_some() && context.is_anchored(name));
+    let is_leaving = flight.is_some_and(|flight| !is_stopped(flight)) || claim.is_leaving();
     let is_drift_free = !context.settings().drift_in_windows || assessment.drift == Drift::NotHeld;
     let drifts = claim.drifted_at().is_some() && is_drift_free && !is_forbidden(context.pool) && !is_protected && held.is_none();
     let obstacle = match held {
@@ -386,7 +367,9 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
         LastResort::OnRequest => (due == Due::Asked).then_some(from),
         LastResort::Forced(_) if is_left_to_karpenter => Some(from),
         LastResort::Forced(_) | LastResort::Drained if due == Due::Asked => Some(from),
-        LastResort::Forced(_) | LastResort::Drained | LastResort::AfterJobs => Some(from.max(last_chance(context, claim)?)),
+        LastResort::Forced(_) | LastResort::Drained | LastResort::AfterJobs | LastResort::OnlyBeforeExpiration => {
+            Some(from.max(last_chance(context, claim)?))
+        }
     }
 }
 

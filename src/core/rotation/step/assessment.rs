@@ -100,6 +100,10 @@ pub struct InFlight {
     pub next: Action,
     #[serde(skip)]
     pub drain: Drain,
+    /// The gate that keeps the drain from beginning, such as a freeze.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub gate: Option<Blocker>,
 }
 
 /// The state of `driftInWindows` or `replaceDrifted`.

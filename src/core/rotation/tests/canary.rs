@@ -125,7 +125,7 @@ fn a_rotation_in_flight_waits_for_the_canary_and_does_not_fail_for_that() {
             .running("cart", "node-x", |pod| pod.age(mins(3)).condition("Ready", "False"))
             .canary(json!({"run": run("old", "workloads")}))
     };
-    assert_tells(&beside(mins(5)), &["the drain of a is blocked", "another node is the canary"]);
+    assert_tells(&beside(mins(5)), &["the drain of a is waiting", "another node is the canary"]);
     assert_tells(
         &beside(mins(16)),
         &["web: release: canceling the rotation of NodeClaim a: its replacement node is Ready, but another node is the canary"],

@@ -84,7 +84,7 @@ fn a_drain_over_its_estimate_names_what_blocks() {
     asks nodes of web
     asks pods on node-a
     asks budgets in shop
-    web: await-drain: NodeClaim a has been draining for 10m1s (expected 10m): Pod shop/app-a: PodDisruptionBudget app allows no disruption (1 healthy, 1 desired). Karpenter will force the drain at 2026-12-02T03:49:59Z.
+    web: await-drain: NodeClaim a has been draining for 10m1s (expected 10m): Pod shop/app-a: PodDisruptionBudget app allows no disruption (1 healthy, 1 desired). Karpenter will force the drain at 2026-12-02T03:49:59Z. Relax the PDB, which means downtime for its only Pod.
       mirror draining of a on web now
       ! Warning DrainBlocked on NodePool web (a: Pod shop/app-a: PodDisruptionBudget app allows no disruption (1 healthy, 1 desired)): [the words of the action]
       wakes 2026-12-02T03:01:00Z
@@ -93,15 +93,15 @@ fn a_drain_over_its_estimate_names_what_blocks() {
 
 #[test]
 fn a_drain_over_its_bound_is_stuck() {
-    assert_snapshot!(action(&drains(mins(64))), @"await-drain: NodeClaim a has been draining for 1h4m (expected 10m): Pod shop/app-a: waiting for eviction. Karpenter will force the drain at 2026-12-02T02:56:00Z.");
+    assert_snapshot!(action(&drains(mins(64))), @"await-drain: NodeClaim a has been draining for 1h4m (expected 10m): Pod shop/app-a: waiting for eviction. Its terminationGracePeriod has passed: check Karpenter's logs.");
     assert_snapshot!(check(&drains(mins(64) + secs(1))), @"
     asks nodes of web
     asks pods on node-a
     asks budgets in shop
-    web: await-drain: NodeClaim a has been draining for 1h4m1s (expected 10m): Pod shop/app-a: waiting for eviction. Karpenter will force the drain at 2026-12-02T02:55:59Z.
+    web: await-drain: NodeClaim a has been draining for 1h4m1s (expected 10m): Pod shop/app-a: waiting for eviction. Its terminationGracePeriod has passed: check Karpenter's logs.
       mirror draining of a on web now
       ! Warning DrainBlocked on NodePool web (a: Pod shop/app-a: waiting for eviction): [the words of the action]
-      ! Warning DrainStuck on NodePool web (a: Pod shop/app-a: waiting for eviction): NodeClaim a has been draining for 1h4m1s, longer than its limit of 1h4m: Pod shop/app-a: waiting for eviction. It keeps its rotation slot, unless other nodes would expire. noderotation does not force drains.
+      ! Warning DrainStuck on NodePool web (a: Pod shop/app-a: waiting for eviction): NodeClaim a has been draining for 1h4m1s, longer than its limit of 1h4m: Pod shop/app-a: waiting for eviction. It keeps its rotation slot, unless other nodes would expire. noderotation does not force drains. Its terminationGracePeriod has passed: check Karpenter's logs.
       wakes 2026-12-02T03:01:00Z
     ");
 }
@@ -156,7 +156,10 @@ fn a_stuck_drain_without_a_slot_promises_no_start_under_a_limit_of_the_cluster()
 fn without_a_grace_period_the_drain_timeout_bounds() {
     let stuck = drains(mins(64) + secs(1));
     let endless = stuck.clone().old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null));
-    let end = ("will force the drain at 2026-12-02T02:55:59Z", "will never force the drain, because terminationGracePeriod is not set");
+    let end = (
+        "Its terminationGracePeriod has passed: check Karpenter's logs",
+        "Karpenter will never force the drain, because terminationGracePeriod is not set",
+    );
     assert_like(&endless, &stuck, &[end]);
 }
 

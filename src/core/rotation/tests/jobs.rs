@@ -55,7 +55,7 @@ fn it_is_cordoned_and_nothing_is_launched_or_drained() {
     asks nodes of web
     asks node-a, pods on node-a
     asks budgets in shop
-    web: start: starting the rotation of NodeClaim a on Node node-a, age 252h, deadline 2026-12-21T15:00:00Z
+    web: start: starting the rotation of NodeClaim a on Node node-a, age 252h, deadline 2026-12-21T15:00:00Z; it is held, so it is only cordoned
       anchor web on a | says RotationStarted
       begin a from [None, Failed] now | refused: SurgeRefused | instead: give up
       [hold node-a] | instead: step aside

@@ -138,6 +138,7 @@ fn track_rotation(
         due: Some(mark.due),
         next: Action::AwaitKarpenter,
         drain: Drain::AsExpected,
+        gate: None,
     };
     flight.waiting_for = match &mark.phase {
         Phase::Draining { attempt, .. } => {

@@ -30,6 +30,7 @@ pub fn begun(claim: &str) -> InFlight {
         due: None,
         next: Action::AwaitSurge,
         drain,
+        gate: None,
     }
 }
 
@@ -63,5 +64,6 @@ fn in_flight(context: &PoolContext<'_>, anchor: &Anchor) -> InFlight {
         due,
         next: Action::Idle,
         drain: Drain::AsExpected,
+        gate: None,
     }
 }

@@ -67,9 +67,8 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
     next.effects.extend(host.filter(|host| host.metadata.name != *name).map(note));
     if let Some(gate) = gate {
         let times_out = to_annotation(later(started, timeout));
-        return Ok(
-            next.waiting(format!("the drain of {name} is blocked ({}): {}; the attempt times out at {times_out}", gate.code, gate.detail))
-        );
+        let state = if node::is_brief(context, claim, gate) { "is waiting".into() } else { format!("is blocked ({})", gate.code) };
+        return Ok(next.waiting(format!("the drain of {name} {state}: {}; the attempt times out at {times_out}", gate.detail)));
     }
     if let Some(record) = record {
         return await_rollouts(context, claim, &record, next);
@@ -208,15 +207,12 @@ fn step_after_rollout_timeout(context: &PoolContext<'_>, claim: &NodeClaim, reco
 /// Makes `next` wait for a hold to end while the node stays cordoned, with a `NodeHeld` Event unless the hold is brief.
 fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, next: Command) -> Command {
     let (name, why) = (&claim.metadata.name, &hold.detail);
-    let message = format!(
-        "{NODE_OF_CLAIM} {name} is cordoned, but can't be drained now: {why}. The attempt is rolled back if this lasts until \
-         readyTimeout.{}",
-        node::advice(hold)
-    );
     let next = Command { wait: Wait::until(context.horizon()), ..next };
+    let timeout = "The attempt is rolled back if this lasts until readyTimeout.";
     if node::is_brief(context, claim, hold) {
-        return next.waiting(message);
+        return next.waiting(format!("its drain begins when this has passed: {why}. {timeout}"));
     }
+    let message = format!("{NODE_OF_CLAIM} {name} is cordoned, but can't be drained now: {why}. {timeout}{}", node::advice(hold));
     next.waiting_on(context.notice(Reason::NodeHeld, message).on(name))
 }
 

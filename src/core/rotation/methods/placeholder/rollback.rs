@@ -158,8 +158,10 @@ fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Rollba
         _ if let Some(message) = unscheduled::unregistered_node_message(context, claim) => message,
         Replacement::Misfit(why) | Replacement::Awaited(why) => why,
         Replacement::AwaitingDaemonSets(_, hold) => hold.detail,
-        Replacement::Ready(_) => node::veto(context, claim, Act::Drain)?
-            .map_or_else(|| state.to_string(), |hold| format!("the old node is held: {}", hold.detail)),
+        Replacement::Ready(host) => match node::veto(context, claim, Act::Drain)? {
+            Some(hold) => format!("the old node is held: {}", hold.detail),
+            None => format!("the replacement Node {host} was Ready"),
+        },
     };
     Ok(match cause {
         RollbackCause::Timeout { after, gate: Some(gate) } if waits_only_for_gate => {
@@ -179,7 +181,9 @@ fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Rollba
         RollbackCause::UselessLaunches(why) => {
             (format!("rolling back the rotation of NodeClaim {name} to stop further launches"), why.clone())
         }
-        RollbackCause::Operator => (format!("rolling back the rotation of NodeClaim {name}"), format!("aborted by a user: {missing}")),
+        RollbackCause::Operator => {
+            (format!("rolling back the rotation of NodeClaim {name}"), format!("aborted by a user. Its state at that time: {missing}"))
+        }
     })
 }
 

@@ -49,6 +49,7 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
     if context.view.node(&candidate.node)?.is_some_and(Node::is_disrupted) {
         return Ok(Err(replacement::already_disrupting(claim)));
     }
+    let why = if veto.is_some() { format!("{why}; it is held, so it is only cordoned") } else { why };
     let mut next = Command::new(Action::Start, format!("starting the rotation of {why}"));
     next.effects.push(write_anchor(context, claim, false, format!("Started the rotation of {why}; reason: {}", candidate.due)));
     let from = &[State::None, State::Failed];

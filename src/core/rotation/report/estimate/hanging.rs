@@ -6,9 +6,16 @@ use chrono::TimeDelta;
 
 use super::{Basis, Forecast, Held, LastResort, Obstacle};
 use crate::{
-    api::time::{Time, later},
+    api::{
+        karpenter::NodeClaim,
+        time::{Time, later},
+    },
     candidates::{Rules, beyond_time_left},
-    rotation::{context::PoolContext, drain},
+    rotation::{
+        blockers::{remedy, urgency},
+        context::PoolContext,
+        drain,
+    },
     view::{Missing, Need},
 };
 
@@ -22,10 +29,10 @@ impl Basis<'_> {
         let mut needs = BTreeSet::new();
         self.in_pool(pool, |context| {
             let claims = forecast.nodes.iter_mut().filter_map(|node| Some((context.claim(&node.claim)?, node)));
-            let hanging =
-                claims.filter(|(claim, _)| context.policy.is_some() && drain::is_hanging(context, claim.metadata.deletion_timestamp));
-            for (index, (claim, node)) in hanging.enumerate() {
-                let why = match (index < READ).then(|| drain::pods_left_on(context, claim)) {
+            let drains = claims.filter(|(claim, _)| context.policy.is_some() && claim.metadata.is_deleting());
+            let suspects = drains.filter(|(claim, _)| is_late(context, claim) || may_have_overridden_a_hold(context, claim));
+            for (index, (claim, node)) in suspects.enumerate() {
+                let pods = match (index < READ).then(|| drain::pods_left_on(context, claim)) {
                     Some(Ok(left)) => left.summary,
                     Some(Err(Missing(missing))) => {
                         needs.extend(missing);
@@ -33,11 +40,27 @@ impl Basis<'_> {
                     }
                     None => "its Pods were not read".into(),
                 };
-                node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::None }));
+                if is_late(context, claim) || remedy::is_drain_hopeless(context, claim) {
+                    let why = format!("{pods}. {}", drain::describe_outlook(context, claim));
+                    node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::None }));
+                }
             }
         });
         needs
     }
+}
+
+/// Whether the drain hangs, or is that of a rotation which passes report as blocked.
+fn is_late(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let deleted = claim.metadata.deletion_timestamp;
+    let is_blocked = |since| context.now - since > context.rules().derivation(claim).drain_estimate;
+    drain::is_hanging(context, deleted) || (context.is_anchored(&claim.metadata.name) && deleted.is_some_and(is_blocked))
+}
+
+/// Whether a rotation may have begun this drain despite a hold. The Pods of other drains aren't read until they are
+/// late, because a pass has just found that nothing holds them.
+fn may_have_overridden_a_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    context.is_anchored(&claim.metadata.name) && (context.rules().is_asked_for(claim) || urgency::is_last_chance(context, claim))
 }
 
 /// Returns when a stuck drain first frees its slot, because its grace period ends or other nodes would otherwise

@@ -1,0 +1,198 @@
+//! Causes each blocker, and compares what the screens and the Events say about whether and when the node `a` is replaced.
+
+use std::{collections::BTreeSet, fmt::Write};
+
+use serde_json::{Value, json};
+
+use super::{
+    forecast::{self, Forecasts},
+    nodes, plan, rotate, status,
+};
+use crate::{
+    api::keys,
+    fleet::{Fleet, ago, config, due, mins, now, secs, surged, troubles},
+    pass::Look,
+    rotation::{
+        blockers::table::BlockerCode,
+        context::{Config, LookAhead},
+        decide::{decide, schedules},
+        report::estimate::{Basis, Holds},
+        step::Action,
+    },
+    view::Need,
+};
+
+/// What a reader takes from a text.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Answer {
+    InProgress,
+    /// The rotation starts on this day.
+    On(String),
+    /// The drain doesn't begin now.
+    Stopped,
+    NotToday,
+    /// The node is not replaced, or nobody knows when.
+    NoDate,
+    /// Karpenter replaces the node by itself, or the screen says that it doesn't know.
+    Any,
+}
+
+const TODAY: &str = "Wed 2 Dec";
+
+/// The phrases that promise a replacement on the day that follows them.
+const DATED: [&str; 4] = ["replaced on ", "replaced by force on ", "replaced anyway from ", "replaced at the latest on "];
+const AT_ONCE: [&str; 5] =
+    ["replaced now", "replaced by force now", "replaced anyway, because", "starting the rotation", "Started the rotation"];
+const UNDATED: [&str; 4] = ["can't be replaced", "left to expire", "will expire on", "can be cordoned from"];
+const STOPPED: [&str; 3] = ["is blocked", "is cordoned, but", "is only cordoned"];
+
+impl Answer {
+    /// Returns the answer of a text that begins with a day.
+    fn on(text: &str) -> Self {
+        Self::On(Vec::from_iter(text.split([' ', ',', '.']).take(3)).join(" "))
+    }
+
+    fn agrees_with(&self, of_nodes: &Self) -> bool {
+        match (self, of_nodes) {
+            (Self::Any, _) | (_, Self::Any) => true,
+            (Self::Stopped, _) => *of_nodes != Self::InProgress,
+            (Self::NotToday, _) => ![Self::InProgress, Self::on(TODAY)].contains(of_nodes),
+            (Self::On(day), Self::InProgress) => day == TODAY,
+            _ => self == of_nodes,
+        }
+    }
+}
+
+/// Returns the answers in the lines of a text that are about the node.
+fn read_sentences(text: &str) -> BTreeSet<Answer> {
+    let mut answers = BTreeSet::new();
+    for line in text.lines().filter(|line| ["node-a ", "NodeClaim a ", "drain of a "].iter().any(|name| line.contains(name))) {
+        let says = |phrases: &[&str]| phrases.iter().any(|phrase| line.contains(phrase));
+        answers.extend(DATED.iter().filter_map(|phrase| Some(Answer::on(line.split_once(phrase)?.1))));
+        answers.extend(says(&UNDATED).then_some(Answer::NoDate));
+        answers.extend(line.contains("at the last moment").then_some(Answer::NotToday));
+        if says(&STOPPED) {
+            answers.insert(Answer::Stopped);
+        } else if says(&AT_ONCE) {
+            answers.insert(Answer::on(TODAY));
+        }
+    }
+    answers
+}
+
+/// Returns the answer in the column REPLACEMENT of a table.
+fn read_table(text: &str) -> Answer {
+    if text.starts_with("This answer is incomplete") {
+        return Answer::Any;
+    }
+    let column = text.lines().find_map(|line| line.find("REPLACEMENT")).unwrap();
+    let cell = &text.lines().find(|line| line.starts_with("node-a  ")).unwrap()[column..];
+    match cell.split(' ').next() {
+        Some("now") => Answer::InProgress,
+        Some("at") => Answer::Any,
+        Some("expires" | "unknown" | "never") => Answer::NoDate,
+        _ => Answer::on(cell),
+    }
+}
+
+/// Reads the cluster and decides, as a pass or a command with these settings does.
+fn look(fleet: &Fleet, config: &Config) -> Look {
+    let mut view = fleet.load();
+    let schedules = schedules(&view, now());
+    loop {
+        let decision = decide(&view, now(), config, &schedules);
+        if decision.needs.is_empty() {
+            return Look { view, decision, now: now() };
+        }
+        fleet.answer(&mut view, &decision.needs);
+    }
+}
+
+/// Also reads the Pods of all nodes, as the commands other than `status` do.
+fn look_closely(fleet: &Fleet, config: &Config) -> (Look, Forecasts) {
+    let mut look = look(fleet, config);
+    look.decision.steps.retain(|pool, _| pool == "web");
+    let claims = Vec::from_iter(look.view.claims_of("web").map(|claim| claim.metadata.name.clone()));
+    fleet.answer(&mut look.view, &[Need::NodesOfPool("web".into())].into());
+    let schedules = schedules(&look.view, now());
+    loop {
+        let needs = Basis { view: &look.view, now: now(), config, schedules: &schedules }.add_holds("web", &claims, &mut Holds::new());
+        if needs.is_empty() {
+            break;
+        }
+        fleet.answer(&mut look.view, &needs);
+    }
+    let forecasts = forecast::from_complete_view(&look, config);
+    (look, forecasts)
+}
+
+/// Returns the screen of `nodes`, and the other texts with their sources.
+fn texts(fleet: &Fleet, config: &Config) -> (String, Vec<(&'static str, String)>) {
+    let looking = |look_ahead| Config { look_ahead, ..config.clone() };
+    let (pass, config_of_status) = (look(fleet, config), looking(LookAhead::Everywhere));
+    let calendar = forecast::calendar(&pass);
+    let step = &pass.decision.steps["web"];
+    let events = step.events().map(|event| calendar.localize_timestamps(&event.message));
+    let details = [calendar.localize_timestamps(&step.detail)];
+    let drain = (step.action == Action::Drain).then(|| "NodeClaim a is replaced now".to_owned());
+
+    let of_status = look(fleet, &config_of_status);
+    let (of_plan, forecasts_of_plan) = look_closely(fleet, &looking(LookAhead::In("web".into())));
+    let (of_nodes, forecasts) = look_closely(fleet, config);
+    let claim = &of_nodes.view.claims["a"];
+    let request =
+        claim.metadata.annotation(keys::ROTATE_REQUESTED).and_then(|_| rotate::describe_request(&of_nodes, &forecasts, claim).ok());
+    let others = vec![
+        ("pass", Vec::from_iter(events.chain(details).chain(drain)).join("\n")),
+        ("status", status::tests::screen(&of_status, &forecast::from_complete_view(&of_status, &config_of_status), &config_of_status)),
+        ("plan", plan::tests::screen(&of_plan, forecasts_of_plan)),
+        ("rotate", request.unwrap_or_default()),
+    ];
+    (nodes::screen(&of_nodes, forecasts), others)
+}
+
+type Change = fn(Fleet) -> Fleet;
+
+const CASES: [(&str, Change); 3] = [
+    ("alone", |fleet| fleet),
+    ("requested", |fleet| fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(1))))),
+    ("frozen", |fleet| fleet.note(keys::FREEZE, "9999-12-31T23:59:59Z")),
+];
+
+fn stages() -> [(&'static str, Fleet); 4] {
+    let later = json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": "20:00", "end": "24:00"}]);
+    [
+        ("due", due()),
+        ("before its window", due().setting("maintenanceWindows", later)),
+        ("without a grace period", due().old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null))),
+        ("in flight", surged(mins(5))),
+    ]
+}
+
+#[test]
+fn no_two_screens_or_events_disagree_about_a_node() {
+    let (mut table, mut wrong) = (String::new(), String::new());
+    for (code, (stage, fleet)) in BlockerCode::ALL.iter().flat_map(|code| stages().map(|stage| (*code, stage))) {
+        let mut answers = Vec::new();
+        for (case, change) in CASES {
+            let fleet = change(troubles::add(fleet.clone(), code));
+            let max_in_flight = (code == BlockerCode::MaxInFlight).then_some(1);
+            let (nodes, others) = texts(&fleet, &Config { max_in_flight, rollouts: fleet.rollouts, drains: fleet.drains, ..config() });
+            let of_nodes = read_table(&nodes);
+            for (source, text) in others {
+                let mut said = read_sentences(&text);
+                said.extend((source == "plan").then(|| read_table(&text)));
+                if !said.iter().all(|answer| answer.agrees_with(&of_nodes)) {
+                    writeln!(wrong, "{code:?}, {stage}, {case}: nodes says {of_nodes:?}, {source} says {said:?}\n{nodes}{text}").unwrap();
+                }
+            }
+            answers.push(match of_nodes {
+                Answer::On(day) => day,
+                other => format!("{other:?}"),
+            });
+        }
+        writeln!(table, "{code:?}, {stage}: {}", answers.join(" | ")).unwrap();
+    }
+    assert!(wrong.is_empty(), "{wrong}");
+    insta::assert_snapshot!("alone_requested_frozen", table);
+}

@@ -1,0 +1,84 @@
+//! Checks one node for a lasting hold, and finds what happens to the node if that hold remains.
+
+use super::{Held, LastResort};
+use crate::{
+    api::karpenter::NodeClaim,
+    headroom,
+    rotation::{
+        blockers::{
+            blocker::Blocker,
+            jobs, node, overrides, pods, remedy,
+            table::{Act, BlockerCode, Then, Urgency},
+        },
+        context::PoolContext,
+        report::repairs,
+    },
+    view::Missing,
+};
+
+/// The result of checking one node for a lasting hold.
+pub(super) enum HoldCheck {
+    Free,
+    Held(Held),
+    Unread,
+}
+
+/// Checks whether something lasting keeps this node from being replaced, and what happens at its last chance.
+pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<HoldCheck, Missing> {
+    let Some(hold) = lasting_hold(context, claim)? else { return Ok(HoldCheck::Free) };
+    if hold.code == BlockerCode::Unreadable {
+        return Ok(HoldCheck::Unread);
+    }
+    let cordon = match node::planned_cordon(context, claim, &hold) {
+        _ if is_awaiting_jobs(context, claim) => Some("it is cordoned, and will be replaced when its Jobs have finished".into()),
+        cordon_at => cordon_at.map(|cordon_at| node::describe_cordon(context, cordon_at)),
+    };
+    if let Some(cordon) = cordon {
+        return Ok(HoldCheck::Held(Held { why: format!("{}; {cordon}", hold.detail), last_resort: LastResort::AfterJobs }));
+    }
+    let last_resort = match (hold.code.override_effect(), claim.spec.grace()) {
+        _ if hold.code.overridden_by() == [Urgency::Requested] => LastResort::OnRequest,
+        (None, _) | (Some(Then::NeedsGrace), None) => LastResort::None,
+        _ if !hold.code.overridden_by().contains(&Urgency::Requested) => LastResort::OnlyBeforeExpiration,
+        (Some(Then::AwaitsPods | Then::NeedsGrace), Some(grace)) => LastResort::Forced(grace),
+        (Some(Then::AwaitsPods | Then::GoesLast | Then::Lifted), _) => LastResort::Drained,
+    };
+    let why = match last_resort {
+        LastResort::None if remedy::may_operator_end_hold(context, claim) => {
+            format!("{}; {}", hold.detail, describe_operator(context, claim))
+        }
+        _ => hold.detail,
+    };
+    Ok(HoldCheck::Held(Held { why, last_resort }))
+}
+
+/// Returns the hold that keeps the node's rotation from starting or, if it is in flight, from draining. Brief holds
+/// don't count.
+fn lasting_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    let is_lasting = |hold: &Blocker| !node::is_brief(context, claim, hold);
+    if claim.node().is_none() {
+        return Ok(None);
+    }
+    if context.is_anchored(&claim.metadata.name) {
+        return Ok(node::veto(context, claim, Act::Drain)?.filter(is_lasting));
+    }
+    let (hold, irreplaceable) = Missing::both(node::hold(context, claim), pods::unschedulable_pod_blocker(context, claim))?;
+    // A full NodePool is a gate for all its nodes.
+    let is_full = headroom::full(context.pool, context.claims.len()).is_some();
+    let no_placeholder = repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full);
+    Ok(irreplaceable.or(no_placeholder).or(hold.filter(is_lasting)))
+}
+
+/// Returns the phrase for a node that is only ever cordoned, which may make an operator move its Pod.
+fn describe_operator(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
+    let unless = "it is only replaced if an operator moves the Pod when the node is cordoned";
+    if context.rules().is_asked_for(claim) || context.is_anchored(&claim.metadata.name) {
+        return unless.into();
+    }
+    format!("{unless}, and `noderotation rotate {}` tries that now", claim.node().unwrap_or_default())
+}
+
+/// Whether the node is cordoned for its Jobs, and no request or deadline overrides their hold.
+fn is_awaiting_jobs(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    jobs::are_awaited(claim) && matches!(overrides::reason_for(context, claim, BlockerCode::Work), Ok(None))
+}

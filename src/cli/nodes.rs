@@ -23,6 +23,7 @@ use crate::{
     view::View,
 };
 
+mod history;
 mod model;
 mod replaced;
 mod show;
@@ -44,6 +45,10 @@ pub struct NodesArgs {
     /// Exit with code 1 if a node is older than this, such as 21d
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_span)]
     max_age: Option<TimeDelta>,
+
+    /// List the nodes that were replaced or expired, the latest first
+    #[arg(long, conflicts_with = "max_age")]
+    replaced: bool,
 
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t, help_heading = "Output")]
@@ -68,7 +73,7 @@ enum Format {
     Json,
     /// The same fields as YAML.
     Yaml,
-    /// One row for each existing node, for a spreadsheet.
+    /// One row for each node of the table, for a spreadsheet.
     Csv,
     /// Only the NodeClaim names, in the form that `kubectl` accepts.
     Name,
@@ -78,6 +83,7 @@ const EXAMPLES: &str = "\
 Examples:
   noderotation nodes
   noderotation nodes ip-10-0-1-17.eu-central-1.compute.internal
+  noderotation nodes --replaced
   noderotation nodes --max-age 21d -o csv > nodes.csv";
 
 /// Connects to the cluster, prints the list of nodes, and returns the exit code.
@@ -103,6 +109,11 @@ async fn nodes(args: &NodesArgs, connection: &Connection) -> Result<ExitCode, Co
             (None, None) => return Err(replaced::not_found(&view, name, session.now()).into()),
         },
     };
+    if args.replaced {
+        let nodes = if filter.claim.is_some() { replaced } else { replaced::of_pools(&view, |pool| filter.has_pool(Some(pool))) };
+        let history = history::HistoryList::new(&view, nodes, session.now());
+        return Ok(print(&history.render(args.output, Screen::stdout(!args.no_headers))));
+    }
     let config = connection.config(&session).await;
     let schedules = schedules(&view, session.now());
     let mut look = decide_with_facts(&session, view, &config, &schedules).await;

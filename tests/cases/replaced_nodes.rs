@@ -62,3 +62,22 @@ fn an_unknown_name_says_how_far_the_history_reaches_back() {
     with_history(json!([])).run("nodes web-0").exits(1).logs("only reaches back to Sat 19 Dec 01:00 UTC");
     evening().run("nodes web-0").exits(1).logs("it is unknown whether noderotation replaced it");
 }
+
+#[test]
+fn the_history_is_listed_with_times_and_reasons_the_latest_first() {
+    let expired = json!({"claim": "web-8", "at": "2026-12-25T12:00:00Z", "drained": true, "outcome": "expired"});
+    let server = with_history(json!([replaced("web-0", "ip-web-0"), expired, replaced("web-2", "ip-web-2")]));
+    insta::assert_snapshot!(server.run("nodes --replaced").exits(0).stdout, @"
+    The history has 2 nodes, and is complete since Sat 19 Dec 01:00 UTC. Consolidation, spot interruptions, manual deletions and drift that no policy handles aren't recorded.
+
+    NODE      NODEPOOL  TIME              OUTCOME   REASON
+    web-8     web       Fri 25 Dec 12:00  expired   -
+    ip-web-0  web       Fri 25 Dec 01:14  replaced  drift
+    ");
+    server
+        .run("nodes --replaced -o csv web-0")
+        .prints("ip-web-0,web-0,web,2026-12-25T01:14:00Z,true,drift,placeholder,ip-web-3,replaced\n");
+    assert_eq!(json_of(&server, "nodes --replaced web")["replaced"][1], json_of(&server, "nodes web-0")["replaced"][0]);
+    assert_eq!(json_of(&server, "nodes --replaced db")["replaced"], json!([]));
+    server.run("nodes --replaced ip-web-O").exits(1).logs("ip-web-0");
+}

@@ -1,6 +1,6 @@
 //! Answers what happened to a node that is gone, from the node entries in the history of each NodePool.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use serde::Serialize;
 
@@ -29,35 +29,63 @@ pub struct ReplacedNode {
     pub outcome: Option<NodeOutcome>,
 }
 
+/// The caveat for an answer from the history.
+pub const NOT_RECORDED: &str = "Consolidation, spot interruptions, manual deletions and drift that no policy handles aren't recorded";
+/// The most names that are suggested for an unknown one.
+const SUGGESTED: usize = 3;
+
 /// Returns the nodes that are gone and had this Node or NodeClaim name, the latest first. EC2 reuses the names of Nodes.
 pub fn find(view: &View, name: &str) -> Vec<ReplacedNode> {
-    let is_named = |entry: &NodeEntry| entry.claim == name || entry.node.as_deref() == Some(name);
+    of_pools(view, |_| true).into_iter().filter(|node| node.claim == name || node.node.as_deref() == Some(name)).collect()
+}
+
+/// Returns the nodes that are gone from the selected NodePools, the latest first.
+pub fn of_pools(view: &View, is_selected: impl Fn(&str) -> bool) -> Vec<ReplacedNode> {
     let mut found = Vec::new();
-    for (pool, history) in histories(view) {
-        let gone = history.nodes.into_iter().filter(|entry| is_named(entry) && !view.claims.contains_key(&entry.claim));
+    for (pool, history) in histories(view).filter(|(pool, _)| is_selected(pool)) {
+        let gone = history.nodes.into_iter().filter(|entry| !view.claims.contains_key(&entry.claim));
         found.extend(gone.map(|entry| ReplacedNode::new(pool, entry)));
     }
     found.sort_by_key(|node| Reverse(node.at));
     found
 }
 
+/// Returns the latest time at which a NodePool's history of nodes begins, with that NodePool.
+pub fn start_of_histories(view: &View) -> Option<(Time, &str)> {
+    histories(view).filter_map(|(pool, history)| Some((history.nodes_since?, pool))).max()
+}
+
 /// Returns the error for a name that is neither in the cluster nor in a history. It says how far the histories reach back.
 pub fn not_found(view: &View, name: &str, now: Time) -> String {
-    let missing = format!("there is no NodePool, NodeClaim or Karpenter node named {name}");
-    let histories = Vec::from_iter(histories(view));
-    let Some((since, pool)) = histories.iter().filter_map(|(pool, history)| Some((history.nodes_since?, pool))).max() else {
+    let similar = similar_names(view, name).join(", ");
+    let similar = if similar.is_empty() { similar } else { format!(" (similar names: {similar})") };
+    let missing = format!("there is no NodePool, NodeClaim or Karpenter node named {name}{similar}");
+    let Some((since, pool)) = start_of_histories(view) else {
         return format!("{missing}. No NodePool has a history of replaced nodes yet, so it is unknown whether noderotation replaced it");
     };
     let since = Calendar::for_pool(view, pool, now).date_time_with_zone(since);
-    let unnamed = histories.iter().flat_map(|(_, history)| &history.nodes).filter(|entry| entry.node.is_none());
-    let caveat = match unnamed.count() {
+    let caveat = match histories(view).flat_map(|(_, history)| history.nodes).filter(|entry| entry.node.is_none()).count() {
         0 => String::new(),
         count => format!(" It has only the NodeClaim's name for {count} of its nodes, so try that name too."),
     };
     format!(
-        "{missing}, and none is in the history of replaced nodes, which only reaches back to {since}.{caveat} \
-         Consolidation, spot interruptions, manual deletions and drift that no policy handles aren't recorded: search Karpenter's log for these"
+        "{missing}, and none is in the history of replaced nodes (`noderotation nodes --replaced`), which only reaches back to \
+         {since}.{caveat} {NOT_RECORDED}: search Karpenter's log for these"
     )
+}
+
+/// Returns the known names that contain `name` or differ from it by a typo, the closest first.
+fn similar_names(view: &View, name: &str) -> Vec<String> {
+    let existing = view.claims.iter().flat_map(|(claim, object)| [Some(claim.as_str()), object.node()]).flatten().map(str::to_owned);
+    let gone = of_pools(view, |_| true).into_iter().flat_map(|node| [Some(node.claim), node.node]).flatten();
+    let distance = |known: &str| {
+        // The name of an EC2 node is often typed without its domain.
+        let host = known.split('.').next().unwrap_or_default();
+        if known.contains(name) { 0 } else { strsim::osa_distance(known, name).min(strsim::osa_distance(host, name)) }
+    };
+    let ranked = view.pools.keys().cloned().chain(existing).chain(gone).map(|known| (distance(&known), known));
+    let close = BTreeSet::from_iter(ranked.filter(|(distance, _)| *distance <= name.len().div_ceil(4).min(2)));
+    close.into_iter().take(SUGGESTED).map(|(_, known)| known).collect()
 }
 
 fn histories(view: &View) -> impl Iterator<Item = (&str, History)> {

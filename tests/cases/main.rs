@@ -13,6 +13,7 @@ mod dumps;
 mod files;
 mod hangs;
 mod idle;
+mod incident;
 mod laptop;
 mod manual_pass;
 #[cfg(target_os = "linux")]

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     chronicle::Chronicle,
+    incident::assert_status_begins_with,
     passes::Passes,
     policy::{With, by_placeholder, now},
     pools::{name, pool},
@@ -72,6 +73,8 @@ async fn assert_halted_after_two(passes: &Passes, since: Time) {
     let status = passes.told_as_json("status").await;
     let reasons = Vec::from_iter(status["notBack"].as_array().unwrap().iter().map(|problem| problem["reason"].as_str().unwrap()));
     assert_eq!(reasons, ["NewNodesBad", "WorkloadNotBack", "WorkloadNotBack"], "{status:#}");
+    assert_status_begins_with(passes, &["New nodes appear to be unhealthy", "Only nodes about to expire are replaced", "Check the AMI"]);
+    assert!(passes.told_as_json("plan").await["pools"][0]["forecast"][0]["claims"] == json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]

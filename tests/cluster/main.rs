@@ -29,6 +29,7 @@ mod forecast;
 mod gates;
 mod halts;
 mod held;
+mod incident;
 mod jobs;
 mod kill;
 mod marks;

@@ -134,3 +134,37 @@ async fn with_one_slot_a_moved_pod_does_not_join_its_replica_on_the_next_due_nod
     println!("fewest Ready Pods with Karpenter alone: {}", history.ready_min("alone"));
     assert_eq!(history.ready_min("ours"), 1);
 }
+
+/// Puts one small single replica on each of two nodes, and then turns consolidation on.
+async fn launch_underutilized(passes: &Passes, pool: &Pool, has_pdbs: bool) {
+    let name = pool.name();
+    passes.launch(pool, &Workload::new(&format!("{name}-filler"), name).cpu("5").replicas(2).without_budget()).await;
+    for app in [0, 1].map(|index| format!("{name}-{index}")) {
+        let single = Workload::new(&app, name).cpu("2").without_budget();
+        passes.deploy(&single).await;
+        passes.plane.wait_for_pods(&single).await.unwrap();
+        if has_pdbs {
+            passes.kubectl(&format!("create pdb {app} --selector=app={app} --min-available=1")).await;
+        }
+    }
+    passes.kubectl(&format!("delete deployment {name}-filler --cascade=foreground")).await;
+    let disruption = json!({"spec": {"disruption": {"consolidationPolicy": "WhenEmptyOrUnderutilized", "consolidateAfter": "0s"}}});
+    passes.kubectl(&format!("patch nodepool {name} --type=merge --patch={disruption}")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_pdb_keeps_consolidation_from_a_single_replica_and_a_rollout_still_moves_it() {
+    let passes = rollouts::start(Options::default()).await;
+    passes.kubectl(&format!("label namespace default {}={}", keys::MOVE, keys::BY_ROLLOUT)).await;
+    launch_underutilized(&passes, &pool("guarded").budget("1"), true).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    launch_underutilized(&passes, &pool("plain").budget("1"), false).await;
+    passes.wait_for("the nodes without PDBs are consolidated", async || passes.claims("plain").await.len() == 1).await;
+    assert_eq!(passes.claims("guarded").await.len(), 2);
+
+    passes.restart(by_placeholder("guarded")).await;
+    passes.until_restarted("guarded").await;
+    let history = chronicle.history().await;
+    assert_eq!(["guarded-0", "guarded-1"].map(|app| history.ready_min(app)), [1, 1]);
+}

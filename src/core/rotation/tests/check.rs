@@ -76,7 +76,7 @@ pub fn read(fleet: &Fleet, config: &Config) -> (View, String) {
             return (view, asked);
         }
         let mut words: Vec<String> = needs.iter().map(asks).collect();
-        words.sort_by_key(|words| words.starts_with("rehearsal").then(|| words.clone()));
+        words.sort_by_key(|words| words.starts_with("dry run").then(|| words.clone()));
         asked += &format!("asks {}\n", words.join(", "));
         fleet.answer(&mut view, &needs);
     }
@@ -103,7 +103,7 @@ fn asks(need: &Need) -> String {
         Need::Volume(_, claim) => format!("volume of {claim}"),
         Need::ClaimEvents(_) | Need::Query(_) => need.to_string(),
         Need::EventsAbout(pod) => format!("events about {pod}"),
-        Need::Rehearsal(dry_run) => format!("rehearsal: {}", words(&dry_run.0)),
+        Need::Rehearsal(dry_run) => format!("dry run: {}", words(&dry_run.0)),
     }
 }
 
@@ -128,7 +128,7 @@ const NAMES: [(&str, &str); 6] = [
     ("step aside", "restore node-a from a, back off a now, give up"),
     ("clean up", "delete the placeholder rotation/noderotation-surge-a of a, step aside"),
     ("[begin a]", "begin a from [None, Pending] now | refused: SurgeRefused | instead: give up"),
-    ("[hold node-a]", "hold node-a for a | gone is fine | refused: SurgeRefused"),
+    ("[cordon node-a]", "cordon node-a for a | gone is fine | refused: SurgeRefused"),
     ("[delete the placeholder]", "delete the placeholder rotation/noderotation-surge-a of a | gone is fine"),
 ];
 

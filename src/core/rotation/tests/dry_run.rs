@@ -29,7 +29,7 @@ fn a_start_is_asked_for_in_full_within_the_rounds() {
     asks nodes of web
     asks node-a, pods on node-a
     asks budgets in shop
-    asks rehearsal: begin a from [None, Failed] at 2026-12-02T03:00:00Z, rehearsal: create the placeholder of a (cpu 1), rehearsal: delete claim a (uid-a), rehearsal: hold node-a for a
+    asks dry run: begin a from [None, Failed] at 2026-12-02T03:00:00Z, dry run: cordon node-a for a, dry run: create the placeholder of a (cpu 1), dry run: delete claim a (uid-a)
     start: starting the rotation of NodeClaim a on Node node-a, age 168h, deadline 2026-12-09T03:00:00Z
     eligible 4
     4 writes
@@ -121,7 +121,7 @@ fn a_fallback_tries_its_own_writes_by_dry_run() {
     let near = || fleet().surge("forcefulFallback", json!({"enabled": true})).claim("a", |claim| claim.age(days(14) - mins(30)));
     let told = rehearsed(&near());
     assert!(
-        told.matches("rehearsal: ").count() == 2 && told.contains("rehearsal: delete claim a (uid-a), rehearsal: mark a draining"),
+        told.matches("dry run: ").count() == 2 && told.contains("dry run: delete claim a (uid-a), dry run: mark a draining"),
         "{told}"
     );
     assert!(told.contains("\nforceful-fallback: "), "{told}");

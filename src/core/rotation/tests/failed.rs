@@ -44,7 +44,7 @@ fn an_accounted_failure_past_its_backoff_is_tried_again() {
     asks node-a
     web: retry: retrying the rotation of NodeClaim a
       begin a from [Failed] now | refused: SurgeRefused | instead: give up
-      [hold node-a] | instead: step aside
+      [cordon node-a] | instead: step aside
       create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
       wakes 2026-12-02T03:15:01Z
     ");

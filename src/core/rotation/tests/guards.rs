@@ -144,7 +144,7 @@ fn without_a_grace_period_a_held_node_is_cordoned_first_and_given_up_without_a_f
     assert_tells(&held(two()), &[B]);
     for fleet in [&alone, &held(fleet().awaiting(mins(5)))] {
         let told = check(fleet);
-        assert!(told.contains("hold node-a") && !told.contains("create the placeholder"), "{told}");
+        assert!(told.contains("cordon node-a") && !told.contains("create the placeholder"), "{told}");
     }
     assert_tells(&last_chance(fleet().awaiting(mins(5))), &["create the placeholder"]);
     assert_tells(

@@ -58,7 +58,7 @@ fn it_is_cordoned_and_nothing_is_launched_or_drained() {
     web: start: starting the rotation of NodeClaim a on Node node-a, age 252h, deadline 2026-12-21T15:00:00Z; it is held, so it is only cordoned
       anchor web on a | says RotationStarted
       begin a from [None, Failed] now | refused: SurgeRefused | instead: give up
-      [hold node-a] | instead: step aside
+      [cordon node-a] | instead: step aside
       NodeClaim a: write noderotation.io/awaiting-jobs | refused: SurgeRefused | instead: step aside
     ");
 }
@@ -105,7 +105,7 @@ fn the_wait_outlasts_ready_timeout_without_a_warning() {
     asks budgets in shop
     web: await-surge: The node of NodeClaim a is cordoned until its Jobs have finished, or until 2026-12-02T06:00:00Z: Pod shop/job-4: karpenter.sh/do-not-disrupt=true.
       begin a from [Pending] now | refused: SurgeRefused | instead: give up
-      [hold node-a] | instead: step aside
+      [cordon node-a] | instead: step aside
       ! Normal AwaitingJobs on NodePool web (a): [the words of the action]
       wakes 2026-12-02T03:01:00Z
     ");

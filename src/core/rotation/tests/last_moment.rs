@@ -71,7 +71,7 @@ fn the_drain_of_a_node_that_has_time_waits_while_another_one_has_none() {
 fn drifted_nodes_that_have_time_are_kept_from_karpenter_while_another_one_has_none() {
     let fleet = out_of_time(by_karpenter().hashed("a", |claim| claim)).setting("driftInWindows", json!(true)).host("x", Object::drifted);
     let paused = troubles::add(fleet, Paused);
-    assert_tells(&paused, &["freeze node-x for x"]);
+    assert_tells(&paused, &["protect node-x for x"]);
     assert_eq!(budgets(&only_step(&paused)), ["0"]);
 }
 

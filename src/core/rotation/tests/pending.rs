@@ -21,7 +21,7 @@ fn a_missing_placeholder_is_created_and_everything_re_asserted() {
     asks node-a
     web: await-surge: creating its placeholder
       [begin a]
-      [hold node-a] | instead: step aside
+      [cordon node-a] | instead: step aside
       create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
       wakes 2026-12-02T03:10:01Z
     ");
@@ -34,7 +34,7 @@ fn a_freeze_holds_what_escalates_and_nothing_else() {
     asks nodes of web
     web: await-surge: the drain of a is blocked (frozen): the NodePool is paused (freeze), until 2026-12-02T04:00:00Z; the attempt times out at 2026-12-02T03:10:00Z
       [begin a]
-      [hold node-a] | instead: step aside
+      [cordon node-a] | instead: step aside
       wakes 2026-12-02T03:10:01Z
     ");
     assert_snapshot!(action(&surged(mins(5)).note(keys::FREEZE, "some day")), @r#"await-surge: the drain of a is blocked (frozen): noderotation.io/freeze: "some day" is not an RFC 3339 timestamp, so rotations stay paused; the attempt times out at 2026-12-02T03:10:00Z"#);
@@ -80,7 +80,7 @@ fn an_ended_placeholder_is_replaced_in_the_same_attempt() {
     asks node-a, pods on node-a
     web: await-surge: its placeholder terminated (Failed: Evicted: low on memory), so the placeholder is recreated
       [begin a]
-      [hold node-a] | instead: clean up
+      [cordon node-a] | instead: clean up
       [delete the placeholder]
       create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
       wakes 2026-12-02T03:10:01Z
@@ -93,7 +93,7 @@ fn a_terminating_placeholder_holds_the_name() {
     asks nodes of web
     web: await-surge: the previous placeholder noderotation-surge-a is terminating
       [begin a]
-      [hold node-a] | instead: clean up
+      [cordon node-a] | instead: clean up
       wakes 2026-12-02T03:10:01Z
     ");
 }
@@ -141,7 +141,7 @@ fn a_placeholder_on_a_node_that_is_due_makes_way_for_one_as_large_as_a_node() {
       aside: NodePool web: record that due Nodes are tainted | says 
       aside: Node node-b: taint, so that evicted Pods avoid it | gone is fine
       [begin a]
-      [hold node-a] | instead: clean up
+      [cordon node-a] | instead: clean up
       note that b came for a
       [delete the placeholder]
       create the placeholder of a (cpu 4) | refused: SurgeRefused | instead: clean up
@@ -162,7 +162,7 @@ fn a_bound_placeholder_that_does_not_run_is_reported_with_the_reason_and_its_cla
     asks pods on node-a
     web: await-surge: the placeholder is scheduled on Node node-b but is not Running: image pause: ErrImagePull: no such host
       [begin a]
-      [hold node-a] | instead: clean up
+      [cordon node-a] | instead: clean up
       note that b came for a
       wakes 2026-12-02T03:10:01Z
     ");
@@ -177,7 +177,7 @@ fn a_running_placeholder_on_a_node_that_is_not_ready_waits() {
     asks node-b
     web: await-surge: the placeholder's node node-b is not Ready
       [begin a]
-      [hold node-a] | instead: clean up
+      [cordon node-a] | instead: clean up
       note that b came for a
       wakes 2026-12-02T03:10:01Z
     ");
@@ -198,9 +198,9 @@ fn a_ready_surge_drains_the_old_node() {
     web: drain: Node node-b (provisioned) is Ready after 5m: deleting and draining NodeClaim a
       NodePool web: write noderotation.io/moved-workloads
       [begin a]
-      [hold node-a] | instead: clean up
+      [cordon node-a] | instead: clean up
       note that b came for a
-      freeze node-b for a
+      protect node-b for a
       mirror draining of a on web now, surge provisioned 5m
       mark a draining from [Pending] | refused: SurgeRefused | instead: clean up | says log: the replacement for NodeClaim a, Node node-b, is Ready after 5m: draining
       [delete the placeholder]
@@ -240,7 +240,7 @@ fn a_node_that_is_gone_waits_for_the_timeout_and_is_reported() {
     asks node-a
     web: await-surge: Node node-a of NodeClaim a no longer exists
       [begin a]
-      [hold node-a] | instead: step aside
+      [cordon node-a] | instead: step aside
       error: Node node-a of NodeClaim a no longer exists
       wakes 2026-12-02T03:10:01Z
     ");

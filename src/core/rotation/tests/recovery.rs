@@ -120,7 +120,7 @@ fn a_drifted_node_is_kept_from_karpenter_before_the_budget_opens() {
     let fleet = fleet().setting("driftInWindows", json!(true)).host("a", Object::drifted).half_down();
     let step = decided(&fleet, &config()).steps.remove("web").unwrap();
     assert_eq!(budgets(&step), ["0"]);
-    assert_tells(&fleet, &["freeze node-a for a"]);
+    assert_tells(&fleet, &["protect node-a for a"]);
 }
 
 #[test]

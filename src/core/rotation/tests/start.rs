@@ -11,7 +11,7 @@ fn a_due_claim_and_open_gates_start_a_rotation() {
     web: start: starting the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
       anchor web on a | says RotationStarted
       begin a from [None, Failed] now | refused: SurgeRefused | instead: give up
-      [hold node-a] | instead: step aside
+      [cordon node-a] | instead: step aside
       create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
       wakes 2026-12-02T03:15:01Z
     ");
@@ -50,7 +50,7 @@ fn the_clamp_is_reported_with_the_start() {
     web: start: starting the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
       anchor web on a | says RotationStarted
       begin a from [None, Failed] now | refused: SurgeRefused | instead: give up
-      [hold node-a] | instead: step aside
+      [cordon node-a] | instead: step aside
       create the placeholder of a (cpu 900m) | refused: SurgeRefused | instead: clean up
       ! Normal SurgeClamped on NodeClaim a (cpu): cpu: the Pods request 1, but Karpenter expects only 900m to be left after DaemonSets: the placeholder requests the lower amount
       wakes 2026-12-02T03:15:01Z

@@ -94,8 +94,8 @@ pub fn words(effect: &Effect) -> String {
         Effect::Claim(claim, ClaimWrite::BackOff { at, .. }) => format!("back off {claim} at {}", stamp(at)),
         Effect::Claim(claim, ClaimWrite::Delete { uid }) => format!("delete claim {claim} ({uid})"),
         Effect::Claim(claim, ClaimWrite::Reap { uid }) => format!("reap claim {claim} ({uid})"),
-        Effect::Node(node, NodeWrite::Protect { claim }) => format!("freeze {node} for {claim}"),
-        Effect::Node(node, NodeWrite::Cordon { claim }) => format!("hold {node} for {claim}"),
+        Effect::Node(node, NodeWrite::Protect { claim }) => format!("protect {node} for {claim}"),
+        Effect::Node(node, NodeWrite::Cordon { claim }) => format!("cordon {node} for {claim}"),
         Effect::Node(node, NodeWrite::Restore { owner: Owner::Claim(claim) }) => format!("restore {node} from {claim}"),
         Effect::Node(node, NodeWrite::Restore { owner: Owner::NoneOf(anchored) }) => format!("restore {node} from any but {anchored:?}"),
         Effect::Placeholder(PlaceholderWrite::Create { pod, claim }) => {

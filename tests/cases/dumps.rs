@@ -68,7 +68,9 @@ fn a_cluster_of_more_than_200_nodes_and_its_dump_have_the_same_forecast() {
 
 #[test]
 fn the_size_limit_applies_to_the_pods_of_each_node_and_the_verdict_mentions_a_node_above_it() {
-    let forecast = |pods: Vec<Value>| Server::healthy().with(fleet(13)).with(pods).run(&format!("{SIMULATE} --from-cluster")).exits(0);
+    let forecast = |pods: Vec<Value>| {
+        Server::healthy().with_large_lists().with(fleet(13)).with(pods).run(&format!("{SIMULATE} --from-cluster")).exits(0)
+    };
     // Together, these are more than one namespace gets in a pass.
     forecast((0..13).map(|node| heavy_pod(node, 3)).collect()).never_says("left out");
     forecast(vec![heavy_pod(5, 5), pod("api", 0)])

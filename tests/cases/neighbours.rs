@@ -53,6 +53,7 @@ fn old_replica_sets() -> impl Iterator<Item = Value> {
 }
 
 fn shop(server: Server, replicas: usize) -> Server {
+    let server = server.with_large_lists();
     let now = parse_annotation(IN_A_WINDOW).unwrap();
     server.cluster.store(|store| store.now = Some(now));
     let cart = json!({

@@ -39,6 +39,8 @@ pub struct Server {
     pub cluster: ApiServer,
     pub kubeconfig: NamedTempFile,
     requests: Arc<Mutex<Vec<(String, String)>>>,
+    /// The environment of each command.
+    variables: &'static [(&'static str, &'static str)],
 }
 
 impl Server {
@@ -65,13 +67,18 @@ impl Server {
                 });
             }
         });
-        Self { port, url: format!("{scheme}://127.0.0.1:{port}"), cluster, kubeconfig, requests }.reached_by(json!({}))
+        Self { port, url: format!("{scheme}://127.0.0.1:{port}"), cluster, kubeconfig, requests, variables: &[] }.reached_by(json!({}))
     }
 
     /// Stores objects under their paths.
     pub fn with(self, objects: impl IntoIterator<Item = Value>) -> Self {
         self.cluster.store(|store| objects.into_iter().for_each(|object| store.put(&path(&object), object)));
         self
+    }
+
+    /// Gives commands their longest timeouts. On a busy machine, the development build needs them for lists of many MiB.
+    pub fn with_large_lists(self) -> Self {
+        Self { variables: &[("NODEROTATION_REQUEST_TIMEOUT", "2m"), ("NODEROTATION_DEADLINE", "2m")], ..self }
     }
 
     /// Writes the kubeconfig with these fields of its cluster.
@@ -96,7 +103,7 @@ impl Server {
 
     pub fn command(&self, line: &str) -> Command {
         let mut command = noderotation(line);
-        command.env("KUBECONFIG", self.kubeconfig.path());
+        command.env("KUBECONFIG", self.kubeconfig.path()).envs(self.variables.iter().copied());
         command
     }
 

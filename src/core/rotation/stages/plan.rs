@@ -59,23 +59,28 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let budget = drift::plan_budget(&context, &state, cluster::drift_budget(&context, &state.marks, for_drift, started));
     let stalled = stalled_drift::watch(&context, &state)?;
 
-    // The budget closes before marks are removed. Otherwise Karpenter could disrupt a drifted node in their place.
+    // A pass can be killed between two writes, so each must be safe without the later ones.
+    // No other write depends on the count of missed windows.
     let mut bookkeeping = Bookkeeping { writes: Vec::from_iter(settlement), ..Bookkeeping::default() };
+    // The budget closes before marks are removed. Otherwise Karpenter could disrupt a drifted node in their place.
     bookkeeping.append(budget.bookkeeping);
+    // The record lists a drifted node before it is protected. The sweep unprotects all that it doesn't list.
     bookkeeping.append(of_recovery);
-    bookkeeping.writes.extend(guard.writes);
-    bookkeeping.events.extend(guard.events);
-    if guard.closes_budget {
-        // No object of the NodePool changes when a Pod becomes available.
-        bookkeeping.wait = bookkeeping.wait.and(Wait::until(context.horizon()));
-    }
+    bookkeeping.append(Bookkeeping { writes: guard.writes, events: guard.events, ..Bookkeeping::default() });
+    // The record of marks says that there are taints before a Node has one, so that a later pass looks for them.
     bookkeeping.append(of_marks);
     bookkeeping.writes.extend(taints.writes);
+    // Each of these writes its own annotation, so their order doesn't matter.
     bookkeeping.append(state.drift_watch.bookkeeping.clone());
     bookkeeping.append(stalled.bookkeeping);
     bookkeeping.writes.extend(rejections::update(&context, &planning)?);
     bookkeeping.append(restart::progress(&context));
     bookkeeping.append(one_off_window::bookkeeping(&context));
+
+    if guard.closes_budget {
+        // No object of the NodePool changes when a Pod becomes available.
+        bookkeeping.wait = bookkeeping.wait.and(Wait::until(context.horizon()));
+    }
     bookkeeping.wait = bookkeeping.wait.and(wait_for_slot(&context, &state, &planning));
 
     let error = planning.skipped.iter().find(|blocker| blocker.fails_pass()).map(|blocker| blocker.detail.clone());

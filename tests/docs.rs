@@ -8,8 +8,11 @@ use std::{fs, path::Path};
 #[allow(dead_code, reason = "shared with the tests that run the commands")]
 #[path = "cluster/delivery/commands.rs"]
 mod commands;
+#[path = "cases/generated.rs"]
+mod generated;
 
 use commands::{BY_NOBODY, RunBy, commands, pages};
+use generated::check_between;
 use noderotation::{
     api::{
         events::{Kind, Lasting, REASONS},
@@ -46,24 +49,6 @@ fn tables(head: &[&str], rows: impl IntoIterator<Item = (String, Vec<String>)>) 
 
 fn check(document: &str, table: &str) {
     check_between(&format!("docs/{document}"), [BEGIN, END], table);
-}
-
-/// Compares a part of a document with the code's table, or writes it.
-fn check_between(path: &str, [begin, end]: [&str; 2], table: &str) {
-    let text = fs::read_to_string(path).unwrap();
-    let (before, rest) = text.split_once(begin).unwrap_or_else(|| panic!("{path} has no {begin}"));
-    let (written, after) = rest.split_once(end).unwrap_or_else(|| panic!("{path} has no {end}"));
-    if std::env::var_os("UPDATE_DOCS").is_some() {
-        return fs::write(path, [before, begin, table, end, after].concat()).unwrap();
-    }
-    let wanted: Vec<&str> = table.lines().filter(|row| !written.lines().any(|other| other == *row)).collect();
-    let stale: Vec<&str> = written.lines().filter(|row| !table.lines().any(|other| other == *row)).collect();
-    assert!(
-        written == table,
-        "\n{path} differs from the code; `UPDATE_DOCS=1 cargo test --test docs` writes its table.\nmissing:\n  {}\nstale:\n  {}\n",
-        wanted.join("\n  "),
-        stale.join("\n  ")
-    );
 }
 
 fn code(text: &str) -> String {
@@ -306,25 +291,21 @@ fn the_recommended_policy_is_that_of_init() {
     assert_eq!(serde_yaml_ng::from_str::<Value>(&example).unwrap(), policies);
 }
 
-/// Its first line says how it is made; a forecast from a fixed day is always the same.
-const FORECAST: &str = "$ noderotation simulate --from 2026-12-01 --policy policies.yaml --picture forecast.svg\n";
+/// A forecast from a fixed day is always the same.
+const FORECAST: &str = "noderotation simulate --from 2026-12-01 --policy policies.yaml --picture forecast.svg";
 
 #[test]
-fn the_forecast_and_the_picture_in_the_readme_are_true() {
+fn the_picture_in_the_readme_is_true() {
+    assert!(fs::read_to_string("README.md").unwrap().contains(FORECAST));
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("policies.yaml"), block("README.md", "# policies.yaml").to_string()).unwrap();
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_noderotation"));
-    let output = command.env_clear().current_dir(&folder).args(FORECAST.split_whitespace().skip(2)).output().unwrap();
+    command.env_clear().current_dir(&folder).args(FORECAST.split_whitespace().skip(1)).output().unwrap();
     let picture = fs::read_to_string(folder.path().join("forecast.svg")).unwrap();
     if std::env::var_os("UPDATE_DOCS").is_some() {
         fs::write("docs/forecast.svg", &picture).unwrap();
     }
     assert!(fs::read_to_string("docs/forecast.svg").unwrap() == picture, "`UPDATE_DOCS=1 cargo test --test docs` writes docs/forecast.svg");
-    let told = String::from_utf8(output.stdout).unwrap();
-    let lines: Vec<&str> = told.lines().map(str::trim_end).collect();
-    let verdict_and_table = lines.split_inclusive(|line| line.is_empty()).take(2).flatten().copied();
-    let sample = Vec::from_iter(verdict_and_table.chain(["[...]"])).join("\n");
-    check_between("README.md", [FORECAST, "\n```"], &sample);
 }
 
 #[test]

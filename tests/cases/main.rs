@@ -11,10 +11,12 @@ mod clusters;
 mod drift;
 mod dumps;
 mod files;
+mod generated;
 mod hangs;
 mod idle;
 mod incident;
 mod laptop;
+mod manual;
 mod manual_pass;
 #[cfg(target_os = "linux")]
 mod narrow_terminal;

@@ -1,17 +1,11 @@
 //! The screens fit a terminal of 80 columns, and keep long node names whole so that they can be copied.
 
-use std::process::Command;
-
 use serde_json::json;
 
-use crate::{
-    program::{PROGRAM, ended},
-    reading::{POOLS, change, evening},
-};
+use crate::reading::{POOLS, change, evening};
 
 const NODE: &str = "ip-192-168-100-200.ap-southeast-2.compute.internal";
 
-/// `script`, from util-linux, gives the command a terminal.
 #[test]
 fn status_plan_and_nodes_fit_80_columns_with_an_ec2_node_name() {
     let server = evening();
@@ -23,16 +17,7 @@ fn status_plan_and_nodes_fit_80_columns_with_an_ec2_node_name() {
     change(&server, &format!("{POOLS}/web"), json!({"metadata": {"annotations": {"noderotation.io/active-rotation": "web-1"}}}));
 
     for arguments in ["status", "plan web", "nodes", "nodes web -o wide"] {
-        let mut terminal = Command::new("script");
-        terminal.args([
-            "--quiet",
-            "--return",
-            "--command",
-            &format!("stty cols 80 rows 50; '{PROGRAM}' {arguments} 2>/dev/null"),
-            "/dev/null",
-        ]);
-        terminal.env_clear().env("PATH", "/usr/bin:/bin").env("NO_COLOR", "1").env("KUBECONFIG", server.kubeconfig.path());
-        let screen = ended(&mut terminal).exits(0).prints(NODE).stdout;
+        let screen = server.run_in_terminal(arguments).exits(0).prints(NODE).stdout;
         assert!(screen.lines().all(|line| line.chars().count() <= 80), "{screen}");
     }
 }

@@ -17,7 +17,7 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use crate::program::{Ended, ended, noderotation};
+use crate::program::{Ended, PROGRAM, ended, noderotation};
 
 pub const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/node-rotation-system/leases/noderotation";
 
@@ -109,6 +109,19 @@ impl Server {
 
     pub fn run(&self, line: &str) -> Ended {
         ended(&mut self.command(line))
+    }
+
+    /// Runs a command in a terminal of 80 columns, which `script` from util-linux provides. Its log is dropped.
+    pub fn run_in_terminal(&self, arguments: &str) -> Ended {
+        let mut terminal = Command::new("script");
+        terminal.args([
+            "--quiet",
+            "--return",
+            "--command",
+            &format!("stty cols 80 rows 50; '{PROGRAM}' {arguments} 2>/dev/null"),
+            "/dev/null",
+        ]);
+        ended(terminal.env_clear().env("PATH", "/usr/bin:/bin").env("NO_COLOR", "1").env("KUBECONFIG", self.kubeconfig.path()))
     }
 
     /// The number of requests with these words in their head.

@@ -120,10 +120,7 @@ fn a_placeholder_that_would_be_changed_is_reported_with_both_numbers() {
 fn a_fallback_tries_its_own_writes_by_dry_run() {
     let near = || fleet().surge("forcefulFallback", json!({"enabled": true})).claim("a", |claim| claim.age(days(14) - mins(30)));
     let told = rehearsed(&near());
-    assert!(
-        told.matches("dry run: ").count() == 2 && told.contains("dry run: delete claim a (uid-a), dry run: mark a draining"),
-        "{told}"
-    );
+    assert!(told.matches("dry run: ").count() == 2 && told.contains("dry run: delete claim a (uid-a), dry run: mark a draining"), "{told}");
     assert!(told.contains("\nforceful-fallback: "), "{told}");
     let mut fleet = near();
     fleet.answers.insert(("delete", "a".into()), refused());

@@ -1,0 +1,125 @@
+//! The screens in README and in the troubleshooting page are what the commands print.
+
+use chrono::TimeDelta;
+use noderotation::api::time::parse_annotation;
+use serde_json::{Value, json};
+
+use crate::{
+    generated::check_between,
+    program::POLICY,
+    reading::{POOLS, change, node, pool},
+    server::{LEASE, Server},
+};
+
+const TROUBLESHOOTING: &str = "docs/troubleshooting.md";
+const CLAIM: &str = "/apis/karpenter.sh/v1/nodeclaims/web-1";
+
+/// Returns a time in the night of the screens, which are taken at 01:30.
+fn at(time: &str) -> String {
+    format!("2026-12-25T{time}:00Z")
+}
+
+fn annotate(server: &Server, path: &str, annotations: &[(&str, &str)]) {
+    let annotations = Value::from_iter(annotations.iter().map(|(key, value)| (format!("noderotation.io/{key}"), *value)));
+    change(server, path, json!({"metadata": {"annotations": annotations}}));
+}
+
+fn pod(app: &str, node: &str, status: Value) -> Value {
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{app}-5d"), "uid": app, "controller": true});
+    let labels = json!({"app": app, "pod-template-hash": "5d"});
+    let metadata = json!({"name": format!("{app}-5d-x"), "namespace": "shop", "labels": labels, "ownerReferences": [owner], "creationTimestamp": at("01:05")});
+    json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": node, "containers": []}, "status": status})
+}
+
+/// Two nodes in an open window. `web-1` is due, and runs the only Pod of `api`.
+fn night() -> Server {
+    let (server, now) = (Server::healthy(), parse_annotation(&at("01:30")).unwrap());
+    server.cluster.store(|store| store.now = Some(now));
+    let metadata = json!({"name": "noderotation", "namespace": "node-rotation-system"});
+    let lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": {"renewTime": now - TimeDelta::seconds(20)}});
+    let api = pod("api", "ip-web-1", json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}));
+    let nodes = [("web-1", 28), ("web-2", 1)].into_iter().flat_map(|(name, days)| node(name, now - TimeDelta::days(days)));
+    server.with([pool("web"), serde_yaml_ng::from_str(POLICY).unwrap(), lease, api]).with(nodes)
+}
+
+fn with_history(server: Server) -> Server {
+    let window = json!({"opensAt": "2026-12-24T01:00:00Z", "closesAt": "2026-12-24T05:00:00Z", "held": 0, "replaced": {"count": 1}});
+    let gone = json!({"claim": "web-0", "node": "ip-web-0", "at": "2026-12-24T01:14:00Z", "drained": true, "reason": "age", "outcome": "replaced"});
+    let history = json!({"policy": "/0", "since": "2026-12-24T05:00:00Z", "windows": [window], "nodesSince": "2026-12-18T01:00:00Z", "nodes": [gone]});
+    annotate(&server, &format!("{POOLS}/web"), &[("history", &history.to_string())]);
+    server
+}
+
+fn with_strict_pdb(server: Server) -> Server {
+    server.with([json!({
+        "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "api", "namespace": "shop"},
+        "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "api"}}},
+        "status": {"currentHealthy": 1, "desiredHealthy": 1, "disruptionsAllowed": 0, "expectedPods": 1},
+    })])
+}
+
+fn draining(server: Server, since: &str) -> Server {
+    annotate(
+        &server,
+        &format!("{POOLS}/web"),
+        &[("active-rotation", "web-1"), ("active-rotation-state", "draining"), ("draining-at", &at(since))],
+    );
+    annotate(&server, CLAIM, &[("state", "draining")]);
+    change(&server, CLAIM, json!({"metadata": {"deletionTimestamp": at(since)}}));
+    server
+}
+
+fn without_capacity(server: Server) -> Server {
+    annotate(&server, &format!("{POOLS}/web"), &[("active-rotation", "web-1")]);
+    annotate(&server, CLAIM, &[("state", "pending"), ("started-at", &at("01:25"))]);
+    let (name, namespace) = ("noderotation-surge-web-1", "node-rotation-system");
+    let own = json!({"noderotation.io/surge-for": "web-1", "karpenter.sh/nodepool": "web"});
+    let metadata =
+        json!({"name": name, "namespace": namespace, "uid": "u", "labels": own, "annotations": own, "creationTimestamp": at("01:25")});
+    let placeholder =
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": []}, "status": {"phase": "Pending"}});
+    let event = json!({
+        "apiVersion": "events.k8s.io/v1", "kind": "Event", "metadata": {"name": "e", "namespace": namespace}, "reportingController": "karpenter",
+        "regarding": {"kind": "Pod", "name": name, "uid": "u"}, "reason": "FailedScheduling", "note": "no instance type has the required offering",
+    });
+    server.with([placeholder, event])
+}
+
+fn halted(server: Server) -> Server {
+    let crashing = json!({
+        "phase": "Running", "conditions": [{"type": "Ready", "status": "False"}],
+        "containerStatuses": [{"name": "app", "image": "", "imageID": "", "ready": false, "restartCount": 5, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}],
+    });
+    let watch = |app| {
+        let workloads = json!([[["shop", "Deployment", app, [1, ""]], 1]]);
+        json!({"claim": "web-0", "since": at("01:00"), "workloads": workloads, "health": {"brokenAt": at("01:15")}})
+    };
+    let apps = ["cart", "search"];
+    annotate(&server, &format!("{POOLS}/web"), &[("moved-workloads", &json!({"watches": apps.map(watch)}).to_string())]);
+    server.with(apps.map(|app| pod(app, "ip-web-2", crashing.clone())))
+}
+
+/// Compares the block after the comment `name` with the first `lines` of a command's screen.
+fn check(page: &str, name: &str, server: &Server, command: &str, lines: usize) {
+    let screen = server.run_in_terminal(command).exits(0).stdout;
+    let shown = Vec::from_iter(screen.lines().map(str::trim_end).take(lines));
+    let more = if screen.lines().count() > lines { "\n[...]" } else { "" };
+    let block = format!("$ noderotation {command}\n{}{more}", shown.join("\n"));
+    check_between(page, [&format!("<!-- screen: {name} -->\n```text\n"), "\n```"], &block);
+}
+
+#[test]
+fn the_screens_of_the_manual_are_true() {
+    const ALL: usize = 50;
+    check("README.md", "night", &draining(with_history(night()), "01:28"), "status", ALL);
+    check(TROUBLESHOOTING, "history", &with_history(night()), "nodes --replaced", ALL);
+    check(TROUBLESHOOTING, "held", &with_strict_pdb(night()), "nodes", ALL);
+    check(TROUBLESHOOTING, "capacity", &without_capacity(night()), "status", 5);
+    check(TROUBLESHOOTING, "drain", &draining(with_strict_pdb(night()), "01:15"), "status", 4);
+    check(TROUBLESHOOTING, "halt", &halted(night()), "status", 5);
+
+    let frozen = night();
+    annotate(&frozen, LEASE, &[("freeze", "9999-12-31T23:59:59Z"), ("freeze-reason", "9999-12-31T23:59:59Z checkout is down")]);
+    check(TROUBLESHOOTING, "freeze", &frozen, "status", 3);
+    check(TROUBLESHOOTING, "plan", &night(), "plan", ALL);
+}

@@ -170,7 +170,8 @@ impl Terminal {
     /// port.
     fn ready_to_run(&self, text: &str) -> String {
         if ["freeze", "open", "close"].iter().any(|word| text.starts_with(&format!("noderotation {word}"))) {
-            return format!("echo y | script --quiet --return --command '{text}' /dev/null");
+            let quoted = text.replace('\'', r"'\''");
+            return format!("echo y | script --quiet --return --command '{quoted}' /dev/null");
         }
         if text.contains("--watch") {
             return format!("timeout --preserve-status --signal=INT 5 {text}");

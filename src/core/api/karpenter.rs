@@ -15,6 +15,7 @@ use super::{
     meta::{Key, Meta},
     safe_text,
     shared::Shared,
+    state::State,
     time::{Time, later, parse_duration},
 };
 
@@ -304,6 +305,13 @@ impl NodeClaim {
     /// Whether noderotation has changed its NodePool hash, so that Karpenter replaces it as drifted.
     pub fn is_marked(&self) -> bool {
         self.metadata.annotation(keys::HASH_WAS).is_some()
+    }
+
+    /// Whether its node is cordoned until its Jobs have finished. The annotation only applies to the attempt that began
+    /// at the time which it names.
+    pub(crate) fn awaits_jobs(&self) -> bool {
+        let since = self.metadata.annotation(keys::AWAITING_JOBS);
+        State::of(&self.metadata) == State::Pending && since.is_some() && since == self.metadata.annotation(keys::STARTED_AT)
     }
 
     /// Whether Karpenter launched it for a placeholder Pod. Karpenter copies a Pod's requirements into the NodeClaim

@@ -7,8 +7,6 @@ use super::pods::{self, Drainer};
 use crate::{
     api::{
         karpenter::NodeClaim,
-        keys,
-        state::State,
         time::{Time, later},
     },
     rotation::context::PoolContext,
@@ -55,11 +53,4 @@ fn due_since(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
         Some(candidate) => Some(candidate.triggered_at),
         None => Some(context.rules().upcoming(&[claim]).pop()?.triggered_at),
     }
-}
-
-/// Whether the node is cordoned until its Jobs have finished. The annotation only applies to the attempt that began at
-/// the time which it names.
-pub fn are_awaited(claim: &NodeClaim) -> bool {
-    let since = claim.metadata.annotation(keys::AWAITING_JOBS);
-    State::of(&claim.metadata) == State::Pending && since.is_some() && since == claim.metadata.annotation(keys::STARTED_AT)
 }

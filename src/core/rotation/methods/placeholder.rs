@@ -37,7 +37,7 @@ use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, state::State},
     effect::Effect,
     rotation::{
-        blockers::{canary, jobs, pool, table::Act},
+        blockers::{canary, pool, table::Act},
         context::PoolContext,
         rollouts::Record,
         state::PoolState,
@@ -112,7 +112,7 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -
         State::None | State::Pending if context.is_aborted(name) => rollback::abort(context, claim)?,
         // Anyone who may annotate the NodePool can write an anchor, so the gates are checked again.
         State::None if let Some(gate) = gate => ending::cancel(context, claim, ending::Cancellation::GateClosed(gate)),
-        State::Pending if jobs::are_awaited(claim) && !claim.is("DisruptionReason") => awaiting_jobs::next_command(context, state, claim)?,
+        State::Pending if claim.awaits_jobs() && !claim.is("DisruptionReason") => awaiting_jobs::next_command(context, state, claim)?,
         State::None | State::Pending => {
             let of_canary = canary::against_drain(context, &state.recovery, claim)?;
             let against_drain = pool::first_blocking(context, claim, state.stopping(Act::Drain).chain(&of_canary))?;

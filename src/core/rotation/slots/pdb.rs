@@ -67,7 +67,8 @@ fn shares_in_flight(context: &PoolContext<'_>, marks: &Marks) -> Result<Shares, 
     let others = context.records.pools.iter().filter(|(pool, _)| **pool != context.name()).map(|(_, other)| &*other.marks);
     let by_karpenter = others.chain([marks]).flat_map(|marks| &marks.claims).filter(|(_, mark)| mark.is_in_flight());
     let names: BTreeSet<&str> = by_karpenter.map(|(name, _)| name.as_str()).chain(context.records.anchored()).collect();
-    let claims = names.into_iter().filter_map(|name| context.view.claims.get(name));
+    // A node that waits for its Jobs reserves its disruptions when they have finished.
+    let claims = names.into_iter().filter_map(|name| context.view.claims.get(name)).filter(|claim| !claim.awaits_jobs());
     let mut all = Shares::default();
     Missing::all(claims.map(|claim| shares(context, claim)))?.into_iter().for_each(|own| all.extend(own));
     Ok(all)

@@ -161,6 +161,53 @@ fn the_wait_gives_its_slot_to_a_node_that_can_be_replaced() {
     }
 }
 
+/// The two ways in which `a` and `b` can't be drained together: they run a pair, or share a PDB that allows one Pod.
+fn entangled(fleet: &Fleet) -> [Fleet; 2] {
+    let pair = fleet.clone().running("db", "node-a", |pod| pod).running("db", "node-b", |pod| pod);
+    let covered = |pod: Object| pod.label("tier", "front");
+    let mut shared = fleet.clone().running("cart", "node-a", covered).running("shop", "node-b", covered);
+    let status = json!({"currentHealthy": 2, "desiredHealthy": 1, "disruptionsAllowed": 1, "expectedPods": 2});
+    let spec = json!({"selector": {"matchLabels": {"tier": "front"}}});
+    shared.budgets.push(json!({"metadata": {"name": "front", "namespace": "shop"}, "spec": spec, "status": status}));
+    [pair, shared]
+}
+
+#[test]
+fn the_wait_does_not_hold_a_node_that_shares_a_workload_or_a_pdb() {
+    for fleet in entangled(&busy().cordoned(mins(50)).claim("b", |claim| claim)) {
+        assert_tells(&fleet, &["NodeClaim b needs its slot", UNCORDONS_A]);
+        assert_tells(&fleet.surge("maxSurge", json!(2)).proven(), &["starting the rotation of NodeClaim b"]);
+    }
+}
+
+/// `a` waits, but its Jobs have finished. `b` has the second slot, and is `pending` too.
+fn beside_b(change: impl FnOnce(Object) -> Object) -> Fleet {
+    let started = |claim: Object| change(claim.state("pending").note(keys::STARTED_AT, ago(mins(1))));
+    let both = long_lived(due().cordoned(mins(50)).claim("b", started));
+    both.surge("maxSurge", json!(2)).proven().note(keys::FURTHER_ROTATIONS, r#"[{"claim": "b"}]"#)
+}
+
+fn ends_wait(fleet: &Fleet, claim: &str) -> bool {
+    check(fleet).contains(&format!("NodeClaim {claim}: write noderotation.io/started-at"))
+}
+
+#[test]
+fn after_its_jobs_it_waits_for_such_a_node_that_started_meanwhile() {
+    let both = beside_b(|claim| claim).placeholder("b", |pod| pod);
+    assert!(ends_wait(&both, "a"), "{}", check(&both));
+    for fleet in entangled(&both) {
+        assert!(!ends_wait(&fleet, "a"), "{}", check(&fleet));
+    }
+}
+
+#[test]
+fn only_one_wait_ends_in_a_pass() {
+    let both = beside_b(|claim| claim.note(keys::AWAITING_JOBS, ago(mins(1))));
+    assert_eq!([ends_wait(&both, "a"), ends_wait(&both, "b")], [true, false]);
+    let still_busy = both.with_job("a", mins(5));
+    assert_eq!([ends_wait(&still_busy, "a"), ends_wait(&still_busy, "b")], [false, true]);
+}
+
 #[test]
 fn under_max_in_flight_it_gives_way_to_other_nodepools() {
     let steps = |fleet: Fleet, max| {

@@ -16,9 +16,15 @@ use crate::{
     },
     effect::{ClaimWrite, Effect},
     rotation::{
-        blockers::{jobs::LONGEST_WAIT, node, pool, table::Act},
+        blockers::{
+            blocker::Blocker,
+            jobs::LONGEST_WAIT,
+            node, pool,
+            table::{Act, BlockerCode},
+        },
         context::PoolContext,
-        notice::NODE_OF_CLAIM,
+        notice::{NODE_OF_CLAIM, Notice},
+        slots::starts::Slots,
         state::PoolState,
         step::{Action, Command, Planned, Start, Wait},
     },
@@ -50,9 +56,13 @@ pub fn next_command(context: &PoolContext<'_>, state: &PoolState, claim: &NodeCl
     let Some(window) = context.open_part() else { return give_up("the window has closed") };
     let mut next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
     next.effects = attempt::cordon(context, claim, &[State::Pending]);
-    let Some(hold) = node::veto(context, claim, Act::Drain)? else {
-        next.effects.push(store_time(context, claim, keys::STARTED_AT));
-        return Ok(next.waiting("its Jobs no longer hold it, so the next pass creates its placeholder".into()));
+    let hold = match try_to_end_wait(context, state, claim)? {
+        Err(hold) => hold,
+        Ok(warning) => {
+            next.events.extend(warning);
+            next.effects.push(store_time(context, claim, keys::STARTED_AT));
+            return Ok(next.waiting("its Jobs no longer hold it, so the next pass creates its placeholder".into()));
+        }
     };
     let limit = later(attempt_start(context.now, &claim.metadata), LONGEST_WAIT);
     if context.now >= limit {
@@ -64,6 +74,22 @@ pub fn next_command(context: &PoolContext<'_>, state: &PoolState, claim: &NodeCl
     let until = to_annotation(limit.min(window.end));
     let message = format!("{NODE_OF_CLAIM} {name} is cordoned until its Jobs have finished, or until {until}: {}.", hold.detail);
     Ok(next.waiting_on(context.notice(Reason::AwaitingJobs, message).on(name)))
+}
+
+/// Returns what still holds the node, or else the warning of its start, if it has one. Other nodes ignore it while it
+/// waits, so it now has to respect their PDBs like a node that starts.
+fn try_to_end_wait(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Result<Option<Notice>, Blocker>, Missing> {
+    if let Some(hold) = node::veto(context, claim, Act::Drain)? {
+        return Ok(Err(hold));
+    }
+    // Two waits that ended in one pass wouldn't see each other.
+    let older = context.anchored().take_while(|other| other.metadata.name != claim.metadata.name);
+    for other in older.filter(|other| other.awaits_jobs()) {
+        if node::veto(context, other, Act::Drain)?.is_none() {
+            return Ok(Err(Blocker::new(BlockerCode::OwnDrains, format!("NodeClaim {} goes first", other.metadata.name))));
+        }
+    }
+    Slots::new(context, state)?.reserve_placeholder(claim)
 }
 
 /// Returns the write that stores the present time in this annotation of the NodeClaim.

@@ -1,10 +1,9 @@
 //! Describes the rotations by placeholder that are in flight, for gates, `plan`, `status` and metrics.
 
 use crate::{
-    api::{anchors::Anchor, keys, state::State},
+    api::{anchors::Anchor, karpenter::NodeClaim, keys, state::State},
     policy::ReplacementMethod,
     rotation::{
-        blockers::jobs,
         context::PoolContext,
         step::{Action, Drain, InFlight},
     },
@@ -51,7 +50,7 @@ fn in_flight(context: &PoolContext<'_>, anchor: &Anchor) -> InFlight {
     // A forceful fallback has no attempt. Once the NodeClaim is gone, only the start of the drain is known.
     let begun = started.or(draining).or(since);
     // A rotation's time limit doesn't include a wait for Jobs.
-    let begun = if claim.is_some_and(jobs::are_awaited) { None } else { begun };
+    let begun = if claim.is_some_and(NodeClaim::awaits_jobs) { None } else { begun };
     let due = context.census.as_ref().and_then(|census| census.anchored.get(name).copied());
     InFlight {
         claim: name.into(),

@@ -7,7 +7,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            jobs, node, overrides, pods, remedy,
+            node, overrides, pods, remedy,
             table::{Act, BlockerCode, Then, Urgency},
         },
         context::PoolContext,
@@ -80,5 +80,5 @@ fn describe_operator(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
 
 /// Whether the node is cordoned for its Jobs, and no request or deadline overrides their hold.
 fn is_awaiting_jobs(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    jobs::are_awaited(claim) && matches!(overrides::reason_for(context, claim, BlockerCode::Work), Ok(None))
+    claim.awaits_jobs() && matches!(overrides::reason_for(context, claim, BlockerCode::Work), Ok(None))
 }

@@ -4,7 +4,6 @@
 use super::start;
 use crate::{
     rotation::{
-        blockers::jobs,
         context::PoolContext,
         methods::placeholder::awaiting_jobs,
         slots::cluster,
@@ -21,7 +20,7 @@ pub fn find<'a>(
     state: &PoolState,
     context_of: impl Fn(&str) -> PoolContext<'a>,
 ) -> Result<Option<Rival>, Missing> {
-    let Some(waiting) = context.anchored().filter(|claim| jobs::are_awaited(claim)).last() else { return Ok(None) };
+    let Some(waiting) = context.anchored().filter(|claim| claim.awaits_jobs()).last() else { return Ok(None) };
     let waiting = &waiting.metadata.name;
     let rival = |claim| Rival { claim, waiting: waiting.clone() };
     let in_flight = context.in_flight.saturating_sub(1);

@@ -139,7 +139,7 @@ fn a_large_cluster_is_read_from_a_pipe_in_little_memory() {
     let yaml = memory_for(nodes, ["items:\n", "kind: List\n"], |item| serde_yaml_ng::to_string(&[item]).unwrap());
     let json = memory_for(nodes, ["{\"items\": [", "{}], \"kind\": \"List\"}"], |item| format!("{item},"));
     // 300 MB for 5,000 nodes.
-    assert!(yaml.max(json) < 50_000_000 + 50_000 * nodes as u64, "{yaml} and {json} bytes");
+    assert!(yaml.max(json) < 60_000_000 + 48_000 * nodes as u64, "{yaml} and {json} bytes");
 }
 
 /// The same policy with carriage returns, a byte order mark, aliases, as JSON, in a `List`, and among empty

@@ -45,7 +45,7 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Miss
     let next = if are_wanted && may_need_some { next_in_window(context) } else { &[] };
     let write = |node: &str, is_due| context.dispensable(Effect::Node(node.into(), NodeWrite::Taint { is_due })).gone_is_fine();
     let may_add = next.first().is_some_and(|candidate| fits_beside_drains(context, candidate));
-    let missing = next.iter().filter(|candidate| may_add && !has_taint(&candidate.node));
+    let missing = next.iter().filter(|candidate| may_add && !has_taint(&candidate.node) && !may_be_replacement(context, candidate));
     let stale = tainted.iter().filter(|(claim, _)| !are_wanted || !context.is_due(claim));
     let added = missing.map(|candidate| write(&candidate.node, true));
     let unclaimed = unclaimed(context);
@@ -60,6 +60,13 @@ fn may_need_some(context: &PoolContext<'_>) -> bool {
     let due: usize = context.census.iter().flat_map(|census| census.reasons.values()).sum();
     let has_one_slot = context.settings().by == ReplacementMethod::Placeholder && context.max_surge() == 1;
     due > usize::from(has_one_slot)
+}
+
+/// Returns whether the node was launched during a rotation that is still in flight. With a very low `ageThreshold`, a
+/// replacement is due at once, and its taint would make Karpenter launch another node for the evicted Pods.
+fn may_be_replacement(context: &PoolContext<'_>, candidate: &Candidate) -> bool {
+    let Some(created) = context.claim(&candidate.claim).and_then(|claim| claim.metadata.creation_timestamp) else { return false };
+    context.anchored().filter_map(|old| old.metadata.stamp(keys::STARTED_AT).time()).any(|started| started <= created)
 }
 
 /// Returns whether the NodePool's due nodes should be tainted now.

@@ -35,3 +35,10 @@ fn the_last_due_node_keeps_its_taint_while_the_other_drains() {
     assert_eq!(taints(&draining), "");
     assert_eq!(taints(&draining.note(keys::FREEZE, ago(-hours(1)))), "-node-b");
 }
+
+#[test]
+fn a_replacement_is_not_tainted_although_it_is_due() {
+    let with_b = |age| fleet().awaiting(mins(5)).setting("ageThreshold", json!("1s")).claim("b", |claim| claim.age(age));
+    assert_eq!(taints(&with_b(mins(6))), "+node-b");
+    assert_eq!(taints(&with_b(mins(4))), "");
+}

@@ -63,6 +63,8 @@ keys! {
     #[doc(hidden)]
     AWAITING_JOBS = "noderotation.io/awaiting-jobs", "NodeClaim", "RFC 3339", "While this equals `started-at`, the node is cordoned until its Jobs have finished, and `readyTimeout` doesn't apply.";
     FAILED_AT = "noderotation.io/failed-at", "NodeClaim", "RFC 3339", "`retryBackoff` counts from here.";
+    #[doc(hidden)]
+    BACKED_OFF_AT = "noderotation.io/backed-off-at", "NodeClaim", "RFC 3339", "While this equals `failed-at`, the last rotation was canceled, and doesn't count as a failure.";
     RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "The number of failed attempts.";
     FAILED_ATTEMPT = "noderotation.io/failed-attempt", "NodeClaim", "JSON", "From the second failed attempt on: why the last one failed.";
     SURGE_CLAIM = "noderotation.io/surge-claim", "NodeClaim", "NodeClaim name", "The replacement NodeClaim.";

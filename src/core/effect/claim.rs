@@ -161,7 +161,7 @@ impl ClaimWrite {
             Self::Note { key, value } => patch.set(*key, value),
             Self::SetDraining { .. } => patch.set(keys::STATE, State::Draining.as_str()),
             Self::SetFailed { at } => end_attempt(claim, failed(patch, *at)).set(keys::RETRY_COUNT, next_retry_count(claim).to_string()),
-            Self::BackOff { at, .. } => end_attempt(claim, failed(patch, *at)),
+            Self::BackOff { at, .. } => end_attempt(claim, failed(patch, *at)).set(keys::BACKED_OFF_AT, to_annotation(*at)),
             Self::SetExpired { .. } => end_attempt(claim, patch.set(keys::STATE, State::Expired.as_str())),
             Self::Clear => end_attempt(claim, Patch::of(claim)).clear_all(claim, &[keys::STATE, keys::WRITTEN_BY]),
             Self::Delete { uid } | Self::Reap { uid } => return Verdict::Delete { uid: uid.clone() },

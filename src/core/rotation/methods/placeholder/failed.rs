@@ -1,5 +1,5 @@
-//! Handles a `failed` NodeClaim that still has an anchor. Only an interrupted pass leaves that: between a failure and
-//! its count, or between the anchor of a retry and its attempt.
+//! Handles a `failed` NodeClaim that still has an anchor. Only an interrupted pass leaves that: between a failure or
+//! a backoff and the release of the anchor, or between the anchor of a retry and its attempt.
 
 use super::{attempt, ending::clean_up_and_release_anchor, shortage};
 use crate::{
@@ -35,8 +35,12 @@ pub fn count_failure(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Ti
 /// Returns the time of the NodeClaim's failure if it has not been counted, that is, if it is later than all failures
 /// counted before this rotation. A counted time in the future only covers a failure that is also in the future.
 pub fn uncounted_failure_time(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) -> Option<Time> {
-    // A NodeClaim that only backed off after a cancellation has no retry count.
-    let failed_at = claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| retry_count(&claim.metadata) > 0)?;
+    let failed_at = claim.metadata.stamp(keys::FAILED_AT).time()?;
+    let was_canceled = claim.metadata.stamp(keys::BACKED_OFF_AT).time() == Some(failed_at);
+    // Older releases don't write `backed-off-at`. Without a retry count, no attempt has ever failed.
+    if was_canceled || retry_count(&claim.metadata) == 0 {
+        return None;
+    }
     let is_in_future = |time: Time| time > context.horizon();
     let counted = anchor.failures_counted_at.as_deref().map_or_else(|| last_counted_at(&context.pool.metadata), parse_annotation);
     let counted = counted.filter(|counted| !is_in_future(*counted) || is_in_future(failed_at));

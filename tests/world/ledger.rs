@@ -162,11 +162,8 @@ impl Ledger {
                 }
             }
             Effect::Claim(_, ClaimWrite::Mark { .. }) => self.rotations += 1,
-            // After a refusal, a pass that dies before the release leaves a failed attempt.
-            Effect::Claim(claim, write @ (ClaimWrite::SetFailed { .. } | ClaimWrite::BackOff { .. })) => {
-                if matches!(write, ClaimWrite::SetFailed { .. }) {
-                    self.note(Reason::RotationFailed, claim);
-                }
+            Effect::Claim(claim, ClaimWrite::SetFailed { .. }) => {
+                self.note(Reason::RotationFailed, claim);
                 if let Some(rotation) = self.current.get_mut(claim) {
                     rotation.failed = true;
                 }

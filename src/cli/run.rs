@@ -216,7 +216,10 @@ impl RunArgs {
     /// (`recorded`), or it would evict Pods that they roll out. The cadence is always its own.
     fn config_over(&self, recorded: Option<Setup>) -> Config {
         let mut config = self.config();
-        let Some(recorded) = recorded.filter(|_| !self.is_scheduled()) else { return config };
+        if self.is_scheduled() {
+            return config;
+        }
+        let Some(recorded) = recorded else { return config };
         // Only a variable can turn a switch off.
         let is_unset = |variable| std::env::var_os(variable).is_none_or(|value| value.is_empty());
         let mut taken = Vec::new();

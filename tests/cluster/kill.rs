@@ -14,8 +14,8 @@ use tokio::time::timeout;
 use crate::{
     chronicle::{Chronicle, History},
     churn::{self, POOLS, SLOW, WIDE},
-    passes::Passes,
-    pools::is_deleting,
+    passes::{NAMESPACE, OUR_PODS, Passes},
+    pools::{is_deleting, name},
     shell::{Finish, Pass},
 };
 
@@ -80,8 +80,17 @@ async fn kill(passes: &Passes, kills: u64, seed: u64) {
         } else {
             passes.delete_lease().await;
         }
+        remove_terminating_placeholders(passes).await;
     }
     println!("kill: seed {seed}: {killed} killed, the others ended {ended:?}, in {:?}", start.elapsed());
+}
+
+/// The API server deletes a placeholder in two writes, and skips the second if the pass dies in between. A kubelet would
+/// then remove the Pod. kwok doesn't, so the Pod would keep its room forever.
+async fn remove_terminating_placeholders(passes: &Passes) {
+    for pod in passes.items(OUR_PODS).await.iter().filter(|pod| is_deleting(pod)) {
+        passes.kubectl(&format!("delete pod --namespace={NAMESPACE} --ignore-not-found --force {}", name(pod))).await;
+    }
 }
 
 /// True if an object has the changes of a write. Passes sign their writes.

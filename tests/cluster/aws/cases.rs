@@ -204,7 +204,7 @@ async fn at_its_limit(cloud: &Cloud) -> Mistakes {
     let fleet = cloud.fleet("at-limit", &["m7i.large"], ON_DEMAND).await;
     let pods = fleet.pods(1, "500m", 256);
     fleet.deploy(&pods).await;
-    cloud.passes.kubectl(r#"patch nodepool a17 --type=merge -p {"spec":{"limits":{"cpu":3}}}"#).await;
+    cloud.passes.kubectl(r#"patch nodepool at-limit --type=merge -p {"spec":{"limits":{"cpu":3}}}"#).await;
     fleet.rotate(impatient("at-limit"), &pods, 1).await;
     let told = cloud.passes.told("SurgeUnschedulable", "surge-at-limit").await.concat();
     println!("{told}");

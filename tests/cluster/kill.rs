@@ -6,8 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use control_plane::{Request, has_condition};
-use noderotation::api::keys::PLACEHOLDER_PREFIX;
+use control_plane::Request;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::Value;
 use tokio::time::timeout;
@@ -46,14 +45,8 @@ async fn passes_killed_at_random_moments_leave_correct_objects_and_counters() {
     assert!(successes >= 1, "nothing was rotated");
     for pool in POOLS {
         let slots = if pool == WIDE.0 { WIDE.1 as usize } else { 1 };
-        let (rotations, needless) = (history.in_flight_max(pool), needless_launches(&history, pool));
-        let claims = history.most_claims(pool, |claim| !needless.contains(&name(claim)));
-        println!("{pool}: {rotations} rotations and {claims} claims at once, without the needless launches {needless:?}");
-        assert!(rotations <= slots, "{pool}");
-        if pool != SLOW {
-            assert!(claims <= 2 * slots, "{pool}");
-            assert!(needless.len() <= 1 + history.claims(pool).len() / 10, "{pool}: a race doesn't explain so many needless launches");
-        }
+        println!("{pool}: {} rotations and {} claims at once", history.in_flight_max(pool), history.claims_max(pool));
+        assert!(history.in_flight_max(pool) <= slots && (pool == SLOW || history.claims_max(pool) <= 2 * slots), "{pool}");
     }
     deletions_had_a_ready_replacement(&history, &stored);
     for Request { body, .. } in &stored {
@@ -107,36 +100,6 @@ fn shows(object: &Value, write: &Request) -> bool {
     }
     let written = write.body["metadata"]["annotations"].as_object();
     written.is_some_and(|written| written.iter().all(|(key, value)| object["metadata"]["annotations"][key] == *value))
-}
-
-/// The NodeClaims that Karpenter launched although each unschedulable Pod of the pool already had one launching.
-///
-/// Its cache can show the start of a drain before the deletion of the placeholder, which came first. It then finds no
-/// room for the Pod on the draining node.
-fn needless_launches(history: &History, pool: &str) -> BTreeSet<String> {
-    let (mut unschedulable, mut launching, mut needless) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-    // Workloads, NodeClaims and placeholders are named after their pool.
-    for version in history.all().filter(|version| version.name().trim_start_matches(PLACEHOLDER_PREFIX).starts_with(pool)) {
-        let (name, object) = (version.name(), &version.object);
-        let is_live = !version.gone && !is_deleting(object);
-        match version.kind {
-            "Pod" if is_live && is_unschedulable(object) => _ = unschedulable.insert(name),
-            "Pod" => _ = unschedulable.remove(name),
-            "NodeClaim" if is_live && !has_condition(object, "Initialized") => {
-                let is_new = launching.insert(name);
-                if is_new && launching.len() > unschedulable.len() {
-                    needless.insert(name.to_owned());
-                }
-            }
-            "NodeClaim" => _ = launching.remove(name),
-            _ => {}
-        }
-    }
-    needless
-}
-
-fn is_unschedulable(pod: &Value) -> bool {
-    pod["status"]["conditions"].as_array().into_iter().flatten().any(|condition| condition["reason"] == "Unschedulable")
 }
 
 /// Each NodeClaim in state `draining` must have been deleted once, while its placeholder ran on another Ready Node.

@@ -135,6 +135,26 @@ async fn with_one_slot_a_moved_pod_does_not_join_its_replica_on_the_next_due_nod
     assert_eq!(history.ready_min("ours"), 1);
 }
 
+/// The PDB keeps the second Pod on the old node for some seconds, so Karpenter looks for room for it.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn no_node_is_launched_if_the_replacement_is_an_empty_due_node() {
+    let passes = Passes::start(Options { pod_ready_delay: Duration::from_secs(5), ..Options::default() }).await;
+    passes.install(&pool("web").requirement(json!({"key": keys::ZONE_LABEL, "operator": "In", "values": ["test-zone-a"]}))).await;
+    let web = Workload::new("web", "web").cpu("3").replicas(2).max_unavailable(1);
+    for workload in [web, Workload::new("filler", "web").cpu("5").without_budget()] {
+        passes.deploy(&workload).await;
+        passes.plane.wait_for_pods(&workload).await.unwrap();
+    }
+    passes.kubectl("delete deployment filler --cascade=foreground").await;
+    assert_eq!(passes.claims("web").await.len(), 2);
+
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.restart(by_placeholder("web")).await;
+    passes.until("the first node is replaced", async || passes.totals("web").await["success"] == 1).await;
+    assert_eq!(chronicle.history().await.claims_max("web"), 2);
+}
+
 /// Puts one small single replica on each of two nodes, and then turns consolidation on.
 async fn launch_underutilized(passes: &Passes, pool: &Pool, has_pdbs: bool) {
     let name = pool.name();

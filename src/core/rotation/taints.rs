@@ -62,9 +62,13 @@ fn may_need_some(context: &PoolContext<'_>) -> bool {
     due > usize::from(has_one_slot)
 }
 
-/// Returns whether the node was launched during a rotation that is still in flight. With a very low `ageThreshold`, a
-/// replacement is due at once, and its taint would make Karpenter launch another node for the evicted Pods.
+/// Returns whether the node is reserved for a rotation in flight, or was launched during one. An empty due node can be a
+/// replacement, and with a very low `ageThreshold` a new one is due at once. Its taint would make Karpenter launch
+/// another node for the evicted Pods.
 fn may_be_replacement(context: &PoolContext<'_>, candidate: &Candidate) -> bool {
+    if context.owner_of(&candidate.node).is_some_and(|owner| context.is_anchored(owner)) {
+        return true;
+    }
     let Some(created) = context.claim(&candidate.claim).and_then(|claim| claim.metadata.creation_timestamp) else { return false };
     context.anchored().filter_map(|old| old.metadata.stamp(keys::STARTED_AT).time()).any(|started| started <= created)
 }

@@ -42,3 +42,16 @@ fn a_replacement_is_not_tainted_although_it_is_due() {
     assert_eq!(taints(&with_b(mins(6))), "+node-b");
     assert_eq!(taints(&with_b(mins(4))), "");
 }
+
+#[test]
+fn a_due_node_loses_its_taint_while_it_is_the_replacement() {
+    let due = surged(mins(5)).host("b", |claim| claim.age(days(7)));
+    let whole = due.change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"));
+    let tainted = whole.change(Kind::Node, "node-b", |node| node.label(keys::DUE, "true").label(keys::MARKED, "due"));
+    assert_eq!(taints(&tainted), "-node-b");
+
+    let draining = guards::two().mirrored("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
+    let draining = draining.claim("c", |claim| claim.age(days(7)));
+    let reserved = draining.change(Kind::Node, "node-b", |node| node.note(keys::SURGE_FOR, "a").label(keys::MARKED, "true"));
+    assert_eq!(taints(&reserved), "+node-c");
+}

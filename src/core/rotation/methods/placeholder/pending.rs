@@ -342,8 +342,8 @@ fn is_crowded_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Re
     Ok(is_declined && !size::pending_daemonset_pods(context, claim)?.is_empty())
 }
 
-/// Adds the writes that protect the replacement node and delete surplus new nodes. Returns whether the replacement is
-/// new or already existed.
+/// Adds the writes that protect and untaint the replacement node, and delete surplus new nodes. Returns whether the
+/// replacement is new or already existed.
 fn adopt_replacement(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, next: &mut Command) -> Result<SurgePath, Missing> {
     let its_claim = context.claim_on(host);
     let started = attempt_start(context.now, &claim.metadata);
@@ -358,6 +358,10 @@ fn adopt_replacement(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, n
     );
     next.effects.extend(its_claim.filter(|_| is_new).and_then(|new| store_original_capacity_type(context, claim, new)));
     next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: claim.metadata.name.clone() })));
+    // Karpenter plans no Pod for a tainted node, and would launch another one for the Pods on the old node.
+    if its_claim.is_some_and(|host| context.is_due(&host.metadata.name)) {
+        next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Taint { is_due: false })));
+    }
     Ok(if is_new { SurgePath::Provisioned } else { SurgePath::Absorbed })
 }
 

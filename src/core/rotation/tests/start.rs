@@ -25,6 +25,12 @@ fn a_failed_claim_past_its_backoff_starts_again_and_keeps_its_pause() {
 }
 
 #[test]
+fn a_retry_after_a_canceled_rotation_starts_no_pause() {
+    let canceled = fleet().claim("a", |claim| claim.failed(mins(31)).note(keys::BACKED_OFF_AT, ago(mins(31))));
+    assert_eq!(check(&canceled), check(&due()));
+}
+
+#[test]
 fn no_headroom_no_start_and_the_numbers_are_reported() {
     let limited =
         |cpu: &str| due().patch(Kind::NodePool, "web", json!({"spec": {"limits": {"cpu": cpu}}, "status": {"resources": {"cpu": "4"}}}));

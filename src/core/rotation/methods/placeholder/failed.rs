@@ -32,15 +32,24 @@ pub fn count_failure(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Ti
     }
 }
 
-/// Returns the time of the NodeClaim's failure if it has not been counted, that is, if it is later than all failures
-/// counted before this rotation. A counted time in the future only covers a failure that is also in the future.
-pub fn uncounted_failure_time(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) -> Option<Time> {
+/// Returns when the NodeClaim's last attempt failed. A canceled rotation also leaves it `failed`, but is no failure.
+pub fn failure_time(claim: &NodeClaim) -> Option<Time> {
+    if State::of(&claim.metadata) != State::Failed {
+        return None;
+    }
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time()?;
     let was_canceled = claim.metadata.stamp(keys::BACKED_OFF_AT).time() == Some(failed_at);
     // Older releases don't write `backed-off-at`. Without a retry count, no attempt has ever failed.
     if was_canceled || retry_count(&claim.metadata) == 0 {
         return None;
     }
+    Some(failed_at)
+}
+
+/// Returns the time of the NodeClaim's failure if it has not been counted, that is, if it is later than all failures
+/// counted before this rotation. A counted time in the future only covers a failure that is also in the future.
+pub fn uncounted_failure_time(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) -> Option<Time> {
+    let failed_at = failure_time(claim)?;
     let is_in_future = |time: Time| time > context.horizon();
     let counted = anchor.failures_counted_at.as_deref().map_or_else(|| last_counted_at(&context.pool.metadata), parse_annotation);
     let counted = counted.filter(|counted| !is_in_future(*counted) || is_in_future(failed_at));

@@ -1,13 +1,12 @@
 //! Starts the rotation of one candidate: checks the limits, does a dry run, writes the anchor, and starts the first
 //! attempt.
 
-use super::{attempt, awaiting_jobs, fallback, other_rotations, replacement::attempt_start, shortage};
+use super::{attempt, awaiting_jobs, failed, fallback, other_rotations, replacement::attempt_start, shortage};
 use crate::{
     api::{
         events::Reason,
         karpenter::{Node, NodeClaim},
-        keys,
-        state::{State, retry_count},
+        state::State,
         time::format_duration,
     },
     candidates::Candidate,
@@ -88,9 +87,9 @@ fn start_fallback(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Co
 /// pause after an earlier failure. If it is rejected, as by a policy that reserves NodePools for one tool, nothing else
 /// is changed.
 fn write_anchor(context: &PoolContext<'_>, claim: &NodeClaim, is_fallback: bool, message: String) -> Planned {
-    let (name, has_failed) = (&claim.metadata.name, State::of(&claim.metadata) == State::Failed && retry_count(&claim.metadata) > 0);
-    let failed_at =
-        claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| has_failed && shortage::record_of_last_failure(context, claim).is_none());
+    let name = &claim.metadata.name;
+    let is_shortage = shortage::record_of_last_failure(context, claim).is_some();
+    let failed_at = if is_shortage { None } else { failed::failure_time(claim) };
     let beside = context.anchors.iter().map(|anchor| anchor.claim.clone()).collect();
     let anchor = PoolWrite::Anchor { claim: name.clone(), at: context.now, failed_at, is_fallback, beside };
     let reason = if is_fallback { Reason::ForcefulFallback } else { Reason::RotationStarted };

@@ -167,7 +167,12 @@ pub fn may_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Block
 /// Returns when a node with this hold is cordoned for its Jobs, if that is expected to end the hold. No user has to act
 /// then.
 pub fn planned_cordon(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Time> {
-    job_stream(context, claim, hold).filter(|stream| !stream.has_long_job).map(|stream| stream.cordon_at)
+    let stream = job_stream(context, claim, hold)?;
+    let expires_first = claim.deadline().is_some_and(|deadline| deadline <= stream.cordon_at);
+    if stream.has_long_job || expires_first {
+        return None;
+    }
+    Some(stream.cordon_at)
 }
 
 /// Returns the hold as it is reported to users: a lasting one with an Event, and a brief one as the quiet `OwnDrains`.

@@ -97,6 +97,13 @@ fn a_long_job_among_new_ones_is_reported_as_a_hold() {
 }
 
 #[test]
+fn no_cordon_is_announced_for_a_time_after_the_deadline() {
+    let late = always_open(fleet()).setting("ageThreshold", json!("320h")).claim("a", |claim| claim.age(hours(321)));
+    let told = check(&late.with_job("a", mins(5)));
+    assert!(told.contains("Warning NodeHeld") && !told.contains("AwaitingJobs"), "{told}");
+}
+
+#[test]
 fn the_wait_outlasts_ready_timeout_without_a_warning() {
     let waiting = busy().cordoned(mins(50));
     assert_snapshot!(check(&waiting), @"

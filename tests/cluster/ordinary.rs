@@ -79,6 +79,8 @@ async fn no_single_deployment_that_can_roll_out_has_downtime_and_no_deploy_by_da
     passes.wait_for("the Pods are created", async || passes.items("/api/v1/pods").await.len() > 100).await;
     passes.install(&nodepool()).await;
     until_all_serve(&passes).await;
+    // The scheduler fills the first Ready nodes in any order. That can leave so much room that a deploy needs no node.
+    until_consolidated(&passes).await;
 
     follow_init(&passes, now() + TimeDelta::hours(6));
     // `init` leaves system namespaces to the administrator.

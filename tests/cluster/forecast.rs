@@ -56,7 +56,9 @@ async fn nodes_and_the_forecast_name_the_same_held_nodes() {
     let held: BTreeSet<&str> = held.map(|node| node["claim"].as_str().unwrap()).collect();
     let forecast = passes.told_as_json("simulate --from-cluster --days 1").await;
     let conditions = forecast["pools"].as_array().unwrap().iter().flat_map(|pool| pool["conditions"].as_array().unwrap());
-    let messages: Vec<&str> = conditions.filter(|met| met["reason"] == "NodeHeld").map(|met| met["message"].as_str().unwrap()).collect();
+    // The Pods `primary` and `runner` are created on due nodes and finish by themselves, as a stream of Jobs does.
+    let holds = conditions.filter(|met| met["reason"] == "NodeHeld" || met["reason"] == "AwaitingJobs");
+    let messages: Vec<&str> = holds.map(|met| met["message"].as_str().unwrap()).collect();
     let mut foretold = BTreeSet::new();
     for pool in &names {
         let claim = name(&passes.claims(pool).await[0]);

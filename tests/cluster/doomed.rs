@@ -47,6 +47,8 @@ async fn a_rotation_that_cannot_end_well_buys_no_node_and_fails_no_pool() {
     passes.kubectl("delete poddisruptionbudget primary").await;
     passes.until_totals(&["jobs", "worker", "primary"].map(once)).await;
     passes.assert_settled(&[once("tainted"), ("local", json!({}))]).await;
+    // That check has suspended them. Each step below applies its own.
+    passes.kubectl("delete rotationpolicies --all").await;
 
     given_up(&passes, local).await;
     no_launches(&passes).await;

@@ -1,5 +1,5 @@
 //! Shared GPUs, a pass from a laptop and spread replicas are no worse off than with Karpenter alone. `make verify` runs it
-//! on the oldest version, too.
+//! on old versions, too.
 
 use std::time::Duration;
 

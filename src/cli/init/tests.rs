@@ -38,7 +38,7 @@ fn try_init(objects: &[Value], flags: &[&str]) -> Result<InitResult, String> {
 fn init_with_progress(objects: &[Value], flags: &[&str], progress: candidate::SearchProgress<'_>) -> Result<InitResult, String> {
     let file = file(objects);
     let words = ["init", "--pods-per-node", "2", "-f", file.path().to_str().unwrap()];
-    let mut answer = generate(&Typed::parse_from([&words, flags].concat()).args, FleetInput::default(), progress)?;
+    let mut answer = generate(&Typed::try_parse_from([&words, flags].concat()).unwrap().args, FleetInput::default(), progress)?;
     answer.forecast.source = Some("fleet.json".into());
     Ok(answer)
 }

@@ -27,7 +27,9 @@ struct Typed {
 /// The forecast from 1 December for 9 days, unless these flags say otherwise. A value lasts until the next flag.
 pub fn told(flags: &str) -> Result<Forecast, String> {
     let line = format!("simulate --from 2026-12-01 --days 9 {flags}").replace(" --", "\n--");
-    forecast(&Typed::parse_from(line.lines().flat_map(|flag| flag.trim().splitn(2, ' '))).args, FleetInput::default(), &|_| ())
+    // `parse_from` would end the process, and all other tests with it.
+    let typed = Typed::try_parse_from(line.lines().flat_map(|flag| flag.trim().splitn(2, ' '))).unwrap();
+    forecast(&typed.args, FleetInput::default(), &|_| ())
 }
 
 fn small(flags: &str) -> Forecast {
@@ -382,7 +384,8 @@ fn with_the_at_once_of_the_finding_no_node_expires() {
         small(&format!("{fleet} --window daily 00:00-02:00 --at-once {at_once}")).pools.remove(0)
     };
     let one = play("1");
-    let (_, advised) = one.findings[0].message.split_once("set surge.atOnce to ").unwrap();
+    let (_, advice) = one.findings[0].message.split_once("set surge.atOnce to ").unwrap();
+    let advised = advice.split(' ').next().unwrap();
     assert!(one.conditions.iter().any(|condition| condition.message == one.findings[0].message), "passes advise the same: {one:?}");
     let enough = play(advised);
     assert!(one.with.expired > 0 && enough.with.expired == 0, "{enough:?}");

@@ -150,7 +150,7 @@ fn the_answer_for_seeded_fleets_of_one_large_pool_is_the_placeholder() {
 fn assert_it_holds(changed: &[Value], answer: &InitResult, seed: u64) {
     let file = file(changed);
     let path = file.path().to_str().unwrap();
-    assert_eq!(Cli::parse_from(["noderotation", "check", path]).execute(), ExitCode::Done, "seed {seed}");
+    assert_eq!(Cli::try_parse_from(["noderotation", "check", path]).unwrap().execute(), ExitCode::Done, "seed {seed}");
     let flags = format!("--days 30 --seed 77 --pods-per-node 2 --drift-at 2026-12-09T11:00:00Z --filename {path}");
     let forecast = crate::cli::simulate::tests::told(&flags).unwrap();
     for pool in &forecast.pools {

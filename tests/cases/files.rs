@@ -138,8 +138,8 @@ fn a_large_cluster_is_read_from_a_pipe_in_little_memory() {
     let nodes = 5000 / one_in(40);
     let yaml = memory_for(nodes, ["items:\n", "kind: List\n"], |item| serde_yaml_ng::to_string(&[item]).unwrap());
     let json = memory_for(nodes, ["{\"items\": [", "{}], \"kind\": \"List\"}"], |item| format!("{item},"));
-    // 300 MB for 5,000 nodes.
-    assert!(yaml.max(json) < 60_000_000 + 48_000 * nodes as u64, "{yaml} and {json} bytes");
+    // The forecast sets the peak. `docs/commands.md` states about 350 MB for 5,000 nodes, and this is 380 MB.
+    assert!(yaml.max(json) < 60_000_000 + 64_000 * nodes as u64, "{yaml} and {json} bytes");
 }
 
 /// The same policy with carriage returns, a byte order mark, aliases, as JSON, in a `List`, and among empty

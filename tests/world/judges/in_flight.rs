@@ -26,7 +26,7 @@ fn at_once(pool: &Pool) -> usize {
 }
 
 /// Such a drain gives up its place.
-fn is_past_its_bound(pool: &Pool, claim: &NodeClaim, now: Time) -> bool {
+pub fn is_past_its_bound(pool: &Pool, claim: &NodeClaim, now: Time) -> bool {
     let bound = claim.spec.grace().or(pool.settings().map(|settings| settings.drain_timeout));
     claim.metadata.deletion_timestamp.zip(bound).is_some_and(|(deleted, bound)| now - deleted > bound)
 }

@@ -3,11 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use noderotation::{api::karpenter::NodeClaim, world::size::Size};
+use noderotation::{
+    api::{karpenter::NodeClaim, time::Time},
+    world::size::Size,
+};
 
 use super::{
     Ruling,
     history::{History, Start, StartKind},
+    in_flight::is_past_its_bound,
     snapshot::{Origin, Pool, is_leaving, is_waiting_mark},
 };
 
@@ -21,7 +25,7 @@ pub fn no_more_nodes_are_asked_for_than_the_limits_hold(history: &History) -> Ru
         for pool in &read.pools {
             let starts: Vec<&Start> = pass.starts.iter().filter(|start| start.pool == pool.name()).collect();
             let mut asked = new_nodes(pool, &starts);
-            if asked.is_empty() || is_lone_mark(pool, &starts) {
+            if asked.is_empty() || is_lone_mark(pool, &starts, read.now) {
                 continue;
             }
             let waiting = pool.claims().filter(|claim| is_waiting_mark(claim) && !prelaunched.contains(&claim.metadata.name));
@@ -55,10 +59,12 @@ fn new_nodes<'a>(pool: &Pool, starts: &[&'a Start]) -> BTreeMap<&'a str, Size> {
     starts.iter().filter_map(|start| Some((start.name.as_str(), size(start)?))).collect()
 }
 
-/// One mark at a time leaves the limits to Karpenter, as drift does. The Pods may need no new node at all.
-fn is_lone_mark(pool: &Pool, starts: &[&Start]) -> bool {
+/// One mark at a time leaves the limits to Karpenter, as drift does. The Pods may need no new node at all. A stuck
+/// drain by placeholder may never end, so the mark doesn't wait for it.
+fn is_lone_mark(pool: &Pool, starts: &[&Start], now: Time) -> bool {
     let kinds: Vec<StartKind> = starts.iter().map(|start| start.kind).filter(|kind| *kind != StartKind::Taint).collect();
-    kinds == [StartKind::Mark] && pool.flights().is_empty()
+    let are_anchored_stuck = pool.anchored().all(|claim| is_past_its_bound(pool, claim, now));
+    kinds == [StartKind::Mark] && pool.flights_by_karpenter().is_empty() && are_anchored_stuck
 }
 
 /// Nodes that others remove have made room. Those of our own rotations stay until their drain is over.

@@ -155,7 +155,7 @@ impl Passes {
     }
 
     /// Each test ends with this check: only counters and the times of pauses are left, there is no placeholder, and the
-    /// counters are right.
+    /// counters are right. It may leave all policies suspended.
     pub async fn assert_settled(&self, expected: &[(&str, Value)]) {
         // The Pods of the last drain may become Ready after the pass that counts it.
         let are_back = async || !self.leftovers().await.iter().any(|key| key.ends_with("/moved-workloads"));

@@ -55,16 +55,18 @@ async fn nodes_and_the_forecast_name_the_same_held_nodes() {
     let held = nodes["nodes"].as_array().unwrap().iter().filter(|node| node["obstacle"] == "held");
     let held: BTreeSet<&str> = held.map(|node| node["claim"].as_str().unwrap()).collect();
     let forecast = passes.told_as_json("simulate --from-cluster --days 1").await;
-    let conditions = forecast["pools"].as_array().unwrap().iter().flat_map(|pool| pool["conditions"].as_array().unwrap());
+    let conditions = Vec::from_iter(forecast["pools"].as_array().unwrap().iter().flat_map(|pool| pool["conditions"].as_array().unwrap()));
     // The Pods `primary` and `runner` are created on due nodes and finish by themselves, as a stream of Jobs does.
-    let holds = conditions.filter(|met| met["reason"] == "NodeHeld" || met["reason"] == "AwaitingJobs");
-    let messages: Vec<&str> = holds.map(|met| met["message"].as_str().unwrap()).collect();
+    let reason_in = |pool: &str| if ["primary", "runner"].contains(&pool) { "AwaitingJobs" } else { "NodeHeld" };
     let mut foretold = BTreeSet::new();
     for pool in &names {
         let claim = name(&passes.claims(pool).await[0]);
-        foretold.extend(messages.iter().any(|message| message.contains(&claim)).then_some(claim));
+        let mut holds = conditions.iter().filter(|met| met["reason"] == reason_in(pool));
+        if holds.any(|met| met["message"].as_str().unwrap().contains(&claim)) {
+            foretold.insert(claim);
+        }
     }
     let pools = Vec::from_iter(held.iter().map(|claim| claim.rsplit_once('-').unwrap().0));
     assert_eq!(pools, ["primary", "protected", "runner", "tight"], "{nodes:#}");
-    assert_eq!(BTreeSet::from_iter(foretold.iter().map(String::as_str)), held, "{messages:#?}");
+    assert_eq!(BTreeSet::from_iter(foretold.iter().map(String::as_str)), held, "{conditions:#?}");
 }

@@ -127,8 +127,17 @@ pub fn shortage(pool: &str, zone: &str) -> [Value; 2] {
     forbid_if(&condition, "shortage", rule("CREATE", "karpenter.sh", "nodeclaims"), &allowed)
 }
 
+/// Keeps the taint `not-ready` on a new Node until it is Ready. A KWOK Node has no conditions before that, so the
+/// controller manager would remove the taint, and Pods would start at once.
+fn no_pods_before_ready() -> [Value; 2] {
+    let is_booting = "!has(object.status.conditions)";
+    let is_tainted = "object.spec.?taints.orValue([]).exists(taint, taint.key == 'node.kubernetes.io/not-ready')";
+    forbid_if(is_booting, "booting", rule("UPDATE", "", "nodes"), is_tainted)
+}
+
 /// New nodes take so many seconds from now on. The oldest KWOK provider has no setting for that.
 pub async fn slow_nodes(passes: &Passes, seconds: i64) {
+    passes.apply(&no_pods_before_ready()).await;
     let path = format!("/metadata/annotations/{}", DELAY_ANNOTATION.replace('/', "~1"));
     passes.apply(&mutate("boot", "nodes", "true", &format!("[JSONPatch{{op: 'add', path: '{path}', value: '{seconds}s'}}]"))).await;
     let probe = json!({"metadata": {"name": "probe", "annotations": {"some": "value"}}});
@@ -205,4 +214,15 @@ fn created(object: &Value) -> Time {
 fn bound(pod: &Value) -> Option<Time> {
     let mut conditions = pod["status"]["conditions"].as_array()?.iter();
     time(&conditions.find(|condition| condition["type"] == "PodScheduled" && condition["status"] == "True")?["lastTransitionTime"])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_pod_without_room_is_counted_as_waiting_for_a_boot() {
+    let benchmark = Benchmark::begin(start().await).await;
+    benchmark.passes.launch(&pool("web"), &Workload::new("web", "web")).await;
+
+    let figures = benchmark.figures("web").await;
+    assert_eq!((figures.launches, figures.waited_for_a_boot()), (1, figures.moves), "{figures}");
+    assert_ne!(figures.moves, 0);
 }

@@ -85,6 +85,8 @@ async fn no_single_deployment_that_can_roll_out_has_downtime_and_no_deploy_by_da
     follow_init(&passes, now() + TimeDelta::hours(6));
     // `init` leaves system namespaces to the administrator.
     passes.kubectl("label namespace kube-system noderotation.io/move=rollout").await;
+    // The new budget doesn't stop a consolidation that has begun.
+    until_consolidated(&passes).await;
     deploy_by_day(&passes).await;
 
     // Consolidation is on in the window.

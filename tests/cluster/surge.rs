@@ -5,10 +5,14 @@ pub mod benchmark;
 use control_plane::Workload;
 use futures::future::join_all;
 use noderotation::api::keys::ZONE_LABEL;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use self::benchmark::{Benchmark, Figures, NODES, ZONES, fill_evenly, fill_unevenly, slots, start, zoned};
-use crate::{passes::annotation, policy::With};
+use crate::{passes::annotation, policy::With, pools::is_deleting};
+
+fn is_rotating(claim: &Value) -> bool {
+    annotation(claim, "state").is_some()
+}
 
 #[track_caller]
 fn assert_smooth(name: &str, figures: &Figures) {
@@ -33,7 +37,7 @@ async fn eighteen_nodes_are_replaced_six_at_a_time_and_no_pod_moves_twice_or_wai
     println!("maxSurge 1: {}\nKarpenter's drift: {}", benchmark.figures("one").await, benchmark.figures("drift").await);
     assert_smooth("maxSurge 6", &benchmark.figures("several").await);
     assert_eq!(passes.outcomes("several").await, json!({"success": NODES}));
-    assert!((4..=6).contains(&benchmark.history().await.most_claims("several", |claim| annotation(claim, "state").is_some())));
+    assert!((4..=6).contains(&benchmark.history().await.most_claims("several", is_rotating)));
     passes.assert_rights_sufficed();
 }
 
@@ -107,6 +111,11 @@ async fn the_limit_on_nodes_holds_and_a_shortage_in_one_zone_lets_the_other_go_o
         benchmark.figures("short").await,
         passes.outcomes("short").await
     );
-    assert_eq!((benchmark.history().await.claims_max("limited"), passes.outcomes("limited").await), (10, json!({"success": 8})));
+    let history = benchmark.history().await;
+    assert_eq!(history.most_claims("limited", is_rotating), 2);
+    // A drained Pod can take the node of the other placeholder. Karpenter then launches one more, because it doesn't
+    // count the draining node.
+    assert_eq!(history.most_claims("limited", |claim| !is_deleting(claim)), 10);
+    assert_eq!(passes.outcomes("limited").await, json!({"success": 8}));
     assert_eq!(benchmark.figures("short").await.waited_for_a_boot(), 0);
 }

@@ -5,13 +5,16 @@ use std::{collections::BTreeMap, fmt, path::Path, time::Duration};
 
 use control_plane::{ControlPlane, Options, Pool};
 use futures::{StreamExt, stream};
-use k8s_openapi::api::core::v1::{Namespace, Node, Pod};
+use k8s_openapi::{
+    api::core::v1::{Namespace, Node, Pod},
+    jiff::Timestamp,
+};
 use kube::{
-    Api, Client,
+    Api, Client, ResourceExt,
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
     core::Request,
 };
-use noderotation::api::keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, MOVED, PREFIX, WINDOW_SETTLED_AT};
+use noderotation::api::keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, MOVED, PREFIX, STARTED_AT, WINDOW_SETTLED_AT};
 use serde_json::{Value, json};
 
 use crate::objects;
@@ -94,9 +97,22 @@ impl Fleet {
         self.fill(pods.saturating_sub(replicas * WORKLOADS)).await;
     }
 
-    pub async fn placeholders(&self) -> usize {
+    /// The names of the NodeClaims that have a placeholder.
+    pub async fn rotating(&self) -> Vec<String> {
         let placeholders: Api<Pod> = Api::namespaced(self.plane.client(), "node-rotation-system");
-        placeholders.list_metadata(&ListParams::default()).await.unwrap().items.len()
+        let placeholders = placeholders.list_metadata(&ListParams::default()).await.unwrap();
+        placeholders.iter().map(|pod| pod.name_any().trim_start_matches("noderotation-surge-").to_owned()).collect()
+    }
+
+    /// Sets the start of each rotation to now. No Karpenter runs here, and after two minutes without a launch a pass
+    /// assumes a capacity shortage and starts no more rotations.
+    pub async fn restart_waits(&self) {
+        let claims = Request::new("/apis/karpenter.sh/v1/nodeclaims");
+        let now = Patch::Merge(json!({"metadata": {"annotations": {STARTED_AT: format!("{:.0}", Timestamp::now())}}}));
+        for name in self.rotating().await {
+            let request = claims.patch(&name, &PatchParams::default(), &now).unwrap();
+            self.plane.client().request::<Value>(request).await.unwrap();
+        }
     }
 
     /// Deletes the Pods without an owner.

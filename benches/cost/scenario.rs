@@ -61,8 +61,11 @@ impl Stage {
     async fn measure(&self, mood: Mood, claims: usize, pods: usize) -> Seen {
         self.fleet.turn(mood).await;
         if mood == Mood::Surging {
-            (0..SLOTS).for_each(|_| _ = self.pass(&self.kubeconfig));
-            assert_eq!(self.fleet.placeholders().await, SLOTS, "each pass starts one rotation");
+            for _ in 0..SLOTS {
+                self.pass(&self.kubeconfig);
+                self.fleet.restart_waits().await;
+            }
+            assert_eq!(self.fleet.rotating().await.len(), SLOTS, "each pass starts one rotation");
         }
         let (mut passes, mut lists) = (Vec::new(), Vec::new());
         // After a pass that starts rotations, its changes must be undone. Otherwise the next pass has other work.
@@ -85,6 +88,9 @@ impl Stage {
     async fn settle(&self, mood: Mood, is_repeated: bool) {
         if matches!(mood, Mood::Rotating | Mood::Marking | Mood::Crowded) {
             self.fleet.reset().await;
+        }
+        if mood == Mood::Surging {
+            self.fleet.restart_waits().await;
         }
         if mood == Mood::Marking && is_repeated {
             self.fleet.turn(mood).await;

@@ -5,16 +5,19 @@ use std::{collections::BTreeMap, fmt, path::Path, time::Duration};
 
 use control_plane::{ControlPlane, Options, Pool};
 use futures::{StreamExt, stream};
-use k8s_openapi::{
-    api::core::v1::{Namespace, Node, Pod},
-    jiff::Timestamp,
-};
+use k8s_openapi::api::core::v1::{Namespace, Node, Pod};
 use kube::{
     Api, Client, ResourceExt,
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
     core::Request,
 };
-use noderotation::api::keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, MOVED, PREFIX, STARTED_AT, WINDOW_SETTLED_AT};
+use noderotation::{
+    api::{
+        keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, MOVED, PREFIX, STARTED_AT, WINDOW_SETTLED_AT},
+        time::to_annotation,
+    },
+    clock::wall,
+};
 use serde_json::{Value, json};
 
 use crate::objects;
@@ -108,7 +111,7 @@ impl Fleet {
     /// assumes a capacity shortage and starts no more rotations.
     pub async fn restart_waits(&self) {
         let claims = Request::new("/apis/karpenter.sh/v1/nodeclaims");
-        let now = Patch::Merge(json!({"metadata": {"annotations": {STARTED_AT: format!("{:.0}", Timestamp::now())}}}));
+        let now = Patch::Merge(json!({"metadata": {"annotations": {STARTED_AT: to_annotation(wall())}}}));
         for name in self.rotating().await {
             let request = claims.patch(&name, &PatchParams::default(), &now).unwrap();
             self.plane.client().request::<Value>(request).await.unwrap();

@@ -23,6 +23,9 @@ pub const PARALLEL: &str = "179ff48";
 /// It has a NodePool that workloads have halted, a rollout in flight, a shortage, and replaced nodes in its history.
 pub const CANARY: &str = "421680ea";
 
+/// It has a watched workload, a broken one, a halt, a wait for Jobs, and a freeze with a reason.
+pub const WATCHES: &str = "dd0a42e2";
+
 pub fn file(name: &str) -> String {
     std::fs::read_to_string(format!("tests/promises/{name}")).unwrap()
 }

@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 use noderotation::clock::wall;
 use serde_json::{Value, json};
 
-use crate::recorded::{CANARY, LATER, LEASE, PARALLEL, Recorded, VERSIONS, file, pool};
+use crate::recorded::{CANARY, LATER, LEASE, PARALLEL, Recorded, VERSIONS, WATCHES, file, pool};
 
 /// The object of this pool in a list.
 fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
@@ -107,8 +107,29 @@ fn a_halt_by_workloads_a_rollout_a_shortage_and_replaced_nodes_are_taken_up() {
 }
 
 #[test]
+fn watches_a_halt_a_wait_for_jobs_and_the_reason_of_a_freeze_are_taken_up() {
+    let cluster = Recorded::now(WATCHES);
+    let waiting = cluster.in_flight("jobs").unwrap();
+    // The second pass reads what the first one has converted.
+    for _ in 0..2 {
+        let pass = cluster.ok("run --metrics-file -");
+        for (gauge, values) in [("new_nodes_bad", [1, 0, 0]), ("workloads_not_back", [2, 1, 0])] {
+            for (pool, value) in ["halted", "broken", "watched"].into_iter().zip(values) {
+                let series = format!("noderotation_{gauge}{{nodepool=\"{pool}\"}} {value}");
+                assert!(pass.stdout.contains(&series) && !reports_unreadable(&pass.log), "{series}: {pass:?}");
+            }
+        }
+        assert_eq!(["halted", "jobs"].map(|pool| cluster.in_flight(pool)), [None, Some(waiting.clone())], "{}", pass.log);
+        assert!(cluster.annotation(&pool("watched"), "moved-workloads").unwrap().contains("watched-0"), "{}", pass.log);
+    }
+    cluster.ok("status").prints("audit");
+    let status: Value = serde_json::from_str(&cluster.ok("status -o json").stdout).unwrap();
+    assert!(of(&status["inFlight"], "jobs")["waitingFor"].as_str().unwrap().contains("until its Jobs have finished"), "{status:#}");
+}
+
+#[test]
 fn each_pushed_series_goes_on_and_counters_keep_their_values() {
-    for version in VERSIONS.into_iter().chain([LATER, PARALLEL, CANARY]) {
+    for version in VERSIONS.into_iter().chain([LATER, PARALLEL, CANARY, WATCHES]) {
         let now = Recorded::now(version).ok("run --rollouts --metrics-file -").stdout;
         for line in file(&format!("stored/{version}.prom")).lines().filter(|line| !line.contains("HELP") && !line.contains("version=")) {
             let is_durable = line.starts_with("# TYPE") || line.contains("_total{") || line.starts_with("noderotation_duration_");

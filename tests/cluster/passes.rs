@@ -6,6 +6,7 @@ use std::{
 };
 
 use control_plane::{ControlPlane, Options};
+use noderotation::{api::keys, rotation::records::moved::Moved};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -180,10 +181,8 @@ impl Passes {
                                     | "window-settled-at"
                             )
                     });
-                    // Workloads that are back stay in this record for `settleTimeout`.
-                    let has_no_drain =
-                        |key: &str| object["metadata"][part][key].as_str().is_some_and(|record| record.starts_with(r#"{"drains":{}"#));
-                    left.extend(ours.filter(|key| !has_no_drain(key)).map(|key| format!("{kind} {name}: {key}")));
+                    let is_harmless = |key: &str| key == keys::MOVED && has_only_ready_workloads(&object["metadata"][part][key]);
+                    left.extend(ours.filter(|key| !is_harmless(key)).map(|key| format!("{kind} {name}: {key}")));
                 }
                 if kind == "nodes" && object["spec"]["unschedulable"] == true {
                     left.push(format!("{kind} {name}: cordoned"));
@@ -214,6 +213,13 @@ impl Passes {
     pub async fn count(&self, reason: &str) -> usize {
         self.told(reason, "").await.len()
     }
+}
+
+/// Whether this record of moved workloads has no drain, halt or broken workload. Ready ones stay in it for `settleTimeout`.
+fn has_only_ready_workloads(record: &Value) -> bool {
+    let moved: Moved = serde_json::from_str(record.as_str().unwrap()).unwrap();
+    let are_ready = moved.watches.iter().all(|watch| !watch.is_broken() && watch.health.ready_at.is_some());
+    are_ready && moved.drains.is_empty() && moved.protected.is_empty() && moved.canary.verdict.halt().is_none()
 }
 
 /// One of our annotations on an object.

@@ -57,7 +57,7 @@ fn exception(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>, index: 
         (Exception::OneNode, here >= service.wanted),
         (Exception::AskedFor, drain.is_asked_for()),
         (Exception::OnlyUnreadyPods, !drain.takes_ready_pod_of(service)),
-        (Exception::KarpentersDrift, matches!(drain.by, By::Drift | By::UnwatchedDrift)),
+        (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift),
         (Exception::IllAndOutOfTime, is_ill() && drain.is_out_of_time(history)),
         (Exception::IllAfterwards, had_another),
         (Exception::SettleTimeoutZero, drain.is_unguarded()),

@@ -95,6 +95,8 @@ pub struct World {
     pub rollout_namespaces: BTreeSet<String>,
     drift: drift::DisruptionController,
     pod_fault: Option<pod_fault::PodFault>,
+    /// The workloads of which a kubelet has evicted a Pod.
+    evicted_workloads: BTreeSet<usize>,
     /// The Pod IDs of placeholders, by name.
     placeholders: BTreeMap<String, u32>,
     /// Whether a run of Karpenter's provisioner is scheduled.
@@ -154,6 +156,7 @@ impl World {
             rollout_namespaces: given.rollout_namespaces.clone(),
             drift: drift::DisruptionController::default(),
             pod_fault: None,
+            evicted_workloads: BTreeSet::new(),
             placeholders: BTreeMap::new(),
             provisioning: false,
             room_changed: false,

@@ -111,12 +111,25 @@ pub struct ContainerStatus {
     pub image: String,
     pub resources: Option<ResourceRequirements>,
     pub state: Option<ContainerState>,
+    #[doc(hidden)]
+    pub last_state: Option<ContainerState>,
+    #[doc(hidden)]
+    pub restart_count: i32,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ContainerState {
     pub waiting: Option<ContainerStateWaiting>,
+    #[doc(hidden)]
+    pub terminated: Option<ContainerStateTerminated>,
+}
+
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ContainerStateTerminated {
+    pub finished_at: Option<Time>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -164,6 +177,7 @@ mod tests {
         let status = json!({
             "name": "app", "image": "app", "imageID": "", "ready": false, "restartCount": 0, "allocatedResources": {"cpu": "1"},
             "resources": resources, "state": {"waiting": {"message": "m", "reason": "r"}},
+            "lastState": {"terminated": {"exitCode": 1, "finishedAt": "2026-11-30T07:00:00Z"}},
         });
         let terms = json!([{"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}]);
         json!({
@@ -191,9 +205,10 @@ mod tests {
 
     fn without_the_rest(mut pod: Value) -> Value {
         for statuses in ["containerStatuses", "initContainerStatuses"] {
-            for key in ["imageID", "ready", "restartCount"] {
+            for key in ["imageID", "ready"] {
                 pod["status"][statuses][0].as_object_mut().unwrap().remove(key);
             }
+            pod["status"][statuses][0]["lastState"]["terminated"].as_object_mut().unwrap().remove("exitCode");
         }
         pod["spec"]["volumes"][0].as_object_mut().unwrap().remove("name");
         pod

@@ -2,9 +2,15 @@
 
 use std::ops::Range;
 
-use super::{ScheduledEvent, World, pods::Owner};
+use super::{
+    ScheduledEvent, World,
+    pods::{Owner, Phase},
+};
 use crate::{
-    api::time::{Time, later},
+    api::{
+        pod::{ContainerState, ContainerStateTerminated, ContainerStatus},
+        time::{Time, later, to_api},
+    },
     world::fleet::seconds,
 };
 
@@ -31,6 +37,10 @@ pub enum Symptom {
         up: i64,
         down: i64,
     },
+    /// It is Ready for `up`, and then the kubelet evicts it. Later Pods of its workload never become Ready.
+    Evicted {
+        up: i64,
+    },
 }
 
 /// The nodes on which Pods fail.
@@ -53,7 +63,7 @@ impl World {
         match self.symptom_of(id) {
             None => self.set_ready(id, true),
             Some((Symptom::NeverReady, end)) => self.schedule_at(end, ScheduledEvent::PodUp(id)),
-            Some((Symptom::Crash { up } | Symptom::CrashLoop { up, .. }, _)) => {
+            Some((Symptom::Crash { up } | Symptom::CrashLoop { up, .. } | Symptom::Evicted { up }, _)) => {
                 self.set_ready(id, true);
                 self.schedule_after(up, ScheduledEvent::PodCrash(id));
             }
@@ -64,11 +74,32 @@ impl World {
     pub(super) fn crash_pod(&mut self, id: u32) {
         let restart = match self.symptom_of(id) {
             None => return,
+            Some((Symptom::Evicted { .. }, _)) => return self.evict_by_kubelet(id),
             Some((Symptom::NeverReady | Symptom::Crash { .. }, end)) => end,
             Some((Symptom::CrashLoop { down, .. }, _)) => later(self.now, seconds(down)),
         };
-        self.set_ready(id, false);
+        self.exit_container(id);
         self.schedule_at(restart, ScheduledEvent::PodUp(id));
+        self.note_change();
+    }
+
+    /// Makes a Pod unready because its container has exited, and counts the restart.
+    #[doc(hidden)]
+    pub fn exit_container(&mut self, id: u32) {
+        self.set_ready(id, false);
+        let Some(status) = self.pods.get_mut(&id).and_then(|pod| pod.object.status.as_mut()) else { return };
+        let restarts = status.container_statuses.iter().flatten().map(|container| container.restart_count).sum::<i32>();
+        let terminated = Some(ContainerStateTerminated { finished_at: Some(to_api(self.now)) });
+        let last_state = Some(ContainerState { waiting: None, terminated });
+        status.container_statuses = Some(vec![ContainerStatus { restart_count: restarts + 1, last_state, ..ContainerStatus::default() }]);
+    }
+
+    /// Ends a Pod at once. A real one stays in the phase `Failed`, which passes ignore.
+    fn evict_by_kubelet(&mut self, id: u32) {
+        if let Owner::Workload(index) = self.pods[&id].owner {
+            self.evicted_workloads.insert(index);
+        }
+        self.end_pod(id, true);
         self.note_change();
     }
 
@@ -80,6 +111,8 @@ impl World {
         let launched = self.view.claims.get(&self.hosts.get(pod.host?)?.claim)?.metadata.creation_timestamp?;
         let is_on_faulty_node = fault.nodes == FaultyNodes::Any || fault.period.contains(&launched);
         let is_affected = self.workloads[index].name.as_ref()?.name().contains(fault.workloads);
-        (is_on_faulty_node && is_affected).then_some((fault.symptom, fault.period.end))
+        let is_successor = pod.phase == Phase::Starting && self.evicted_workloads.contains(&index);
+        let symptom = if is_successor { Symptom::NeverReady } else { fault.symptom };
+        (is_on_faulty_node && is_affected).then_some((symptom, fault.period.end))
     }
 }

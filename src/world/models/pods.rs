@@ -106,10 +106,11 @@ impl Pod {
         Some((self.object.metadata.namespace.clone(), volume_claims(&self.object).next()?.to_owned()))
     }
 
-    /// Replaces the Pod's status, but keeps its start time.
+    /// Replaces the Pod's status, but keeps its start time and its restarts.
     fn set_status(&mut self, status: PodStatus) {
-        let start_time = self.object.status.as_ref().and_then(|status| status.start_time.clone());
-        self.object.status = Some(PodStatus { start_time, ..status });
+        let before = self.object.status.take().unwrap_or_default();
+        let container_statuses = status.container_statuses.or(before.container_statuses);
+        self.object.status = Some(PodStatus { start_time: before.start_time, container_statuses, ..status });
     }
 }
 

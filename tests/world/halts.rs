@@ -13,14 +13,14 @@ use serde_json::json;
 
 use crate::{
     marks::night::Night,
-    scenario::{Scenario, begin, pool},
+    scenario::{Meddling, Scenario, begin, pool},
     soak::play,
 };
 
 const CRASH: Symptom = Symptom::Crash { up: 300 };
 
 /// A NodePool whose nodes are all due, with so many single replicas of this size on each. The first node is the oldest.
-fn failing(singles: &[usize], cpu: i64, symptom: Symptom, nodes: FaultyNodes) -> Scenario {
+pub fn failing(singles: &[usize], cpu: i64, symptom: Symptom, nodes: FaultyNodes) -> Scenario {
     let mut spec = pool("web", singles.len(), "336h", Some("1h"), -1);
     spec.workloads.clear();
     for (node, count) in spec.nodes.iter().zip(singles) {
@@ -38,7 +38,7 @@ fn failing(singles: &[usize], cpu: i64, symptom: Symptom, nodes: FaultyNodes) ->
     scenario
 }
 
-fn night_of(scenario: Scenario) -> Night {
+pub fn night_of(scenario: Scenario) -> Night {
     Night::new(1, &json!({}), |night| *night = scenario)
 }
 
@@ -77,4 +77,55 @@ fn pods_that_crash_after_their_eviction_halt_the_pool() {
 #[test]
 fn the_ready_moments_of_a_crash_loop_do_not_end_a_halt() {
     assert_eq!(moved_before_halt(failing(&[1; 4], 7000, Symptom::CrashLoop { up: 120, down: 900 }, FaultyNodes::New)), 2);
+}
+
+/// Returns how many nodes the night has begun to replace, after the judges have found nothing.
+#[track_caller]
+pub fn rotations_of(scenario: &Scenario) -> usize {
+    let told = play(scenario, None, None);
+    assert_eq!(told.wrong, [""; 0]);
+    told.notices.iter().filter(|notice| notice.is(Reason::RotationStarted)).count()
+}
+
+#[test]
+fn pods_that_the_kubelet_evicts_halt_the_pool_after_two_nodes() {
+    for up in [180, 540] {
+        assert_eq!(moved_before_halt(failing(&[1; 4], 7000, Symptom::Evicted { up }, FaultyNodes::New)), 2, "{up}");
+    }
+}
+
+#[test]
+fn a_crash_loop_that_is_mostly_ready_halts_the_pool_after_three_nodes() {
+    for (up, down) in [(360, 20), (200, 300)] {
+        assert_eq!(moved_before_halt(failing(&[1; 6], 7000, Symptom::CrashLoop { up, down }, FaultyNodes::New)), 3, "{up}");
+    }
+}
+
+#[test]
+fn a_good_node_between_two_bad_ones_does_not_prevent_the_halt() {
+    let mut scenario = failing(&[1; 5], 7000, Symptom::NeverReady, FaultyNodes::New);
+    scenario.pools[0].placed.iter_mut().step_by(2).for_each(|placed| placed.workload.name.push_str("-java"));
+    scenario.pod_fault.as_mut().unwrap().workloads = "-java";
+    assert_eq!(rotations_of(&scenario), 3);
+}
+
+#[test]
+fn moving_the_failing_pods_back_to_old_nodes_does_not_end_the_halt() {
+    let mut scenario = failing(&[1; 6], 7000, Symptom::NeverReady, FaultyNodes::New);
+    let others = scenario.pools[0].placed.split_off(2);
+    scenario.pools[0].placed.extend(
+        others.into_iter().map(|placed| Placed { workload: WorkloadSpec { request: Size::pod(500, 64), ..placed.workload }, ..placed }),
+    );
+    scenario.meddling = vec![(later(begin(), TimeDelta::minutes(160)), Meddling::MoveBack)];
+    assert_eq!(rotations_of(&scenario), 2);
+}
+
+#[test]
+fn pods_that_start_slowly_halt_the_pool_until_they_have_recovered_and_the_message_names_the_setting() {
+    let mut scenario = Scenario { pod_fault: None, ..failing(&[2, 1], 3500, CRASH, FaultyNodes::New) };
+    scenario.pools[0].placed[..2].iter_mut().for_each(|placed| placed.workload.ready_after = 900..=900);
+    let night = night_of(scenario);
+    night.until("03:00");
+    assert!(night.told("WorkloadNotBack", "raise surge.settleTimeout") > 0 && night.told("NewNodesBad", "") > 0);
+    assert_eq!((night.old_claims().len(), night.pass().are_nodes_bad), (0, false));
 }

@@ -75,9 +75,9 @@ reasons! {
     AwaitingJobs, "NodePool", Normal, Condition, "A due node keeps getting new protected Jobs. From its second window on, it is cordoned until they have finished.";
     NodeNeedsRepair, "NodePool", Warning, Condition, "A due node can't be replaced without manual action, or two attempts in a row have failed. Only `status` and `plan POOL` report this.";
     NodeTooOld, "NodePool", Warning, Condition, "A node is older than maxAge.";
-    WorkloadNotBack, "NodePool", Warning, Condition, "A workload lacks Ready Pods, because a moved Pod has crashed or is not Ready after settleTimeout. Its other nodes are held.";
-    NewNodesBad, "NodePool", Warning, Condition, "Two moved workloads are broken, or a DaemonSet fails on a new node. This suggests a bad node image (AMI), so the NodePool halts.";
-    WorkloadUnwatched, "NodePool", Warning, Condition, "The Pods of a workload exceed noderotation's size limits, so passes don't wait for them to recover.";
+    WorkloadNotBack, "NodePool", Warning, Condition, "A moved workload is broken: a new Pod is unready after settleTimeout, keeps restarting, or is missing. Its other nodes are held.";
+    NewNodesBad, "NodePool", Warning, Condition, "A moved workload has broken while another is broken, or a DaemonSet fails on a new node. This suggests a bad node image (AMI), so the NodePool halts.";
+    WorkloadUnwatched, "NodePool", Warning, Condition, "A workload has too many Pods, or the NodePool's record of moved workloads is full, so passes don't wait for it to recover.";
     NodeUnjudged, "NodePool", Warning, Condition, "A node's Pods or PDBs can't be read, or exceed noderotation's size limits. The node is skipped.";
     PodFitsNoNewNode, "NodePool", Warning, Condition, "Because of a taint or label, a Pod couldn't be scheduled on any new node of the NodePool. Its node is not replaced.";
     PodNotRecreated, "NodePool", Warning, Condition, "A drain will evict a Pod that has no owner, so nothing will recreate it.";

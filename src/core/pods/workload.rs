@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, runs_to_completion};
 use crate::api::{
     keys,
-    pod::Pod,
+    pod::{ContainerStatus, Pod},
     safe_text::{one_line, with_colons},
     time::{Time, from_api},
 };
@@ -154,6 +154,9 @@ pub struct Replicas {
     /// When each Ready Pod was created, and when it last became Ready.
     #[doc(hidden)]
     pub ready_times: Vec<(Time, Time)>,
+    /// The Pods with a container that has restarted at least twice. They may be Ready now.
+    #[doc(hidden)]
+    pub restarted: Vec<Unready>,
 }
 
 /// The Ready Pods of a workload on one node.
@@ -177,14 +180,17 @@ pub struct Unready {
     /// When its kubelet accepted it, or else when it was created.
     #[doc(hidden)]
     pub started: Time,
-    /// Whether it has been Ready before.
+    /// When it last lost its readiness; `None` if it has never been Ready.
     #[doc(hidden)]
-    pub was_ready: bool,
+    pub lost_at: Option<Time>,
 }
 
 impl Replicas {
     /// Adds a Pod as Ready, not Ready or terminating. Completed Pods are ignored.
     pub fn add(&mut self, pod: &Pod) {
+        if is_completed(pod) {
+            return;
+        }
         let (meta, node) = (&pod.metadata, node_of(pod));
         let unready = |created, reason| Unready {
             created,
@@ -192,13 +198,16 @@ impl Replicas {
             node: node.map(str::to_owned),
             reason,
             started: started(pod),
-            was_ready: has_lost_readiness(pod),
+            lost_at: lost_readiness_at(pod),
         };
+        if let Some(exit) = last_repeated_exit(pod) {
+            let restarted = unready(meta.creation_timestamp.unwrap_or_default(), "a container keeps restarting".into());
+            self.restarted.push(Unready { lost_at: Some(exit), ..restarted });
+        }
         match meta.deletion_timestamp {
-            _ if is_completed(pod) => {}
             Some(end) => self.terminating.push(unready(end, "terminating".into())),
             None if is_serving(pod) => {
-                let since = ready_since(pod);
+                let since = last_transition_to("True", pod);
                 let first = || Ready { pods: 0, pod: meta.name.clone(), since: None };
                 let ready = self.ready.entry(node.unwrap_or_default().into()).or_insert_with(first);
                 ready.pods += 1;
@@ -242,21 +251,27 @@ pub fn is_serving(pod: &Pod) -> bool {
     !pod.metadata.is_deleting() && (is_ready(pod) || (pod.metadata.annotation(keys::STANDBY) == Some("true") && runs()))
 }
 
-/// Returns when a Ready Pod last became Ready.
-pub(crate) fn ready_since(pod: &Pod) -> Option<Time> {
-    last_transition_to("True", pod)
-}
-
 /// Returns when the Pod's kubelet accepted it, or else when it was created.
-pub(crate) fn started(pod: &Pod) -> Time {
+fn started(pod: &Pod) -> Time {
     let accepted = pod.status.as_ref().and_then(|status| status.start_time.as_ref()).map(from_api);
     accepted.or(pod.metadata.creation_timestamp).unwrap_or_default()
 }
 
-/// Whether an unready Pod has been Ready. A kubelet first sets the condition together with `startTime` (Kubernetes'
+/// Returns when an unready Pod was last Ready. A kubelet first sets the condition together with `startTime` (Kubernetes'
 /// `pkg/kubelet/status/status_manager.go`), so a later transition was one from Ready.
-fn has_lost_readiness(pod: &Pod) -> bool {
-    last_transition_to("False", pod).is_some_and(|at| at - started(pod) > SAME_UPDATE)
+fn lost_readiness_at(pod: &Pod) -> Option<Time> {
+    last_transition_to("False", pod).filter(|at| *at - started(pod) > SAME_UPDATE)
+}
+
+/// Returns when a container that has restarted at least twice last exited.
+fn last_repeated_exit(pod: &Pod) -> Option<Time> {
+    let restarted = container_statuses(pod).filter(|container| container.restart_count >= 2);
+    restarted.filter_map(|container| container.last_state.as_ref()?.terminated.as_ref()?.finished_at.as_ref()).map(from_api).max()
+}
+
+/// Returns the statuses of the Pod's init containers, and then of its other containers.
+fn container_statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    pod.status.iter().flat_map(|status| [&status.init_container_statuses, &status.container_statuses]).flatten().flatten()
 }
 
 /// Returns since when the Pod's condition `Ready` has had this status, or `None` if it has another.
@@ -272,8 +287,7 @@ fn reason(pod: &Pod) -> String {
         with_colons(&[reason.as_deref().unwrap_or_default(), message.as_deref().unwrap_or_default()])
     };
     let status = pod.status.as_ref();
-    let containers = status.iter().flat_map(|status| [&status.init_container_statuses, &status.container_statuses]).flatten().flatten();
-    let waiting = containers.filter_map(|container| container.state.as_ref()?.waiting.as_ref());
+    let waiting = container_statuses(pod).filter_map(|container| container.state.as_ref()?.waiting.as_ref());
     let of_containers = waiting.map(|waiting| text(&waiting.reason, &waiting.message));
     let of_conditions = ["PodScheduled", "Ready"].into_iter().filter_map(|kind| {
         let mut conditions = status?.conditions.iter().flatten();

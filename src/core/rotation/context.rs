@@ -25,6 +25,7 @@ use crate::{
     rotation::{
         notice::{Notice, Regarding},
         records::{Baseline, OfPool, Records},
+        state::Absence,
         step::Planned,
     },
     schedule::{
@@ -130,6 +131,10 @@ pub struct PoolContext<'a> {
     pub(super) out_of_time: OnceCell<Result<Excess, Missing>>,
     /// Caches what rules derive from each workload. Several look at the same ones.
     pub(super) evaluated: RefCell<BTreeMap<Workload, Evaluated>>,
+    /// Caches the workloads that have not recovered from a drain in another NodePool.
+    pub(super) absent_elsewhere: OnceCell<Result<Vec<Absence>, Missing>>,
+    /// The same for this NodePool, once `observe` has found them.
+    pub(super) absent_here: OnceCell<Vec<Absence>>,
 }
 
 /// The part of a workload's status that takes time to compute.
@@ -187,6 +192,8 @@ impl<'a> PoolContext<'a> {
             backlog,
             out_of_time: OnceCell::new(),
             evaluated: RefCell::default(),
+            absent_elsewhere: OnceCell::new(),
+            absent_here: OnceCell::new(),
         }
     }
 
@@ -197,18 +204,12 @@ impl<'a> PoolContext<'a> {
 
     /// Returns each workload that a drain in any NodePool has moved, according to the stored records.
     pub fn moved_workloads(&self) -> impl Iterator<Item = &'a Workload> {
-        let by_workload = self.records.baselines.chunk_by(|(_, one), (_, other)| one.workload == other.workload);
-        by_workload.map(|alike| &alike[0].1.workload)
+        self.records.baselines.keys()
     }
 
-    /// Returns a workload's baselines (its state before a drain) from all NodePools, those of this NodePool first.
+    /// Returns a workload's baselines (its state before a drain) from all NodePools.
     pub fn baselines_of(&self, workload: &Workload) -> impl Iterator<Item = &'a Baseline> {
-        let all = &self.records.baselines;
-        let first = all.partition_point(|(_, baseline)| baseline.workload < *workload);
-        let alike = all[first..].iter().take_while(move |(_, baseline)| baseline.workload == *workload);
-        let own = alike.clone().filter(|(pool, _)| **pool == *self.name());
-        let others = alike.filter(|(pool, _)| **pool != *self.name());
-        own.chain(others).map(|(_, baseline)| baseline)
+        self.records.baselines.get(workload).into_iter().flatten()
     }
 
     /// Returns the NodeClaims that are eligible for replacement, the most urgent first.

@@ -24,8 +24,8 @@ use crate::{
 pub struct Records {
     /// The annotations of each NodePool, by its name.
     pub pools: BTreeMap<String, OfPool>,
-    /// The baselines of all drains that have begun, sorted by workload, each with the name of its NodePool.
-    pub(super) baselines: Vec<(Arc<str>, Baseline)>,
+    /// The baselines of all drains that have begun, by workload.
+    pub(super) baselines: BTreeMap<Workload, Vec<Baseline>>,
     /// The Pod counts and times from [`Moved::earlier`], by workload.
     pub(super) earlier: BTreeMap<Workload, Vec<(usize, Time)>>,
     /// Karpenter's Nodes, and which of them are being replaced.
@@ -57,6 +57,7 @@ pub struct Baseline {
     /// When a pass first found the NodeClaim gone.
     pub ended: Option<Time>,
     /// Whether no canary with a workload has passed yet for this drain.
+    #[deprecated = "no rule reads it from a baseline"]
     pub is_canary: bool,
     #[deprecated = "a broken workload leaves its drain's entry"]
     pub is_overdue: bool,
@@ -65,14 +66,11 @@ pub struct Baseline {
 /// Parses and indexes the annotations of all NodePools.
 pub fn read(view: &View) -> Records {
     let pools: BTreeMap<String, OfPool> = view.pools.iter().map(|(name, pool)| (name.clone(), OfPool::read(&pool.metadata))).collect();
-    let mut baselines = Vec::new();
-    for (name, stored) in &pools {
-        let pool: Arc<str> = name.as_str().into();
-        let begun = stored.moved.drains.iter().filter(|(claim, _)| view.has_drain_begun(claim));
-        let of_pool = begun.flat_map(|(claim, drained)| Baseline::all_of(claim, drained));
-        baselines.extend(of_pool.map(|baseline| (Arc::clone(&pool), baseline)));
+    let begun = pools.values().flat_map(|stored| &stored.moved.drains).filter(|(claim, _)| view.has_drain_begun(claim));
+    let mut baselines: BTreeMap<Workload, Vec<_>> = BTreeMap::new();
+    for baseline in begun.flat_map(|(claim, drained)| Baseline::all_of(claim, drained)) {
+        baselines.entry(baseline.workload.clone()).or_default().push(baseline);
     }
-    baselines.sort_by(|(_, one), (_, other)| one.workload.cmp(&other.workload));
     let mut earlier: BTreeMap<Workload, Vec<_>> = BTreeMap::new();
     for entry in pools.values().flat_map(|stored| &stored.moved.earlier) {
         earlier.entry(entry.workload.clone()).or_default().push((entry.pods, entry.at));
@@ -123,7 +121,7 @@ impl OfPool {
 
 impl Baseline {
     /// Returns one baseline (the Ready Pod count before the drain) for each workload of this drain.
-    #[expect(deprecated, reason = "the field needs a value")]
+    #[expect(deprecated, reason = "the fields need a value")]
     pub fn all_of<'a>(claim: &str, drained: &'a Drained) -> impl Iterator<Item = Self> + use<'a> {
         let claim = Arc::from(claim);
         drained.workloads.iter().map(move |(workload, ready)| Self {

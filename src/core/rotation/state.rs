@@ -17,7 +17,7 @@ use crate::{
             table::Act,
         },
         notice::Notice,
-        records::{canary::Canary, moved::Moved},
+        records::{canary::Canary, moved::Moved, watch::Watch},
         step::{Awaited, Bookkeeping, InFlight, Wait},
     },
     schedule::{findings::Finding, window::Occurrence},
@@ -87,12 +87,12 @@ pub struct Recovery {
     pub moved: Moved,
     /// The workloads that have not recovered. One is listed once for each drain that it has not recovered from.
     pub absent: Vec<Absence>,
-    /// The number of finished drains whose Pods have not recovered but are still within `settleTimeout`.
-    pub settling: usize,
-    /// When the first of the `settling` drains reaches `settleTimeout`.
-    pub settles_at: Option<Time>,
-    /// The number of unfinished drains with Pods that are late.
-    pub late: usize,
+    /// The finished drains that keep their slot, each with a workload that it waits for.
+    pub settling: BTreeMap<String, Absence>,
+    /// The unfinished drains with Pods that are late.
+    pub late: BTreeSet<String>,
+    /// The workloads that this pass has stopped watching because of a size limit.
+    pub unwatched: Vec<Workload>,
     /// The state of the canary. It equals `moved.canary`, except with `settleTimeout: 0s`, when it is derived and never
     /// stored.
     pub canary: Canary,
@@ -104,11 +104,14 @@ pub struct Recovery {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Absence {
     pub workload: Workload,
+    pub claim: String,
+    /// When that rotation began.
+    pub since: Time,
     pub stage: Stage,
-    /// Since when its oldest missing Pod has been missing; `None` if that is unknown.
-    pub since: Option<Time>,
-    /// When it counts as broken at the latest; `None` if it does already, or its node is still draining.
+    /// When it has recovered or is broken at the latest.
     pub until: Option<Time>,
+    /// Whether it lacks at least half of its Pods.
+    pub is_down: bool,
     /// A message that names the workload, one Pod, its node and why it is not Ready.
     pub message: String,
     pub ready_nodes: BTreeSet<String>,
@@ -123,19 +126,21 @@ pub enum Stage {
     Starting,
     /// The delay may be a failure, or a failure would leave too few Pods.
     Late,
-    /// It is broken: a new Pod has crashed, or `settleTimeout` has passed.
+    /// It is broken.
     Overdue,
 }
 
 impl Absence {
-    /// Describes a workload that has left this NodeClaim, without the nodes of its Pods.
-    pub fn new(workload: &Workload, claim: &str, stage: Stage, why: &str) -> Self {
+    /// Describes a workload of this entry, without the nodes of its Pods.
+    pub fn new(workload: &Workload, Watch { claim, since, .. }: &Watch, stage: Stage, why: &str) -> Self {
         let drain = if claim.is_empty() { "a drain".into() } else { format!("the drain of NodeClaim {claim}") };
         Self {
             workload: workload.clone(),
+            claim: claim.clone(),
+            since: *since,
             stage,
-            since: None,
             until: None,
+            is_down: false,
             message: format!("{workload} has not recovered from {drain}: {why}"),
             ready_nodes: BTreeSet::new(),
             unready_nodes: BTreeSet::new(),

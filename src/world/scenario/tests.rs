@@ -430,12 +430,18 @@ fn a_forecast_that_skips_passes_has_the_history_of_one_that_runs_every_minute() 
     }
 }
 
-/// Plays the first pool.
+/// Plays the first pool. New NodeClaims are numbered in order, because their names count all earlier writes.
 fn history(scenario: &Scenario, wait: fn(Step) -> Wait) -> (Vec<Entry>, BTreeMap<&'static str, Condition>) {
     let model = Arc::new(Model { drain: 600, ..scenario.model.clone() });
     let pool = Pool::new(scenario.pools[0].clone(), model, 1).under(scenario.rules().remove(0).open);
     let world = World::new(vec![pool], &scenario.given, &scenario.policies, scenario.from).into();
     scenario.passes().run(&world, scenario.until, wait, None, |_| {});
     let mut world = world.into_inner();
-    (world.history, world.pools.remove(0).conditions)
+    let mut conditions = world.pools.remove(0).conditions;
+    let launched = Vec::from_iter(world.history.iter().filter(|entry| entry.event == Event::Launched).map(|entry| entry.claim.clone()));
+    let texts = world.history.iter_mut().flat_map(|entry| [&mut entry.claim, &mut entry.detail]);
+    for text in texts.chain(conditions.values_mut().map(|condition| &mut condition.message)) {
+        launched.iter().enumerate().for_each(|(number, name)| *text = text.replace(name, &format!("new-{number}")));
+    }
+    (world.history, conditions)
 }

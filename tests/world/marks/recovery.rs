@@ -155,6 +155,26 @@ fn a_wide_workload_does_not_slow_a_large_pool() {
 }
 
 #[test]
+fn a_workload_of_200_pods_does_not_slow_six_slots() {
+    let [with, without] = ["10m", "0s"].map(|timeout| {
+        let night = night(Way::Placeholder, 25, 1, |scenario| {
+            scenario.policy["surge"] = json!({"maxSurge": 6, "cooldownAfter": "0s", "settleTimeout": timeout});
+            let wide = WorkloadSpec {
+                replicas: 200,
+                request: Size::pod(900, 64),
+                max_unavailable: None,
+                ..scenario.pools[0].workloads[0].clone()
+            };
+            scenario.pools[0].workloads = vec![wide];
+        });
+        night.until("03:30");
+        assert_eq!(night.count(Event::Gone), 25);
+        night.pool().history.iter().rfind(|entry| entry.event == Event::Gone).unwrap().at
+    });
+    assert!(with <= without, "{with}, {without}");
+}
+
+#[test]
 fn a_workload_that_never_recovers_holds_only_its_own_nodes() {
     for way in WAYS {
         let night = night(way, 20, 4, |scenario| {

@@ -1,5 +1,5 @@
-//! While two workloads are broken, no drain or rollout of a healthy Pod begins. One broken workload keeps its other
-//! Ready Pods. This judge reads the Pods and our writes, and none of our records.
+//! Once a second workload has broken, no drain or rollout of a healthy Pod begins until a retry has succeeded. One broken
+//! workload keeps its other Ready Pods. This judge reads the Pods and our writes, and none of our records.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use super::{
     drains::{self, By, Drain},
     first,
     moves::Move,
-    warnings::TRIAL,
+    warnings::{TRIAL, is_in_same_window},
 };
 use crate::judges::history::History;
 
@@ -22,9 +22,10 @@ pub fn no_healthy_pod_moves_while_workloads_are_broken(history: &History, drains
     let mut cases = Vec::new();
     for together in moves.chunk_by(|one, other| std::ptr::eq(one.drain, other.drain)) {
         let drain = together[0].drain;
-        let broken = Vec::from_iter(moves.iter().filter(|moved| moved.is_broken_at(history, drain)));
-        let counting = Vec::from_iter(broken.iter().copied().filter(|moved| counts_toward_halt(&moves, moved, drain)));
-        let harmed = broken.iter().find(|broken| together.iter().any(|moved| moved.service == broken.service));
+        let broken = Vec::from_iter(moves.iter().filter(|moved| moved.has_broken_before(history, drain)));
+        let counting = causes_of_halt(history, &moves, &broken, drain);
+        let mut unrecovered = broken.iter().filter(|broken| !broken.has_ended_by(drain.now()));
+        let harmed = unrecovered.find(|broken| together.iter().any(|moved| moved.service == broken.service));
         let names = BTreeSet::from_iter(counting.iter().map(|moved| moved.name()));
         let why = match harmed {
             Some(harmed) => format!("its workload {} is broken", harmed.name()),
@@ -34,7 +35,8 @@ pub fn no_healthy_pod_moves_while_workloads_are_broken(history: &History, drains
         let exception = first([
             (Exception::AskedFor, drain.is_asked_for()),
             (Exception::OutOfTime, drain.is_out_of_time(history)),
-            (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift || takes_freed_place(&retries, drain)),
+            (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift),
+            (Exception::KarpentersDrift, harmed.is_none() && takes_freed_place(history, drains, &retries, drain)),
             (Exception::Retry, harmed.is_none() && is_retry(history, &counting, &retries, drain)),
             (Exception::SettleTimeoutZero, drain.is_unguarded()),
         ]);
@@ -46,18 +48,31 @@ pub fn no_healthy_pod_moves_while_workloads_are_broken(history: &History, drains
     cases
 }
 
-/// Whether Karpenter has started this drift beside a retry, in the place of a drain that ended between two passes.
-fn takes_freed_place(retries: &[&Drain<'_>], drain: &Drain<'_>) -> bool {
-    let is_beside_retry = retries.iter().any(|retry| retry.decided == drain.decided && retry.pool.name() == drain.pool.name());
-    drain.by == By::Drift && is_beside_retry && drain.pool.claims().any(|claim| claim.metadata.is_deleting())
+/// Whether Karpenter has started this drift beside a retry, in the place of a drain that ended since the last pass. Each
+/// such drain frees one place in the NodePool disruption budget.
+fn takes_freed_place(history: &History, drains: &[Drain<'_>], retries: &[&Drain<'_>], drain: &Drain<'_>) -> bool {
+    let is_beside = |other: &Drain<'_>| other.decided == drain.decided && other.pool.name() == drain.pool.name();
+    let Some(pool) = history.moments[drain.begun].cluster.pool(drain.pool.name()) else { return false };
+    let deleting = drain.pool.claims().filter(|claim| claim.metadata.is_deleting()).map(|claim| &claim.metadata.name);
+    let freed = deleting.filter(|name| pool.claim(name).is_none() || pool.terminating.contains(*name)).count();
+    let earlier = drains.iter().take_while(|other| other.name() != drain.name()).filter(|other| is_beside(other)).count();
+    drain.by == By::Drift && retries.iter().any(|retry| is_beside(retry)) && earlier <= freed
 }
 
-/// Whether a broken workload was healthy before its move in this NodePool, and no later node has recovered since.
-fn counts_toward_halt(moves: &[Move<'_>], broken: &Move<'_>, drain: &Drain<'_>) -> bool {
-    let earlier = || moves.iter().filter(|moved| moved.drain.begun <= drain.decided && moved.drain.pool.name() == drain.pool.name());
-    let has_recovered = |node: &str| earlier().filter(|moved| moved.drain.name() == node).all(|moved| moved.has_passed_by(drain.now()));
-    let is_cleared = earlier().any(|later| later.drain.begun > broken.drain.begun && has_recovered(later.drain.name()));
-    broken.was_healthy && broken.drain.pool.name() == drain.pool.name() && !is_cleared
+/// Returns the workloads that were healthy before their move in this NodePool, and are broken at the same time. One that
+/// was only moved back still counts in that window. There are none once a node has succeeded after the last has broken.
+fn causes_of_halt<'a>(history: &History, moves: &[Move<'_>], broken: &[&'a Move<'a>], drain: &Drain<'_>) -> Vec<&'a Move<'a>> {
+    let is_here = |moved: &Move<'_>| moved.drain.pool.name() == drain.pool.name();
+    let lasts =
+        |moved: &Move<'_>| !moved.has_ended_by(drain.now()) || (moved.is_moved_back && is_in_same_window(history, moved.drain, drain));
+    let mut causes = Vec::from_iter(broken.iter().copied().filter(|moved| moved.was_healthy && is_here(moved) && lasts(moved)));
+    let Some(last_break) = causes.iter().filter_map(|moved| moved.broken_since).max() else { return causes };
+    causes.retain(|moved| !moved.has_ended_by(history.moments[last_break].cluster.now));
+    let too_early = causes.iter().map(|moved| moved.drain.now() + drain.settings().settle_timeout).max();
+    let later = Vec::from_iter(moves.iter().filter(|moved| is_here(moved) && Some(moved.drain.now()) >= too_early));
+    let has_succeeded = |moved: &&Move<'_>| !moved.was_healthy || (moved.broken_since.is_none() && moved.has_ended_by(drain.now()));
+    let mut nodes = later.chunk_by(|one, other| std::ptr::eq(one.drain, other.drain));
+    if nodes.any(|node| node[0].drain.begun <= drain.decided && node.iter().all(has_succeeded)) { Vec::new() } else { causes }
 }
 
 /// Whether this is the one node that a halted NodePool tries: in a later window, after 6 hours, or with another AMI.

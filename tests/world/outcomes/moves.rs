@@ -1,6 +1,7 @@
-//! Follows the Pods that replace those of a drain or a rollout, until their workload has recovered.
+//! Follows a workload after a drain or a rollout, by its simulated Pods alone. It only calls a workload broken if nobody
+//! could doubt that, so passes may find it broken earlier, and for longer.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 use noderotation::api::time::{Time, from_api};
@@ -8,7 +9,7 @@ use noderotation::api::time::{Time, from_api};
 use super::drains::{By, Drain};
 use crate::judges::{
     history::History,
-    snapshot::{Pool, Replica, Service, Snapshot},
+    snapshot::{Pool, Replica, Service, Snapshot, is_leaving},
 };
 
 /// The move of one workload's Ready Pods off one node.
@@ -19,7 +20,13 @@ pub struct Move<'a> {
     pub was_healthy: bool,
     /// The first moment at which a pass could see that the workload is broken.
     pub broken_since: Option<usize>,
-    recovered_at: Option<Time>,
+    /// The moment since which it has had no Ready Pod, if that was so when the judge stopped following it.
+    pub down_since: Option<usize>,
+    pub node_gone_at: Option<Time>,
+    /// When it was healthy again, or the move was too long ago to be blamed.
+    pub ended_at: Option<Time>,
+    /// Whether it broke, and only recovered because its Pods were recreated on older nodes.
+    pub is_moved_back: bool,
 }
 
 impl<'a> Move<'a> {
@@ -39,24 +46,52 @@ impl<'a> Move<'a> {
         let settle = drain.settings().settle_timeout;
         let has_restarted = |pod: &Replica| since_condition(pod, drain.now()) < settle && age(pod, drain.now()) >= settle;
         let was_healthy = before.serving().count() >= before.wanted && !before.serving().any(has_restarted);
-        let mut moved = Self { drain, service, was_healthy, broken_since: None, recovered_at: None };
+        let mut moved = Self {
+            drain,
+            service,
+            was_healthy,
+            broken_since: None,
+            down_since: None,
+            node_gone_at: None,
+            ended_at: None,
+            is_moved_back: false,
+        };
         // Karpenter can replace a drifted node between two passes.
-        let is_unseen = matches!(drain.by, By::Drift | By::UnwatchedDrift) && seen.range(drain.decided + 1..drain.begun).next().is_none();
+        let shows_command = |moment: &usize| {
+            history.moments[*moment].cluster.pool(drain.pool.name()).and_then(|pool| pool.claim(drain.name())).is_some_and(is_leaving)
+        };
+        let is_unseen = matches!(drain.by, By::Drift | By::UnwatchedDrift) && !seen.range(drain.decided..drain.begun).any(shows_command);
         if is_unseen {
             return moved;
         }
-        let mut successors = Successors { drain, before, been_ready: BTreeSet::new(), complete: None };
-        for (index, moment) in history.moments.iter().enumerate().skip(drain.begun) {
-            let (cluster, now) = (&moment.cluster, moment.cluster.now);
-            let after = &cluster.services[service];
-            let whole_for_settle = successors.complete.map(|(at, _)| at + settle).filter(|at| *at <= now);
-            if whole_for_settle.is_some() || successors.is_unneeded(after) {
-                moved.recovered_at = whole_for_settle.or(Some(now));
+        let mut new_pods = NewPods { drain, before, downtime: BTreeMap::new() };
+        let mut last_failure = None;
+        for (index, pair) in (drain.begun..).zip(history.moments[drain.begun - 1..].windows(2)) {
+            let (earlier, cluster) = (&pair[0].cluster, &pair[1].cluster);
+            let (was, after, now) = (&earlier.services[service], &cluster.services[service], cluster.now);
+            let is_over = match last_failure {
+                Some(failed) => now - failed > settle && !new_pods.have_failed(earlier, was, now),
+                None => moved.node_gone_at.is_some_and(|gone| now - gone >= settle * 2),
+            };
+            let steady_for = if was_healthy { settle } else { TimeDelta::zero() };
+            let has_recovered = new_pods.are_enough(was, now, steady_for) || new_pods.are_enough(after, now, steady_for);
+            let is_reverted =
+                |pool: &Pool| !pool.is_anchored(drain.name()) && pool.claim(drain.name()).is_some_and(|claim| !is_leaving(claim));
+            let has_stayed = cluster.pool(drain.pool.name()).is_some_and(is_reverted) && drain.takes_ready_pod_of(after);
+            if has_recovered || is_over || has_stayed {
+                let was_moved_back = |broken| is_moved_back(history, drain, broken, cluster, service);
+                moved.is_moved_back = new_pods.are_enough(after, now, TimeDelta::zero()) && moved.broken_since.is_some_and(was_moved_back);
+                moved.ended_at = Some(now);
                 break;
             }
-            successors.update(after, now);
-            if seen.contains(&index) && successors.have_failed(cluster, after) {
+            new_pods.add_downtime(was, now - earlier.now);
+            if seen.contains(&index) && new_pods.have_failed(cluster, after, now) {
                 moved.broken_since.get_or_insert(index);
+                last_failure = Some(now);
+            }
+            moved.down_since = if after.serving().next().is_none() { moved.down_since.or(Some(index)) } else { None };
+            if cluster.pool(drain.pool.name()).is_none_or(|pool| pool.claim(drain.name()).is_none()) {
+                moved.node_gone_at.get_or_insert(now);
             }
         }
         moved
@@ -66,70 +101,67 @@ impl<'a> Move<'a> {
         self.drain.cluster.services[self.service].name.name()
     }
 
-    /// Whether the pass that decided on `later` could know that this workload is broken.
-    pub fn is_broken_at(&self, history: &History, later: &Drain<'_>) -> bool {
-        let has_broken = self.broken_since.is_some_and(|since| since <= later.decided);
-        has_broken && self.recovered_at.is_none_or(|at| later.now() < at) && !history.forgets(self.drain.decided..later.decided)
+    /// Whether the pass that decided on `later` could know that this workload has broken.
+    pub fn has_broken_before(&self, history: &History, later: &Drain<'_>) -> bool {
+        self.broken_since.is_some_and(|since| since <= later.decided) && !history.forgets(self.drain.decided..later.decided)
     }
 
-    /// Whether this move has shown nothing against the AMI by then.
-    pub fn has_passed_by(&self, now: Time) -> bool {
-        let has_recovered = self.broken_since.is_none() && self.recovered_at.is_some_and(|at| at <= now);
-        has_recovered || (!self.was_healthy && now - self.drain.now() >= self.drain.settings().settle_timeout)
+    pub fn has_ended_by(&self, now: Time) -> bool {
+        self.ended_at.is_some_and(|at| at <= now)
     }
 }
 
-/// The Pods of a workload that are created from its move until it has enough Ready Pods elsewhere.
-struct Successors<'a> {
+/// Whether a Pod was created after the moment `broken`, and all Ready Pods are on nodes that the drain already saw.
+fn is_moved_back(history: &History, drain: &Drain<'_>, broken: usize, cluster: &Snapshot, service: usize) -> bool {
+    let (broke_at, service) = (history.moments[broken].cluster.now, &cluster.services[service]);
+    let older = || drain.pool.claims().filter(|claim| claim.metadata.creation_timestamp < Some(drain.now() - TimeDelta::hours(1)));
+    let is_on_old_node = |pod: &Replica| older().any(|claim| claim.node() == pod.node());
+    service.serving().all(is_on_old_node) && service.serving().any(|pod| pod.object.metadata.creation_timestamp > Some(broke_at))
+}
+
+/// The Pods of a workload that are created after its move has begun.
+struct NewPods<'a> {
     drain: &'a Drain<'a>,
     before: &'a Service,
-    been_ready: BTreeSet<u32>,
-    /// Since when the workload has had enough Ready Pods, and its newest Pod at that time.
-    complete: Option<(Time, u32)>,
+    /// How long each has been unready in all.
+    downtime: BTreeMap<u32, TimeDelta>,
 }
 
-impl Successors<'_> {
-    fn enough(&self, service: &Service) -> usize {
+impl NewPods<'_> {
+    fn needed(&self, service: &Service) -> usize {
         self.before.serving().count().min(service.wanted)
     }
 
     fn contains(&self, pod: &Replica) -> bool {
-        self.before.pods.iter().all(|old| old.id < pod.id) && self.complete.is_none_or(|(_, newest)| pod.id <= newest)
+        self.before.pods.iter().all(|old| old.id < pod.id)
     }
 
-    /// Whether the workload has enough Ready Pods without any new one, as after a scale-down.
-    fn is_unneeded(&self, service: &Service) -> bool {
-        let is_old = |pod: &&Replica| self.before.pods.iter().any(|old| old.id == pod.id);
-        service.serving().filter(is_old).filter(|pod| pod.node() != Some(self.drain.node())).count() >= self.enough(service)
+    /// Whether enough Pods are Ready on other nodes, the new ones for so long.
+    fn are_enough(&self, service: &Service, now: Time, steady_for: TimeDelta) -> bool {
+        let elsewhere = service.serving().filter(|pod| pod.node() != Some(self.drain.node()));
+        elsewhere.filter(|pod| !self.contains(pod) || since_condition(pod, now) >= steady_for).count() >= self.needed(service)
     }
 
-    fn update(&mut self, service: &Service, now: Time) {
-        self.been_ready.extend(service.serving().map(|pod| pod.id));
-        // The move is not to blame for a Pod that stayed, and has failed since.
-        let has_stayed = |pod: &Replica| !pod.is_ending && self.before.serving().any(|old| old.id == pod.id);
-        let present = service.pods.iter().filter(|pod| pod.is_serving || has_stayed(pod));
-        let elsewhere = present.filter(|pod| pod.node() != Some(self.drain.node())).count();
-        if elsewhere >= self.enough(service) {
-            let ready_for = service.serving().filter(|pod| self.contains(pod)).map(|pod| since_condition(pod, now)).min();
-            self.complete
-                .get_or_insert((now - ready_for.unwrap_or_default(), service.pods.iter().map(|pod| pod.id).max().unwrap_or_default()));
-        } else if service.pods.iter().any(|pod| pod.is_starting && self.contains(pod) && self.been_ready.contains(&pod.id)) {
-            self.complete = None;
+    fn add_downtime(&mut self, service: &Service, span: TimeDelta) {
+        for pod in service.pods.iter().filter(|pod| !pod.is_serving) {
+            *self.downtime.entry(pod.id).or_default() += span;
         }
     }
 
-    /// Whether Ready Pods are lacking because one of these has failed, and not only because others are starting.
-    fn have_failed(&self, cluster: &Snapshot, service: &Service) -> bool {
-        let is_on_live_node = |pod: &Replica| {
-            cluster.pools.iter().flat_map(Pool::claims).any(|claim| !claim.metadata.is_deleting() && claim.node() == pod.node())
+    /// Whether Ready Pods are lacking because one of these has been unready for `settleTimeout` in all, and for the last
+    /// half of that without a break.
+    fn have_failed(&self, cluster: &Snapshot, service: &Service, now: Time) -> bool {
+        let settle = self.drain.settings().settle_timeout;
+        let is_on_deleted_node = |pod: &Replica| {
+            let mut deleted = cluster.pools.iter().flat_map(Pool::claims).filter(|claim| claim.metadata.is_deleting());
+            pod.node().is_some() && deleted.any(|claim| claim.node() == pod.node())
         };
         let has_failed = |pod: &&Replica| {
-            let has_crashed = self.been_ready.contains(&pod.id) && is_on_live_node(pod);
-            has_crashed || since_condition(pod, cluster.now).min(age(pod, cluster.now)) >= self.drain.settings().settle_timeout
+            let downtime = self.downtime.get(&pod.id).copied().unwrap_or_default().min(age(pod, now));
+            self.contains(pod) && downtime >= settle && since_condition(pod, now) >= settle / 2 && !is_on_deleted_node(pod)
         };
-        let (failed, starting): (Vec<_>, Vec<_>) =
-            service.pods.iter().filter(|pod| !pod.is_serving && !pod.is_ending).partition(has_failed);
-        failed.iter().any(|pod| self.contains(pod)) && service.serving().count() + starting.len() < self.enough(service)
+        let (failed, others): (Vec<_>, Vec<_>) = service.pods.iter().filter(|pod| !pod.is_serving && !pod.is_ending).partition(has_failed);
+        !failed.is_empty() && service.serving().count() + others.len() < self.needed(service)
     }
 }
 

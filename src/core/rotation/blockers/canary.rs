@@ -7,7 +7,7 @@ use crate::{
         context::PoolContext,
         drain,
         records::canary::{Cause, Scope, Verdict},
-        recovery::{new_nodes, watch},
+        recovery::{canary::is_undecided, new_nodes},
         state::Recovery,
     },
     view::Missing,
@@ -27,7 +27,7 @@ pub fn halt_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Block
 fn is_outcome_pending(context: &PoolContext<'_>, recovery: &Recovery) -> bool {
     let is_moving = |name: &str| context.claim(name).is_none_or(|old| old.metadata.is_deleting() && !drain::is_overlong(context, old));
     let mut watches = recovery.moved.watches.iter().filter(|watch| context.view.has_drain_begun(&watch.claim));
-    recovery.moved.drains.keys().any(|name| is_moving(name)) || watches.any(|watch| watch::is_ending_soon(context, watch))
+    recovery.moved.drains.keys().any(|name| is_moving(name)) || watches.any(|watch| is_undecided(context, watch))
 }
 
 /// Returns a blocker if this rotation must not drain yet, because another node is the canary or the rotation began
@@ -47,7 +47,7 @@ pub fn against_drain(context: &PoolContext<'_>, recovery: &Recovery, claim: &Nod
 
 /// Whether a canary is in progress, or the workloads of a finished drain are still recovering.
 pub fn is_running(recovery: &Recovery) -> bool {
-    recovery.canary.run.is_some() || recovery.settling > 0
+    recovery.canary.run.is_some() || !recovery.settling.is_empty()
 }
 
 /// Returns the blocker that makes this node wait for another node's canary. Returns `None` if the node needs no canary,

@@ -22,7 +22,6 @@ use crate::{
         context::{LookAhead, PoolContext},
         notice::{NODE_OF_CLAIM, Notice, OTHERS_FIRST},
         rollouts,
-        state::Recovery,
     },
     view::Missing,
 };
@@ -74,16 +73,12 @@ pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Opti
 }
 
 /// Returns the drifted nodes that Karpenter must not replace now, each with its hold.
-pub fn against_drift<'a>(
-    context: &PoolContext<'_>,
-    recovery: &Recovery,
-    drifted: &[&'a NodeClaim],
-) -> Result<Vec<(&'a NodeClaim, Blocker)>, Missing> {
+pub fn against_drift<'a>(context: &PoolContext<'_>, drifted: &[&'a NodeClaim]) -> Result<Vec<(&'a NodeClaim, Blocker)>, Missing> {
     let each = |check| Missing::all(drifted.iter().map(|claim| Ok(run_check(context, claim, check, Act::OpenDrift)?.pop())));
     let checks = CHECKS.into_iter().filter(|check| check.may_stop(Act::OpenDrift));
     let found = Missing::all(checks.map(|check| match check {
         Check::Rollouts | Check::Pods | Check::Services => each(check),
-        Check::Workloads => unrecovered_workloads::holds_of_all(context, recovery, drifted),
+        Check::Workloads => unrecovered_workloads::holds_of_all(context, drifted),
     }))?;
     let first = |index: usize| found.iter().filter_map(|holds| holds[index].clone()).find(|hold| hold.stops(Act::OpenDrift));
     Ok(drifted.iter().enumerate().filter_map(|(index, claim)| Some((*claim, first(index)?))).collect())

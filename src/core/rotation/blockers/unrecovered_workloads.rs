@@ -7,7 +7,7 @@ use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     rotation::{
         context::PoolContext,
-        recovery::unrecovered,
+        recovery::progress,
         state::{Absence, Recovery, Stage},
     },
     view::Missing,
@@ -18,37 +18,40 @@ pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker
     let Some(node) = claim.node().filter(|_| !context.settings().settle_timeout.is_zero()) else { return Ok(Vec::new()) };
     let pods = context.view.or_default(context.view.pods_on(node))?;
     let unavailable = Missing::all(pods.ready_workloads().iter().map(|workload| availability::hold(context, workload, node)));
-    let (absence, unavailable) = Missing::both(unrecovered::worst_among(context, pods), unavailable)?;
-    Ok(absence.as_ref().map(hold_for_absence).into_iter().chain(unavailable.into_iter().flatten().take(1)).collect())
+    let (absent, unavailable) = Missing::both(progress::absent_in_all_pools(context), unavailable)?;
+    let hold = hold_for_worst(absent.filter(|absence| pods.ready_workloads().contains(&absence.workload)));
+    Ok(hold.into_iter().chain(unavailable.into_iter().flatten().take(1)).collect())
 }
 
 /// Returns, for each of these nodes in order, the first hold for a workload that has not recovered or isn't available
 /// yet. It doesn't list the Pods of each node.
-pub fn holds_of_all(context: &PoolContext<'_>, recovery: &Recovery, claims: &[&NodeClaim]) -> Result<Vec<Option<Blocker>>, Missing> {
+pub fn holds_of_all(context: &PoolContext<'_>, claims: &[&NodeClaim]) -> Result<Vec<Option<Blocker>>, Missing> {
     if context.settings().settle_timeout.is_zero() {
         return Ok(vec![None; claims.len()]);
     }
-    let (elsewhere, unavailable) = Missing::both(unrecovered::in_all_pools(context), availability::holds_by_node(context))?;
+    let (absent, unavailable) = Missing::both(progress::absent_in_all_pools(context), availability::holds_by_node(context))?;
     let unavailable = BTreeMap::from_iter(unavailable);
-    let absent: Vec<&Absence> = recovery.absent.iter().chain(&elsewhere).filter(|absence| absence.stage != Stage::Starting).collect();
     let hold = |claim: &&NodeClaim| {
-        let served = absent.iter().copied().filter(|absence| absence.ready_nodes.contains(claim.node().unwrap_or_default()));
-        served.max_by_key(|absence| absence.stage).map(hold_for_absence).or_else(|| unavailable.get(claim.node()?).cloned())
+        let served = absent.clone().filter(|absence| absence.ready_nodes.contains(claim.node().unwrap_or_default()));
+        hold_for_worst(served).or_else(|| unavailable.get(claim.node()?).cloned())
     };
     Ok(claims.iter().map(hold).collect())
 }
 
-/// Converts a workload that has not recovered into a hold for the nodes that run its Ready Pods.
-fn hold_for_absence(absence: &Absence) -> Blocker {
-    let code = if absence.is_overdue() { BlockerCode::WorkloadNotBack } else { BlockerCode::WorkloadLate };
-    Blocker::new(code, &absence.message)
+/// Returns the hold for a node that runs Ready Pods of these workloads, if one is late or broken.
+fn hold_for_worst<'a>(absent: impl Iterator<Item = &'a Absence>) -> Option<Blocker> {
+    let worst = absent.max_by_key(|absence| absence.stage)?;
+    match worst.stage {
+        Stage::Starting => None,
+        Stage::Late => Some(Blocker::new(BlockerCode::WorkloadLate, &worst.message)),
+        Stage::Overdue => Some(Blocker::new(BlockerCode::WorkloadNotBack, &worst.message)),
+    }
 }
 
-/// Returns the gate that delays the next rotation until the last drain's workloads recover, for at most
-/// `settleTimeout`.
+/// Returns the gate that delays the next rotation until the last drain's workloads are Ready or broken.
 pub fn settling_gate(recovery: &Recovery) -> Option<Blocker> {
-    let until = recovery.settles_at?;
-    let absent = recovery.absent.iter().find(|absence| !absence.is_overdue())?;
-    let detail = format!("{}; the next rotation waits until {} at the latest (settleTimeout)", absent.message, to_annotation(until));
+    let absence = recovery.settling.values().min_by_key(|absence| absence.until)?;
+    let until = absence.until?;
+    let detail = format!("{}; the next rotation waits until {} at the latest (twice settleTimeout)", absence.message, to_annotation(until));
     Some(Blocker { until: Some(until), ..Blocker::new(BlockerCode::Settling, detail) })
 }

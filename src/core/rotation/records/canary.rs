@@ -76,10 +76,6 @@ pub struct Pass {
     pub at: Time,
     pub scope: Scope,
     pub nodes: NewNodes,
-    /// The NodeClaim that it replaced. Earlier versions did not store it.
-    #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub claim: Option<String>,
 }
 
 /// The failure that halted a NodePool.
@@ -94,6 +90,10 @@ pub struct Halt {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<String>,
+    /// Whether a broken workload has only recovered because its Pods were moved back to old nodes.
+    #[doc(hidden)]
+    #[serde(rename = "movedBack", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_moved_back: bool,
 }
 
 /// What failed on the new nodes.
@@ -134,7 +134,7 @@ impl Canary {
         let (verdict, run) = match (event, self.verdict, self.run) {
             (Event::Started(run), verdict, None) if verdict.is_tested_by(&run) => (verdict, Some(run)),
             (Event::Passed { at, scope }, verdict, Some(run)) if verdict.is_settled_by(scope) => {
-                (Passed(Pass { at, scope, nodes: run.nodes, claim: Some(run.claim) }), None)
+                (Passed(Pass { at, scope, nodes: run.nodes }), None)
             }
             (Event::Passed { .. } | Event::Inconclusive { .. } | Event::Abandoned, verdict, _) => (verdict, None),
             (Event::Failed(halt), ..) => (Halted(halt), None),

@@ -141,11 +141,16 @@ impl Moved {
         self.drains.iter().map(|(claim, drained)| DRAIN + claim.len() + drained.bytes()).chain(broken.map(Watch::bytes)).sum()
     }
 
-    /// Removes workloads that are not in a drain until the record fits its size limit. Broken ones may never recover, so
-    /// they get at most half of it.
+    #[deprecated = "passes also report the workloads that this removes"]
     pub fn fit(&mut self) {
+        self.make_room();
+    }
+
+    /// Removes workloads that are not in a drain until the record fits its size limit, and returns those that were
+    /// watched. Broken ones may never recover, so they get at most half of it.
+    pub(crate) fn make_room(&mut self) -> Vec<Workload> {
         let (mut broken, mut healthy): (Vec<_>, Vec<_>) = std::mem::take(&mut self.watches).into_iter().partition(Watch::is_broken);
-        watch::trim(&mut broken, self.room().min(BYTES / 2));
+        let mut dropped = watch::trim(&mut broken, self.room().min(BYTES / 2));
         self.watches = broken;
 
         let bytes = |earlier: &Earlier| earlier.workload.bytes() + EARLIER;
@@ -157,8 +162,9 @@ impl Moved {
             fits
         });
 
-        watch::trim(&mut healthy, room - remembered);
+        dropped.extend(watch::trim(&mut healthy, room - remembered));
         self.watches.extend(healthy);
+        dropped
     }
 
     /// Whether the rotation of this NodeClaim moves a workload, or has moved one that is still watched.
@@ -171,14 +177,14 @@ impl Moved {
         for (claim, drained) in self.drains.extract_if(.., |_, drained| drained.overdue.is_some() && drained.ended.is_some()) {
             let broken_at = drained.overdue.map(|overdue| overdue.at);
             let is_cleared = drained.overdue.is_some_and(|overdue| !overdue.is_evidence());
-            self.watches.push(Watch { health: Health { ready_at: None, broken_at, is_cleared }, ..drained.watch(&claim) });
+            let health = Health { broken_at, is_cleared, ..Health::default() };
+            self.watches.push(Watch { health, is_canary: false, ..drained.watch(&claim) });
         }
         self.drains.values_mut().for_each(|drained| drained.overdue = None);
         let watched = self.earlier.iter().filter(|earlier| earlier.in_doubt).map(|earlier| (earlier.workload.clone(), earlier.pods));
         let workloads = Vec::from_iter(watched);
         if !workloads.is_empty() {
-            let (claim, since) = (String::new(), Time::UNIX_EPOCH);
-            self.watches.push(Watch { claim, since, workloads: workloads.into(), ill: BTreeSet::new(), health: Health::default() });
+            self.watches.push(Watch { workloads: workloads.into(), ..Watch::default() });
         }
         self.earlier.iter_mut().for_each(|earlier| earlier.in_doubt = false);
         self
@@ -216,6 +222,8 @@ impl Drained {
         Watch {
             claim: claim.into(),
             since: self.since,
+            ended: self.ended,
+            is_canary: self.is_canary,
             workloads: self.workloads.clone(),
             ill: self.ill.clone(),
             health: Health::default(),

@@ -1,4 +1,4 @@
-//! Defines the stored entries of workloads that have left their node, and have not recovered yet. `recovery::watch`
+//! Defines the stored entries of workloads that have left their node, and have not recovered yet. `recovery::progress`
 //! updates them.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,15 +11,21 @@ use crate::{
 };
 
 /// The size of an entry without its workloads and the name of its NodeClaim.
-const OVERHEAD: usize = 170;
+const OVERHEAD: usize = 235;
 
 /// Workloads that one rotation has moved, and that are in the same state.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watch {
     /// The NodeClaim that they have left. It is empty if an earlier version did not store it.
     pub claim: String,
     /// When its rotation began.
     pub since: Time,
+    /// When a pass first found the NodeClaim gone, or its rotation canceled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended: Option<Time>,
+    /// Whether this stands for a drain's entry, and no canary with a workload has passed yet.
+    #[serde(skip)]
+    pub is_canary: bool,
     /// Each workload with its earlier number of Ready Pods.
     pub workloads: Encoded<Vec<(Workload, usize)>>,
     /// The workloads that were already unhealthy.
@@ -32,15 +38,25 @@ pub struct Watch {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Health {
-    /// When a pass found enough Pods Ready; `None` while some are lacking. Later Pods don't replace moved ones.
+    /// When a pass first found enough Pods Ready. If it is broken: since when nothing has shown that again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready_at: Option<Time>,
     /// When a pass first found it broken.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broken_at: Option<Time>,
-    /// Whether a canary that began after that has recovered.
+    /// Since when none of its new Pods has been Ready, or one has not been created.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub down_at: Option<Time>,
+    /// Whether a retry has ended a halt since it broke. Only a later break halts the NodePool again.
     #[serde(rename = "cleared", skip_serializing_if = "std::ops::Not::not")]
     pub is_cleared: bool,
+}
+
+impl Health {
+    /// Whether the workload has been neither Ready nor broken since its move.
+    pub fn is_moving(self) -> bool {
+        self.ready_at.is_none() && self.broken_at.is_none()
+    }
 }
 
 impl Watch {
@@ -55,21 +71,21 @@ impl Watch {
 
     /// Returns the workloads that count toward a halt.
     pub fn counted(&self) -> impl Iterator<Item = &Workload> {
-        let workloads = if self.is_broken() && !self.health.is_cleared { &self.workloads[..] } else { &[] };
+        let workloads = if self.is_broken() { &self.workloads[..] } else { &[] };
         workloads.iter().map(|(workload, _)| workload).filter(|workload| !self.ill.contains(workload))
     }
 
     /// Returns one entry for each state in `next`, which has the new state of each workload in order. Workloads without
     /// one are left out.
     pub fn split(&self, next: &[Option<Health>]) -> Vec<Self> {
-        if next.iter().all(|health| *health == Some(self.health)) {
+        if !self.is_canary && next.iter().all(|health| *health == Some(self.health)) {
             return Vec::from_iter((!next.is_empty()).then(|| self.clone()));
         }
         let with_health = |health: Health| {
             let alike = self.workloads.iter().zip(next).filter(|(_, next)| **next == Some(health));
             let workloads = Vec::from_iter(alike.map(|(workload, _)| workload.clone()));
             let ill = workloads.iter().map(|(workload, _)| workload).filter(|workload| self.ill.contains(workload)).cloned().collect();
-            Self { claim: self.claim.clone(), since: self.since, workloads: workloads.into(), ill, health }
+            Self { claim: self.claim.clone(), is_canary: false, workloads: workloads.into(), ill, health, ..*self }
         };
         BTreeSet::from_iter(next.iter().flatten().copied()).into_iter().map(with_health).collect()
     }
@@ -81,9 +97,10 @@ impl Watch {
     }
 }
 
-/// Removes workloads until `watches` takes at most `room` bytes. The namespace with the most loses its newer half, so
+/// Removes workloads until `watches` takes at most `room` bytes, and returns them. The namespace with the most loses its newer half, so
 /// that no tenant crowds out another, and some workloads are watched to the end however fast a NodePool drains.
-pub fn trim(watches: &mut Vec<Watch>, room: usize) {
+pub fn trim(watches: &mut Vec<Watch>, room: usize) -> Vec<Workload> {
+    let mut dropped = Vec::new();
     while watches.iter().map(Watch::bytes).sum::<usize>() > room {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for (workload, _) in watches.iter().flat_map(|watch| watch.workloads.iter()) {
@@ -93,11 +110,14 @@ pub fn trim(watches: &mut Vec<Watch>, room: usize) {
         let mut seen = 0;
         let mut keeps = |workload: &Workload| {
             seen += usize::from(workload.namespace() == largest);
-            workload.namespace() != largest || seen <= count / 2
+            let is_kept = workload.namespace() != largest || seen <= count / 2;
+            dropped.extend((!is_kept).then(|| workload.clone()));
+            is_kept
         };
         let trimmed = watches.iter().flat_map(|watch| {
             watch.split(&Vec::from_iter(watch.workloads.iter().map(|(workload, _)| keeps(workload).then_some(watch.health))))
         });
         *watches = trimmed.collect();
     }
+    dropped
 }

@@ -16,7 +16,7 @@ use crate::{
     },
     pods::{
         template,
-        workload::{Workload, is_serving, ready_since, started},
+        workload::{Workload, is_serving},
     },
     rotation::{
         context::PoolContext,
@@ -93,7 +93,6 @@ pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, nam
 ///
 /// Karpenter can evict a Pod after `on_node` was listed. It counts as Ready, even if its successor doesn't exist yet.
 fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, on_node: &[Pod], since: Time) -> Result<Counts, Missing> {
-    let crashing = BTreeSet::from_iter(on_node.iter().filter(|pod| has_just_restarted(context, pod)).filter_map(Workload::of));
     Missing::all(workloads.iter().map(|workload| {
         let Some(status) = WorkloadStatus::read(context, workload)? else { return Ok((workload.clone(), None)) };
         let was_ready = |name: &str| {
@@ -101,18 +100,12 @@ fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, o
         };
         let just_evicted = status.replicas.terminating.iter().filter(|terminating| was_ready(&terminating.pod)).count();
         let ready = status.ready() + status.replicas.unready_since(since).count().max(just_evicted);
-        let is_unhealthy = ready < status.wanted || crashing.contains(workload);
+        let is_unhealthy = ready < status.wanted || status.crash_looping(context).next().is_some();
         let is_broken = context.records.watches().any(|watch| watch.is_broken() && watch.pods_of(workload).is_some());
         let is_degraded = is_broken || (is_unhealthy && !context.records.is_in_doubt(context.view, workload));
         let earlier = context.baselines_of(workload);
         Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded })))
     }))
-}
-
-/// Whether the Pod became Ready within the last `settleTimeout`, long after its start. A crash loop has such moments.
-fn has_just_restarted(context: &PoolContext<'_>, pod: &Pod) -> bool {
-    let settle_timeout = context.settings().settle_timeout;
-    ready_since(pod).is_some_and(|since| context.now - since < settle_timeout && since - started(pod) >= settle_timeout)
 }
 
 /// Stores each NodeClaim's Ready Pod counts in `moved`. Returns the workloads that have no count, or exceed the
@@ -154,6 +147,5 @@ fn store_counts(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is
             moved.drains.insert(claim.into(), drained);
         }
     }
-    moved.fit();
     unwatched
 }

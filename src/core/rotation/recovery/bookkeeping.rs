@@ -6,11 +6,12 @@ use super::{baseline, canary};
 use crate::{
     api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, safe_text::first_of},
     effect::PoolWrite,
+    pods::workload::Workload,
     rotation::{
         context::PoolContext,
         notice::Notice,
         records::{
-            canary::{Scope, Verdict},
+            canary::{Halt, Scope, Verdict},
             moved::Moved,
         },
         state::Recovery,
@@ -29,7 +30,7 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
     bookkeeping.writes.extend(changed.map(|moved| record_write(context, &context.stored.moved, moved)));
     // No object of the NodePool changes when a Pod becomes Ready.
     let holds_nodes = recovery.overdue().next().is_some() && context.window().is_some();
-    if recovery.settling > 0 || recovery.canary.run.is_some() || holds_nodes {
+    if !recovery.settling.is_empty() || recovery.canary.run.is_some() || holds_nodes {
         bookkeeping.wait = Wait::until(context.horizon());
     } else if let Some(next) = recovery.next_look {
         bookkeeping.wait = Wait::until(next.max(context.horizon()));
@@ -38,19 +39,26 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
         let message = format!("{}. Nodes that run its Ready Pods are held until they are about to expire.", absence.message);
         bookkeeping.events.push(context.notice(Reason::WorkloadNotBack, message).on(absence.workload.to_string()));
     }
-    bookkeeping.events.extend(recovery.canary.verdict.halt().map(|halt| halt_event(context, recovery, &halt.why)));
+    bookkeeping.events.extend(recovery.canary.verdict.halt().map(|halt| halt_event(context, recovery, halt)));
+    bookkeeping.events.extend(unwatched_event(context, &recovery.unwatched));
     bookkeeping
 }
 
 /// Builds the `NewNodesBad` Event of a halted NodePool.
-fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Notice {
-    let consequence = if matches!(recovery.canary.verdict, Verdict::Halted(_)) {
-        "Only nodes about to expire are replaced, until the failing Pods recover or a new canary succeeds in the next window"
-    } else {
-        "One canary node is tried in each window. Other nodes are replaced only when they are about to expire"
+fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> Notice {
+    let consequence = match recovery.canary.verdict {
+        Verdict::Retrying(_) => "One canary node is tried in each window. Other nodes are replaced only when they are about to expire",
+        _ if halt.is_moved_back => "Their Pods now run on old nodes. Only nodes about to expire are replaced for the rest of this window",
+        _ => "Only nodes about to expire are replaced, until the failing Pods recover or a new canary succeeds in the next window",
     };
-    let message = format!("New nodes appear to be unhealthy: {why}. {consequence}. Check the AMI.");
-    context.notice(Reason::NewNodesBad, message)
+    context.notice(Reason::NewNodesBad, format!("New nodes appear to be unhealthy: {}. {consequence}. Check the AMI.", halt.why))
+}
+
+/// Builds the `WorkloadUnwatched` Event about these workloads, if there are any.
+fn unwatched_event(context: &PoolContext<'_>, unwatched: &[Workload]) -> Option<Notice> {
+    let workloads = first_of(BTreeSet::from_iter(unwatched), MAX_REPORTED, [", "; 2]);
+    let message = format!("Rotations don't wait for these workloads to recover, because they exceed a size limit: {workloads}");
+    (!unwatched.is_empty()).then(|| context.notice(Reason::WorkloadUnwatched, message))
 }
 
 /// What a command is about to do to the nodes whose workloads are recorded.
@@ -76,7 +84,8 @@ pub fn record_before(
     }
     let mut counted = Moved::clone(moved);
     let is_canary = !recovery.canary.verdict.covers(Scope::Workloads);
-    let unwatched = baseline::record_counts(context, &mut counted, claims.iter().copied(), is_canary)?;
+    let mut unwatched = baseline::record_counts(context, &mut counted, claims.iter().copied(), is_canary)?;
+    unwatched.extend(counted.make_room());
     if is_canary && occasion == Occasion::Drain {
         canary::start(context, &mut counted, claims)?;
     }
@@ -84,11 +93,7 @@ pub fn record_before(
         command.wait = std::mem::take(&mut command.wait).and(Wait::until(context.horizon()));
     }
     prepend_write(context, moved, counted, command);
-    if !unwatched.is_empty() {
-        let workloads = first_of(BTreeSet::from_iter(unwatched), MAX_REPORTED, [", "; 2]);
-        let message = format!("Rotations don't wait for these workloads to recover, because they exceed a size limit: {workloads}");
-        command.events.push(context.notice(Reason::WorkloadUnwatched, message));
-    }
+    command.events.extend(unwatched_event(context, &unwatched));
     Ok(())
 }
 

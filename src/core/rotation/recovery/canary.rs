@@ -8,7 +8,7 @@ use chrono::{SubsecRound, TimeDelta};
 use super::{
     baseline,
     new_nodes::{self, DaemonSetHealth},
-    watch,
+    verdict,
 };
 use crate::{
     api::{
@@ -62,7 +62,7 @@ pub fn stored(context: &PoolContext<'_>) -> Canary {
     {
         let at = past_timestamp(context, keys::LAST_ROTATION_AT).into_iter().fold(legacy.since, Time::max);
         let cause = Cause::DaemonSet(NewNodes { since: legacy.since, daemon_sets: legacy.daemon_sets.clone() });
-        canary = canary.after(Event::Failed(Halt { at, why, cause, template: None }));
+        canary = canary.after(Event::Failed(Halt { at, why, cause, template: None, is_moved_back: false }));
     }
     // A time from a wrong clock would prevent every retry.
     if let Verdict::Halted(halt) | Verdict::Retrying(halt) = &mut canary.verdict
@@ -80,7 +80,7 @@ pub fn without_checks(context: &PoolContext<'_>, transitions: &[Transition]) -> 
     let has_succeeded =
         past_timestamp(context, keys::LAST_ROTATION_AT) > past_timestamp(context, keys::LAST_FAILURE_AT).max(Some(valid_since(context)));
     let nodes = NewNodes { since: context.now, daemon_sets: [].into() };
-    let passed = Verdict::Passed(Pass { at: context.now, scope: Scope::Workloads, nodes, claim: None });
+    let passed = Verdict::Passed(Pass { at: context.now, scope: Scope::Workloads, nodes });
     Canary { verdict: if has_just_succeeded || has_succeeded { passed } else { Verdict::Untested }, run: None }
 }
 
@@ -88,12 +88,14 @@ pub fn without_checks(context: &PoolContext<'_>, transitions: &[Transition]) -> 
 /// date.
 pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], recovery: &mut Recovery) -> Result<(), Missing> {
     let in_order = [drift_started, run_ended, recovered, attempt_failed, later_node_failed, workloads_broken, doubted, retry_due];
+    let was_halted = is_halted_by_workloads(recovery);
     for find in in_order {
         if let Some(event) = context.view.or_default(find(&Observation { context, marks, transitions, recovery }))? {
             recovery.canary = std::mem::take(&mut recovery.canary).after(event);
         }
-        if let Verdict::Passed(pass @ Pass { scope: Scope::Workloads, .. }) = &recovery.canary.verdict {
-            clear_evidence(&mut recovery.moved, pass);
+        if recovery.canary.verdict.covers(Scope::Workloads) {
+            recovery.moved.drains.values_mut().for_each(|drained| drained.is_canary = false);
+            recovery.moved.watches.iter_mut().for_each(|watch| watch.health.is_cleared |= was_halted && watch.is_broken());
         }
     }
     recovery.moved.canary = recovery.canary.clone();
@@ -128,18 +130,14 @@ fn past_timestamp(context: &PoolContext<'_>, key: &str) -> Option<Time> {
     context.pool.metadata.stamp(key).time().filter(|at| *at <= context.horizon())
 }
 
-/// Updates the record after a canary with a workload has passed. No drain is treated as a canary any longer. Once its
-/// workloads have recovered, those that broke before it began stop counting toward a halt.
-fn clear_evidence(moved: &mut Moved, pass: &Pass) {
-    moved.drains.values_mut().for_each(|drained| drained.is_canary = false);
-    let is_undecided = |watch: &Watch| !watch.is_broken() || watch.counted().next().is_some();
-    let Some(claim) = &pass.claim else { return };
-    if moved.watches.iter().any(|watch| watch.claim == *claim && is_undecided(watch)) {
-        return;
-    }
-    for watch in &mut moved.watches {
-        watch.health.is_cleared |= watch.health.broken_at.is_some_and(|broken_at| broken_at <= pass.nodes.since);
-    }
+/// Whether broken workloads have halted the NodePool, even if it is retrying.
+fn is_halted_by_workloads(recovery: &Recovery) -> bool {
+    recovery.canary.verdict.halt().is_some_and(|halt| halt.cause == Cause::Workloads)
+}
+
+/// Whether the workloads of this entry are about to recover or to break.
+pub fn is_undecided(context: &PoolContext<'_>, watch: &Watch) -> bool {
+    verdict::deadline(context, watch).is_some_and(|deadline| context.now < deadline)
 }
 
 /// Returns the entries with broken workloads that count toward a halt.
@@ -211,17 +209,17 @@ fn progress(&Observation { context, recovery, .. }: &Observation<'_>, claim: &st
     if evidence(&recovery.moved).any(|watch| watch.claim == claim) {
         return CanaryProgress::Unknown;
     }
-    if let Some(drained) = recovery.moved.drains.get(claim) {
-        let is_awaited = |workload: &Workload| recovery.absent.iter().any(|absence| absence.workload == *workload && !absence.is_overdue());
-        let is_stuck = context.claim(claim).is_none_or(|old| drain::is_overlong(context, old));
-        let has_stopped = is_stuck && !drained.workloads.iter().any(|(workload, _)| is_awaited(workload));
-        return if has_stopped { CanaryProgress::Unknown } else { CanaryProgress::Recovering };
+    if recovery.absent.iter().any(|absence| absence.claim == claim && !absence.is_overdue()) {
+        return CanaryProgress::Recovering;
     }
-    let is_retry = recovery.canary.verdict.halt().is_some_and(|halt| halt.cause == Cause::Workloads);
+    if recovery.moved.drains.contains_key(claim) {
+        let is_stuck = context.claim(claim).is_none_or(|old| drain::is_overlong(context, old));
+        return if is_stuck { CanaryProgress::Unknown } else { CanaryProgress::Recovering };
+    }
     let mut watched = recovery.moved.watches.iter().filter(|watch| watch.claim == claim && !watch.is_broken()).peekable();
-    if !is_retry || watched.peek().is_none() {
+    if !is_halted_by_workloads(recovery) || watched.peek().is_none() {
         CanaryProgress::Recovered
-    } else if watched.any(|watch| watch::is_ending_soon(context, watch)) {
+    } else if watched.any(|watch| is_undecided(context, watch)) {
         CanaryProgress::Recovering
     } else {
         CanaryProgress::Unknown
@@ -230,10 +228,13 @@ fn progress(&Observation { context, recovery, .. }: &Observation<'_>, claim: &st
 
 /// Returns `Recovered` if the workloads or the DaemonSet that caused the halt are healthy again, or gone.
 fn recovered(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
-    let has_recovered = match recovery.canary.verdict.halt().map(|halt| &halt.cause) {
+    let has_recovered = match recovery.canary.verdict.halt() {
         None => false,
-        Some(Cause::Workloads) => broken_workloads(&recovery.moved).len() < BROKEN_TO_HALT,
-        Some(Cause::DaemonSet(nodes)) => match new_nodes::health(context, nodes, Scope::DaemonSets)? {
+        Some(halt @ Halt { cause: Cause::Workloads, .. }) => {
+            let is_still_untested = halt.is_moved_back && halt.at >= valid_since(context);
+            broken_workloads(&recovery.moved).len() < BROKEN_TO_HALT && !is_still_untested
+        }
+        Some(Halt { cause: Cause::DaemonSet(nodes), .. }) => match new_nodes::health(context, nodes, Scope::DaemonSets)? {
             DaemonSetHealth::Healthy(_) => true,
             DaemonSetHealth::Starting | DaemonSetHealth::Failed(_) => false,
             // A rollback deletes the node on which it failed.
@@ -273,7 +274,8 @@ fn later_node_failed(&Observation { context, recovery, .. }: &Observation<'_>) -
     Ok(new_nodes::later_failure(context, &pass.nodes)?.map(Event::Failed))
 }
 
-/// Returns `Failed` if enough workloads are broken. In a halted NodePool, one must be from a rotation since the halt.
+/// Returns `Failed` if a workload has broken while another is broken. In a halted NodePool, it must be from a rotation
+/// since the halt.
 fn workloads_broken(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
     let broken = broken_workloads(&recovery.moved);
     if broken.len() < BROKEN_TO_HALT {
@@ -281,10 +283,11 @@ fn workloads_broken(&Observation { context, recovery, .. }: &Observation<'_>) ->
     }
     let is_news =
         |watch: &&Watch| recovery.canary.verdict.halt().is_none_or(|halt| halt.at <= watch.since && Some(halt.at) < watch.health.broken_at);
-    let newest = evidence(&recovery.moved).filter(is_news).filter_map(|watch| watch.health.broken_at).max();
-    let Some(at) = newest else { return Ok(None) };
+    let breaks = evidence(&recovery.moved).filter(|watch| !watch.health.is_cleared).filter(is_news);
+    let Some(at) = breaks.filter_map(|watch| watch.health.broken_at).max() else { return Ok(None) };
     let why = format!("previously healthy workloads have not recovered after their move: {}", first_of(broken, BROKEN_TO_HALT, [", "; 2]));
-    Ok(Some(Event::Failed(Halt { at, why, cause: Cause::Workloads, template: new_nodes::template_version(context) })))
+    let template = new_nodes::template_version(context);
+    Ok(Some(Event::Failed(Halt { at, why, cause: Cause::Workloads, template, is_moved_back: false })))
 }
 
 /// Returns `Doubted` if a passed canary no longer counts: it is too old, an attempt has failed, or a workload has

@@ -92,6 +92,7 @@ pub fn daemon_set_halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: 
         why: one_line(&format!("DaemonSet {daemon_set} was Ready on the old node, but is not Ready on the new Node {node}")).into(),
         cause: Cause::DaemonSet(NewNodes { since, daemon_sets: [daemon_set.to_owned()].into() }),
         template: template_version(context),
+        is_moved_back: false,
     }
 }
 

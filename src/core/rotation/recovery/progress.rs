@@ -1,30 +1,32 @@
-//! Follows the workloads of each rotation until they have left its node and are Ready, or are broken. That frees the
-//! slot, and `watch` takes over.
+//! Applies the verdicts on moved workloads to a NodePool's record and slots. A workload stays in its drain's entry until
+//! it is Ready on other nodes or broken, and is then watched, because a Pod can crash minutes later.
 
 use chrono::SubsecRound;
 
 use super::{
     baseline, canary,
-    unrecovered::{self, Progress},
-    watch,
+    verdict::{self, Verdict},
     workload_status::REMEMBERED,
 };
 use crate::{
     api::{
         marks::{Marks, Phase},
-        time::later,
+        time::{Time, later},
     },
     candidates::soonest,
     pods::workload::Workload,
     rotation::{
         context::PoolContext,
+        drain,
         records::{
-            Baseline,
-            canary::Scope,
+            canary::{
+                Scope,
+                Verdict::{Halted, Retrying},
+            },
             moved::{Drained, Earlier, Moved},
-            watch::Health,
+            watch::{Health, Watch},
         },
-        state::{Change, Recovery, Stage, Transition},
+        state::{Absence, Change, Recovery, Stage, Transition},
     },
     view::Missing,
 };
@@ -37,19 +39,37 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     }
     let mut recovery = Recovery { canary: canary::stored(context), ..Recovery::default() };
     recovery.moved = record_with_new_counts(context, marks, transitions, !recovery.canary.verdict.covers(Scope::Workloads))?;
-    let drains = std::mem::take(&mut recovery.moved.drains);
-    let evaluated = drains.into_iter().map(|(claim, drained)| {
-        let drained = with_end(context, &claim, drained);
-        Ok((progress_of_all(context, marks, &claim, &drained)?, claim, drained))
+    let watches = std::mem::take(&mut recovery.moved.watches).into_iter().map(|watch| {
+        let watch = with_end(context, marks, watch);
+        Ok((Missing::all(watch.workloads.iter().map(|moved| verdict::of(context, &watch, moved)))?, watch))
     });
-    let (evaluated, ()) = Missing::both(Missing::all(evaluated), watch::update(context, &mut recovery))?;
-    for (progress, claim, drained) in evaluated {
-        update_drain(context, marks, claim, drained, progress, &mut recovery);
-    }
+    let drains = std::mem::take(&mut recovery.moved.drains).into_iter().map(|(claim, drained)| {
+        let entry = with_end(context, marks, drained.watch(&claim));
+        Ok((verdicts_of_drain(context, marks, &entry)?, entry, drained))
+    });
+    let (watches, drains) = Missing::both(Missing::all(watches), Missing::all(drains))?;
+    watches.into_iter().for_each(|(verdicts, watch)| update_watch(context, &watch, verdicts, &mut recovery));
+    drains.into_iter().for_each(|(verdicts, entry, drained)| update_drain(context, entry, drained, verdicts, &mut recovery));
+    context.absent_here.get_or_init(|| recovery.absent.clone());
+    keep_slots(context, &mut recovery)?;
     forget_old_counts(context, &mut recovery);
-    recovery.moved.fit();
+    recovery.unwatched = recovery.moved.make_room();
+    recovery.next_look = recovery.moved.watches.iter().map(|watch| next_look(context, watch)).fold(recovery.next_look, soonest);
     canary::advance(context, marks, transitions, &mut recovery)?;
     Ok(recovery)
+}
+
+/// Returns the workloads that lack Pods or are broken after a drain in any NodePool.
+pub fn absent_in_all_pools<'a>(context: &'a PoolContext<'_>) -> Result<impl Iterator<Item = &'a Absence> + Clone, Missing> {
+    let elsewhere = context.absent_elsewhere.get_or_init(|| {
+        let others = context.records.pools.iter().filter(|(name, _)| *name != context.name()).map(|(_, stored)| &stored.moved);
+        let drains = others.clone().flat_map(|moved| &moved.drains).filter(|(claim, _)| context.view.has_drain_begun(claim));
+        let drains = Vec::from_iter(drains.map(|(claim, drained)| drained.watch(claim)));
+        let entries = drains.iter().chain(others.flat_map(|moved| &moved.watches));
+        let verdicts = entries.flat_map(|entry| entry.workloads.iter().map(move |moved| verdict::of(context, entry, moved)));
+        Ok(Missing::all(verdicts)?.into_iter().filter_map(|verdict| verdict.absence).collect())
+    });
+    Ok(context.absent_here.get().into_iter().flatten().chain(elsewhere.as_ref().map_err(Missing::clone)?))
 }
 
 /// Returns the record of moved workloads with Ready Pod counts for the replacements that Karpenter has just begun.
@@ -72,72 +92,93 @@ fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions:
     Ok(moved)
 }
 
-/// Returns the entry with the time at which a pass first found its NodeClaim gone.
-fn with_end(context: &PoolContext<'_>, claim: &str, drained: Drained) -> Drained {
-    if context.view.claims.contains_key(claim) {
-        return drained;
+/// Returns the entry with the time at which a pass first found its NodeClaim gone, or its rotation canceled.
+fn with_end(context: &PoolContext<'_>, marks: &Marks, mut entry: Watch) -> Watch {
+    let now = context.now.trunc_subsecs(0);
+    let is_in_flight = context.is_anchored(&entry.claim) || marks.has_in_flight(&entry.claim);
+    if context.view.claims.get(&entry.claim).is_none_or(|old| !old.metadata.is_deleting() && !is_in_flight) {
+        entry.ended.get_or_insert(now);
     }
-    let ended = drained.ended.filter(|ended| *ended <= context.horizon()).unwrap_or(context.now.trunc_subsecs(0));
-    Drained { ended: Some(ended), ..drained }
+    // A time from a wrong clock would prolong the watch.
+    let Health { ready_at, broken_at, down_at, .. } = &mut entry.health;
+    let times = [&mut entry.ended, ready_at, broken_at, down_at].into_iter().flatten();
+    times.filter(|time| **time > context.horizon()).for_each(|time| *time = now);
+    entry
 }
 
-/// Returns the progress of each workload of this entry. Before the drain, a rollout or another tool can move Pods off
-/// the cordoned node.
-fn progress_of_all(context: &PoolContext<'_>, marks: &Marks, claim: &str, drained: &Drained) -> Result<Vec<Progress>, Missing> {
-    let staying = match context.view.claims.get(claim).filter(|old| !old.metadata.is_deleting()) {
+/// Returns the verdict on each workload of a drain's entry, or `None` for one that is still on the node. Before the
+/// drain, a rollout or another tool can move Pods off the cordoned node.
+fn verdicts_of_drain(context: &PoolContext<'_>, marks: &Marks, entry: &Watch) -> Result<Vec<Option<Verdict>>, Missing> {
+    let staying = match context.view.claims.get(&entry.claim).filter(|old| !old.metadata.is_deleting()) {
         None => Some(Default::default()),
-        Some(_) if marks.has_in_flight(claim) => None,
+        Some(_) if marks.has_in_flight(&entry.claim) => None,
         Some(old) => context.view.or_default(context.view.pods_of_claim(old).map(Some))?,
     };
-    Missing::all(Baseline::all_of(claim, drained).map(|baseline| match staying {
-        Some(pods) if !pods.ready_workloads().contains(&baseline.workload) => unrecovered::progress(context, &baseline),
-        Some(_) | None => Ok(Progress::Staying),
+    Missing::all(entry.workloads.iter().map(|moved| match staying {
+        Some(pods) if !pods.ready_workloads().contains(&moved.0) => verdict::of(context, entry, moved).map(Some),
+        Some(_) | None => Ok(None),
     }))
 }
 
-/// Hands the workloads that are Ready elsewhere or broken over to the watch, and keeps the others in the drain's entry.
-fn update_drain(
-    context: &PoolContext<'_>,
-    marks: &Marks,
-    claim: String,
-    mut drained: Drained,
-    progress: Vec<Progress>,
-    recovery: &mut Recovery,
-) {
-    let now = context.now.trunc_subsecs(0);
-    let has_begun = context.view.has_drain_begun(&claim);
-    let is_canceled = !has_begun && !context.is_anchored(&claim) && !marks.has_in_flight(&claim);
-    let handed_over = Vec::from_iter(progress.iter().map(|progress| match progress {
-        Progress::Moved => Some(Health { ready_at: Some(now), ..Health::default() }),
-        Progress::Absent(absence) if absence.is_overdue() => Some(Health { broken_at: Some(now), ..Health::default() }),
-        Progress::Absent(_) if is_canceled => Some(Health::default()),
-        Progress::Absent(_) | Progress::Staying => None,
-    }));
-    if handed_over.iter().any(Option::is_some) {
-        let watches = drained.watch(&claim).split(&handed_over);
-        for (workload, pods) in watches.iter().flat_map(|watch| watch.workloads.iter()) {
-            remember_count(context, &mut recovery.moved, workload, *pods);
-        }
-        drained.retain(|workload| watches.iter().all(|watch| watch.pods_of(workload).is_none()));
-        recovery.moved.watches.extend(watches);
-        recovery.next_look = soonest(recovery.next_look, Some(later(now, context.settings().settle_timeout)));
+/// Stores the next state of each watched workload, and notes if one of a halt was only moved back.
+fn update_watch(context: &PoolContext<'_>, watch: &Watch, verdicts: Vec<Verdict>, recovery: &mut Recovery) {
+    let next = watch.split(&Vec::from_iter(verdicts.iter().map(|verdict| verdict.health)));
+    if let Halted(halt) | Retrying(halt) = &mut recovery.canary.verdict {
+        let mut released = watch.counted().filter(|workload| !next.iter().flat_map(Watch::counted).any(|own| own == *workload));
+        halt.is_moved_back |= released.any(|workload| verdict::is_moved_back(context, watch, workload));
     }
+    recovery.moved.watches.extend(next);
+    recovery.absent.extend(verdicts.into_iter().filter_map(|verdict| verdict.absence));
+}
 
-    let absent = progress.into_iter().filter_map(Progress::into_absence);
-    let (broken, awaited): (Vec<_>, Vec<_>) = absent.partition(|absence| absence.is_overdue());
-    recovery.absent.extend(broken);
-    if has_begun {
-        if drained.ended.is_some() && !awaited.is_empty() {
-            recovery.settling += 1;
-            recovery.settles_at = soonest(recovery.settles_at, awaited.iter().filter_map(|absence| absence.until).max());
-        } else if awaited.iter().any(|absence| absence.stage != Stage::Starting) {
-            recovery.late += 1;
+/// Hands the workloads that are Ready elsewhere or broken over to the watch, and keeps the others in the drain's entry.
+fn update_drain(context: &PoolContext<'_>, entry: Watch, mut drained: Drained, verdicts: Vec<Option<Verdict>>, recovery: &mut Recovery) {
+    let has_begun = context.view.has_drain_begun(&entry.claim);
+    let is_canceled = !has_begun && entry.ended.is_some();
+    let mut handed_over = vec![None; verdicts.len()];
+    let mut left = Vec::new();
+    for (index, verdict) in verdicts.into_iter().enumerate() {
+        let Some(Verdict { health, absence }) = verdict else { continue };
+        if is_canceled || !health.is_some_and(Health::is_moving) {
+            let (workload, pods) = &entry.workloads[index];
+            remember_count(context, &mut recovery.moved, workload, *pods);
+            handed_over[index] = health;
+            left.push(workload);
         }
-        recovery.absent.extend(awaited);
+        recovery.absent.extend(absence.filter(|absence| has_begun || absence.is_overdue()));
+    }
+    if !left.is_empty() {
+        recovery.moved.watches.extend(entry.split(&handed_over));
+        drained.retain(|workload| !left.contains(&workload));
     }
     if !is_canceled && !drained.workloads.is_empty() {
-        recovery.moved.drains.insert(claim, drained);
+        recovery.moved.drains.insert(entry.claim, Drained { ended: entry.ended, ..drained });
     }
+}
+
+/// Lets each workload that lacks a Pod, and isn't broken, keep the slot of its latest drain. While a large NodePool
+/// drains, a workload with many replicas always has a starting Pod, and would otherwise keep all slots.
+fn keep_slots(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), Missing> {
+    let deleted = |absence: &Absence| context.view.claims.get(&absence.claim)?.metadata.deletion_timestamp;
+    let is_draining = |absence: &Absence| deleted(absence).is_some() && !drain::is_hanging(context, deleted(absence));
+    for absence in recovery.absent.iter().filter(|absence| !absence.is_overdue()) {
+        let mut alike = absent_in_all_pools(context)?.filter(|other| other.workload == absence.workload);
+        let is_latest = alike.all(|other| !is_draining(other) && (other.since, &other.claim) <= (absence.since, &absence.claim));
+        if is_latest && !context.view.claims.contains_key(&absence.claim) {
+            recovery.settling.insert(absence.claim.clone(), absence.clone());
+        } else if deleted(absence).is_some() && absence.stage == Stage::Late {
+            recovery.late.insert(absence.claim.clone());
+        }
+    }
+    Ok(())
+}
+
+/// Returns when the workloads of this entry may have recovered, or `None` if they are failing.
+fn next_look(context: &PoolContext<'_>, watch: &Watch) -> Option<Time> {
+    if watch.health.is_moving() {
+        return Some(context.now);
+    }
+    watch.health.ready_at.map(|ready_at| later(ready_at, context.settings().settle_timeout))
 }
 
 /// Remembers a moved workload if no controller states its desired replicas, or if it has `minReadySeconds`.

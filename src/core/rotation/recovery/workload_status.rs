@@ -5,11 +5,7 @@ use chrono::TimeDelta;
 use crate::{
     api::{scale::Controller, time::Time},
     pods::workload::{Ready, Replicas, Unready, Workload},
-    rotation::{
-        context::{Evaluated, PoolContext},
-        records::flights::{Flight, Stage},
-        state::Absence,
-    },
+    rotation::context::{Evaluated, PoolContext},
     view::{Missing, NO_POOL},
 };
 
@@ -29,29 +25,6 @@ pub struct WorkloadStatus<'a> {
     /// Whether `wanted` comes from the workload's controller. Otherwise a scale-down looks like Pods that were not
     /// created.
     pub is_scale_known: bool,
-}
-
-/// The Pods that may replace moved ones, by their creation time. No Pod names the one that it replaces.
-#[derive(Clone, Copy)]
-pub struct Successors {
-    pub since: Time,
-    pub until: Option<Time>,
-}
-
-impl Successors {
-    fn contains(self, created: Time) -> bool {
-        self.since <= created && self.until.is_none_or(|until| created <= until)
-    }
-
-    /// Returns those that are not Ready.
-    pub fn unready(self, replicas: &Replicas) -> impl Iterator<Item = &Unready> {
-        replicas.unready.iter().filter(move |pod| self.contains(pod.created))
-    }
-
-    /// Counts the Ready ones that last became Ready after this time.
-    pub fn count_ready_after(self, replicas: &Replicas, time: Time) -> usize {
-        replicas.ready_times.iter().filter(|(created, ready)| self.contains(*created) && time < *ready).count()
-    }
 }
 
 impl<'a> WorkloadStatus<'a> {
@@ -74,27 +47,12 @@ impl<'a> WorkloadStatus<'a> {
         earlier.min(self.wanted)
     }
 
-    /// Returns a successor that has failed, if the workload would lack Ready Pods even after all starting ones are up.
-    pub fn failed_pod(&self, context: &PoolContext<'_>, successors: Successors, earlier: usize) -> Option<&'a Unready> {
-        let starting = self.replicas.unready.iter().filter(|pod| !has_failed(context, pod)).count();
-        if self.ready() + starting >= self.enough(earlier) {
-            return None;
-        }
-        successors.unready(self.replicas).filter(|pod| has_failed(context, pod)).min()
-    }
-
-    /// Returns how many Pods are Ready, followed by this sentence.
-    pub fn describe(&self, earlier: usize, sentence: &str) -> String {
-        format!("{} of {} Pods are Ready. {sentence}", self.ready(), self.enough(earlier))
-    }
-
-    /// Returns `absence` with the nodes of the workload's Ready Pods and of its unready successors.
-    pub fn locate(&self, successors: Successors, absence: Absence) -> Absence {
-        Absence {
-            ready_nodes: self.serving.iter().map(|(node, _)| (*node).to_owned()).collect(),
-            unready_nodes: successors.unready(self.replicas).filter_map(|pod| pod.node.clone()).collect(),
-            ..absence
-        }
+    /// Returns the Pods that have restarted within the last `settleTimeout`, and not only at their start.
+    pub fn crash_looping(&self, context: &PoolContext<'_>) -> impl Iterator<Item = &'a Unready> {
+        let (now, settle_timeout) = (context.now, context.settings().settle_timeout);
+        let is_looping =
+            move |pod: &&Unready| pod.lost_at.is_some_and(|exit| now - exit < settle_timeout && exit - pod.started >= settle_timeout);
+        self.replicas.restarted.iter().filter(is_looping)
     }
 
     /// Whether at least the desired number of Pods is Ready.
@@ -112,25 +70,12 @@ impl<'a> WorkloadStatus<'a> {
         self.wanted.saturating_sub(self.replicas.existing_pods())
     }
 
-    /// Returns a terminating Pod that has no successor yet, as in a StatefulSet.
-    pub fn unreplaced_pod(&self) -> Option<&'a Unready> {
-        self.replicas.terminating.iter().take(self.missing_or_terminating()).next()
-    }
-
     /// Describes a Pod whose node no longer exists, or else one that its controller has not created. Returns `None` if
     /// there is neither.
     pub fn describe_lost_pod(&self) -> Option<String> {
         let orphan = self.orphans.first().map(|(node, ready)| describe_orphaned_pod(&ready.pod, node));
         orphan.or_else(|| (self.is_scale_known && self.uncreated() > 0).then(|| NOT_CREATED.into()))
     }
-}
-
-/// Whether an unready Pod has had its time to start, or has lost its readiness. That says nothing on a node that is
-/// being deleted, as in a spot interruption.
-fn has_failed(context: &PoolContext<'_>, pod: &Unready) -> bool {
-    let flight = pod.node.as_ref().and_then(|node| *context.records.nodes.get(node)?);
-    let has_crashed = pod.was_ready && !matches!(flight, Some(Flight { stage: Stage::Deleted(_), .. }));
-    has_crashed || context.now - pod.started >= context.settings().settle_timeout
 }
 
 /// Returns how many Ready Pods a workload must keep during drains: more than half of those that it wants.

@@ -59,6 +59,7 @@ pub fn build(
         marked,
         due: census.reasons,
         not_back: state.recovery.overdue().count(),
+        down: state.recovery.overdue().filter(|absence| absence.is_down).count(),
         are_nodes_bad: state.recovery.canary.verdict.halt().is_some(),
         down_by_force: down_by_force(&context, &state.recovery),
         is_mark_ignored: state.marks.ignored_at.is_some(),
@@ -82,11 +83,8 @@ fn gate_of(context: &PoolContext<'_>, state: &PoolState, flight: &InFlight) -> O
 
 /// Returns a message for each workload that has no Ready Pod after a forced drain, and is not overdue yet.
 fn down_by_force(context: &PoolContext<'_>, recovery: &Recovery) -> Vec<String> {
-    let is_down = |absence: &&Absence| absence.since.is_some() && absence.ready_nodes.is_empty() && !absence.is_overdue();
-    let was_forced = |absence: &&Absence| {
-        let history = History::of(&context.pool.metadata).unwrap_or_default();
-        context.baselines_of(&absence.workload).any(|baseline| history.was_forced(&baseline.claim))
-    };
+    let is_down = |absence: &&Absence| absence.is_down && absence.ready_nodes.is_empty() && !absence.is_overdue();
+    let was_forced = |absence: &&Absence| History::of(&context.pool.metadata).unwrap_or_default().was_forced(&absence.claim);
     recovery.absent.iter().filter(is_down).filter(was_forced).map(|absence| absence.message.clone()).collect()
 }
 

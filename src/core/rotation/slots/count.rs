@@ -46,7 +46,7 @@ pub fn free_slots(context: &PoolContext<'_>, state: &PoolState, method: Method) 
         Method::Mark => least,
         Method::Drift if context.drifted().all(NodeClaim::is_leaving) => least,
         // A drain occupies its slot until its Pods have recovered, but Karpenter frees the slot when the node is gone.
-        Method::Drift => pdb::drift_limit(context, least)?.saturating_sub(state.recovery.settling + state.recovery.late),
+        Method::Drift => pdb::drift_limit(context, least)?.saturating_sub(state.recovery.settling.len() + state.recovery.late.len()),
     })
 }
 
@@ -64,7 +64,7 @@ fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> u
     let by_karpenter = state.marks.claims.iter().filter(|(_, mark)| mark.phase.deleted().is_some() && !mark.is_by_placeholder());
     let stuck = by_karpenter.filter(|(name, _)| context.claim(name).is_some_and(|claim| drain::is_stuck(context, claim))).count();
     let in_flight = state.marks.in_flight() - stuck;
-    let recorded = in_flight + state.recovery.settling;
+    let recorded = in_flight + state.recovery.settling.len();
     // For example, Karpenter's attempt for a mark that has been removed.
     let is_unrecorded = |claim: &&&NodeClaim| {
         claim.is_disrupted_for_drift() && !state.marks.claims.contains_key(&claim.metadata.name) && !drain::is_stuck(context, claim)

@@ -70,8 +70,7 @@ fn cooldown_ends(context: &PoolContext<'_>) -> BTreeMap<String, Time> {
 /// Counts the slots whose rotations have ended, but that are still in a cooldown or waiting for workloads to recover.
 fn count_finished_but_occupied(context: &PoolContext<'_>, recovery: &Recovery) -> usize {
     let cooling = cooldown_ends(context);
-    let settling = recovery.moved.drains.iter().filter(|(_, drained)| drained.ended.is_some());
-    let ended: BTreeSet<&String> = settling.map(|(claim, _)| claim).chain(cooling.keys()).collect();
+    let ended: BTreeSet<&String> = recovery.settling.keys().chain(cooling.keys()).collect();
     // A success from before `maxSurge` was raised has no entry.
     ended.into_iter().filter(|claim| !context.is_anchored(claim)).count().max(usize::from(last_cooldown_end(context).is_some()))
 }

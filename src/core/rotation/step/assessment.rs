@@ -61,8 +61,11 @@ pub struct Assessment {
     pub due: BTreeMap<Due, usize>,
     /// Whether Karpenter has ignored a mark, so that placeholders are used instead.
     pub is_mark_ignored: bool,
-    /// The number of workloads that have not recovered within `settleTimeout`.
+    /// The number of broken workloads.
     pub not_back: usize,
+    /// How many of those lack at least half of their Pods.
+    #[doc(hidden)]
+    pub down: usize,
     /// Messages about workloads that are still within `settleTimeout`, but have had no Ready Pod since a forced drain.
     pub down_by_force: Vec<String>,
     /// Whether the NodePool is halted because workloads don't recover on its new nodes.

@@ -236,12 +236,42 @@ fn a_halted_pool_retries_no_further_node_until_the_workloads_of_any_drain_have_r
 }
 
 #[test]
-fn an_early_pass_opens_the_slots_and_a_broken_workload_counts_until_that_canary_has_recovered() {
+fn an_early_pass_opens_the_slots_and_clears_no_broken_workload() {
     let early = with_canary(losing(slots(), &["one"]), json!("untested"), "workloads");
     assert!(stored(&early).verdict.covers(Scope::Workloads));
-    let counted = |span| record(&after_pass(early.clone(), span)).watches.iter().flat_map(Watch::counted).count();
-    assert_eq!([mins(9), mins(10)].map(counted), [1, 0]);
-    assert!(is_halted(&after_pass(early, mins(9)).crashed("db")));
+    let recovered = after_pass(after_pass(early, mins(10)), mins(1));
+    assert_eq!(record(&recovered).watches.iter().flat_map(Watch::counted).count(), 1);
+    assert!(is_halted(&another_breaks(recovered)));
+}
+
+/// Adds a later drain whose Pod has not started for ten minutes.
+fn another_breaks(fleet: Fleet) -> Fleet {
+    let since = mins(10) - fleet.delay;
+    let failing = fleet.running("three", "node-bad", |pod| pod.age(since).condition("Ready", "False"));
+    failing.moved("web", "drains", json!({"three": drain_of("three", since)}))
+}
+
+#[test]
+fn after_a_good_retry_only_a_later_break_halts_the_pool_again() {
+    let retried = after_pass(with_canary(losing(due(), &["one", "two"]), retrying(), "workloads"), mins(10));
+    let resumed = after_pass(retried, mins(11));
+    assert_eq!([resumed.clone(), another_breaks(resumed)].map(|fleet| is_halted(&fleet)), [false, true]);
+}
+
+/// The Pods of both workloads of a halt have been Ready for ten minutes on this node.
+fn running_again(node: &str, age: TimeDelta) -> Fleet {
+    let halted = halted(due().host("new", |claim| claim.age(mins(29))));
+    let pods = Vec::from_iter(halted.objects.keys().filter(|(kind, _)| *kind == Kind::Pod).map(|(_, name)| name.clone()));
+    pods.iter().fold(halted, |fleet, pod| fleet.change(Kind::Pod, pod, |pod| pod.on(node).age(age).ready_for(mins(10))))
+}
+
+#[test]
+fn a_halt_lasts_for_its_window_if_the_pods_were_only_moved_back_to_old_nodes() {
+    let moved_back = after_pass(running_again("node-a", mins(11)), mins(1));
+    assert_tells(&moved_back, &["(new-nodes-bad)", "Their Pods now run on old nodes"]);
+    assert_eq!(stored(&moved_back.when(at("2026-12-02T06:00:00Z"))).verdict, Verdict::Untested);
+    assert!(!is_halted(&running_again("node-new", mins(11))), "they were recreated on a new node");
+    assert!(!is_halted(&running_again("node-a", mins(29))), "they have started where they were");
 }
 
 #[test]

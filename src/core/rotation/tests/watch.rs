@@ -21,6 +21,12 @@ impl Object {
     fn starting(self, age: TimeDelta) -> Self {
         self.age(age).readiness("False", age)
     }
+
+    /// A Pod that has restarted so many times, last so long ago, and is Ready again.
+    fn restarted(self, times: u32, since: TimeDelta) -> Self {
+        let container = json!({"restartCount": times, "lastState": {"terminated": {"finishedAt": ago(since)}}});
+        self.ready_for(since).status("containerStatuses", json!([container]))
+    }
 }
 
 impl Fleet {
@@ -31,10 +37,15 @@ impl Fleet {
         self.change(Kind::Pod, &name, change)
     }
 
-    /// That Pod has just lost its readiness.
-    pub fn crashed(self, workload: &str) -> Self {
+    /// That Pod lost its readiness so long ago.
+    fn lapsed(self, workload: &str, since: TimeDelta) -> Self {
         let delay = self.delay;
-        self.last_pod(workload, |pod| pod.readiness("False", -delay))
+        self.last_pod(workload, |pod| pod.readiness("False", since - delay))
+    }
+
+    /// That Pod loses its readiness now, and ten minutes pass.
+    pub fn crashed(self, workload: &str) -> Self {
+        after_pass(self.lapsed(workload, secs(0)), mins(10))
     }
 }
 
@@ -52,6 +63,20 @@ fn is_watched(fleet: &Fleet) -> bool {
     !record(fleet).watches.is_empty()
 }
 
+/// The node of the watched workload has been gone for so long.
+fn gone_for(fleet: Fleet, since: TimeDelta) -> Fleet {
+    let mut watches = json!(record(&fleet).watches);
+    watches[0]["ended"] = json!(ago(since));
+    watches[0]["since"] = json!(ago(since + mins(5)));
+    watches[0]["health"]["readyAt"] = json!(ago(since));
+    fleet.moved("web", "watches", watches)
+}
+
+/// The only Pod of `db` was moved, and has been Ready for five minutes.
+fn single() -> Fleet {
+    due().watching("web", "db", 1, mins(5)).running("db", "node-x", |pod| pod.age(mins(6)).ready_for(mins(5)))
+}
+
 #[test]
 fn a_watched_workload_holds_nothing_and_has_recovered_after_settle_timeout() {
     assert_eq!(starts(&watched()), "placeholder a");
@@ -59,11 +84,78 @@ fn a_watched_workload_holds_nothing_and_has_recovered_after_settle_timeout() {
 }
 
 #[test]
-fn a_moved_pod_that_loses_its_readiness_breaks_its_workload_at_once_in_every_pool() {
+fn a_moved_pod_that_stays_unready_breaks_its_workload_in_every_pool() {
     let crashed = watched().crashed("db");
     assert_tells(&crashed, &["web: idle:", "Warning WorkloadNotBack", "from the drain of NodeClaim old: 5 of 6 Pods are Ready"]);
     let elsewhere = crashed.moved("web", "watches", json!([])).other_pool("other", mins(20)).watching("other", "db", 6, mins(5));
     assert_tells(&elsewhere, &["web: idle:", "NodeHeld"]);
+}
+
+#[test]
+fn a_pod_breaks_its_workload_once_it_is_older_than_settle_timeout_and_unready_for_a_fifth_of_it() {
+    let unready = |age, since| broken(&watched().last_pod("db", |pod| pod.age(age)).lapsed("db", since));
+    assert_eq!([unready(secs(599), mins(4)), unready(mins(10), secs(119)), unready(mins(10), mins(2))], [0, 0, 1]);
+}
+
+#[test]
+fn a_workload_that_has_lost_its_pod_keeps_the_slot_until_it_is_broken() {
+    assert_eq!(
+        [single(), single().lapsed("db", secs(0)), single().crashed("db")].map(|fleet| starts(&fleet)),
+        ["placeholder a", "", "placeholder a"]
+    );
+}
+
+#[test]
+fn one_unready_pod_of_many_holds_nothing_for_two_minutes() {
+    assert_eq!([secs(119), mins(2)].map(|since| starts(&watched().lapsed("db", since))), ["placeholder a", ""]);
+}
+
+#[test]
+fn a_late_workload_keeps_only_the_slot_of_its_latest_drain() {
+    let entry = |since| json!({"since": ago(since), "ended": ago(mins(1)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});
+    let late = due().surge("maxSurge", json!(2)).proven().serving("node-z").unready("node-x", mins(3));
+    let both = late.clone().moved("web", "drains", json!({"x": entry(mins(5)), "y": entry(mins(4))}));
+    assert_eq!(starts(&both), "placeholder a");
+    assert_tells(&both.surge("maxSurge", json!(1)), &["(settling)", "from the drain of NodeClaim y"]);
+}
+
+#[test]
+fn the_successor_of_a_pod_that_the_kubelet_evicted_breaks_the_workload() {
+    let evicted = |age| single().last_pod("db", |pod| pod.phase("Failed")).running("db", "node-x", |pod| pod.starting(age));
+    assert_eq!([mins(9), mins(10)].map(|age| broken(&evicted(age))), [0, 1]);
+    assert_tells(&evicted(mins(10)), &["raise surge.settleTimeout"]);
+}
+
+#[test]
+fn a_pod_that_keeps_restarting_breaks_its_workload_when_the_watch_ends() {
+    let outcome = |gone, age, times, last| {
+        let fleet = gone_for(watched().last_pod("db", |pod| pod.age(age).restarted(times, last)), gone);
+        (broken(&fleet), is_watched(&fleet))
+    };
+    let looping = |gone| {
+        let fleet = gone_for(watched(), gone).last_pod("db", |pod| pod.age(mins(20)).restarted(2, mins(3)));
+        (broken(&fleet), is_watched(&fleet))
+    };
+    assert_eq!([mins(19), mins(20)].map(looping), [(0, true), (1, true)]);
+    assert_eq!(outcome(mins(20), mins(14), 1, mins(3)), (0, false), "it has restarted once");
+    assert_eq!(outcome(mins(20), mins(12), 2, mins(3)), (0, false), "it only restarted at its start");
+}
+
+#[test]
+fn the_watch_lasts_while_no_new_pod_is_ready_and_ends_with_a_break_after_twice_settle_timeout() {
+    let recreated = |fleet: Fleet| {
+        let delay = fleet.delay;
+        fleet.last_pod("db", |pod| pod.starting(-delay))
+    };
+    let lost = recreated(gone_for(single(), mins(19)));
+    let after = |span| recreated(after_pass(lost.clone(), span));
+    assert_eq!([mins(19), mins(20)].map(|span| (broken(&after(span)), is_watched(&after(span)))), [(0, true), (1, true)]);
+}
+
+#[test]
+fn only_a_broken_workload_that_lacks_half_of_its_pods_is_down() {
+    let fleets = [single().lapsed("db", mins(1)), watched().crashed("db"), single().crashed("db")];
+    assert_eq!(fleets.map(|fleet| only_step(&fleet).assessment.down), [0, 0, 1]);
 }
 
 #[test]
@@ -73,18 +165,28 @@ fn a_pod_that_loses_its_readiness_with_a_deleted_node_breaks_nothing() {
 
 #[test]
 fn a_broken_workload_holds_its_nodes_until_it_has_been_ready_for_settle_timeout() {
-    let restarted = after_pass(watched().crashed("db"), mins(1)).last_pod("db", |pod| pod.ready_for(-mins(1)));
-    assert_tells(&restarted, &["web: idle:", "6 of 6 Pods are Ready. It was Ready again at 2026-12-02T03:01:00Z"]);
+    let restarted = after_pass(watched().crashed("db"), mins(1)).last_pod("db", |pod| pod.ready_for(-mins(11)));
+    assert_tells(&restarted, &["web: idle:", "6 of 6 Pods are Ready. Its new Pods must stay Ready for settleTimeout"]);
     assert_eq!([mins(9), mins(10)].map(|span| starts(&after_pass(restarted.clone(), span))), ["", "placeholder a"]);
 }
 
 #[test]
-fn a_broken_workload_is_not_ready_again_while_it_needs_a_pod_on_the_draining_node() {
+fn a_broken_workload_that_only_has_short_lapses_is_released_after_twice_settle_timeout() {
+    let just_ready = |fleet: Fleet| {
+        let delay = fleet.delay;
+        fleet.last_pod("db", |pod| pod.ready_for(-delay))
+    };
+    let calm = just_ready(after_pass(watched().crashed("db"), mins(1)));
+    assert_eq!([mins(19), mins(20)].map(|span| broken(&just_ready(after_pass(calm.clone(), span)))), [1, 0]);
+}
+
+#[test]
+fn a_broken_workload_has_not_recovered_while_it_needs_a_pod_on_the_draining_node() {
     let draining = watched().host("old", |claim| claim.deleting(mins(14))).last_pod("db", |pod| pod.on("node-old"));
     let workloads = json!([[["shop", "StatefulSet", "db", [1, ""]], 6]]);
     let watch = json!({"claim": "old", "since": ago(mins(15)), "workloads": workloads, "health": {"brokenAt": ago(mins(2))}});
     let broken_earlier = draining.moved("web", "watches", json!([watch]));
-    assert_tells(&after_pass(broken_earlier, mins(10)), &["WorkloadNotBack", "has yet to leave Node node-old"]);
+    assert_tells(&after_pass(broken_earlier, mins(10)), &["WorkloadNotBack"]);
 }
 
 #[test]
@@ -94,16 +196,18 @@ fn a_restart_between_two_passes_restarts_the_clock() {
 }
 
 #[test]
-fn pods_of_a_later_deploy_or_drain_neither_break_a_workload_nor_restart_its_clock() {
-    let replaced = |change: fn(Object) -> Object| watched().last_pod("db", |pod| change(pod.age(mins(2))));
-    for fleet in [replaced(|pod| pod.starting(mins(2))), replaced(|pod| pod.ready_for(secs(1))), replaced(|pod| pod).crashed("db")] {
-        assert_eq!((broken(&fleet), is_watched(&fleet.when(now() + mins(5)))), (0, false));
-    }
+fn a_deploy_that_keeps_replacing_pods_breaks_nothing_and_the_watch_ends() {
+    let deploying = |gone| {
+        let fleet = gone_for(watched(), gone).last_pod("db", |pod| pod.starting(mins(1)));
+        let fleet = fleet.running("db", "node-y", |pod| pod.age(mins(2)).ready_for(mins(1)));
+        (broken(&fleet), is_watched(&fleet))
+    };
+    assert_eq!([mins(19), mins(20)].map(deploying), [(0, true), (0, false)]);
 }
 
 #[test]
 fn the_crashing_pod_of_a_failed_deploy_breaks_nothing_while_the_moved_pod_is_starting() {
-    let crashing = due().drained("web", 1, just_gone()).running("db", "node-x", |pod| pod.age(mins(2))).crashed("db");
+    let crashing = due().drained("web", 1, just_gone()).running("db", "node-x", |pod| pod.age(mins(12))).lapsed("db", mins(3));
     let starting = crashing.clone().running("db", "node-y", |pod| pod.starting(mins(2)));
     assert_eq!([crashing, starting].map(|fleet| broken(&fleet)), [1, 0]);
 }
@@ -150,9 +254,27 @@ fn a_workload_that_was_already_crashing_is_watched_but_does_not_count_toward_a_h
         let moved = fleet().note(keys::MOVED, started).when(now() + mins(5)).running("db", "node-x", |pod| pod.age(-mins(1))).crashed("db");
         (broken(&moved), record(&moved).watches.iter().flat_map(Watch::counted).count())
     };
-    let ready_for = |since| due().running("db", "node-a", |pod| pod.ready_for(since));
+    let restarted = |times, since| due().running("db", "node-a", |pod| pod.ready_for(since).restarted(times, since));
     let half_ready = due().serving("node-a").unready("node-a", hours(1));
-    assert_eq!([ready_for(hours(1)), ready_for(mins(1)), half_ready].map(counted), [(1, 1), (1, 0), (1, 0)]);
+    assert_eq!(
+        [restarted(9, hours(1)), restarted(1, mins(1)), restarted(9, mins(1)), half_ready].map(counted),
+        [(1, 1), (1, 1), (1, 0), (1, 0)]
+    );
+}
+
+#[test]
+fn a_workload_with_a_pod_that_has_long_been_restarting_recovers_as_soon_as_it_has_enough() {
+    let is_watched_after_move = |times| {
+        let other = |fleet: Fleet| fleet.running("db", "node-z", |pod| pod.age(days(20)).restarted(times, mins(1)));
+        let started = json!(record(&other(due().serving("node-a")))).to_string();
+        is_watched(
+            &other(fleet())
+                .note(keys::MOVED, started)
+                .when(now() + mins(5))
+                .running("db", "node-x", |pod| pod.age(-mins(4)).ready_for(-mins(5))),
+        )
+    };
+    assert_eq!([1, 4000].map(is_watched_after_move), [true, false]);
 }
 
 #[test]
@@ -180,8 +302,23 @@ fn a_full_record_keeps_the_oldest_workloads_and_those_of_other_namespaces() {
         json!({"claim": format!("general-{index}"), "since": ago(mins(9)), "workloads": workloads, "health": health})
     };
     let mut record: moved::Moved = typed(&json!({"watches": Vec::from_iter((0..400).map(watch))}));
-    record.fit();
+    assert!(record.make_room().iter().all(|dropped| dropped.namespace() == "tenant"));
     let is_kept = |index| record.has_workloads_of(&format!("general-{index}"));
     assert_eq!([0, 1, 396, 397, 398, 399].map(is_kept), [true, true, false, false, true, true]);
     assert!((moved::BYTES / 2..=moved::BYTES).contains(&serde_json::to_string(&record).unwrap().len()));
+}
+
+#[test]
+fn one_warning_reports_the_workloads_that_a_full_record_drops() {
+    let watching = |count: usize| {
+        let names = Vec::from_iter((0..count).map(|index| format!("{index:0>60}")));
+        let workloads = Vec::from_iter(names.iter().map(|name| json!([["shop", "StatefulSet", name, [1, ""]], 1])));
+        let watch = json!({"claim": "old", "since": ago(mins(5)), "workloads": workloads, "health": {"readyAt": ago(mins(1))}});
+        let scales = names.into_iter().map(|name| (("StatefulSet".into(), name), 1)).collect();
+        only_step(&Fleet { scales, ..fleet().moved("web", "watches", json!([watch])) })
+            .events()
+            .filter(|event| event.reason == "WorkloadUnwatched")
+            .count()
+    };
+    assert_eq!([500, 700].map(watching), [0, 1]);
 }

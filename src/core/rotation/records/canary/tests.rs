@@ -17,7 +17,7 @@ fn run(scope: Scope, since: i64) -> Run {
 }
 
 fn halt(cause: Cause) -> Halt {
-    Halt { at: minute(10), why: String::new(), cause, template: None }
+    Halt { at: minute(10), why: String::new(), cause, template: None, is_moved_back: false }
 }
 
 fn describe(canary: &Canary) -> String {
@@ -34,7 +34,7 @@ fn describe(canary: &Canary) -> String {
 
 #[test]
 fn these_are_all_transitions() {
-    let passed = |scope| Verdict::Passed(Pass { at: minute(5), scope, nodes: nodes(0), claim: None });
+    let passed = |scope| Verdict::Passed(Pass { at: minute(5), scope, nodes: nodes(0) });
     let halts = [Cause::Workloads, Cause::DaemonSet(nodes(0))].map(halt);
     let verdicts = [Verdict::Untested, passed(Scope::DaemonSets), passed(Scope::Workloads)];
     let verdicts = verdicts.into_iter().chain(halts.clone().map(Verdict::Halted)).chain(halts.map(Verdict::Retrying));

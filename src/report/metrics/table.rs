@@ -24,11 +24,10 @@ pub const METRICS: &[Metric] = &[
     gauge("noderotation_held", "Due NodeClaims whose nodes can't be drained now. 0 while no window is open.", |pool| {
         bucket(pool, Bucket::Held)
     }),
-    gauge(
-        "noderotation_workloads_not_back",
-        "Workloads that still have fewer Ready Pods than before a drain once settleTimeout has passed.",
-        |pool| count(pool.not_back),
-    ),
+    gauge("noderotation_workloads_not_back", "Workloads that are broken after a drain, and have not recovered yet.", |pool| {
+        count(pool.not_back)
+    }),
+    gauge("noderotation_workloads_down", "Broken workloads that lack at least half of their Pods.", |pool| count(pool.down)),
     gauge("noderotation_new_nodes_bad", "1 while the NodePool is halted because workloads or a DaemonSet fail on new nodes.", |pool| {
         flag(pool.are_nodes_bad)
     }),

@@ -47,9 +47,12 @@ fn each_alert_fires_when_it_should_and_only_then() {
     let tests: Value =
         serde_yaml_ng::from_str(&std::fs::read_to_string(root().join("tests/cluster/delivery/alerts.yaml")).unwrap()).unwrap();
     let folder = tempfile::tempdir().unwrap();
-    // Each rule alone: promtool evaluates all rules in every case, and one of them looks back a whole day.
+    // Each alert alone: promtool evaluates all rules in every case, and one of them looks back a whole day.
     let mut unchecked = tests["tests"].as_array().unwrap().clone();
-    for rule in rules["groups"][0]["rules"].as_array().unwrap() {
+    let mut rules = rules["groups"][0]["rules"].as_array().unwrap().clone();
+    rules.sort_by_key(|rule| rule["alert"].to_string());
+    for alike in rules.chunk_by(|one, other| one["alert"] == other["alert"]) {
+        let rule = &alike[0];
         let (mut cases, mut silent) = (Vec::new(), Vec::new());
         for case in &mut unchecked {
             let checks = case["alert_rule_test"].as_array_mut().unwrap().extract_if(.., |check| check["alertname"] == rule["alert"]);
@@ -63,7 +66,7 @@ fn each_alert_fires_when_it_should_and_only_then() {
         }
         assert!(silent.contains(&true) && silent.contains(&false), "{} needs both a case that fires and one that does not", rule["alert"]);
         let write = |name: &str, content: Value| std::fs::write(folder.path().join(name), content.to_string()).unwrap();
-        write("rule", json!({"groups": [{"name": "one", "rules": [rule]}]}));
+        write("rule", json!({"groups": [{"name": "one", "rules": alike}]}));
         write("cases", json!({"rule_files": ["rule"], "evaluation_interval": tests["evaluation_interval"], "tests": cases}));
         let output = Command::new("promtool").args(["test", "rules", "cases"]).current_dir(&folder).output();
         let output = output.expect("promtool is missing: `make tools` installs it");

@@ -1398,20 +1398,34 @@ tests:
         summary: New nodes in NodePool web are also drifted
         description: Drifted nodes are not replaced until a new node remains free of drift.
         runbook_url: docs/runbook.md#noderotationendlessdrift
-- name: 'NoderotationWorkloadNotBack: from minute 10 to minute 39'
+- name: 'NoderotationWorkloadNotBack: a warning from minute 10, critical while Pods are down or the NodePool is halted'
   interval: 1m
-  input_series: [{series: 'noderotation_workloads_not_back{nodepool="web"}', values: 0x9 2x29 0x19}]
+  input_series:
+  - {series: 'noderotation_workloads_not_back{nodepool="web"}', values: 0x9 2x29 0x39}
+  - {series: 'noderotation_workloads_down{nodepool="web"}', values: 0x19 1x4 0x54}
+  - {series: 'noderotation_new_nodes_bad{nodepool="web"}', values: 0x49 1x9 0x19}
   alert_rule_test:
   - {eval_time: 9m, alertname: NoderotationWorkloadNotBack, exp_alerts: []}
   - eval_time: 10m
     alertname: NoderotationWorkloadNotBack
-    exp_alerts:
-    - exp_labels: {nodepool: web, severity: critical}
+    exp_alerts: &not-back-warning
+    - exp_labels: {nodepool: web, severity: warning}
       exp_annotations:
         summary: 2 workloads have not recovered after a drain in NodePool web
-        description: They have fewer Ready Pods than before the drain. The Event WorkloadNotBack shows an affected Pod and why it is not Ready.
+        description: Most of their Pods are Ready. The Event WorkloadNotBack shows an affected Pod and why it is not Ready.
         runbook_url: docs/runbook.md#noderotationworkloadnotback
+  - eval_time: 20m
+    alertname: NoderotationWorkloadNotBack
+    exp_alerts: &not-back-critical
+    - exp_labels: {nodepool: web, severity: critical}
+      exp_annotations:
+        summary: Pods fail after a drain in NodePool web
+        description: A moved workload lacks at least half of its Pods, or the NodePool is halted. The Events WorkloadNotBack and NewNodesBad show an affected Pod and why it is not Ready.
+        runbook_url: docs/runbook.md#noderotationworkloadnotback
+  - {eval_time: 35m, alertname: NoderotationWorkloadNotBack, exp_alerts: *not-back-warning}
   - {eval_time: 46m, alertname: NoderotationWorkloadNotBack, exp_alerts: []}
+  - {eval_time: 50m, alertname: NoderotationWorkloadNotBack, exp_alerts: *not-back-critical}
+  - {eval_time: 66m, alertname: NoderotationWorkloadNotBack, exp_alerts: []}
 - name: 'NoderotationDriftStalled: from minute 10 to minute 39'
   interval: 1m
   input_series: [{series: 'noderotation_drift_stalled{nodepool="web"}', values: 0x9 2x29 0x19}]

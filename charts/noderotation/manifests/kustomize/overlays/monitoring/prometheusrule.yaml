@@ -117,12 +117,12 @@ spec:
             description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
             runbook_url: docs/runbook.md#noderotationshortlead
         - alert: NoderotationWorkloadNotBack
-          expr: max_over_time(noderotation_workloads_not_back[5m]) > 0
+          expr: max_over_time(noderotation_workloads_down[5m]) > 0 or max_over_time(noderotation_new_nodes_bad[5m]) > 0
           labels:
             severity: critical
           annotations:
-            summary: "{{ $value }} workloads have not recovered after a drain in NodePool {{ $labels.nodepool }}"
-            description: "They have fewer Ready Pods than before the drain. The Event WorkloadNotBack shows an affected Pod and why it is not Ready."
+            summary: "Pods fail after a drain in NodePool {{ $labels.nodepool }}"
+            description: "A moved workload lacks at least half of its Pods, or the NodePool is halted. The Events WorkloadNotBack and NewNodesBad show an affected Pod and why it is not Ready."
             runbook_url: docs/runbook.md#noderotationworkloadnotback
         - alert: NoderotationRetries
           expr: max_over_time(noderotation_retry_count[5m]) >= 3
@@ -231,3 +231,14 @@ spec:
             summary: "{{ $value }} drifted nodes in NodePool {{ $labels.nodepool }} were not replaced in two windows"
             description: "They still have their old AMI or template, and no other drifted node is being replaced. The Event DriftStalled reports the cause."
             runbook_url: docs/runbook.md#noderotationdriftstalled
+        # New rules go last, because overlays patch rules by their index.
+        - alert: NoderotationWorkloadNotBack
+          expr: |-
+            max_over_time(noderotation_workloads_not_back[5m]) > 0
+            unless (max_over_time(noderotation_workloads_down[5m]) > 0 or max_over_time(noderotation_new_nodes_bad[5m]) > 0)
+          labels:
+            severity: warning
+          annotations:
+            summary: "{{ $value }} workloads have not recovered after a drain in NodePool {{ $labels.nodepool }}"
+            description: "Most of their Pods are Ready. The Event WorkloadNotBack shows an affected Pod and why it is not Ready."
+            runbook_url: docs/runbook.md#noderotationworkloadnotback

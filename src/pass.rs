@@ -45,7 +45,7 @@ pub struct PassReport {
 }
 
 /// The result of a pass for one NodePool.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct PoolOutcome {
     /// The assessment of the NodePool, with the rotations that are in progress after the pass's writes.
     pub assessment: Assessment,

@@ -15,6 +15,7 @@ use serde_json::json;
 
 use crate::{
     jobs::add_runner,
+    noise::Noise,
     scenario::{Meddling, Scenario, begin, one_of, pool},
 };
 
@@ -26,7 +27,7 @@ const FRAGILE: &str = "-fragile";
 pub enum Theme {
     /// Nothing goes wrong, and nobody changes anything.
     Calm,
-    /// Autoscaling, deploys, spot interruptions and slow Pods. Nothing may halt.
+    /// Autoscaling, deploys, spot interruptions, and slow and noisy Pods. The judge of quiet reads them.
     Busy,
     /// A few workloads can't restart anywhere.
     Stuck,
@@ -71,19 +72,26 @@ pub fn add_to_some(scenario: &mut Scenario) {
         scenario.meddling.push((from, Meddling::ChangeTemplate));
     }
     match theme {
-        Theme::Busy => add_churn(scenario, rng),
+        Theme::Busy => {
+            add_churn(scenario, rng);
+            add_noise(scenario, rng);
+        }
         Theme::Stuck => {
             let period = begin()..later(begin(), scenario.length * 2);
             scenario.pod_fault = Some(PodFault { period, symptom: Symptom::NeverReady, nodes: FaultyNodes::Any, workloads: FRAGILE });
         }
         Theme::Calm | Theme::Jobs | Theme::FailingPods => {
             let up = rng.random_range(60..=540);
+            let crashes = [Symptom::Crash { up }, Symptom::CrashLoop { up, down: 300 }, Symptom::CrashLoop { up, down: 20 }];
             scenario.pod_fault = Some(PodFault {
                 period: from..later(from, TimeDelta::hours(rng.random_range(30..90))),
-                symptom: one_of(rng, [Symptom::NeverReady, Symptom::Crash { up }, Symptom::CrashLoop { up, down: 300 }]),
+                symptom: one_of(rng, [Symptom::NeverReady, Symptom::Evicted { up }, crashes[0], crashes[1], crashes[2]]),
                 nodes: one_of(rng, [FaultyNodes::New, FaultyNodes::Any]),
                 workloads: one_of(rng, ["", FRAGILE]),
             });
+            if rng.random_bool(0.3) {
+                scenario.meddling.push((from, Meddling::InFlight(rng.random_range(1200..3600), Box::new(Meddling::MoveBack))));
+            }
         }
     }
     scenario.meddling.sort_by_key(|(at, _)| *at);
@@ -149,5 +157,19 @@ fn add_churn(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
             _ => Meddling::Deploy(index),
         };
         scenario.meddling.push((at, Meddling::InFlight(rng.random_range(0..3600), Box::new(deed))));
+    }
+}
+
+/// Gives each workload some kind of noise.
+fn add_noise(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
+    for placed in &scenario.pools[0].placed {
+        let down = one_of(rng, [20, 60, 100]);
+        let noise = match rng.random_range(0..7) {
+            0..2 => Noise::EarlyCrashes(rng.random_range(1..4)),
+            2..4 => Noise::Lapses { every: rng.random_range(300..1800), down },
+            4..6 => Noise::Dependency(rng.random_range(120..360)),
+            _ => Noise::Restarts(down),
+        };
+        scenario.noise.push((placed.workload.name.clone(), noise));
     }
 }

@@ -8,7 +8,10 @@ use std::{
 use crate::{
     admission::Admission,
     defects::Defect,
-    judges::{history::History, snapshot::Snapshot},
+    judges::{
+        history::{Gauges, History},
+        snapshot::Snapshot,
+    },
     ledger::Ledger,
     refused::{Refusal, WORDS},
     rollout_troubles,
@@ -24,7 +27,7 @@ use noderotation::{
     },
     cluster::{Cluster, Failure},
     effect::{Effect, Fresh, Outcome, PlaceholderWrite, Verdict, apply, apply_for_dry_run},
-    pass::{PassReport, carry_out, decide_with_facts},
+    pass::{PassReport, PoolOutcome, carry_out, decide_with_facts},
     policy::Policy,
     rotation::{
         context::{Config, Recording},
@@ -87,6 +90,8 @@ pub struct FaultyCluster {
     /// Everything that passes told.
     pub told: RefCell<Vec<Notice>>,
     pub digests: RefCell<Vec<Digest>>,
+    /// The source of each pass's metrics, with its time.
+    pub pushed: RefCell<Vec<(Time, Vec<PoolOutcome>)>>,
     /// The Lease keeps it in a cluster.
     last_look: Cell<Option<Time>>,
     /// One write in so many meets a fault.
@@ -121,6 +126,7 @@ impl FaultyCluster {
             refusal: scenario.refusal,
             told: RefCell::default(),
             digests: RefCell::default(),
+            pushed: RefCell::default(),
             last_look: Cell::new(None),
             one_in_faults: Cell::new(scenario.one_in_faults),
             fault_at: Cell::new(fault_at),
@@ -186,8 +192,9 @@ impl FaultyCluster {
             self.history.borrow_mut().lapse();
         }
         if let Some(pass) = self.recorded.take() {
-            let bad = report.pools.iter().filter(|(_, pool)| pool.assessment.are_nodes_bad);
-            self.history.borrow_mut().passes[pass].bad_pools = bad.map(|(name, _)| name.clone()).collect();
+            let gauges = report.pools.iter().map(|(name, pool)| (name.clone(), Gauges::of(&pool.assessment)));
+            self.history.borrow_mut().passes[pass].gauges = gauges.collect();
+            self.pushed.borrow_mut().push((self.now(), report.pools.values().cloned().collect()));
             self.history.borrow_mut().end_pass(pass);
         }
         self.advance(self.now());

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test ends where something is not as it should be")]
 
 mod admission;
+mod alerts;
 mod breakpoint;
 mod broken;
 mod canary;
@@ -23,8 +24,10 @@ mod judges;
 mod ledger;
 mod marks;
 mod node_history;
+mod noise;
 mod operator;
 mod outcomes;
+mod quiet;
 mod refused;
 mod rollout_troubles;
 mod scenario;

@@ -1,6 +1,7 @@
 //! The judges of what users see of a simulated cluster: Pods, nodes, deadlines and Events. Each finds every case of its
 //! harm, and names the exception that covers it. A case without one is an objection.
 
+mod alerts;
 mod canary;
 mod drains;
 mod gathering;
@@ -8,6 +9,7 @@ mod halt;
 mod jobs;
 mod last_pods;
 mod moves;
+mod quiet;
 mod warnings;
 
 use crate::judges::history::History;
@@ -47,8 +49,13 @@ pub struct Case {
 
 type Judge = fn(&History, &[Drain<'_>]) -> Vec<Case>;
 
-pub const JUDGES: [(&str, Judge); 6] = [
+/// The judge that only reads the history of a healthy cluster.
+const QUIET: &str = "(quiet)";
+
+pub const JUDGES: [(&str, Judge); 8] = [
     ("(halt)", halt::no_healthy_pod_moves_while_workloads_are_broken),
+    ("(alerts)", alerts::a_workload_that_stays_down_raises_the_critical_alert),
+    (QUIET, quiet::noise_halts_nothing_wakes_nobody_and_holds_no_node),
     ("(canary)", canary::a_bad_ami_meets_one_node_at_a_time),
     ("(last Pods)", last_pods::no_eviction_leaves_a_service_without_a_ready_pod),
     ("(warnings)", warnings::no_node_that_has_time_drains_in_an_incident_or_onto_a_bad_image),
@@ -56,10 +63,11 @@ pub const JUDGES: [(&str, Judge); 6] = [
     ("(gathering)", gathering::no_host_of_our_choice_gathers_a_service),
 ];
 
-pub fn cases(history: &History) -> Vec<Case> {
+pub fn cases(history: &History, is_healthy: bool) -> Vec<Case> {
     let drains = drains::of(history);
     let named = |name: &str, case: Case| Case { words: format!("{name} {}", case.words), ..case };
-    JUDGES.iter().flat_map(|(name, judge)| judge(history, &drains).into_iter().map(|case| named(name, case))).collect()
+    let judges = JUDGES.iter().filter(|(name, _)| is_healthy || *name != QUIET);
+    judges.flat_map(|(name, judge)| judge(history, &drains).into_iter().map(|case| named(name, case))).collect()
 }
 
 /// The first exception that holds.

@@ -5,6 +5,7 @@ use std::{cell::RefCell, collections::BTreeMap, sync::Arc};
 use crate::{
     admission::{LIMITS, LimitRange},
     hazards,
+    noise::Noise,
     refused::Refusal,
     rollout_troubles, ways,
 };
@@ -48,6 +49,8 @@ pub struct Scenario {
     pub pools: Vec<PoolSpec>,
     pub model: Model,
     pub pod_fault: Option<PodFault>,
+    /// The noisy workloads, by name. Without a `pod_fault`, the judge of quiet then reads the history.
+    pub noise: Vec<(String, Noise)>,
     /// Faults and the operator's deeds end after this time.
     pub trouble: TimeDelta,
     /// The length of the simulation.
@@ -129,6 +132,8 @@ pub enum Meddling {
     Heal(u32),
     /// No further Pod of this workload is created.
     RefusePods(String),
+    /// Cordons the nodes with unready Pods, and deletes those Pods, so that they start on other nodes.
+    MoveBack,
 }
 
 impl Meddling {
@@ -180,6 +185,7 @@ impl Scenario {
             pools: vec![pool("web", 3, "168h", Some("1h"), 40)],
             model: Model::default(),
             pod_fault: None,
+            noise: Vec::new(),
             trouble: TimeDelta::zero(),
             length: TimeDelta::hours(12 * 24 + 12),
             one_in_faults: 0,
@@ -250,6 +256,7 @@ impl Scenario {
             pools,
             model,
             pod_fault: None,
+            noise: Vec::new(),
             trouble,
             length: TimeDelta::days(12),
             one_in_faults: if calm { 0 } else { one_of(rng, [0, 8, 20]) },

@@ -6,10 +6,10 @@ use std::ops::Deref;
 
 use crate::{
     defects::Defect,
-    failing_pods::Theme,
     faulty_cluster::FaultyCluster,
     judges::objections,
     ledger::{Ledger, anchor, history},
+    noise::Kubelets,
     operator::Operator,
     outcomes::{self, Exception},
     rollout_troubles,
@@ -18,15 +18,20 @@ use crate::{
 use chrono::TimeDelta;
 use noderotation::{
     api::{
-        events::Reason,
         karpenter::NodeClaim,
         keys,
         time::{Time, later, to_annotation},
     },
     cluster::Cluster,
     effect::Kind,
+    pass::PoolOutcome,
+    pods::node_of,
     rotation::notice::Notice,
-    world::{history::Event, models::World, run::tick},
+    world::{
+        history::Event,
+        models::{World, pods::Phase},
+        run::tick,
+    },
 };
 use serde_json::json;
 
@@ -42,6 +47,8 @@ pub struct Told {
     /// One for each case that the judges of outcomes let pass.
     pub exceptions: Vec<Exception>,
     pub price: Price,
+    /// What each pass has pushed, with its time.
+    pub pushed: Vec<(Time, Vec<PoolOutcome>)>,
 }
 
 /// The cost of a world, in nodes.
@@ -64,6 +71,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
         agenda: scenario.meddling.clone(),
         waiting: Vec::new(),
         stopped_until: begin(),
+        kubelets: Kubelets::new(&scenario.noise),
     };
     let panicked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| player.play()));
     let cluster = player.cluster;
@@ -71,11 +79,8 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     let mut ledger = cluster.ledger.into_inner();
     ledger.wrong.extend(objections(&cluster.history.borrow()));
     ledger.wrong.extend(rollout_troubles::objections(&notices));
-    if Theme::of(scenario) == Some(Theme::Busy) {
-        let halts = notices.iter().filter(|notice| notice.is(Reason::NewNodesBad));
-        ledger.wrong.extend(halts.take(1).map(|halt| format!("(healthy) {}", halt.message)));
-    }
-    let cases = outcomes::cases(&cluster.history.borrow());
+    let is_healthy = !scenario.noise.is_empty() && scenario.pod_fault.is_none();
+    let cases = outcomes::cases(&cluster.history.borrow(), is_healthy);
     ledger.wrong.extend(cases.iter().filter(|case| case.exception.is_none()).map(|case| case.words.clone()));
     let exceptions = cases.iter().filter_map(|case| case.exception).collect();
     let count = |event| cluster.world.borrow().history.iter().filter(|entry| entry.event == event).count();
@@ -87,7 +92,16 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     if panicked.is_err() {
         ledger.wrong.push("(0) it panicked".into());
     }
-    Told { wrong: ledger.wrong, log: ledger.log, rotations: ledger.rotations, writes, notices, exceptions, price }
+    Told {
+        wrong: ledger.wrong,
+        log: ledger.log,
+        rotations: ledger.rotations,
+        writes,
+        notices,
+        exceptions,
+        price,
+        pushed: cluster.pushed.into_inner(),
+    }
 }
 
 struct Player<'a> {
@@ -101,6 +115,7 @@ struct Player<'a> {
     agenda: Vec<(Time, Meddling)>,
     /// No pass runs before then.
     stopped_until: Time,
+    kubelets: Kubelets<'a>,
 }
 
 impl Player<'_> {
@@ -118,7 +133,7 @@ impl Player<'_> {
             }
             let pass = wake.map(|wake| tick(self.cluster.config.cadence, wake.max(now).max(self.stopped_until)));
             let deed = self.agenda.iter().map(|(at, _)| now.max(*at)).min();
-            let moments = [pass, self.cluster.next_due(), deed, last_start.map(|at| at.max(now))];
+            let moments = [pass, self.cluster.next_due(), deed, self.kubelets.next, last_start.map(|at| at.max(now))];
             let Some(next) = moments.into_iter().flatten().min().filter(|next| *next <= end) else { break };
             self.cluster.advance(next);
             if next >= calm_from && !std::mem::replace(&mut mended, true) {
@@ -129,6 +144,7 @@ impl Player<'_> {
                 self.agenda.iter_mut().filter(|(_, what)| matches!(what, Meddling::Heal(_))).for_each(|(at, _)| *at = next);
             }
             self.meddle(next);
+            self.make_noise(next);
             self.follow(next);
             if last_start.take_if(|at| *at <= next).is_some() {
                 self.policy["suspend"] = json!(true);
@@ -173,6 +189,14 @@ impl Player<'_> {
     fn meddle(&mut self, now: Time) {
         for (_, what) in self.agenda.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>() {
             self.do_it(now, &what);
+        }
+    }
+
+    fn make_noise(&mut self, now: Time) {
+        if self.kubelets.next.is_some_and(|next| next <= now) {
+            let world = &mut self.cluster.world.borrow_mut();
+            let schedule = self.cluster.history.borrow().schedule(&world.view.policies["weekly"].settings, now);
+            self.kubelets.act(world, &schedule);
         }
     }
 
@@ -314,6 +338,15 @@ pub fn meddle_with(world: &mut World, pool: usize, ledger: &mut Ledger, now: Tim
         Meddling::HangInFlight => world.hang_drain(&in_flight(world, &name)?, true),
         Meddling::ReplacePool => world.replace_pool(pool),
         Meddling::ForgetEvents => world.forget_events(),
+        Meddling::MoveBack => {
+            let failing = world.pods.iter().filter(|(_, pod)| pod.phase == Phase::Starting && !pod.is_placeholder());
+            let failing = Vec::from_iter(failing.filter_map(|(id, pod)| Some((id, node_of(&pod.object)?.to_owned()))));
+            for (_, node) in &failing {
+                let index = nodes.iter().position(|own| own == node)?;
+                meddle_with(world, pool, ledger, now, &Meddling::Cordon(index, true))?;
+            }
+            failing.into_iter().for_each(|(id, _)| world.end_pod(id, true));
+        }
         _ => {}
     }
     Some(())

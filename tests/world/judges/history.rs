@@ -1,9 +1,16 @@
 //! A cluster's snapshots in their order, with the passes that read and wrote them.
 
-use std::{cell::RefCell, collections::BTreeSet, ops::Range, sync::Arc};
+use std::{cell::RefCell, collections::BTreeMap, ops::Range, sync::Arc};
 
 use chrono::{NaiveDate, TimeDelta};
-use noderotation::{api::time::Time, policy::Settings, rotation::context::Config, schedule::window::Schedule, world::size::Size};
+use noderotation::{
+    api::time::Time,
+    policy::Settings,
+    report::metrics::{METRICS, Source},
+    rotation::{context::Config, step::Assessment},
+    schedule::window::Schedule,
+    world::size::Size,
+};
 
 use super::snapshot::{Origin, Pool, Snapshot, claim_of, command_begun, is_tainted};
 
@@ -35,10 +42,38 @@ pub struct Pass {
     pub read: usize,
     pub starts: Vec<Start>,
     pub has_written: bool,
-    /// The pools whose new nodes it has called bad.
-    pub bad_pools: BTreeSet<String>,
+    /// What it has pushed about each pool.
+    pub gauges: BTreeMap<String, Gauges>,
     /// Whether it has ended, and met no fault.
     pub is_whole: bool,
+}
+
+/// The metrics of one pool that the judges read.
+#[derive(Clone, Copy, Default)]
+pub struct Gauges {
+    pub is_halted: bool,
+    pub has_workloads_down: bool,
+    pub has_held_nodes: bool,
+}
+
+impl Gauges {
+    pub fn of(pool: &Assessment) -> Self {
+        let is_set = |name: &str| {
+            let source = METRICS.iter().find(|metric| metric.name == name).unwrap().source;
+            matches!(source, Source::PoolGauge(read) if read(pool) > 0.0)
+        };
+        Self {
+            is_halted: is_set("noderotation_new_nodes_bad"),
+            has_workloads_down: is_set("noderotation_workloads_down"),
+            has_held_nodes: is_set("noderotation_held"),
+        }
+    }
+}
+
+impl Pass {
+    pub fn gauges_of(&self, pool: &str) -> Gauges {
+        self.gauges.get(pool).copied().unwrap_or_default()
+    }
 }
 
 /// A write that begins something.
@@ -101,7 +136,7 @@ impl History {
     /// Returns the number of the pass.
     pub fn begin_pass(&mut self, cluster: Snapshot) -> usize {
         self.watch(cluster);
-        self.passes.push(Pass { read: self.last(), starts: Vec::new(), has_written: false, bad_pools: BTreeSet::new(), is_whole: false });
+        self.passes.push(Pass { read: self.last(), starts: Vec::new(), has_written: false, gauges: BTreeMap::new(), is_whole: false });
         self.passes.len() - 1
     }
 

@@ -87,7 +87,7 @@ impl Known {
             !pool.failing_daemon_sets.is_empty() || self.workloads.iter().any(|index| is_ill(cluster, &cluster.services[*index]));
         self.has_had_trouble |= has_trouble;
         let last_pass = history.passes.iter().rfind(|pass| Some(pass.read) == moment.watcher);
-        let is_halted = self.has_had_trouble && last_pass.is_some_and(|pass| pass.bad_pools.contains(pool.name()));
+        let is_halted = self.has_had_trouble && last_pass.is_some_and(|pass| pass.gauges_of(pool.name()).is_halted);
         cluster.is_incident || has_trouble || is_halted
     }
 }

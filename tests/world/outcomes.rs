@@ -28,6 +28,8 @@ pub enum Exception {
     IllAfterwards,
     /// Karpenter has chosen the drifted node, and no pass could keep it from that.
     KarpentersDrift,
+    /// A halted NodePool's disruption budget was open for a retry, and another drain ended before the next pass closed it.
+    FreedPlace,
     MergedByScheduler,
     /// The node could not wait for a host of its own: it was at its last moment, or at its last attempt.
     NoTimeForAnotherHost,

@@ -36,7 +36,7 @@ pub fn no_healthy_pod_moves_while_workloads_are_broken(history: &History, drains
             (Exception::AskedFor, drain.is_asked_for()),
             (Exception::OutOfTime, drain.is_out_of_time(history)),
             (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift),
-            (Exception::KarpentersDrift, harmed.is_none() && takes_freed_place(history, drains, &retries, drain)),
+            (Exception::FreedPlace, harmed.is_none() && takes_freed_place(history, drains, &retries, drain)),
             (Exception::Retry, harmed.is_none() && is_retry(history, &counting, &retries, drain)),
             (Exception::SettleTimeoutZero, drain.is_unguarded()),
         ]);

@@ -15,7 +15,7 @@ use crate::{
     passes::Passes,
     policy::{With, by_placeholder, now},
     pools::{name, pool},
-    recovery::spoil_new_pods_if,
+    recovery::{are_new_pods_spoilt, spoil_new_pods_if},
     rollouts,
 };
 
@@ -24,19 +24,19 @@ const UPTIME: i64 = 12;
 /// Long enough for two more rotations.
 const OBSERVED: i64 = 70;
 
-fn policy() -> Value {
+pub fn policy() -> Value {
     by_placeholder("web").with("surge.settleTimeout", "30s").with("surge.cooldownAfter", "20s")
 }
 
 /// Returns the Pods of workloads that were created after this time, each with its age in seconds.
-async fn new_pods(passes: &Passes, since: Time) -> Vec<(Value, i64)> {
+pub async fn new_pods(passes: &Passes, since: Time) -> Vec<(Value, i64)> {
     let pods = passes.items("/api/v1/namespaces/default/pods").await.into_iter();
     let dated = pods.map(|pod| (parse_annotation(pod["metadata"]["creationTimestamp"].as_str().unwrap()).unwrap(), pod));
     dated.filter(|(created, _)| *created > since).map(|(created, pod)| (pod, (now() - created).num_seconds())).collect()
 }
 
 /// Changes the condition `Ready`, as a kubelet does.
-async fn set_ready(passes: &Passes, pod: &Value, status: &str) {
+pub async fn set_ready(passes: &Passes, pod: &Value, status: &str) {
     let conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
     if conditions.into_iter().any(|condition| condition["type"] == "Ready" && condition["status"] != status) {
         let patch = json!({"status": {"conditions": [{"type": "Ready", "status": status, "lastTransitionTime": to_annotation(now())}]}});
@@ -122,4 +122,61 @@ async fn the_ready_moments_of_a_crash_loop_do_not_end_a_halt() {
     }
     passes.idle(2).await;
     assert_halted_after_two(&passes, since).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn pods_that_the_kubelet_evicts_halt_the_pool_after_two_nodes() {
+    let passes = Passes::quick().await;
+    passes.install(&pool("web")).await;
+    passes.launch_singles("web", 4).await;
+    let since = now();
+    passes.restart(policy()).await;
+    let mut evicted = vec![json!("probe")];
+    let mut evict_new_pods = async || {
+        for (pod, age) in new_pods(&passes, since).await {
+            let app = &pod["metadata"]["labels"]["app"];
+            if age >= UPTIME && !evicted.contains(app) {
+                evicted.push(app.clone());
+                spoil_new_pods_if(&passes, &format!("has(object.metadata.labels.app) && object.metadata.labels.app in {}", json!(evicted)))
+                    .await;
+                // The API server takes a moment to load a changed policy.
+                tokio::time::sleep(Duration::from_secs(2)).await;
+                let patch = json!({"status": {"phase": "Failed", "reason": "Evicted"}});
+                passes.kubectl(&format!("patch pod {} --subresource=status --patch={patch}", name(&pod))).await;
+            }
+        }
+        passes.count("NewNodesBad").await > 0 || passes.is_restarted("web").await
+    };
+    passes.until("the NodePool halts", &mut evict_new_pods).await;
+    passes.keep_running(OBSERVED).await;
+    assert_eq!(passes.count("RotationStarted").await, 2);
+    assert!(passes.says("run --metrics-file -").await.contains("noderotation_workloads_down{nodepool=\"web\"} 2"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn moving_the_failing_pods_back_to_old_nodes_does_not_end_the_halt() {
+    let passes = Passes::quick().await;
+    passes.install(&pool("web")).await;
+    passes.launch_singles("web", 1).await;
+    passes.deploy(&Workload::new("java-0", "web").without_budget()).await;
+    passes.deploy(&Workload::new("java-1", "web").without_budget()).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    passes.launch_singles("web", 3).await;
+    spoil_new_pods_if(&passes, "has(object.metadata.labels.app) && object.metadata.labels.app in ['probe', 'java-0', 'java-1']").await;
+    let since = now();
+    passes.restart(policy()).await;
+    passes.until("the NodePool halts", async || passes.count("NewNodesBad").await > 0).await;
+
+    passes.kubectl("delete mutatingadmissionpolicy bad-image").await;
+    passes.wait_for("new Pods are good", async || !are_new_pods_spoilt(&passes).await).await;
+    let new_node = new_pods(&passes, since).await[0].0["spec"]["nodeName"].clone();
+    passes.kubectl(&format!("cordon {}", new_node.as_str().unwrap())).await;
+    passes.kubectl("delete pods --selector=app!=web-0,app!=web-1,app!=web-2").await;
+    let have_recovered = async || passes.says("run --metrics-file -").await.contains("noderotation_workloads_not_back{nodepool=\"web\"} 0");
+    passes.until("both workloads have recovered", have_recovered).await;
+    passes.keep_running(OBSERVED / 2).await;
+    assert_eq!(passes.count("RotationStarted").await, 1);
+    assert_status_begins_with(&passes, &["New nodes appear to be unhealthy", "Their Pods now run on old nodes"]);
 }

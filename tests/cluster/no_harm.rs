@@ -11,8 +11,8 @@ use crate::{
     chronicle::Chronicle,
     passes::Passes,
     placement::{GPU, options},
-    policy::by_placeholder,
-    pools::{name, pool},
+    policy::{With, by_placeholder},
+    pools::{large, name, pool},
     rollouts,
     surge::benchmark::{Benchmark, slow_nodes},
 };
@@ -133,6 +133,27 @@ async fn with_one_slot_a_moved_pod_does_not_join_its_replica_on_the_next_due_nod
     let history = chronicle.history().await;
     println!("fewest Ready Pods with Karpenter alone: {}", history.ready_min("alone"));
     assert_eq!(history.ready_min("ours"), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_deploy_during_the_cooldown_is_spread_as_without_noderotation() {
+    let passes = Passes::quick().await;
+    passes.launch(&pool("web"), &large("web", 3).without_budget()).await;
+    passes.restart(by_placeholder("web").with("surge.cooldownAfter", "10m")).await;
+    passes.until("the first node is replaced", async || passes.totals("web").await["success"] == 1).await;
+    passes.good_pass().await;
+
+    let own = |app: &str| json!({"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": {"app": app}}});
+    let mut spread = own("spread");
+    (spread["maxSkew"], spread["whenUnsatisfiable"]) = (json!(1), json!("ScheduleAnyway"));
+    let apart =
+        json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": own("apart")}]}});
+    for (app, field, value) in [("spread", "topologySpreadConstraints", json!([spread])), ("apart", "affinity", apart)] {
+        let workload = Workload::new(app, "web").cpu("100m").replicas(3).without_budget().pod_spec(field, value);
+        passes.deploy(&workload).await;
+        assert_eq!(passes.plane.pods_by_node(&workload).await.unwrap().len(), 3, "{app}");
+    }
 }
 
 /// The PDB keeps the second Pod on the old node for some seconds, so Karpenter looks for room for it.

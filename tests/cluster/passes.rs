@@ -6,7 +6,10 @@ use std::{
 };
 
 use control_plane::{ControlPlane, Options};
-use noderotation::{api::keys, rotation::records::moved::Moved};
+use noderotation::{
+    api::{keys, marks::Marks},
+    rotation::records::moved::Moved,
+};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -181,7 +184,15 @@ impl Passes {
                                     | "window-settled-at"
                             )
                     });
-                    let is_harmless = |key: &str| key == keys::MOVED && has_only_ready_workloads(&object["metadata"][part][key]);
+                    let is_harmless = |key: &str| match key {
+                        keys::MOVED => has_only_ready_workloads(&object["metadata"][part][key]),
+                        // While nodes are due in an open window, passes look for taints.
+                        keys::MARKS => {
+                            let marks: Marks = serde_json::from_str(object["metadata"][part][key].as_str().unwrap()).unwrap();
+                            marks == Marks { tainted: true, ..Marks::default() }
+                        }
+                        _ => false,
+                    };
                     left.extend(ours.filter(|key| !is_harmless(key)).map(|key| format!("{kind} {name}: {key}")));
                 }
                 if kind == "nodes" && object["spec"]["unschedulable"] == true {

@@ -154,15 +154,14 @@ impl Passes {
         counters.filter(|(name, _)| *name != "nodesExpired").map(|(name, count)| (name.clone(), count.clone())).collect()
     }
 
-    /// Each test ends with this check: only counters and the times of pauses are left, there is no placeholder, and the
-    /// counters are right. It may leave all policies suspended.
+    /// Each test ends with this check: only counters and the times of pauses are left, there is no placeholder and no
+    /// taint, and the counters are right.
     pub async fn assert_settled(&self, expected: &[(&str, Value)]) {
-        // The Pods of the last drain may become Ready after the pass that counts it.
-        let are_back = async || !self.leftovers().await.iter().any(|key| key.ends_with("/moved-workloads"));
-        if !are_back().await {
-            self.within(Duration::from_secs(60), "the moved Pods are back", are_back).await;
+        // The Pods of the last drain may become Ready after the pass that counts it, and the next pass removes the taints.
+        let is_at_rest = async || !self.leftovers().await.iter().any(|key| key.ends_with("/moved-workloads") || key.ends_with("/due"));
+        if !is_at_rest().await {
+            self.within(Duration::from_secs(60), "the moved Pods are back, and no Node is tainted", is_at_rest).await;
         }
-        self.end_taints().await;
         let mut left = self.leftovers().await;
         left.retain(|key| !key.ends_with(": noderotation.io/last-failure-at"));
         assert_eq!(left, [""; 0]);
@@ -170,20 +169,6 @@ impl Passes {
             assert_eq!(self.outcomes(pool).await, *expected, "{pool}");
         }
         assert_eq!(self.placeholders().await, [""; 0]);
-    }
-
-    /// Suspends all policies if Nodes are tainted. The windows of most tests never close, so Nodes that are still due
-    /// would keep their taints.
-    async fn end_taints(&self) {
-        let has_any = async |key: &str| self.leftovers().await.iter().any(|left| left.ends_with(key));
-        if !has_any("noderotation.io/due").await {
-            return;
-        }
-        let policies = self.kubectl("get rotationpolicies -o name").await;
-        for policy in policies.lines() {
-            self.kubectl(&format!(r#"patch {policy} --type=merge --patch={{"spec":{{"suspend":true}}}}"#)).await;
-        }
-        self.until("the taints are gone", async || !has_any("noderotation.io/marks").await).await;
     }
 
     /// The names of the Pods in the program's namespace.

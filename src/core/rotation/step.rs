@@ -3,6 +3,7 @@
 use crate::{
     api::{history::History, state::State},
     candidates::Candidate,
+    effect::Effect,
     rotation::{blockers::blocker::Blocker, notice::Notice},
     schedule::window::Occurrence,
 };
@@ -148,6 +149,13 @@ impl Step {
         let flights = self.assessment.in_flight.iter().zip(&self.running);
         let running = flights.map(|(flight, writes)| if is_wanted(flight) { writes.clone() } else { Vec::new() }).collect();
         Self { history: None, running, start: None, after: Vec::new(), opening: None, ..self.clone() }
+    }
+}
+
+impl Start {
+    /// Whether it creates a placeholder. A start that only cordons a held node doesn't.
+    pub(crate) fn asks_for_a_node(&self) -> bool {
+        self.command.effects.iter().any(|planned| matches!(planned.effect, Effect::Placeholder(_)))
     }
 }
 

@@ -1,4 +1,5 @@
-//! Taints the nodes that the open window will replace, so that evicted Pods don't move from one of them to the next.
+//! Taints the nodes that the open window will replace, so that evicted Pods don't move from one of them to the next. The
+//! taint outweighs soft spreading and would put all Pods of a deploy on one node, so it only lasts while Pods may move.
 
 use std::collections::BTreeSet;
 
@@ -24,8 +25,11 @@ const TAINTS_IN_A_PASS: usize = 100;
 /// The planned changes to the taints of a NodePool's due nodes.
 #[derive(Default)]
 pub struct Taints {
-    pub writes: Vec<Planned>,
-    /// Whether a Node has the taint, before or after the writes.
+    /// The writes for a pass in which Pods may move.
+    pub while_moving: Vec<Planned>,
+    /// The writes for any other pass, which remove all taints.
+    pub at_rest: Vec<Planned>,
+    /// Whether a Node may have the taint, before or after the writes.
     pub is_any_left: bool,
 }
 
@@ -46,12 +50,15 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Miss
     let write = |node: &str, is_due| context.dispensable(Effect::Node(node.into(), NodeWrite::Taint { is_due })).gone_is_fine();
     let may_add = next.first().is_some_and(|candidate| fits_beside_drains(context, candidate));
     let missing = next.iter().filter(|candidate| may_add && !has_taint(&candidate.node) && !may_be_replacement(context, candidate));
-    let stale = tainted.iter().filter(|(claim, _)| !are_wanted || !context.is_due(claim));
+    let stale = tainted.iter().filter(|(claim, _)| !are_wanted || !context.is_due(claim)).map(|(_, node)| node);
     let added = missing.map(|candidate| write(&candidate.node, true));
     let unclaimed = unclaimed(context);
-    let removed = stale.map(|(_, node)| node).chain(&unclaimed).map(|node| write(node, false));
-    let is_any_left = !next.is_empty() || !tainted.is_empty() || !unclaimed.is_empty();
-    Ok(Taints { writes: added.chain(removed).take(TAINTS_IN_A_PASS).collect(), is_any_left })
+    let all = tainted.iter().map(|(_, node)| node).chain(&unclaimed);
+    Ok(Taints {
+        while_moving: added.chain(stale.chain(&unclaimed).map(|node| write(node, false))).take(TAINTS_IN_A_PASS).collect(),
+        at_rest: all.map(|node| write(node, false)).take(TAINTS_IN_A_PASS).collect(),
+        is_any_left: !next.is_empty() || !tainted.is_empty() || !unclaimed.is_empty(),
+    })
 }
 
 /// Returns whether enough nodes are due that a Pod could move from one to another. With one slot, a single due node is
@@ -73,7 +80,7 @@ fn may_be_replacement(context: &PoolContext<'_>, candidate: &Candidate) -> bool 
     context.anchored().filter_map(|old| old.metadata.stamp(keys::STARTED_AT).time()).any(|started| started <= created)
 }
 
-/// Returns whether the NodePool's due nodes should be tainted now.
+/// Returns whether the NodePool's gates and limits allow taints now.
 fn are_wanted(context: &PoolContext<'_>, state: &PoolState) -> bool {
     if context.settings().by == ReplacementMethod::Karpenter {
         return state.blockers.allow(Act::GoByMarks) && !is_at_limits(context, state);

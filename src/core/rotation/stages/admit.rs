@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use crate::{
     api::{events::Reason, last_failure::last_counted_at, time::Time},
     candidates::urgency,
-    effect::Effect,
     rotation::{
         blockers::{blocker::Blocker, gates::describe_max_in_flight, launches, table::BlockerCode},
         context::Config,
@@ -82,7 +81,7 @@ fn by_urgency(steps: &mut Steps) -> Vec<&mut Step> {
 fn circuit_breaker(steps: &mut Steps, view: &View, now: Time) {
     let Some(failed) = launches::pools_without_launches(view, now) else { return };
     let last_failure = |name: &str| last_counted_at(&view.pools.get(name)?.metadata);
-    let mut starts: Vec<_> = steps.iter_mut().filter(|(_, step)| asks_for_a_node(step)).collect();
+    let mut starts: Vec<_> = steps.iter_mut().filter(|(_, step)| step.start.as_ref().is_some_and(Start::asks_for_a_node)).collect();
     // NodePools take turns, so that one with a fault of its own doesn't block all others.
     starts.sort_by_key(|(name, _)| last_failure(name));
     let Some(trying) = launches::pool_that_waits_for_a_node(view).or(starts.first().map(|(name, _)| *name)) else { return };
@@ -93,12 +92,6 @@ fn circuit_breaker(steps: &mut Steps, view: &View, now: Time) {
         let message = format!("No rotation can start: {detail}. Check Karpenter's log and your cloud provider's quotas.");
         step.events.push(Notice::new(Reason::NoLaunches, Regarding::pool(&pool.metadata), name, message));
     }
-}
-
-/// Returns whether the step's start creates a placeholder. A start that only cordons a held node doesn't.
-fn asks_for_a_node(step: &Step) -> bool {
-    let mut writes = step.start.iter().flat_map(|start| &start.command.effects);
-    writes.any(|planned| matches!(planned.effect, Effect::Placeholder(_)))
 }
 
 /// Removes the start from a step, and reports `gate` as the reason. Rotations in flight keep their writes and actions.

@@ -7,6 +7,7 @@ use crate::{
     policy::ReplacementMethod,
     rotation::{
         context::PoolContext,
+        drain,
         methods::{
             drift,
             karpenter::{self, Followed},
@@ -56,7 +57,10 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let for_drift =
         if guard.closes_budget || releases_drifted_node(&context, &running) { 0 } else { for_drift.saturating_sub(by_placeholder) };
     let started = planning.start.as_ref().map_or(0, |start| start.slots);
-    let budget = drift::plan_budget(&context, &state, cluster::drift_budget(&context, &state.marks, for_drift, started));
+    let for_drift = cluster::drift_budget(&context, &state.marks, for_drift, started);
+    let is_moving = may_pods_move(&context, &state, &running, for_drift.opened);
+    let taint_writes = if is_moving { taints.while_moving } else { taint_with_start(taints, &mut planning) };
+    let budget = drift::plan_budget(&context, &state, for_drift);
     let stalled = stalled_drift::watch(&context, &state)?;
 
     // A pass can be killed between two writes, so each must be safe without the later ones.
@@ -69,7 +73,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     bookkeeping.append(Bookkeeping { writes: guard.writes, events: guard.events, ..Bookkeeping::default() });
     // The record of marks says that there are taints before a Node has one, so that a later pass looks for them.
     bookkeeping.append(of_marks);
-    bookkeeping.writes.extend(taints.writes);
+    bookkeeping.writes.extend(taint_writes);
     // Each of these writes its own annotation, so their order doesn't matter.
     bookkeeping.append(state.drift_watch.bookkeeping.clone());
     bookkeeping.append(stalled.bookkeeping);
@@ -111,6 +115,30 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
         wait: Wait::and(command.wait, bookkeeping.wait),
         error: command.error.or(error),
     })
+}
+
+/// Puts the taints before a start that lets Pods move, so that `admit` drops both together. Without such a start, it
+/// returns the writes that remove all taints.
+fn taint_with_start(taints: taints::Taints, planning: &mut Planning) -> Vec<Planned> {
+    match &mut planning.start {
+        Some(start) if start.asks_for_a_node() || start.command.action.deletes() || !planning.marked.is_empty() => {
+            start.command.effects.splice(..0, taints.while_moving);
+            Vec::new()
+        }
+        Some(_) | None => taints.at_rest,
+    }
+}
+
+/// Whether a rotation in flight, a mark, or a NodePool disruption budget of so many nodes lets Pods leave a node now or
+/// soon. A node that is only cordoned doesn't, and nor does a stuck drain.
+fn may_pods_move(context: &PoolContext<'_>, state: &PoolState, running: &[Command], for_drift: usize) -> bool {
+    let is_advancing = |name: &str| context.claim(name).is_none_or(|claim| !drain::is_overlong(context, claim));
+    let by_placeholder = context.anchors.iter().zip(running).any(|(anchor, next)| match next.action {
+        Action::AwaitDrain => is_advancing(&anchor.claim),
+        _ => !placeholder::needs_no_node(context, anchor, next),
+    });
+    let by_karpenter = state.marks.claims.iter().any(|(name, mark)| mark.is_in_flight() && is_advancing(name));
+    by_placeholder || by_karpenter || (for_drift > 0 && context.drifted().any(|claim| !claim.is_leaving()))
 }
 
 /// Whether a rotation of a drifted node ends without its drain. Karpenter could replace that node at once, before the

@@ -52,7 +52,8 @@ fn happens(code: Option<BlockerCode>, act: Act) -> bool {
         Act::KeepMark => !writes(&step(code, waiting(secs(30))), |write| matches!(write, Effect::Claim(_, ClaimWrite::Unmark { .. }))),
         Act::GoByMarks => {
             let is_tainted = |write: &Effect| matches!(write, Effect::Node(node, NodeWrite::Taint { is_due: true }) if node == "node-a");
-            writes(&step(code, by_karpenter().hashed("a", |claim| claim)), is_tainted)
+            let draining = by_karpenter().claim("y", |claim| claim.state("draining").deleting(mins(1))).mirrored("y", mins(1));
+            writes(&step(code, draining.anchored("y").hashed("a", |claim| claim)), is_tainted)
         }
         Act::OpenDrift => {
             let young = hashed(due()).old_claim(|claim| claim.age(days(1)).drifted());

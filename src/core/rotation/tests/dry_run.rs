@@ -1,7 +1,11 @@
 //! Rehearsals: what the API server would refuse is never begun.
 
 use super::*;
-use crate::{effect::Fresh, rotation::context::Config, view::Answer};
+use crate::{
+    effect::{Effect, Fresh, NodeWrite},
+    rotation::{context::Config, step::Planned},
+    view::Answer,
+};
 
 fn four() -> Fleet {
     ["a", "b", "c", "d"]
@@ -20,7 +24,12 @@ fn rehearsed(fleet: &Fleet) -> String {
     let (view, asked) = read(fleet, &config);
     let step = &decide(fleet, &view, &config).steps["web"];
     let told = step.events().map(|notice| format!("! {} {}\n", notice.reason, notice.message));
-    format!("{asked}{}: {}\n{}\n{}{} writes", step.action, step.detail, buckets(step), told.collect::<String>(), step.effects().count())
+    let writes = step.effects().filter(|planned| !is_taint(planned)).count();
+    format!("{asked}{}: {}\n{}\n{}{writes} writes", step.action, step.detail, buckets(step), told.collect::<String>())
+}
+
+fn is_taint(planned: &Planned) -> bool {
+    matches!(planned.effect, Effect::Node(_, NodeWrite::Taint { .. }))
 }
 
 #[test]
@@ -76,7 +85,11 @@ fn a_refused_write_gives_the_turn_to_the_next_and_is_reported_with_the_servers_w
 #[test]
 fn a_refused_candidate_does_not_change_the_start_of_the_next_one() {
     let config = Config { rehearse: true, ..config() };
-    let start = |fleet: &Fleet| decided(fleet, &config).steps.remove("web").unwrap().start.unwrap();
+    let start = |fleet: &Fleet| {
+        let mut start = decided(fleet, &config).steps.remove("web").unwrap().start.unwrap();
+        start.command.effects.retain(|planned| !is_taint(planned));
+        start
+    };
     let mut fleet = four();
     fleet.answers.insert(("stamp", "a".into()), refused());
     assert_eq!(start(&fleet), start(&four().without(Kind::NodeClaim, "a")));

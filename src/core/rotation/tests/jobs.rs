@@ -20,7 +20,7 @@ impl Fleet {
     }
 
     /// Cordoned `a` for its Jobs that long ago.
-    fn cordoned(self, since: TimeDelta) -> Self {
+    pub fn cordoned(self, since: TimeDelta) -> Self {
         let waiting = |claim: Object| claim.state("pending").note(keys::STARTED_AT, ago(since)).note(keys::AWAITING_JOBS, ago(since));
         self.anchored("a").old_claim(waiting).change(Kind::Node, "node-a", |node| node.held("a"))
     }

@@ -66,10 +66,7 @@ pub fn starts(fleet: &Fleet) -> String {
 fn taints(fleet: &Fleet) -> [usize; 2] {
     let step = only_step(fleet);
     let count = |is_due| {
-        step.before
-            .iter()
-            .filter(|planned| matches!(&planned.effect, Effect::Node(_, write) if *write == NodeWrite::Taint { is_due }))
-            .count()
+        step.writes().filter(|planned| matches!(&planned.effect, Effect::Node(_, write) if *write == NodeWrite::Taint { is_due })).count()
     };
     [count(true), count(false)]
 }

@@ -1,7 +1,7 @@
 //! Due nodes are tainted, so that a moved Pod doesn't land on the node that is drained next.
 
 use super::*;
-use crate::effect::{Effect, NodeWrite};
+use crate::effect::{ClaimWrite, Effect, NodeWrite};
 
 /// Returns the changes of taints, such as `+node-a` or `-node-b`.
 fn taints(fleet: &Fleet) -> String {
@@ -29,9 +29,8 @@ fn no_node_is_tainted_outside_the_window_or_at_the_limits() {
 
 #[test]
 fn the_last_due_node_keeps_its_taint_while_the_other_drains() {
-    let tainted = |node: Object| node.label(keys::DUE, "true").label(keys::MARKED, "due");
     let draining = guards::two().mirrored("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
-    let draining = draining.change(Kind::Node, "node-b", tainted);
+    let draining = tainted(draining, "node-b");
     assert_eq!(taints(&draining), "");
     assert_eq!(taints(&draining.note(keys::FREEZE, ago(-hours(1)))), "-node-b");
 }
@@ -47,11 +46,51 @@ fn a_replacement_is_not_tainted_although_it_is_due() {
 fn a_due_node_loses_its_taint_while_it_is_the_replacement() {
     let due = surged(mins(5)).host("b", |claim| claim.age(days(7)));
     let whole = due.change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"));
-    let tainted = whole.change(Kind::Node, "node-b", |node| node.label(keys::DUE, "true").label(keys::MARKED, "due"));
-    assert_eq!(taints(&tainted), "-node-b");
+    assert_eq!(taints(&tainted(whole, "node-b")), "-node-b");
 
     let draining = guards::two().mirrored("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
     let draining = draining.claim("c", |claim| claim.age(days(7)));
     let reserved = draining.change(Kind::Node, "node-b", |node| node.note(keys::SURGE_FOR, "a").label(keys::MARKED, "true"));
     assert_eq!(taints(&reserved), "+node-c");
+}
+
+fn tainted(fleet: Fleet, node: &str) -> Fleet {
+    fleet.change(Kind::Node, node, |node| node.label(keys::DUE, "true").label(keys::MARKED, "due"))
+}
+
+#[test]
+fn a_cooldown_a_hold_a_wait_for_jobs_and_a_stuck_drain_leave_no_taint() {
+    let three = || guards::two().claim("c", |claim| claim);
+    let with_jobs = |fleet: Fleet| ["a", "b", "c"].into_iter().fold(fleet, |fleet, claim| fleet.with_job(claim, mins(5)));
+    let stuck = three().mirrored("a", mins(30)).old_claim(|claim| claim.state("draining").deleting(mins(30)));
+    for (case, fleet) in [
+        ("cooldown", three().note(keys::LAST_ROTATION_AT, ago(mins(1)))),
+        ("held", with_jobs(three())),
+        ("wait for Jobs", with_jobs(three()).cordoned(mins(5))),
+        ("stuck", stuck),
+    ] {
+        assert_eq!(taints(&tainted(fleet, "node-b")), "-node-b", "{case}");
+    }
+}
+
+#[test]
+fn the_taints_are_written_before_the_placeholder_a_mark_and_a_deletion() {
+    let is_taint_first = |fleet: &Fleet, is_move: fn(&Effect) -> bool| {
+        let writes = Vec::from_iter(only_step(fleet).writes().map(|planned| planned.effect.clone()));
+        let last_taint = writes.iter().rposition(|effect| matches!(effect, Effect::Node(_, NodeWrite::Taint { is_due: true })));
+        last_taint.unwrap() < writes.iter().position(is_move).unwrap()
+    };
+    assert!(is_taint_first(&guards::two(), |effect| matches!(effect, Effect::Placeholder(_))));
+    let marking = marks::by_karpenter().hashed("a", |claim| claim).hashed("b", |claim| claim);
+    assert!(is_taint_first(&marking, |effect| matches!(effect, Effect::Claim(_, ClaimWrite::Mark { .. }))));
+    let draining = surged(mins(5)).claim("c", |claim| claim);
+    assert!(is_taint_first(&draining, |effect| matches!(effect, Effect::Claim(_, ClaimWrite::Delete { .. }))));
+}
+
+#[test]
+fn drifted_nodes_are_tainted_only_while_the_budget_is_open() {
+    let drifted = |name: &'static str| move |fleet: Fleet| fleet.host(name, |claim| claim.age(days(1)).drifted());
+    let drifting = drifted("y")(drifted("x")(marks::by_karpenter().setting("driftInWindows", json!(true))));
+    assert_eq!(taints(&drifting), "+node-x +node-y");
+    assert_eq!(taints(&tainted(drifting, "node-x").note(keys::LAST_FAILURE_AT, ago(mins(1)))), "-node-x");
 }

@@ -14,7 +14,7 @@ use crate::{
     chronicle::Chronicle,
     passes::Passes,
     policy::{With, by_placeholder, minute_after, now},
-    pools::{is_deleting, name},
+    pools::{is_deleting, large, name},
 };
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
@@ -61,6 +61,15 @@ async fn count_drifted(passes: &Passes, pool: &str) -> usize {
     passes.claims(pool).await.iter().filter(|claim| claim["metadata"]["labels"]["ami"].is_null()).count()
 }
 
+/// Returns a window that is about to close and one that opens a minute later, and when that opens.
+fn two_windows() -> (Value, Time) {
+    let first_end = minute_after(30);
+    let second_start = first_end + TimeDelta::minutes(1);
+    let window = |start: Time, end: Time| json!({"timezone": "UTC", "days": ["Mon-Sun"], "start": start.format("%R").to_string(), "end": end.format("%R").to_string()});
+    let windows = json!([window(first_end - TimeDelta::hours(1), first_end), window(second_start, second_start + TimeDelta::hours(1))]);
+    (windows, second_start)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn every_busy_node_gets_the_new_ami_in_its_second_window_and_no_job_is_ended() {
@@ -76,10 +85,7 @@ async fn every_busy_node_gets_the_new_ami_in_its_second_window_and_no_job_is_end
     let new_ami = json!({"spec": {"template": {"metadata": {"labels": {"ami": "new"}}}}});
     passes.kubectl(&format!("patch nodepools long {} --type=merge --patch={new_ami}", streams.join(" "))).await;
 
-    let first_end = minute_after(30);
-    let second_start = first_end + TimeDelta::minutes(1);
-    let window = |start: Time, end: Time| json!({"timezone": "UTC", "days": ["Mon-Sun"], "start": start.format("%R").to_string(), "end": end.format("%R").to_string()});
-    let windows = json!([window(first_end - TimeDelta::hours(1), first_end), window(second_start, second_start + TimeDelta::hours(1))]);
+    let (windows, second_start) = two_windows();
     let policy = |pool| by_placeholder(pool).with("maintenanceWindows", windows.clone()).with("replaceDrifted", true);
     passes.apply(&[OURS[0], OURS[1], "long"].map(policy)).await;
 
@@ -109,6 +115,54 @@ async fn every_busy_node_gets_the_new_ami_in_its_second_window_and_no_job_is_end
     assert_eq!(Vec::from_iter(ended.map(|pod| pod.name())), [""; 0]);
     assert_eq!((history.rotations("long").len(), passes.count("RotationFailed").await), (0, 0));
     passes.assert_rights_sufficed();
+}
+
+/// Starts a Job with one protected Pod on this Node.
+async fn start_job(passes: &Passes, name: &str, node: &str) {
+    let mut one = job("ci", 1);
+    one["metadata"]["name"] = json!(name);
+    one["spec"]["completions"] = json!(1);
+    one["spec"]["template"]["spec"]["nodeName"] = json!(node);
+    passes.apply(&[one]).await;
+    passes.kubectl(&format!("wait job {name} --for=jsonpath={{.status.ready}}=1")).await;
+}
+
+async fn finish_job(passes: &Passes, name: &str) {
+    passes.kubectl(&format!("label pods --selector=job-name={name} {BUSY_LABEL}-")).await;
+    passes.kubectl(&format!("wait job {name} --for=condition=Complete")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_node_that_is_free_for_one_pass_does_not_take_the_slot_of_a_wait() {
+    let passes = Passes::quick().await;
+    passes.install(&nodepool("ci")).await;
+    for replicas in [1, 2] {
+        passes.deploy(&large("ci", replicas).without_budget()).await;
+        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    }
+    let mut claims = passes.claims("ci").await;
+    claims.sort_by_key(created);
+    let [older, younger] = [0, 1].map(|index| claims[index]["status"]["nodeName"].as_str().unwrap());
+    passes.kubectl("delete deployment ci --cascade=foreground").await;
+    let (windows, second_start) = two_windows();
+    passes.restart(by_placeholder("ci").with("maintenanceWindows", windows)).await;
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    start_job(&passes, "long", older).await;
+    start_job(&passes, "short-0", younger).await;
+    passes.until("a node is cordoned in the second window", async || now() > second_start && passes.anchor("ci").await.is_some()).await;
+
+    for round in 0..3 {
+        finish_job(&passes, &format!("short-{round}")).await;
+        passes.good_pass().await;
+        start_job(&passes, &format!("short-{}", round + 1), younger).await;
+        assert_eq!(passes.anchor("ci").await, Some(name(&claims[0])), "round {round}");
+    }
+    finish_job(&passes, "long").await;
+    passes.until("the younger node is cordoned", async || passes.anchor("ci").await == Some(name(&claims[1]))).await;
+    finish_job(&passes, "short-3").await;
+    passes.until_restarted("ci").await;
+    passes.assert_settled(&[("ci", json!({"success": 2}))]).await;
 }
 
 async fn assert_is_shown_as_waiting(passes: &Passes) {

@@ -63,3 +63,14 @@ fn an_endless_job_on_the_first_node_does_not_starve_the_others() {
     scenario.length = TimeDelta::days(5);
     assert_eq!(replaced(&play(&scenario, None, None)), ["ci-0", "ci-1", "ci-2"]);
 }
+
+#[test]
+fn jobs_that_are_longer_than_every_window_are_reported_as_a_hold_and_not_as_missed_windows() {
+    let mut scenario = restarted(Some("1h"));
+    scenario.pools[0].nodes.truncate(1);
+    scenario.pools[0].placed.clear();
+    [19_000, 20_000, 21_000].into_iter().for_each(|seconds| add_runner(&mut scenario.pools[0], 0, seconds, 2000));
+    let told = play(&scenario, None, None);
+    let is_told = |reason| told.notices.iter().any(|notice| notice.is(reason));
+    assert_eq!([Reason::NodeHeld, Reason::WindowMissed].map(is_told), [true, false]);
+}

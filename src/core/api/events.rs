@@ -72,7 +72,7 @@ reasons! {
     SurgeMutated, "NodePool", Warning, Condition, "An admission controller changes the placeholder's requests or placement.";
     RequirementDropped, "NodePool", Warning, Condition, "A label of the old Node can't be required of the replacement node.";
     NodeHeld, "NodePool", Warning, Condition, "A due node can't be drained now.";
-    AwaitingJobs, "NodePool", Normal, Condition, "A due node keeps getting new protected Jobs. From its second window on, it is cordoned until they have finished.";
+    AwaitingJobs, "NodePool", Normal, Condition, "A due node waits for protected Jobs. If it keeps getting new ones, it is cordoned from its second window on, until they have finished.";
     NodeNeedsRepair, "NodePool", Warning, Condition, "A due node can't be replaced without manual action, or two attempts in a row have failed. Only `status` and `plan POOL` report this.";
     NodeTooOld, "NodePool", Warning, Condition, "A node is older than maxAge.";
     WorkloadNotBack, "NodePool", Warning, Condition, "A moved workload is broken: a new Pod is unready after settleTimeout, keeps restarting, or is missing. Its other nodes are held.";

@@ -6,8 +6,7 @@ pub mod blocker;
 pub(super) mod canary;
 pub mod daemon_sets;
 pub(super) mod gates;
-#[doc(hidden)]
-pub mod jobs;
+pub(super) mod jobs;
 pub(super) mod last_moment;
 pub(super) mod launches;
 pub(super) mod marks;

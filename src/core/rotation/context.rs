@@ -276,6 +276,12 @@ impl<'a> PoolContext<'a> {
         self.anchors.iter().filter_map(|anchor| self.claim(&anchor.claim))
     }
 
+    /// Returns those that don't only wait for their Jobs. Such a wait has an anchor and a slot, but launches and moves
+    /// nothing.
+    pub(super) fn replacing(&self) -> impl Iterator<Item = &'a NodeClaim> {
+        self.anchored().filter(|claim| !claim.awaits_jobs())
+    }
+
     /// Returns whether the stored state shows a rotation of this NodeClaim, by placeholder or by Karpenter.
     pub fn is_in_flight(&self, claim: &str) -> bool {
         self.is_anchored(claim) || self.marks.has_in_flight(claim)

@@ -71,9 +71,8 @@ pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, s
     for name in view.pools.keys() {
         let step = || {
             let context = context_of(name);
-            let mut state = observe(&context)?;
-            state.rival = rival::find(&context, &state, context_of)?;
-            Missing::both(sweep::revert_orphaned_rollouts(&context), plan(context, state))
+            let (state, rival) = (observe(&context)?, rival::find(&context, context_of)?);
+            Missing::both(sweep::revert_orphaned_rollouts(&context), plan(context, state, rival.as_deref()))
         };
         // A panic in one NodePool must not stop the others.
         match catch_unwind(AssertUnwindSafe(step)) {

@@ -1,7 +1,7 @@
 //! Decides how many nodes can be replaced at once. A slot is room for one more rotation. [`count`] has the limits on
 //! the number of slots, and [`starts`] has those that depend on the node.
 
-mod canary;
+pub(super) mod canary;
 pub mod cluster;
 pub mod count;
 pub mod limits;

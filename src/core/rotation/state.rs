@@ -51,16 +51,6 @@ pub struct PoolState {
     pub recovery: Recovery,
     /// The capacity shortages; empty unless the NodePool has several slots.
     pub shortages: Vec<Shortage>,
-    /// The node that needs the slot of a rotation which only waits for Jobs. `decide` adds it, because it may be in
-    /// another NodePool.
-    pub rival: Option<Rival>,
-}
-
-/// A node that would start if another rotation didn't wait for its Jobs.
-pub struct Rival {
-    pub claim: String,
-    /// The NodeClaim that waits for its Jobs.
-    pub waiting: String,
 }
 
 /// A kind of node that isn't being launched, usually for lack of capacity.

@@ -77,7 +77,7 @@ fn may_be_replacement(context: &PoolContext<'_>, candidate: &Candidate) -> bool 
         return true;
     }
     let Some(created) = context.claim(&candidate.claim).and_then(|claim| claim.metadata.creation_timestamp) else { return false };
-    context.anchored().filter_map(|old| old.metadata.stamp(keys::STARTED_AT).time()).any(|started| started <= created)
+    context.replacing().filter_map(|old| old.metadata.stamp(keys::STARTED_AT).time()).any(|started| started <= created)
 }
 
 /// Returns whether the NodePool's gates and limits allow taints now.

@@ -10,10 +10,7 @@ use crate::{
     api::{events::Reason, meta::Meta, pod::Pod, query::QueryResult, shared::Shared},
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},
     pods::budgets::Budgets,
-    rotation::{
-        blockers::{jobs::LONGEST_WAIT, table::BlockerCode},
-        notice::Notice,
-    },
+    rotation::notice::Notice,
     view::{Answer, Facts, NO_NODE, NO_POOL, Need, Volume},
     world::history::{Condition, Entry, Event},
 };
@@ -196,23 +193,12 @@ impl World {
         }
     }
 
-    /// Whether the notice reports a node that only short Jobs hold. A pass can't know that others follow them, and that
-    /// a cordon will therefore end the hold.
-    fn is_about_short_jobs(&self, notice: &Notice) -> bool {
-        if notice.explains != Some(BlockerCode::Work) {
-            return false;
-        }
-        let pods = self.hosts.iter().filter(|(_, host)| host.claim == notice.subject).flat_map(|(_, host)| &host.pods);
-        let longest = pods.filter_map(|id| self.pods.get(id)?.origin.habits.job).max();
-        longest.is_some_and(|seconds| seconds <= LONGEST_WAIT.num_seconds())
-    }
-
     /// Records a pass's notice: in the history if it is about a transition, otherwise in the NodePool's conditions.
     pub fn record_notice(&mut self, notice: &Notice) {
         // The model terminates an instance shortly after the estimated drain, which must not count as a blocked drain.
         let is_ending = || self.hosts.leaving().any(|host| host.ending && notice.subject.split(':').next() == Some(&host.claim));
         let Some(pool) = self.pool_named(&notice.pool) else { return };
-        if HOLDS.iter().any(|reason| notice.is(*reason)) && !self.is_about_short_jobs(notice) {
+        if HOLDS.iter().any(|reason| notice.is(*reason)) {
             self.pools[pool].held.entry(notice.subject.clone()).or_insert_with(|| notice.message.clone());
         }
         if notice.is(Reason::AwaitingJobs) {

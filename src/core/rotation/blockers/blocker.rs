@@ -6,7 +6,10 @@ use serde::{Serialize, Serializer};
 
 use super::table::{Act, BlockerCode, Ends, Shown, Urgency};
 use crate::{
-    api::time::{Time, to_annotation},
+    api::{
+        events::Reason,
+        time::{Time, to_annotation},
+    },
     candidates::Bucket,
     rotation::notice::Notice,
     schedule::findings,
@@ -94,12 +97,14 @@ impl Blocker {
     /// Returns the name of the blocked NodeClaim and the census bucket to which it moves, or `None` if it stays
     /// eligible.
     pub fn bucket(&self) -> Option<(&str, Bucket)> {
+        let event = self.event.as_ref()?;
         let bucket = match self.code.row().shown {
+            _ if event.is(Reason::AwaitingJobs) => return None,
             Shown::Unread | Shown::Held => Bucket::Held,
             Shown::Gate if self.code == BlockerCode::Refused => Bucket::Unwritable,
             Shown::Error | Shown::Gate | Shown::Karpenter | Shown::Quiet => return None,
         };
-        Some((&self.event.as_ref()?.subject, bucket))
+        Some((&event.subject, bucket))
     }
 }
 

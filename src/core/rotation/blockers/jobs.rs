@@ -7,6 +7,7 @@ use super::pods::{self, Drainer};
 use crate::{
     api::{
         karpenter::NodeClaim,
+        keys,
         time::{Time, later},
     },
     rotation::context::PoolContext,
@@ -15,42 +16,36 @@ use crate::{
 /// How long a node stays cordoned for its Jobs, if the window doesn't close first.
 pub const LONGEST_WAIT: TimeDelta = TimeDelta::hours(6);
 
-/// The Jobs of a node that keeps getting new ones.
-pub struct Stream {
+/// What a cordon can do for a node that only Jobs hold.
+pub struct Outlook {
     /// When the node can next be cordoned.
     pub cordon_at: Time,
-    /// Whether one of the Pods has been running for so long that a cordon probably won't help.
-    pub has_long_job: bool,
+    /// Whether one of the Jobs was created after the node became due. Otherwise they end without a cordon.
+    pub has_new_job: bool,
+    /// Whether an earlier cordon has ended before its Jobs did.
+    pub has_run_out: bool,
 }
 
-/// Returns the stream of Jobs on a due node, if one of the Pods that block its drain was created after it became due.
+/// Returns the outlook of a node that Jobs hold, or `None` if one of them is so old that a cordon probably won't help.
 /// Those Pods must have been read already.
-pub fn stream(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Stream> {
-    let due_at = due_since(context, claim)?;
+pub fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> {
     let held = pods::blocking_pods(context, claim, Drainer::Pass).ok()?.ok()?.held;
     let created = || held.iter().filter_map(|held| held.pod.metadata.creation_timestamp);
-    if created().max()? <= due_at {
+    if context.now - created().min()? > LONGEST_WAIT {
         return None;
     }
+    let due_at = match context.candidates().iter().find(|candidate| candidate.claim == claim.metadata.name) {
+        Some(candidate) => candidate.triggered_at,
+        None => context.rules().upcoming(&[claim]).pop()?.triggered_at,
+    };
     // A cordon breaks runners that start further Pods on their own node, so the node first gets a window without one.
     let first_window_end = match context.schedule.always_open {
         true => later(due_at, TimeDelta::days(1)),
         false => context.schedule.open_from(due_at).next()?.end,
     };
-    Some(Stream {
+    Some(Outlook {
         cordon_at: context.open_from(first_window_end.max(context.now)).next()?.start,
-        has_long_job: context.now - created().min()? > LONGEST_WAIT,
+        has_new_job: created().max()? > due_at,
+        has_run_out: claim.metadata.stamp(keys::BACKED_OFF_AT).time() > Some(first_window_end),
     })
-}
-
-/// Returns when the node became due, or `None` if it isn't due.
-fn due_since(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
-    let name = &claim.metadata.name;
-    if !context.is_due(name) {
-        return None;
-    }
-    match context.candidates().iter().find(|candidate| candidate.claim == *name) {
-        Some(candidate) => Some(candidate.triggered_at),
-        None => Some(context.rules().upcoming(&[claim]).pop()?.triggered_at),
-    }
 }

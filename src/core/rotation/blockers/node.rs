@@ -3,7 +3,7 @@
 
 use super::{
     blocker::Blocker,
-    jobs::{self, Stream},
+    jobs::{self, Outlook},
     overrides,
     pods::{self, Drainer},
     ready_replicas, rejected,
@@ -141,38 +141,47 @@ pub fn code_for_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocke
     }
 }
 
-/// Returns the node's stream of new Jobs if `hold` is about those Jobs, isn't overridden, and is its only lasting hold.
-pub fn job_stream(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Stream> {
+/// Returns the outlook for the node's Jobs if `hold` is about those Jobs, isn't overridden, and is its only lasting hold.
+fn outlook_of_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Outlook> {
     if hold.code != BlockerCode::Work {
         return None;
     }
     let holds = evaluated_holds(context, claim, Act::Start).ok()?;
     let lasting = Vec::from_iter(holds.iter().filter(|evaluated| !is_brief(context, claim, &evaluated.hold)));
     match lasting[..] {
-        [EvaluatedHold { hold: Blocker { code: BlockerCode::Work, .. }, overridden: false }] => jobs::stream(context, claim),
+        [EvaluatedHold { hold: Blocker { code: BlockerCode::Work, .. }, overridden: false }] => jobs::outlook(context, claim),
         _ => None,
     }
 }
 
 /// Whether a node with this hold can be cordoned now, so that its Jobs finish and it gets no new ones.
 pub fn may_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    job_stream(context, claim, hold).is_some_and(|stream| stream.cordon_at <= context.now)
+    outlook_of_jobs(context, claim, hold).is_some_and(|outlook| outlook.has_new_job && outlook.cordon_at <= context.now)
 }
 
 /// Returns when a node with this hold is cordoned for its Jobs, if that is expected to end the hold. No user has to act
 /// then.
 pub fn planned_cordon(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Time> {
-    let stream = job_stream(context, claim, hold)?;
-    let expires_first = claim.deadline().is_some_and(|deadline| deadline <= stream.cordon_at);
-    if stream.has_long_job || expires_first {
+    let outlook = outlook_of_jobs(context, claim, hold)?;
+    let expires_first = claim.deadline().is_some_and(|deadline| deadline <= outlook.cordon_at);
+    if outlook.has_run_out || expires_first {
         return None;
     }
-    Some(stream.cordon_at)
+    Some(outlook.cordon_at)
+}
+
+/// Returns the hold to report for a node that is cordoned for its Jobs again. They may be longer than every window.
+pub fn hold_of_repeated_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
+    if !claim.awaits_jobs() {
+        return None;
+    }
+    let hold = hold(context, claim).ok()??;
+    outlook_of_jobs(context, claim, &hold)?.has_run_out.then(|| for_report(context, claim, hold))
 }
 
 /// Returns the hold as it is reported to users: a lasting one with an Event, and a brief one as the quiet `OwnDrains`.
 pub fn for_report(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Blocker {
-    if is_brief(context, claim, &hold) {
+    if is_brief(context, claim, &hold) || will_drain_await_jobs(context, claim, &hold) {
         return Blocker::new(BlockerCode::OwnDrains, hold.detail);
     }
     let event = match planned_cordon(context, claim, &hold) {
@@ -180,6 +189,15 @@ pub fn for_report(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -
         None => hold.event().unwrap_or_else(|| node_held_event(context, claim, &hold)),
     };
     hold.with_event(event)
+}
+
+/// Whether a hold by young Jobs is overridden, and the node's grace period leaves them as much time as a cordon would.
+fn will_drain_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+    let has_time = claim.spec.grace().is_none_or(|grace| grace >= jobs::LONGEST_WAIT);
+    hold.code == BlockerCode::Work
+        && has_time
+        && matches!(is_overridden(context, claim, hold), Ok(true))
+        && jobs::outlook(context, claim).is_some()
 }
 
 /// Returns the message about a node that waits for its turn to be cordoned for its Jobs.
@@ -190,7 +208,7 @@ fn describe_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, c
 /// Returns the phrase that says when a node is cordoned for its Jobs.
 pub fn describe_cordon(context: &PoolContext<'_>, cordon_at: Time) -> String {
     let when = if cordon_at <= context.now { "after the other due nodes".into() } else { format!("from {} on", to_annotation(cordon_at)) };
-    format!("it keeps getting new Jobs, so it will be cordoned {when}, and replaced when they have finished")
+    format!("it will be replaced when its Jobs have finished, and cordoned {when} if it keeps getting new ones")
 }
 
 /// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do. Commands

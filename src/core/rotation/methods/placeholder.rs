@@ -19,10 +19,10 @@
 //! | without a surge | exists | [`fallback::resume`]: deleted, if that is still allowed |
 //! | no policy governs the NodePool | | [`ungoverned::end_without_policy`] |
 //! | | is gone | [`gone::complete`]: a success if it was draining, else expired |
+//! | | `pending`, and cordoned for its Jobs | [`awaiting_jobs::next_command`] |
 //! | | `pending` or without a state, and someone else deletes it | [`expired::expire`] |
 //! | | the same, and a user aborts it | [`rollback::abort`] |
 //! | | without a state, and a gate is closed | [`ending::cancel`] |
-//! | | `pending`, and cordoned for its Jobs | [`awaiting_jobs::next_command`] |
 //! | | `pending` or without a state | [`pending::pending`]: waits for the replacement and for the [`rolling_out`] of Deployments that opted in, then drains. Rolls back at `readyTimeout` or after useless launches |
 //! | | `draining` | [`draining::draining`]: monitors the drain, repeats a lost deletion if the replacement exists, and removes the anchor once the drain has released its slot |
 //! | | `failed`, and not counted yet | [`failed::count_failure`] |
@@ -73,13 +73,18 @@ mod turns;
 mod ungoverned;
 mod unscheduled;
 
+pub(in crate::rotation) use other_rotations::must_queue;
 pub(in crate::rotation) use rolling_out::revert_rollouts as restore_rollouts;
-pub(in crate::rotation) use start::{must_queue, start};
+pub(in crate::rotation) use start::start;
 
 /// Returns the next command of each of the NodePool's rotations by placeholder. Only the oldest ready one starts its
 /// drain in a pass, so that each drain is checked against those that have already started.
-pub(in crate::rotation) fn next_commands(context: &PoolContext<'_>, state: &PoolState) -> Result<Vec<Command>, Missing> {
-    let mut commands = Missing::all(context.anchors.iter().map(|anchor| next_command(context, state, anchor)))?;
+pub(in crate::rotation) fn next_commands(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    rival: Option<&str>,
+) -> Result<Vec<Command>, Missing> {
+    let mut commands = Missing::all(context.anchors.iter().map(|anchor| next_command(context, state, anchor, rival)))?;
     for later in commands.iter_mut().filter(|command| command.action.deletes()).skip(1) {
         let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
         *later = waiting.waiting("an older rotation starts its drain in this pass".into());
@@ -89,7 +94,7 @@ pub(in crate::rotation) fn next_commands(context: &PoolContext<'_>, state: &Pool
 
 /// Returns the next command of one rotation by placeholder, from its NodeClaim's state. The module comment has the
 /// table.
-fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result<Command, Missing> {
+fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, rival: Option<&str>) -> Result<Command, Missing> {
     let name = anchor.claim.as_str();
     // A drain without a surge is irreversible, so it continues without a policy.
     let is_fallback = anchor.is_fallback();
@@ -102,6 +107,7 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -
         Some(claim) if is_fallback => return fallback::resume(context, claim),
         _ if is_ungoverned => return ungoverned::end_without_policy(context, name, "no RotationPolicy matches this NodePool anymore"),
         None => return Ok(gone::complete(context, anchor)),
+        Some(claim) if claim.awaits_jobs() => return awaiting_jobs::next_command(context, state, claim, rival),
         Some(claim) => claim,
     };
     let is_deleting = claim.metadata.is_deleting();
@@ -112,7 +118,6 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -
         State::None | State::Pending if context.is_aborted(name) => rollback::abort(context, claim)?,
         // Anyone who may annotate the NodePool can write an anchor, so the gates are checked again.
         State::None if let Some(gate) = gate => ending::cancel(context, claim, ending::Cancellation::GateClosed(gate)),
-        State::Pending if claim.awaits_jobs() && !claim.is("DisruptionReason") => awaiting_jobs::next_command(context, state, claim)?,
         State::None | State::Pending => {
             let of_canary = canary::against_drain(context, &state.recovery, claim)?;
             let against_drain = pool::first_blocking(context, claim, state.stopping(Act::Drain).chain(&of_canary))?;

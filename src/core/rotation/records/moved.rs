@@ -35,6 +35,10 @@ pub struct Moved {
     /// protected.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub protected: BTreeSet<String>,
+    /// The NodeClaims that only wait for their Jobs. One may be gone before the next pass, which must count no outcome.
+    #[doc(hidden)]
+    #[serde(rename = "awaitingJobs", skip_serializing_if = "BTreeSet::is_empty")]
+    pub awaiting_jobs: BTreeSet<String>,
     /// The workloads that have left `drains`, and have not recovered yet, oldest first.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -64,6 +64,8 @@ fn unwatched_event(context: &PoolContext<'_>, unwatched: &[Workload]) -> Option<
 /// What a command is about to do to the nodes whose workloads are recorded.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Occasion {
+    /// It only cordons them until their Jobs have finished, so their workloads aren't recorded yet.
+    WaitForJobs,
     /// It cordons them or starts their rollouts.
     Preparation,
     /// It marks or drains them, which starts the canary if one is needed.
@@ -79,10 +81,15 @@ pub fn record_before(
     claims: &[&NodeClaim],
     command: &mut Command,
 ) -> Result<(), Missing> {
+    let mut counted = Moved::clone(moved);
+    if occasion == Occasion::WaitForJobs {
+        counted.awaiting_jobs.extend(claims.iter().map(|claim| claim.metadata.name.clone()));
+        prepend_write(context, moved, counted, command);
+        return Ok(());
+    }
     if context.settings().settle_timeout.is_zero() {
         return Ok(());
     }
-    let mut counted = Moved::clone(moved);
     let is_canary = !recovery.canary.verdict.covers(Scope::Workloads);
     let mut unwatched = baseline::record_counts(context, &mut counted, claims.iter().copied(), is_canary)?;
     unwatched.extend(counted.make_room());

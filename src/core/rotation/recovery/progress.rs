@@ -95,7 +95,7 @@ fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions:
 /// Returns the entry with the time at which a pass first found its NodeClaim gone, or its rotation canceled.
 fn with_end(context: &PoolContext<'_>, marks: &Marks, mut entry: Watch) -> Watch {
     let now = context.now.trunc_subsecs(0);
-    let is_in_flight = context.is_anchored(&entry.claim) || marks.has_in_flight(&entry.claim);
+    let is_in_flight = context.replacing().any(|claim| claim.metadata.name == entry.claim) || marks.has_in_flight(&entry.claim);
     if context.view.claims.get(&entry.claim).is_none_or(|old| !old.metadata.is_deleting() && !is_in_flight) {
         entry.ended.get_or_insert(now);
     }

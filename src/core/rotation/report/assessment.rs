@@ -92,11 +92,10 @@ fn down_by_force(context: &PoolContext<'_>, recovery: &Recovery) -> Vec<String> 
 fn reclassify_skipped(census: &mut Census, skipped: &[Blocker]) {
     let moved: BTreeMap<&str, Bucket> = skipped.iter().filter_map(Blocker::bucket).collect();
     census.candidates.retain(|candidate| !moved.contains_key(candidate.claim.as_str()));
-    for bucket in moved.values() {
-        *census.buckets.entry(*bucket).or_default() += 1;
-        if let Some(eligible) = census.buckets.get_mut(&Bucket::Eligible) {
-            *eligible = eligible.saturating_sub(1);
-        }
+    for (claim, bucket) in moved {
+        *census.buckets.entry(bucket).or_default() += 1;
+        let before = if census.anchored.contains_key(claim) { Bucket::InFlight } else { Bucket::Eligible };
+        census.buckets.entry(before).and_modify(|count| *count = count.saturating_sub(1));
     }
     census.buckets.retain(|_, count| *count > 0);
 }

@@ -23,12 +23,15 @@ fn next_candidates_with_holds<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a 
     Missing::all(claims.map(|claim| node::hold(context, claim).map(|hold| (claim, hold))))
 }
 
-/// Whether every due NodeClaim is held. Returns false if there are too many to check.
+/// Whether every due NodeClaim is held, also those that back off after a cordon. Returns false if there are too many to
+/// check.
 pub fn are_all_held(context: &PoolContext<'_>, census: &Census) -> Result<bool, Missing> {
-    if census.outstanding.len() > census.candidates.len() || census.candidates.len() > BATCH_SIZE {
+    if census.outstanding.len() > BATCH_SIZE {
         return Ok(false);
     }
-    Ok(next_candidates_with_holds(context)?.iter().all(|(_, hold)| hold.is_some()))
+    let due = census.triggered.difference(&census.opted_out).filter_map(|name| context.claim(name)).filter(|claim| !claim.is_leaving());
+    let holds = Missing::all(due.take(BATCH_SIZE).map(|claim| node::hold(context, claim)))?;
+    Ok(holds.iter().flatten().count() >= census.outstanding.len())
 }
 
 /// The blockers and warnings for the next candidates, which commands show.

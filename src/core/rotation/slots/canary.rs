@@ -1,5 +1,5 @@
-//! Limits a NodePool to one node at a time until its canary has passed. A stuck drain, or a rotation that finds no
-//! capacity, doesn't keep another node from becoming the canary. In a halted NodePool, the gate decides instead.
+//! Limits a NodePool to one node at a time until its canary has passed. A stuck drain, a wait for Jobs, or a rotation
+//! that finds no capacity doesn't keep another node from becoming the canary. In a halted NodePool, the gate decides instead.
 
 use crate::{
     api::{
@@ -31,9 +31,9 @@ pub fn placeholder_limit(context: &PoolContext<'_>, state: &PoolState) -> usize 
     if !state.recovery.canary.verdict.needs_canary() || context.max_surge() == 1 {
         return ANY;
     }
-    let is_hanging = |name: &str| context.claim(name).is_some_and(|claim| drain::is_overlong(context, claim));
+    let tests_nothing = |name: &str| context.claim(name).is_some_and(|claim| claim.awaits_jobs() || drain::is_overlong(context, claim));
     let is_taken = is_running(&state.recovery)
-        || context.anchors.iter().any(|anchor| !is_hanging(&anchor.claim) && !lacks_capacity(context, state, &anchor.claim));
+        || context.anchors.iter().any(|anchor| !tests_nothing(&anchor.claim) && !lacks_capacity(context, state, &anchor.claim));
     usize::from(!is_taken)
 }
 
@@ -75,7 +75,8 @@ pub fn is_taken_for_workloads(context: &PoolContext<'_>, state: &PoolState) -> R
     if !has_passed_without_workload(&state.recovery.canary.verdict) {
         return Ok(false);
     }
-    let surging = context.anchored().filter(|claim| !claim.metadata.is_deleting() && !lacks_capacity(context, state, &claim.metadata.name));
+    let surging =
+        context.replacing().filter(|claim| !claim.metadata.is_deleting() && !lacks_capacity(context, state, &claim.metadata.name));
     Ok(is_running(&state.recovery) || has_workload(context, surging)?)
 }
 

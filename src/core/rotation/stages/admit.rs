@@ -72,7 +72,7 @@ fn enforce_shared_pdbs(steps: &mut Steps) {
 /// last.
 fn by_urgency(steps: &mut Steps) -> Vec<&mut Step> {
     let mut steps: Vec<&mut Step> = steps.values_mut().collect();
-    steps.sort_by_key(|step| step.start.as_ref().map(|start| (awaiting_jobs::is_begun_by(start), urgency(&start.candidate))));
+    steps.sort_by_key(|step| step.start.as_ref().map(|start| (awaiting_jobs::is_begun_by(&start.command), urgency(&start.candidate))));
     steps
 }
 

@@ -6,12 +6,13 @@ use crate::{
     effect::{ClaimWrite, DeploymentWrite, Effect},
     policy::ReplacementMethod,
     rotation::{
+        blockers::node,
         context::PoolContext,
         drain,
         methods::{
             drift,
             karpenter::{self, Followed},
-            placeholder,
+            placeholder::{self, awaiting_jobs},
         },
         notice::Notice,
         records::moved::Moved,
@@ -35,9 +36,10 @@ mod start;
 
 use start::Planning;
 
-/// Returns the step of one NodePool: all its writes in order, its Events, and the report about it.
-pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing> {
-    let running = placeholder::next_commands(&context, &state);
+/// Returns the step of one NodePool: all its writes in order, its Events, and the report about it. `rival` is from
+/// [`rival::find`].
+pub fn plan(context: PoolContext<'_>, state: PoolState, rival: Option<&str>) -> Result<Step, Missing> {
+    let running = placeholder::next_commands(&context, &state, rival);
     let taints = taints::plan(&context, &state);
     let followed = karpenter::follow(&context, &state, taints.as_ref().is_ok_and(|taints| taints.is_any_left));
     let (mut running, (followed, taints)) = Missing::both(running, Missing::both(followed, taints))?;
@@ -45,7 +47,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let mut planning = search_if_room(&context, &state, &marks, &running)?;
     let (guard, for_drift) =
         Missing::both(drift::guard::protect_held_nodes(&context, &state), count::free_slots(&context, &state, Method::Drift))?;
-    let moved = Moved { protected: guard.protected, ..state.recovery.moved.clone() };
+    let moved = Moved { protected: guard.protected, awaiting_jobs: awaiting_jobs::names(&context), ..state.recovery.moved.clone() };
     let changed = context.stored.moved.changed_to(&moved);
     let of_recovery = recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref());
     let mut moved = changed.unwrap_or_else(|| context.stored.moved.clone());
@@ -89,6 +91,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
 
     let error = planning.skipped.iter().find(|blocker| blocker.fails_pass()).map(|blocker| blocker.detail.clone());
     planning.add_preview(preview.skipped);
+    planning.skipped.extend(context.anchored().filter_map(|claim| node::hold_of_repeated_wait(&context, claim)));
     let command = merge_commands(&context, &running, &mut planning);
     let mut events = command.events.clone();
     planning.add_events(&mut events, preview.events);
@@ -179,16 +182,18 @@ fn prepare_drains(
     for (command, anchor) in running.iter_mut().zip(context.anchors) {
         if command.action.deletes() {
             prepare(Occasion::Drain, command, &[&anchor.claim])?;
-        } else if command.effects.iter().any(is_rollout) {
+        } else if command.effects.iter().any(is_rollout) || awaiting_jobs::is_ended_by(command) {
             prepare(Occasion::Preparation, command, &[&anchor.claim])?;
         }
     }
     let Some(Start { command, candidate, .. }) = &mut planning.start else { return Ok(()) };
-    if planning.marked.is_empty() {
-        let occasion = if command.action.deletes() { Occasion::Drain } else { Occasion::Preparation };
-        return prepare(occasion, command, &[&candidate.claim]);
+    if !planning.marked.is_empty() {
+        prepare(Occasion::Drain, command, &Vec::from_iter(planning.marked.iter().map(String::as_str)))
+    } else if awaiting_jobs::is_begun_by(command) {
+        prepare(Occasion::WaitForJobs, command, &[&candidate.claim])
+    } else {
+        prepare(if command.action.deletes() { Occasion::Drain } else { Occasion::Preparation }, command, &[&candidate.claim])
     }
-    prepare(Occasion::Drain, command, &Vec::from_iter(planning.marked.iter().map(String::as_str)))
 }
 
 /// Searches for a rotation to start, if the running rotations leave room for one.

@@ -1,7 +1,7 @@
 //! A due node that keeps getting new protected Jobs is cordoned from its second window on.
 
 use super::{marks::by_karpenter, *};
-use crate::{effect::Effect, rotation::context::Config};
+use crate::{candidates::Bucket, effect::Effect, rotation::context::Config};
 
 const CORDONS_A: &str = "NodeClaim a: write noderotation.io/awaiting-jobs";
 const UNCORDONS_A: &str = "restore node-a from a";
@@ -22,7 +22,7 @@ impl Fleet {
     /// Cordoned `a` for its Jobs that long ago.
     pub fn cordoned(self, since: TimeDelta) -> Self {
         let waiting = |claim: Object| claim.state("pending").note(keys::STARTED_AT, ago(since)).note(keys::AWAITING_JOBS, ago(since));
-        self.anchored("a").old_claim(waiting).change(Kind::Node, "node-a", |node| node.held("a"))
+        self.anchored("a").moved("web", "awaitingJobs", json!(["a"])).old_claim(waiting).change(Kind::Node, "node-a", |node| node.held("a"))
     }
 }
 
@@ -56,6 +56,7 @@ fn it_is_cordoned_and_nothing_is_launched_or_drained() {
     asks node-a, pods on node-a
     asks budgets in shop
     web: start: starting the rotation of NodeClaim a on Node node-a, age 252h, deadline 2026-12-21T15:00:00Z; it is held, so it is only cordoned
+      NodePool web: write noderotation.io/moved-workloads
       anchor web on a | says RotationStarted
       begin a from [None, Failed] now | refused: SurgeRefused | instead: give up
       [cordon node-a] | instead: step aside
@@ -70,7 +71,7 @@ fn the_cordon_waits_for_the_second_window_or_for_a_day() {
     assert_eq!([hours(23), hours(25)].map(|since| cordons(&always_open(with_job(since)))), [false, true]);
     let first_window = check(&with_job(days(3)));
     assert!(first_window.contains("Normal AwaitingJobs") && !first_window.contains("NodeHeld"), "{first_window}");
-    assert!(first_window.contains("it will be cordoned from 2026-12-05T02:00:00Z on"), "{first_window}");
+    assert!(first_window.contains("cordoned from 2026-12-05T02:00:00Z on"), "{first_window}");
 }
 
 #[test]
@@ -133,13 +134,20 @@ fn a_request_ends_the_wait() {
 }
 
 #[test]
+fn only_a_cordon_from_the_first_half_of_its_window_has_run_out_when_that_closes() {
+    let backs_off = |since| check(&busy().cordoned(since).when(at("2026-12-02T06:00:00Z"))).contains("back off a");
+    assert_eq!([mins(50), -hours(2)].map(backs_off), [true, false]);
+}
+
+#[test]
 fn the_node_is_uncordoned_without_a_failure_when_its_time_is_over() {
     let waiting = || busy().cordoned(mins(50));
     for (fleet, why) in [
         (waiting().when(at("2026-12-02T06:00:00Z")), "the window has closed"),
         (always_open(busy()).cordoned(hours(6)), "6 hours have passed"),
         (waiting().note(keys::FREEZE, ago(-hours(1))), "the NodePool is paused"),
-        (waiting().note(keys::ABORT, "a"), "its node is still held"),
+        (waiting().note(keys::ABORT, "a"), "a user aborted that"),
+        (waiting().with_job("a", hours(7)), "6 hours have passed"),
     ] {
         assert_tells(&fleet, &[why, UNCORDONS_A, "WithoutOutcome"]);
     }
@@ -155,17 +163,99 @@ fn unblocked_nodes_come_first_and_busy_nodes_take_turns() {
     assert_tells(&tried, &["starting the rotation of NodeClaim b"]);
 }
 
+fn requested(claim: Object) -> Object {
+    claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))
+}
+
 #[test]
-fn the_wait_gives_its_slot_to_a_node_that_can_be_replaced() {
+fn the_wait_gives_its_slot_only_to_a_node_that_is_requested_or_at_its_last_chance() {
     let waiting = || busy().cordoned(mins(50));
     let at_last_chance = waiting().claim("b", |claim| claim.age(days(13))).with_job("b", mins(5));
-    for fleet in [waiting().claim("b", |claim| claim), at_last_chance] {
+    for fleet in [waiting().claim("b", requested), at_last_chance.clone(), at_last_chance.claim("c", |claim| claim)] {
         assert_tells(&fleet, &["NodeClaim b needs its slot", UNCORDONS_A]);
     }
-    let with_free_slot = waiting().claim("b", |claim| claim).surge("maxSurge", json!(2)).proven();
-    for fleet in [long_lived(waiting().busy("b")), waiting().claim("b", |claim| claim).with_job("b", days(1)), with_free_slot] {
+    let with_free_slot = waiting().claim("b", requested).surge("maxSurge", json!(2));
+    let cannot_start = waiting().claim("b", requested).note(keys::LAST_ROTATION_AT, ago(mins(1)));
+    for fleet in [waiting().claim("b", |claim| claim), with_free_slot, cannot_start] {
         assert!(!check(&fleet).contains(UNCORDONS_A), "{}", check(&fleet));
     }
+}
+
+#[test]
+fn the_wait_is_not_the_canary() {
+    assert_tells(&long_lived(busy().cordoned(mins(50)).busy("b")).surge("maxSurge", json!(3)), &["starting the rotation of NodeClaim b"]);
+}
+
+/// `a` has been cordoned for 50 minutes, and its Jobs have finished.
+fn finished() -> Fleet {
+    long_lived(due()).cordoned(mins(50))
+}
+
+#[test]
+fn workloads_are_recorded_and_warnings_given_when_the_jobs_have_finished() {
+    let with_pods = |fleet: Fleet| {
+        fleet.serving("node-a").pod("bare", "node-a", |pod| pod).patch(Kind::Pod, "bare", json!({"metadata": {"ownerReferences": []}}))
+    };
+    let outcome = |fleet: Fleet| (canary::record(&fleet).drains.len(), check(&fleet).contains("PodNotRecreated"));
+    assert_eq!([busy(), busy().cordoned(mins(5)), finished()].map(with_pods).map(outcome), [(0, false), (0, false), (1, true)]);
+}
+
+#[test]
+fn the_workloads_that_an_earlier_version_recorded_for_a_wait_are_dropped() {
+    let recorded = busy().serving("node-a").cordoned(mins(50)).moved("web", "drains", json!({"a": drain_of("db", mins(50))}));
+    assert!(canary::record(&recorded).drains.is_empty());
+}
+
+#[test]
+fn the_wait_has_no_outcome_however_the_node_ends() {
+    let waiting = || busy().cordoned(mins(50));
+    for fleet in [
+        waiting().old_claim(|claim| claim.deleting(mins(1))),
+        waiting().old_claim(|claim| claim.disrupted("Drifted", mins(1))),
+        waiting().without(Kind::NodeClaim, "a"),
+        finished().note(keys::ABORT, "a"),
+    ] {
+        let told = check(&fleet);
+        assert!(told.contains("WithoutOutcome") && !told.contains("RotationExpired") && !told.contains("RotationFailed"), "{told}");
+    }
+}
+
+#[test]
+fn after_its_jobs_it_passes_the_checks_of_a_start() {
+    assert!(ends_wait(&finished(), "a"));
+    let sized = finished().old_claim(|claim| claim.status("capacity", json!({"cpu": "4"}))).pod("large", "node-a", |pod| pod);
+    let canary = beside_b(|claim| claim).placeholder("b", |pod| pod).canary(json!({}));
+    for (case, fleet) in [
+        ("cooldown", finished().note(keys::LAST_ROTATION_AT, ago(mins(1)))),
+        ("failure pause", finished().note(keys::LAST_FAILURE_AT, ago(mins(1)))),
+        ("settling", finished().unready("node-x", mins(3)).drained("web", 1, just_gone())),
+        ("limits", sized.limits(json!({"nodes": "1"}), json!({"nodes": "1"}))),
+        ("another node is the canary", canary),
+    ] {
+        assert!(!ends_wait(&fleet, "a") && check(&fleet).contains("cordoned until its Jobs have finished"), "{case}: {}", check(&fleet));
+    }
+}
+
+fn held(fleet: &Fleet) -> (usize, bool) {
+    (only_step(fleet).assessment.census.get(&Bucket::Held).copied().unwrap_or_default(), check(fleet).contains("NodeHeld"))
+}
+
+#[test]
+fn a_node_with_young_jobs_is_only_held_once_a_cordon_has_run_out() {
+    let first_window = restarted(mins(30));
+    for fleet in [first_window.clone().with_job("a", mins(5)), first_window.with_job("a", hours(1)), busy(), busy().cordoned(mins(5))] {
+        assert_eq!(held(&fleet), (0, false), "{}", check(&fleet));
+    }
+    let run_out = |fleet: Fleet| fleet.old_claim(|claim| claim.note(keys::BACKED_OFF_AT, ago(hours(20))));
+    assert_eq!(held(&run_out(busy().cordoned(mins(5)))), (1, true));
+    assert_eq!(held(&run_out(long_lived(busy().claim("b", |claim| claim.age(days(9)))))), (1, true));
+}
+
+#[test]
+fn a_node_with_a_job_of_over_six_hours_is_held_and_the_next_one_is_cordoned() {
+    let fleet = long_lived(fleet().busy("a").busy("b")).with_job("a", hours(7));
+    assert_tells(&fleet, &["starting the rotation of NodeClaim b"]);
+    assert_eq!(held(&fleet), (1, true));
 }
 
 /// The two ways in which `a` and `b` can't be drained together: they run a pair, or share a PDB that allows one Pod.
@@ -182,7 +272,6 @@ fn entangled(fleet: &Fleet) -> [Fleet; 2] {
 #[test]
 fn the_wait_does_not_hold_a_node_that_shares_a_workload_or_a_pdb() {
     for fleet in entangled(&busy().cordoned(mins(50)).claim("b", |claim| claim)) {
-        assert_tells(&fleet, &["NodeClaim b needs its slot", UNCORDONS_A]);
         assert_tells(&fleet.surge("maxSurge", json!(2)).proven(), &["starting the rotation of NodeClaim b"]);
     }
 }
@@ -216,14 +305,16 @@ fn only_one_wait_ends_in_a_pass() {
 }
 
 #[test]
-fn under_max_in_flight_it_gives_way_to_other_nodepools() {
-    let steps = |fleet: Fleet, max| {
+fn under_max_in_flight_it_gives_its_slot_to_a_requested_node_of_another_nodepool() {
+    let steps = |fleet: Fleet, change: fn(Object) -> Object, max| {
         let fleet = fleet.other_pool("other", days(6)).change(Kind::NodeClaim, "other", |claim| claim.spec("expireAfter", json!("720h")));
+        let fleet = fleet.change(Kind::NodeClaim, "other", change);
         decided(&fleet, &Config { max_in_flight: Some(max), ..config() }).steps
     };
-    assert_eq!(steps(busy().cordoned(mins(50)), 1)["web"].action, Action::Release);
-    assert_eq!(steps(busy().cordoned(mins(50)), 2)["web"].action, Action::AwaitSurge);
-    let both_start = steps(busy(), 1);
+    assert_eq!(steps(busy().cordoned(mins(50)), requested, 1)["web"].action, Action::Release);
+    assert_eq!(steps(busy().cordoned(mins(50)), |claim| claim, 1)["web"].action, Action::AwaitSurge);
+    assert_eq!(steps(busy().cordoned(mins(50)), requested, 2)["web"].action, Action::AwaitSurge);
+    let both_start = steps(busy(), |claim| claim, 1);
     assert!(both_start["other"].effects().any(|planned| matches!(planned.effect, Effect::Placeholder(_))));
     assert_eq!(both_start["web"].action, Action::Gated);
 }

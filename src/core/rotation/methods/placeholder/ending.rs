@@ -10,7 +10,7 @@
 //! | Cause | Code | Undone | Counted | Retry |
 //! |---|---|---|---|---|
 //! | The NodeClaim is gone after its drain | `gone::complete` | Cleanup | Success | |
-//! | It is gone, or being deleted, before its drain | `gone::complete`, `expired::expire` | Cleanup | Expired | |
+//! | It is gone, or being deleted, before its drain | `gone::complete`, `expired::expire` | Cleanup | Expired, unless it only waited for its Jobs | |
 //! | `readyTimeout` has passed, new nodes don't take the placeholder, or a user aborts | `rollback::rollback` | Cleanup, rollouts, unused new NodeClaims | Failure | After backoff and `failurePause` |
 //! | With several slots, `readyTimeout` has passed in a capacity shortage | `rollback::rollback` | The same | Failure | After backoff |
 //! | A pass died before it counted a failure | `failed::count_failure` | Cleanup | Failure | As for that failure |
@@ -65,7 +65,7 @@ pub enum Cancellation<'a> {
     Aborted,
     /// This gate is closed, and the first attempt has not started or only waits for Jobs.
     GateClosed(&'a Blocker),
-    /// Karpenter has started to disrupt the node, and launches its own replacement.
+    /// Karpenter has started to disrupt the node, or to drain one that only waits for Jobs.
     DisruptedByKarpenter,
     /// The attempt has timed out with a Ready replacement, and only a wait for other Pods blocks the drain. The new
     /// node is kept.

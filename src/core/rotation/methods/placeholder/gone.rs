@@ -30,8 +30,10 @@ pub fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
         let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitDrain, "") };
         return waiting.waiting(format!("NodeClaim {name} no longer exists; the next pass counts the outcome"));
     }
+    let has_only_waited = context.stored.moved.awaiting_jobs.contains(name) && !anchor.is_draining();
+    let end = if has_only_waited { End::WithoutOutcome } else { End::Gone };
     let effects =
-        cleanup_writes(context, name).into_iter().chain(release_anchor(context, name, End::Gone, OnLanded::Found(outcome_event))).collect();
+        cleanup_writes(context, name).into_iter().chain(release_anchor(context, name, end, OnLanded::Found(outcome_event))).collect();
     Command {
         effects,
         wait: cooldown_wait(context, anchor),
@@ -53,9 +55,9 @@ fn cooldown_wait(context: &PoolContext<'_>, anchor: &Anchor) -> Wait {
 /// Returns the Event that a rotation has completed or expired. `release` is the write that ends it, and `pool` is the
 /// NodePool just before that write.
 fn outcome_event(pool: &NodePool, release: &Effect) -> Option<Notice> {
-    let Effect::Pool(name, PoolWrite::Release { claim, end, at, .. }) = release else { return None };
+    let Effect::Pool(name, PoolWrite::Release { claim, end: End::Gone, at, .. }) = release else { return None };
     let anchor = Anchor::of(&pool.metadata, claim)?;
-    if end.counts(&anchor) == Ended::Expired {
+    if End::Gone.counts(&anchor) == Ended::Expired {
         let message = format!("NodeClaim {claim} expired or was deleted by someone else before its rotation finished");
         return Some(Notice::new(Reason::RotationExpired, Regarding::gone(claim), name, message));
     }

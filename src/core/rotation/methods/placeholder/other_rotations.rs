@@ -48,3 +48,13 @@ pub fn has_labels(claim: &NodeClaim, placeholder: &Pod) -> bool {
     let mut requirements = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
     requirements.all(|requirement| holds(requirement, &claim.metadata.labels))
 }
+
+/// Returns whether this node must wait for another rotation in the NodePool. Either that rotation uses this node, or it
+/// has long been waiting for a node with the same labels, which another placeholder could take from it.
+pub fn must_queue(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    if claim.node().is_some_and(|node| using_node(context, claim, node).is_some()) {
+        return true;
+    }
+    let is_late = |other: &NodeClaim| context.now - attempt_start(context.now, &other.metadata) > context.settings().ready_timeout / 2;
+    with_unscheduled_placeholder(context, claim).into_iter().any(|(other, placeholder)| has_labels(claim, placeholder) && is_late(other))
+}

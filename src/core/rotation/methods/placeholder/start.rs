@@ -1,7 +1,7 @@
 //! Starts the rotation of one candidate: checks the limits, does a dry run, writes the anchor, and starts the first
 //! attempt.
 
-use super::{attempt, awaiting_jobs, failed, fallback, other_rotations, replacement::attempt_start, shortage};
+use super::{attempt, awaiting_jobs, failed, fallback, shortage};
 use crate::{
     api::{
         events::Reason,
@@ -19,18 +19,6 @@ use crate::{
     },
     view::Missing,
 };
-
-/// Returns whether this node must wait for another rotation in the NodePool. Either that rotation uses this node, or it
-/// has long been waiting for a node with the same labels, which another placeholder could take from it.
-pub fn must_queue(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    if claim.node().is_some_and(|node| other_rotations::using_node(context, claim, node).is_some()) {
-        return true;
-    }
-    let is_late = |other: &NodeClaim| context.now - attempt_start(context.now, &other.metadata) > context.settings().ready_timeout / 2;
-    other_rotations::with_unscheduled_placeholder(context, claim)
-        .into_iter()
-        .any(|(other, placeholder)| other_rotations::has_labels(claim, placeholder) && is_late(other))
-}
 
 /// Returns the command that starts a rotation by placeholder or a forceful fallback, or the blocker that prevents it.
 pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Command, Blocker>, Missing> {

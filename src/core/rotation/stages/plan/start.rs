@@ -86,7 +86,7 @@ impl Planning {
     /// Removes the blockers of the node that starts from `skipped`. A held node may start after all.
     fn forget_started(&mut self) {
         let Some(start) = &self.start else { return };
-        self.skipped.retain(|skip| skip.bucket().is_none_or(|(claim, _)| claim != start.candidate.claim));
+        self.skipped.retain(|skip| skip.event.as_ref().is_none_or(|event| event.subject != start.candidate.claim));
     }
 }
 
@@ -260,7 +260,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Whether an unblocked node starts now or soon. It would end a wait for Jobs, so the cordon would be useless.
+    /// Whether an unblocked node starts now or soon. A wait for Jobs would keep the slot from it for hours.
     fn is_another_node_next(&self) -> bool {
         self.is_any_queued || !self.to_mark.is_empty() || self.skipped.iter().any(|skip| skip.code.row().shown == Shown::Quiet)
     }
@@ -322,7 +322,9 @@ impl<'a> Search<'a> {
         };
         match started {
             Ok((mut command, warning)) => {
-                command.events.extend(drain_warnings::notices(self.context, claim).into_iter().chain(warning));
+                if !placeholder::awaiting_jobs::is_begun_by(&command) {
+                    command.events.extend(drain_warnings::notices(self.context, claim).into_iter().chain(warning));
+                }
                 self.by_placeholder = Some(Start { candidate: candidate.clone(), slots: 1, shares: Shares::default(), command });
             }
             Err(blocker) => self.skipped.push(blocker),

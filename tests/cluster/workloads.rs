@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::{
     chronicle::Chronicle,
+    halts::set_ready,
     passes::Passes,
     policy::{With, by_karpenter, by_placeholder},
     pools::{large, pool},
@@ -107,6 +108,27 @@ async fn two_replicas_that_were_spread_keep_a_ready_pod_through_two_rounds() {
     passes.plane.wait_for_pods(&pair).await.unwrap();
     let nodes = passes.plane.pods_by_node(&pair).await.unwrap().len();
     assert_eq!((chronicle.history().await.ready_min("pair"), nodes), (1, 2));
+    passes.assert_rights_sufficed();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_node_is_launched_if_the_daemon_set_fails_on_the_empty_node_that_has_room() {
+    let passes = Passes::quick().await;
+    passes.apply(&[agent("web")]).await;
+    let zone = json!({"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["test-zone-a"]});
+    passes.launch(&pool("web").requirement(zone), &large("web", 1).without_budget()).await;
+    let old = passes.node(&passes.only_claim("web").await).await;
+    passes.deploy(&Workload::new("filler", "web").cpu("5").without_budget()).await;
+    passes.kubectl("delete deployment filler --cascade=foreground").await;
+    passes.kubectl("wait --for=jsonpath={.status.numberReady}=2 daemonset/web").await;
+    let on_empty_node = format!("/api/v1/pods?labelSelector=app=agent&fieldSelector=spec.nodeName!={old}");
+    set_ready(&passes, &passes.items(&on_empty_node).await[0], "False").await;
+
+    passes.restart(by_placeholder("web").with("surge.settleTimeout", "5s").with("surge.readyTimeout", "90s")).await;
+    passes.until("both nodes are replaced", async || passes.is_restarted("web").await || passes.count("RotationFailed").await > 0).await;
+    assert_eq!(passes.told("RotationFailed", "").await, [""; 0]);
+    passes.assert_settled(&[("web", json!({"success": 2}))]).await;
     passes.assert_rights_sufficed();
 }
 

@@ -50,6 +50,27 @@ fn a_daemon_set_that_was_already_failing_on_an_existing_host_makes_the_placehold
     assert!(!check(&failing(mins(14))).contains("recreated"), "the next node would have the same AMI");
 }
 
+/// The placeholder for a whole node has landed on an old node where the DaemonSet fails.
+fn rejected_twice(since: TimeDelta) -> Fleet {
+    let old_host = failing(since).change(Kind::NodeClaim, "b", |claim| claim.age(days(1)));
+    old_host.change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"))
+}
+
+#[test]
+fn an_existing_host_that_takes_even_a_whole_node_is_cordoned_if_another_node_can_be_had() {
+    let is_cordoned = |fleet: Fleet| check(&fleet).contains("cordon node-b");
+    let in_shortage = rejected_twice(mins(2)).old_claim(|claim| claim.note(keys::SHORTAGE, "1"));
+    let at_limits = rejected_twice(mins(2)).limits(json!({"nodes": "2"}), json!({"nodes": "2"}));
+    assert_eq!([rejected_twice(mins(2)), in_shortage, at_limits].map(is_cordoned), [true, false, false]);
+}
+
+#[test]
+fn an_attempt_that_gets_no_other_node_names_the_daemon_set_and_uncordons_its_host() {
+    let cordoned = rejected_twice(mins(16)).change(Kind::Node, "node-b", |node| node.held("a"));
+    let waiting = cordoned.placeholder("a", |pod| pod.note(keys::RESERVATION, "whole-node"));
+    assert_tells(&waiting, &["no replacement node was usable", "shop/agent", "restore node-b"]);
+}
+
 #[test]
 fn a_node_that_came_just_before_the_timeout_stops_nothing() {
     let told = check(&failing(mins(16)).change(Kind::NodeClaim, "b", |claim| claim.age(mins(2))));

@@ -13,6 +13,7 @@ use crate::{
         time::{Time, later},
     },
     effect::{ClaimWrite, Effect},
+    headroom::Spare,
     pods::{
         is_daemonset, is_placeholder,
         requests::{daemonset_requests, effective_requests},
@@ -65,6 +66,11 @@ fn new_since(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
 pub fn is_new(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> bool {
     let since = if new_claim.is_for_placeholder() { new_since(context, claim) } else { attempt_start(context.now, &claim.metadata) };
     ready::came_after(new_claim, since) && new_claim.node().is_none_or(|node| other_rotations::using_node(context, claim, node).is_none())
+}
+
+/// Returns whether a further node can be expected: no attempt has met a shortage, and the limits have room.
+pub fn is_possible(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    claim.metadata.annotation(keys::SHORTAGE).is_none() && Spare::of(context.pool, context.claims).holds(claim)
 }
 
 /// Returns whether a node is still starting, or became initialized so recently that the scheduler may not have seen it.

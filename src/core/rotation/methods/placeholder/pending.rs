@@ -22,6 +22,7 @@ use crate::{
         time::{Time, format_duration, later, to_annotation},
     },
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite, SurgePath},
+    pods::node_of,
     rotation::{
         blockers::{blocker::Blocker, daemon_sets, node, overrides, table::Act},
         context::PoolContext,
@@ -110,28 +111,29 @@ fn await_replacement(
 ) -> Result<Command, Missing> {
     let (node, overridden) = match replacement::find_state(context, claim)? {
         Replacement::Ready(node) => (node, None),
-        Replacement::AwaitingDaemonSets(node, hold) if is_established(context, claim, &node) && whole_node_fits(context, claim, size)? => {
-            return add_placeholder(context, claim, Some((hold.detail, Reservation::WholeNode)), next);
-        }
         Replacement::AwaitingDaemonSets(node, hold) => {
             let attempt = (node.as_str(), attempt_start(context.now, &claim.metadata));
-            match daemon_sets::override_reason(context, verdict, claim, attempt)? {
+            let urgency = daemon_sets::override_reason(context, verdict, claim, attempt)?;
+            // A node that can't wait gets no second try with a whole node.
+            let may_reject = is_established(context, claim, &node) && (urgency.is_none() || size == Reservation::Pods);
+            if may_reject && let Some(again) = reject_host(context, claim, size, &hold.detail, &next)? {
+                return Ok(again);
+            }
+            match urgency {
                 Some(urgency) => (node, Some(overrides::override_event(context, claim, &hold, urgency))),
                 None => return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(hold.detail)),
             }
         }
-        Replacement::Misfit(why) if whole_node_fits(context, claim, size)? => {
-            return add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next);
-        }
-        Replacement::Misfit(why) | Replacement::Awaited(why) => return Ok(next.waiting(why)),
+        Replacement::Misfit(why) => return Ok(reject_host(context, claim, size, &why, &next)?.unwrap_or_else(|| next.waiting(why))),
+        Replacement::Awaited(why) => return Ok(next.waiting(why)),
     };
     if is_disrupted(context, claim)? {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter));
     }
     if let Some(why) = preferences::reason_to_reject_host(context, claim, &node)?
-        && whole_node_fits(context, claim, size)?
+        && let Some(again) = reject_host(context, claim, size, &why, &next)?
     {
-        return add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next);
+        return Ok(again);
     }
     let (veto, turn) = Missing::both(node::veto(context, claim, Act::Drain), turns::reason_to_wait(context, claim))
         .map_err(|missing| missing.and(dry_run::check_deletion(context, claim)))?;
@@ -143,6 +145,32 @@ fn await_replacement(
         next.events.extend(overridden.into_iter().chain(spread::override_event(context, claim, &node)?));
     }
     Ok(next)
+}
+
+/// Returns the command that moves the placeholder off its node, or `None` if no other node can be had.
+///
+/// It first grows to a whole node, which fits on no node of that size that is in use. If it lands on an older node again,
+/// that is cordoned until the attempt ends, because Karpenter ignores a Pod whose affinity names a hostname. The cordon
+/// comes second, because it makes some operators move their Pods.
+fn reject_host(
+    context: &PoolContext<'_>,
+    claim: &NodeClaim,
+    size: Reservation,
+    why: &str,
+    next: &Command,
+) -> Result<Option<Command>, Missing> {
+    let mut next = next.clone();
+    if size == Reservation::WholeNode {
+        let host = placeholder_of(context.view, &claim.metadata.name).and_then(node_of).and_then(|node| context.claim_on(node));
+        let is_older = host.is_some_and(|host| !launches::is_new(context, claim, host));
+        let Some(node) = host.and_then(NodeClaim::node).filter(|_| is_older && launches::is_possible(context, claim)) else {
+            return Ok(None);
+        };
+        next.effects.push(context.dispensable(Effect::Node(node.into(), NodeWrite::Cordon { claim: claim.metadata.name.clone() })));
+    } else if !whole_node_fits(context, claim, size)? {
+        return Ok(None);
+    }
+    add_placeholder(context, claim, Some((why.into(), Reservation::WholeNode)), next).map(Some)
 }
 
 /// Returns whether this Node is older than the attempt, and its DaemonSets have had time to start.
@@ -231,9 +259,12 @@ fn reason_to_recreate(
     node: &str,
     host: Option<&NodeClaim>,
 ) -> Result<Option<(String, Reservation)>, Missing> {
+    // The scheduler may see the placeholder before a cordon.
     if claim.node() == Some(node) {
-        // The scheduler saw the placeholder before the cordon.
         return Ok(Some((format!("the placeholder is running on the old node {node}"), size)));
+    }
+    if replacement::rejected_hosts(context, claim).any(|rejected| rejected == node) {
+        return Ok(Some((format!("the placeholder is running on the rejected node {node}"), size)));
     }
     // A cluster may forbid the label that keeps placeholders off such a node.
     if let Some(other) = context.owner_of(node).filter(|owner| *owner != claim.metadata.name && context.is_anchored(owner)) {

@@ -5,8 +5,7 @@
 
 use super::launches;
 use crate::{
-    api::{karpenter::NodeClaim, keys},
-    headroom::Spare,
+    api::karpenter::NodeClaim,
     pods::fit,
     rotation::{
         blockers::{overrides, table::Urgency},
@@ -20,8 +19,7 @@ use crate::{
 /// that Karpenter launched for the placeholder is accepted, because Karpenter dropped the preference for lack of
 /// capacity.
 pub fn reason_to_reject_host(context: &PoolContext<'_>, claim: &NodeClaim, host_name: &str) -> Result<Option<String>, Missing> {
-    let can_get_other_node = claim.metadata.annotation(keys::SHORTAGE).is_none() && Spare::of(context.pool, context.claims).holds(claim);
-    if !can_get_other_node || context.claim_on(host_name).is_none_or(|host| launches::is_new(context, claim, host)) {
+    if !launches::is_possible(context, claim) || context.claim_on(host_name).is_none_or(|host| launches::is_new(context, claim, host)) {
         return Ok(None);
     }
     let Some(old_name) = claim.node() else { return Ok(None) };

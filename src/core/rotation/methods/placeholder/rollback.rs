@@ -22,7 +22,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            node,
+            daemon_sets, node,
             table::{Act, Check},
         },
         context::PoolContext,
@@ -153,6 +153,9 @@ fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Rollba
     let replacement = replacement::find_state(context, claim)?;
     let is_rolling_out = Record::of(context, claim).is_some();
     let waits_only_for_gate = is_rolling_out || pod.is_none() || matches!(replacement, Replacement::Ready(_));
+    let rejected = replacement::rejected_hosts(context, claim).map(|node| daemon_sets::hold(context, claim, node));
+    let rejected = context.view.or_default(Missing::all(rejected))?.into_iter().flatten().next();
+    let is_unusable = matches!(replacement, Replacement::Misfit(_) | Replacement::AwaitingDaemonSets(..));
     let missing = match replacement {
         _ if is_rolling_out => "its rollouts had started, but its drain had not".into(),
         _ if let Some(message) = unscheduled::unregistered_node_message(context, claim) => message,
@@ -173,9 +176,11 @@ fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Rollba
         }
         RollbackCause::Timeout { after, .. } => {
             let timeout = format_duration(*after);
+            let state = if is_unusable || rejected.is_some() { "usable" } else { "Ready" };
+            let rejected = rejected.map(|hold| format!("{}, and ", hold.detail)).unwrap_or_default();
             (
-                format!("no replacement node for NodeClaim {name} was Ready within readyTimeout {timeout}"),
-                format!("no replacement node was Ready within readyTimeout {timeout}: {missing}{hint}"),
+                format!("no replacement node for NodeClaim {name} was {state} within readyTimeout {timeout}"),
+                format!("no replacement node was {state} within readyTimeout {timeout}: {rejected}{missing}{hint}"),
             )
         }
         RollbackCause::UselessLaunches(why) => {

@@ -1,9 +1,9 @@
 //! Keeps replicas that ran on different nodes from being co-located by a drain. A placeholder of the size of a whole
 //! node fits on none of their nodes, so Karpenter launches a new one.
 
+use super::launches;
 use crate::{
-    api::{karpenter::NodeClaim, keys},
-    headroom::Spare,
+    api::karpenter::NodeClaim,
     rotation::{
         blockers::{overrides, ready_replicas},
         context::PoolContext,
@@ -16,8 +16,8 @@ use crate::{
 /// launched.
 pub fn reason_to_reject_host(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
     let Some(colocation) = ready_replicas::colocation_blocker(context, claim, host)? else { return Ok(None) };
-    let can_get_other_node = claim.metadata.annotation(keys::SHORTAGE).is_none() && Spare::of(context.pool, context.claims).holds(claim);
-    Ok((can_get_other_node && overrides::reason_for(context, claim, colocation.code)?.is_none()).then_some(colocation.detail))
+    Ok((launches::is_possible(context, claim) && overrides::reason_for(context, claim, colocation.code)?.is_none())
+        .then_some(colocation.detail))
 }
 
 /// Returns the Event that a drain goes ahead although `host` will then run all Ready Pods of a workload.

@@ -8,6 +8,7 @@ use crate::{
     api::{
         budget::{self, Nodes},
         karpenter::{NodePool, REPLACEMENT_TIMEOUT},
+        quantity::Resources,
         time::Time,
     },
     headroom,
@@ -43,6 +44,8 @@ pub enum Concurrency {
 pub enum NoPlaceholderReason {
     /// `spec.limits` leaves no room for a replacement node.
     Full,
+    /// Its Pods overflow to another NodePool, and the input doesn't say how much of its limits it uses.
+    AssumedFull,
     /// A NodePool with a higher weight has room for cheaper nodes.
     CheaperPoolHasRoom,
 }
@@ -104,10 +107,25 @@ pub fn general_budget(pool: &NodePool, nodes: usize) -> usize {
 
 /// Returns why placeholder Pods can't launch this NodePool's replacement nodes, or `None` if they can.
 fn why_no_placeholder(pool: &NodePool, nodes: usize, settings: &Settings, pools: &[&NodePool]) -> Option<NoPlaceholderReason> {
-    if headroom::full(pool, nodes).is_some() || headroom::overflow(pool, pools).is_some() {
+    if headroom::full(pool, nodes).is_some() {
         return Some(NoPlaceholderReason::Full);
     }
+    // Karpenter fills such a NodePool until less than a node is left.
+    if headroom::overflow(pool, pools).is_some() {
+        let Some(node) = average_node(pool, nodes) else { return Some(NoPlaceholderReason::AssumedFull) };
+        if headroom::headroom(pool, &node, nodes).is_ok_and(|shortfalls| !shortfalls.is_empty()) {
+            return Some(NoPlaceholderReason::Full);
+        }
+    }
     (!findings::of_weights(pool, settings, pools, nodes, &[]).is_empty()).then_some(NoPlaceholderReason::CheaperPoolHasRoom)
+}
+
+/// Returns the resources of the average node, or `None` if the NodePool's status has no usage.
+fn average_node(pool: &NodePool, nodes: usize) -> Option<Resources> {
+    let mut node = Resources::from_raw(&pool.status.resources).ok().filter(|used| !used.0.is_empty())?;
+    let nodes = i128::try_from(nodes.max(1)).ok()?;
+    node.0.values_mut().for_each(|used| used.0 /= nodes);
+    Some(node)
 }
 
 /// Returns the `atOnce` settings to try, starting with the lowest that replaces `needed` nodes at a time.

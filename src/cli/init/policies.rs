@@ -200,6 +200,9 @@ fn node_requirements_yaml(kept: &PreservedFields) -> String {
 fn by_karpenter_yaml(share: u8, reasons: &BTreeSet<NoPlaceholderReason>) -> String {
     let comment = |why: &NoPlaceholderReason| match why {
         NoPlaceholderReason::Full => "    # spec.limits leaves no room for a placeholder Pod to launch a replacement node.\n",
+        NoPlaceholderReason::AssumedFull => {
+            "    # The input has no status.resources, so a NodePool with limits and a fallback is assumed to be full.\n"
+        }
         NoPlaceholderReason::CheaperPoolHasRoom => {
             "    # Karpenter tries a cheaper NodePool with a higher weight first.\n    \
              # A placeholder Pod would keep each node on-demand.\n"

@@ -9,6 +9,7 @@ use crate::{
     world::scenario::verdict::Exception as Kind,
 };
 
+mod fallback;
 mod jobs;
 mod search;
 mod seeded;

@@ -232,9 +232,10 @@ fn do_not_disrupt(pod: &Pod, now: Time) -> Option<Hold> {
     (now < until).then(|| Hold::new(Cause::ProtectedForAWhile, format!("{}={value} until {}", keys::DO_NOT_DISRUPT, to_annotation(until))))
 }
 
-/// Returns why the Eviction API would refuse to evict the Pod because of its PDBs, or `None` if it wouldn't.
+/// Returns why the Eviction API would refuse to evict the Pod because of its PDBs, or `None` if it wouldn't. It evicts
+/// any Pending Pod, but a Job that is still in its init containers would be lost, so that counts as running.
 fn pdb_hold(pod: &Pod, budgets: &Budgets) -> Option<Hold> {
-    if phase(pod) == "Pending" {
+    if phase(pod) == "Pending" && !runs_to_completion(pod) {
         return None;
     }
     let mut matching = budgets.selecting(pod);

@@ -26,6 +26,9 @@ pub fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldP
         Cause::Protected | Cause::ProtectedForAWhile if runs_to_completion(pod) => {
             format!("Wait until the Pod completes. To allow its eviction during a window, {unprotect}")
         }
+        Cause::SeveralBudgets | Cause::BudgetUnjudged | Cause::BudgetUsedUp | Cause::BudgetAllowsNothing if runs_to_completion(pod) => {
+            "Wait until the Pod completes".into()
+        }
         Cause::ProtectedForAWhile => {
             format!("Wait until the protection ends. To allow the Pod's eviction during a window, {unprotect}. {DOWNTIME}")
         }

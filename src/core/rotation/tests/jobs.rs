@@ -329,3 +329,16 @@ fn drift_that_waits_for_jobs_is_only_stalled_after_its_second_window() {
     };
     assert_eq!([days(5), days(8)].map(drifted), [false, true]);
 }
+
+#[test]
+fn a_job_that_a_pdb_protects_is_waited_for_even_in_its_init_containers() {
+    let with_job = |age| {
+        let pending =
+            restarted(mins(30)).pod("job", "node-a", |pod| pod.label("app", "db").age(age).phase("Pending").condition("Ready", "False"));
+        let mut fleet = pending.patch(Kind::Pod, "job", owned("batch/v1", "Job")).allowing(0);
+        fleet.budgets[0]["status"] = json!({"currentHealthy": 0, "desiredHealthy": 0, "disruptionsAllowed": 0, "expectedPods": 0});
+        fleet
+    };
+    assert_tells(&with_job(mins(1)), &["web: idle", "Normal AwaitingJobs"]);
+    assert_tells(&with_job(hours(7)), &["web: idle", "Warning NodeHeld", "Wait until the Pod completes"]);
+}

@@ -232,6 +232,9 @@ pub struct WorkloadSpec {
     /// Whether its Pods have `do-not-disrupt`.
     #[doc(hidden)]
     pub is_protected: bool,
+    /// Whether its Pods prefer different Nodes: a spread constraint by hostname with `ScheduleAnyway`.
+    #[doc(hidden)]
+    pub spreads: bool,
 }
 
 impl Default for WorkloadSpec {
@@ -256,6 +259,7 @@ impl Default for WorkloadSpec {
             is_deployment: false,
             moves_by: None,
             is_protected: false,
+            spreads: false,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Plays one simulated cluster with its faults and its operator, and lets all judges read its history.
 
+mod alone;
 mod seeds;
 
 use std::ops::Deref;
@@ -15,6 +16,7 @@ use crate::{
     rollout_troubles,
     scenario::{Meddling, Scenario, begin, policies},
 };
+use alone::Harm;
 use chrono::TimeDelta;
 use noderotation::{
     api::{
@@ -47,6 +49,7 @@ pub struct Told {
     /// One for each case that the judges of outcomes let pass.
     pub exceptions: Vec<Exception>,
     pub price: Price,
+    harm: Harm,
     /// What each pass has pushed, with its time.
     pub pushed: Vec<(Time, Vec<PoolOutcome>)>,
 }
@@ -86,6 +89,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     let count = |event| cluster.world.borrow().history.iter().filter(|entry| entry.event == event).count();
     let price =
         Price { expired: count(Event::Expired), launched: count(Event::Launched), at_the_end: cluster.world.borrow().view.claims.len() };
+    let harm = Harm::of(&cluster.history.borrow(), &cluster.world.borrow());
     if !ledger.wrong.is_empty() {
         ledger.log.extend(history(&cluster.world.borrow()));
     }
@@ -100,6 +104,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
         notices,
         exceptions,
         price,
+        harm,
         pushed: cluster.pushed.into_inner(),
     }
 }

@@ -155,7 +155,8 @@ pub fn spreads_over_zones(pod: &Pod) -> bool {
 }
 
 /// Returns the topology keys of a Pod's spread constraints and anti-affinity, required or preferred.
-pub(super) fn spread_keys(pod: &Pod) -> impl Iterator<Item = &str> {
+#[doc(hidden)]
+pub fn spread_keys(pod: &Pod) -> impl Iterator<Item = &str> {
     let constraints = pod.spec.iter().flat_map(|spec| spec.topology_spread_constraints.iter().flatten());
     let spread = constraints.map(|constraint| constraint.topology_key.as_str());
     let apart = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_anti_affinity.as_ref());

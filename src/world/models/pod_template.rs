@@ -12,7 +12,7 @@ use crate::{
         time::{Time, to_api},
     },
     pods::{
-        fit::{anti_affinity, holds, host_ports, placement_obstacle},
+        fit::{anti_affinity, holds, host_ports, placement_obstacle, spread_keys},
         has_volume,
     },
     world::{
@@ -35,14 +35,18 @@ pub struct PodTemplate {
     pub(super) volumes: Vec<Vec<NodeSelectorTerm>>,
     /// Whether the Pod has host ports or anti-affinity, and so may conflict with other Pods.
     pub(super) is_exclusive: bool,
+    /// Whether the Pod has a spread constraint or anti-affinity by hostname, which is assumed to select its own workload.
+    pub(super) spreads: bool,
 }
 
 impl PodTemplate {
     /// Creates a template whose PDBs, NodePools and volumes are not resolved yet.
     pub(super) fn new(object: Shared<Pod>, habits: PodBehavior) -> Self {
+        let spreads = spread_keys(&object).any(|key| key == keys::HOSTNAME_LABEL);
         Self {
             request: Size::requested_by(&object),
             is_exclusive: host_ports(&object).next().is_some() || !anti_affinity(&object).is_empty(),
+            spreads,
             budgets: Vec::new(),
             pools: Vec::new(),
             volumes: Vec::new(),

@@ -37,11 +37,22 @@ impl World {
         }
     }
 
-    /// Returns the host that the scheduler picks for a Pod: of those that fit it, the one with the most free CPU.
+    /// Returns the host that the scheduler picks for a Pod, of those that fit it. As in the scheduler's default weights, a
+    /// `PreferNoSchedule` taint counts most, then the spread of the Pod's workload, and then free CPU.
     fn best_host(&self, id: u32) -> Option<u32> {
         let pod = self.pods.get(&id)?;
-        let best_of = |pool: &usize| self.hosts.open(*pool, pod.origin.request.cpu).find(|(_, host)| self.is_room(host, pod));
-        let best = pod.origin.pools.iter().filter_map(best_of).min_by_key(|(id, host)| (host.avoided, Reverse(host.free().cpu), *id));
+        let is_sibling = |other: &&u32| self.pods.get(other).is_some_and(|other| other.owner == pod.owner && other.phase != Phase::Ending);
+        let siblings = |host: &Host| if pod.origin.spreads { host.pods.iter().filter(is_sibling).count() } else { 0 };
+        // Without a spread, the first host of each NodePool is its best.
+        let compared = if pod.origin.spreads { usize::MAX } else { 1 };
+        let fitting =
+            |pool: &usize| self.hosts.open(*pool, pod.origin.request.cpu).filter(|(_, host)| self.is_room(host, pod)).take(compared);
+        let best = pod
+            .origin
+            .pools
+            .iter()
+            .flat_map(fitting)
+            .min_by_key(|(id, host)| (host.avoided, siblings(host), Reverse(host.free().cpu), *id));
         best.map(|(id, _)| id)
     }
 

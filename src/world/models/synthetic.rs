@@ -62,6 +62,12 @@ impl WorkloadSpec {
             let claim = VolumeClaim { claim_name: format!("data-{}-{ordinal}", self.name) };
             vec![Volume { name: Some("data".into()), persistent_volume_claim: Some(claim) }]
         });
+        if self.spreads {
+            let own = json!({"matchLabels": {"app": self.name}});
+            let soft =
+                json!([{"maxSkew": 1, "topologyKey": keys::HOSTNAME_LABEL, "whenUnsatisfiable": "ScheduleAnyway", "labelSelector": own}]);
+            spec.topology_spread_constraints = json::from_value(&soft).ok();
+        }
         if self.apart {
             let labels = BTreeMap::from_iter(pod.metadata.labels.iter());
             let own = json!([{"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": labels}}]);

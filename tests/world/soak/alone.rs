@@ -1,0 +1,119 @@
+//! Healthy clusters with deploys in the window, soft spreading and streams of Jobs, each played with passes and with
+//! Karpenter alone.
+
+use std::collections::BTreeSet;
+
+use chrono::TimeDelta;
+use noderotation::{
+    api::time::later,
+    world::{
+        fleet::{Placed, WorkloadSpec},
+        history::Event,
+        models::World,
+        size::Size,
+    },
+};
+use rand::{Rng, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use serde_json::json;
+
+use super::play;
+use crate::{
+    jobs::add_runner,
+    judges::{history::History, snapshot::Service},
+    scenario::{Meddling, Scenario, begin, one_of, pool},
+};
+
+/// What the replacement of nodes has done to a cluster's workloads.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct Harm {
+    replaced: usize,
+    /// How often a workload has lost its last Ready Pod.
+    outages: usize,
+    /// The nodes on which Karpenter has ended protected Pods.
+    forced: usize,
+    /// How often a deploy or a drain has ended with all replicas of a workload on one node.
+    gathered: usize,
+}
+
+impl Harm {
+    pub fn of(history: &History, world: &World) -> Self {
+        let count = |event| world.history.iter().filter(|entry| entry.event == event).count();
+        let is_up = |service: &Service| service.serving().next().is_some();
+        let changes = history.moments.windows(2).flat_map(|pair| pair[0].cluster.services.iter().zip(&pair[1].cluster.services));
+        Self {
+            replaced: count(Event::Draining) + count(Event::Expired),
+            outages: changes.filter(|(before, after)| is_up(before) && !is_up(after)).count(),
+            forced: count(Event::Forced),
+            gathered: (0..history.moments[0].cluster.services.len()).map(|index| times_gathered(history, index)).sum(),
+        }
+    }
+
+    fn plus(self, other: Self) -> Self {
+        Self {
+            replaced: self.replaced + other.replaced,
+            outages: self.outages + other.outages,
+            forced: self.forced + other.forced,
+            gathered: self.gathered + other.gathered,
+        }
+    }
+}
+
+fn times_gathered(history: &History, index: usize) -> usize {
+    let states = history.moments.iter().map(|moment| &moment.cluster.services[index]);
+    let settled = states.filter(|service| service.pods.len() == service.wanted && service.serving().count() == service.wanted);
+    let nodes = Vec::from_iter(settled.map(|service| BTreeSet::from_iter(service.serving().map(|pod| pod.node())).len()));
+    nodes.windows(2).filter(|pair| pair[0] > 1 && pair[1] == 1).count()
+}
+
+/// Roomy nodes of about one age, with Deployments that have no PDB and are deployed during the nightly windows.
+fn scenario(seed: u64) -> Scenario {
+    let rng = &mut Pcg64Mcg::seed_from_u64(seed);
+    let nodes = rng.random_range(3..7);
+    let mut spec = pool("web", nodes, "168h", Some("1h"), one_of(rng, [0, 1, 8]));
+    spec.workloads.clear();
+    let mut meddling = Vec::new();
+    for index in 0..rng.random_range(3..7) {
+        let replicas = rng.random_range(2..4);
+        let (name, request) = (format!("app-{index}"), Size::pod(250, 64));
+        let workload = WorkloadSpec { name, replicas, request, is_deployment: true, spreads: true, ..WorkloadSpec::default() };
+        let nodes = spec.nodes.iter().cycle().skip(index).take(replicas as usize).map(|node| node.node.clone()).collect();
+        spec.placed.push(Placed { workload, nodes });
+        for day in 0..8 {
+            let at = later(begin(), TimeDelta::days(day) + TimeDelta::minutes(rng.random_range(120..240)));
+            meddling.extend(rng.random_bool(0.4).then_some((at, Meddling::Deploy(index))));
+        }
+    }
+    for node in 0..one_of(rng, [0, 0, 2]) {
+        add_runner(&mut spec, node, one_of(rng, [1500, 2500, 5000]), 300);
+    }
+    let length = TimeDelta::days(8);
+    let mut scenario = Scenario { seed, pools: vec![spec], length, trouble: length * 2, meddling, calm: false, ..Scenario::quiet() };
+    scenario.policy["maintenanceWindows"][0]["days"] = json!(["Mon-Sun"]);
+    scenario.policy["minRotationChances"] = json!(3);
+    scenario.policy["surge"]["cooldownAfter"] = json!(one_of(rng, ["5m", "10m"]));
+    scenario
+}
+
+fn without_passes(mut scenario: Scenario) -> Scenario {
+    scenario.meddling.push((begin(), Meddling::StopPasses(scenario.trouble.num_minutes())));
+    scenario
+}
+
+/// It plays a tenth of `NODEROTATION_SEEDS`.
+#[test]
+fn passes_do_no_more_harm_than_karpenter_alone() {
+    let seeds = std::env::var("NODEROTATION_SEEDS").ok().and_then(|seeds| seeds.parse::<u64>().ok()).map_or(4, |seeds| (seeds / 10).max(4));
+    let (mut ours, mut alone) = (Harm::default(), Harm::default());
+    for seed in 0..seeds {
+        let told = play(&scenario(seed), None, None);
+        assert_eq!(told.wrong, [""; 0], "seed {seed}");
+        ours = ours.plus(told.harm);
+        alone = alone.plus(play(&without_passes(scenario(seed)), None, None).harm);
+    }
+    println!("{seeds} worlds with passes: {ours:?}\n{seeds} worlds with Karpenter alone: {alone:?}");
+    assert!(ours.replaced > 0 && alone.replaced > 0);
+    for harm in [|harm: Harm| harm.outages, |harm: Harm| harm.forced] {
+        assert!(harm(ours) * alone.replaced <= harm(alone) * ours.replaced, "{ours:?}, but {alone:?} without passes");
+    }
+}

@@ -26,6 +26,8 @@ pub struct Snapshot {
     pub pools: Vec<Pool>,
     /// In the same order at each moment.
     pub services: Vec<Service>,
+    /// The Pods of Jobs.
+    pub jobs: Vec<Replica>,
     /// Whether `pauseWhile` has a result.
     pub is_incident: bool,
 }
@@ -90,7 +92,9 @@ impl Snapshot {
             let pods = workload.pods.iter().map(|id| Replica::of(world, *id)).collect();
             Some(Service { name: workload.name.clone()?, wanted: workload.wanted as usize, moved_at: workload.moved_at.clone(), pods })
         });
-        Self { now: world.now, pools, services: services.collect(), is_incident: false }
+        let jobs = world.workloads.iter().filter(|workload| workload.template.habits.job.is_some()).flat_map(|workload| &workload.pods);
+        let jobs = jobs.map(|id| Replica::of(world, *id)).collect();
+        Self { now: world.now, pools, services: services.collect(), jobs, is_incident: false }
     }
 
     pub fn pool(&self, name: &str) -> Option<&Pool> {

@@ -3,7 +3,6 @@
 use noderotation::{
     api::{keys, time::later},
     candidates::Rules,
-    pods::runs_to_completion,
 };
 
 use super::{
@@ -17,11 +16,9 @@ pub fn no_protected_job_is_drained_before_the_last_chance(history: &History, dra
     let case = |drain: &Drain<'_>| {
         let is_protected_job = |pod: &&Replica| {
             let meta = &pod.object.metadata;
-            runs_to_completion(&pod.object)
-                && meta.annotation(keys::DO_NOT_DISRUPT) == Some("true")
-                && meta.annotation(keys::MOVE).is_none()
+            meta.annotation(keys::DO_NOT_DISRUPT) == Some("true") && meta.annotation(keys::MOVE).is_none()
         };
-        let on_node = drain.cluster.services.iter().flat_map(|service| &service.pods).filter(|pod| pod.node() == Some(drain.node()));
+        let on_node = drain.cluster.jobs.iter().filter(|pod| pod.node() == Some(drain.node()));
         let job = on_node.filter(|pod| !pod.is_ending).find(is_protected_job)?;
         Some(Case {
             words: format!("{}: {} is drained under the Job {}", drain.now(), drain.name(), job.object.metadata.name),

@@ -30,7 +30,10 @@ pub enum Exception {
     KarpentersDrift,
     /// A halted NodePool's disruption budget was open for a retry, and another drain ended before the next pass closed it.
     FreedPlace,
+    /// The placeholder was on another node, and the scheduler has not followed it.
     MergedByScheduler,
+    /// A mark or drift has no placeholder, so Karpenter decides whether a node is launched.
+    MergedByKarpenter,
     /// The node could not wait for a host of its own: it was at its last moment, or at its last attempt.
     NoTimeForAnotherHost,
     /// The node was at its last moment, so the canary, a halt or an incident could not hold it.

@@ -2,7 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{Case, Exception, drains::Drain, first};
+use super::{
+    Case, Exception,
+    drains::{By, Drain},
+    first,
+};
 use crate::judges::{history::History, snapshot::Service};
 
 pub fn no_host_of_our_choice_gathers_a_service(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
@@ -18,6 +22,7 @@ pub fn no_host_of_our_choice_gathers_a_service(history: &History, drains: &[Drai
             let Some(after) = afterwards.find(is_back).filter(|after| after.wanted == before.wanted) else { continue };
             let Some(node) = nodes(after).first().copied().filter(|node| nodes(after).len() == 1 && stood.contains(node)) else { continue };
             let exception = first([
+                (Exception::MergedByKarpenter, drain.by != By::Pass),
                 (Exception::MergedByScheduler, drain.host() != Some(node)),
                 (Exception::NoTimeForAnotherHost, drain.is_out_of_time(history) || drain.has_no_time_to_fail_again(history)),
                 (Exception::SettleTimeoutZero, drain.is_unguarded()),

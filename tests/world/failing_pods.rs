@@ -75,6 +75,7 @@ pub fn add_to_some(scenario: &mut Scenario) {
         Theme::Busy => {
             add_churn(scenario, rng);
             add_noise(scenario, rng);
+            scenario.is_healthy = true;
         }
         Theme::Stuck => {
             let period = begin()..later(begin(), scenario.length * 2);

@@ -74,3 +74,10 @@ fn jobs_that_are_longer_than_every_window_are_reported_as_a_hold_and_not_as_miss
     let is_told = |reason| told.notices.iter().any(|notice| notice.is(reason));
     assert_eq!([Reason::NodeHeld, Reason::WindowMissed].map(is_told), [true, false]);
 }
+
+#[test]
+fn nodes_that_only_wait_for_short_jobs_are_not_reported_as_held() {
+    let mut scenario = Scenario { is_healthy: true, ..restarted(Some("1h")) };
+    scenario.policy["maintenanceWindows"][0]["end"] = json!("08:00");
+    assert_eq!(replaced(&play(&scenario, None, None)).len(), NODES);
+}

@@ -13,7 +13,7 @@ use crate::{halts::failing, noise::Noise, scenario::Scenario, soak::play};
 
 /// Four due nodes with one single replica each, and one workload that has a Pod on each.
 pub fn noisy(noise: Noise) -> Scenario {
-    let mut scenario = Scenario { pod_fault: None, ..failing(&[1; 4], 7000, Symptom::NeverReady, FaultyNodes::New) };
+    let mut scenario = Scenario { pod_fault: None, is_healthy: true, ..failing(&[1; 4], 7000, Symptom::NeverReady, FaultyNodes::New) };
     let spec = &mut scenario.pools[0];
     let wide = WorkloadSpec { name: "wide".into(), replicas: 4, request: Size::pod(100, 64), ..WorkloadSpec::default() };
     spec.placed.push(Placed { workload: wide, nodes: spec.nodes.iter().map(|node| node.node.clone()).collect() });

@@ -49,8 +49,10 @@ pub struct Scenario {
     pub pools: Vec<PoolSpec>,
     pub model: Model,
     pub pod_fault: Option<PodFault>,
-    /// The noisy workloads, by name. Without a `pod_fault`, the judge of quiet then reads the history.
+    /// The noisy workloads, by name.
     pub noise: Vec<(String, Noise)>,
+    /// Whether nothing but a `pod_fault` gives a reason for an alert. Without one, the judge of quiet reads the history.
+    pub is_healthy: bool,
     /// Faults and the operator's deeds end after this time.
     pub trouble: TimeDelta,
     /// The length of the simulation.
@@ -186,6 +188,7 @@ impl Scenario {
             model: Model::default(),
             pod_fault: None,
             noise: Vec::new(),
+            is_healthy: false,
             trouble: TimeDelta::zero(),
             length: TimeDelta::hours(12 * 24 + 12),
             one_in_faults: 0,
@@ -257,6 +260,7 @@ impl Scenario {
             model,
             pod_fault: None,
             noise: Vec::new(),
+            is_healthy: false,
             trouble,
             length: TimeDelta::days(12),
             one_in_faults: if calm { 0 } else { one_of(rng, [0, 8, 20]) },

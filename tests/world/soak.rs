@@ -82,7 +82,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     let mut ledger = cluster.ledger.into_inner();
     ledger.wrong.extend(objections(&cluster.history.borrow()));
     ledger.wrong.extend(rollout_troubles::objections(&notices));
-    let is_healthy = !scenario.noise.is_empty() && scenario.pod_fault.is_none();
+    let is_healthy = scenario.is_healthy && scenario.pod_fault.is_none();
     let cases = outcomes::cases(&cluster.history.borrow(), is_healthy);
     ledger.wrong.extend(cases.iter().filter(|case| case.exception.is_none()).map(|case| case.words.clone()));
     let exceptions = cases.iter().filter_map(|case| case.exception).collect();

@@ -9,6 +9,11 @@ use crate::judges::history::History;
 /// Half of the shortest window.
 const LONGEST_HOLD: TimeDelta = TimeDelta::hours(1);
 
+/// Returns for how long nodes may be reported as held. Where only short Jobs keep them, they never may.
+fn longest_hold(history: &History) -> TimeDelta {
+    if history.moments[0].cluster.jobs.is_empty() { LONGEST_HOLD } else { TimeDelta::zero() }
+}
+
 pub fn noise_halts_nothing_wakes_nobody_and_holds_no_node(history: &History, _: &[Drain<'_>]) -> Vec<Case> {
     let harms = history.pool_names().filter_map(|pool| first_harm(history, pool));
     harms.map(|words| Case { words, exception: None }).collect()
@@ -25,7 +30,7 @@ fn first_harm(history: &History, pool: &str) -> Option<String> {
             return Some(format!("{now}: the critical alert fires for NodePool {pool}"));
         }
         if let Some(since) = held_since
-            && now - since >= LONGEST_HOLD
+            && now - since >= longest_hold(history)
         {
             return Some(format!("{now}: nodes of NodePool {pool} have been held since {since}"));
         }

@@ -88,8 +88,11 @@ fn scenario(seed: u64) -> Scenario {
         add_runner(&mut spec, node, one_of(rng, [1500, 2500, 5000]), 300);
     }
     let length = TimeDelta::days(8);
-    let mut scenario = Scenario { seed, pools: vec![spec], length, trouble: length * 2, meddling, calm: false, ..Scenario::quiet() };
+    let mut scenario =
+        Scenario { seed, pools: vec![spec], length, trouble: length * 2, meddling, calm: false, is_healthy: true, ..Scenario::quiet() };
     scenario.policy["maintenanceWindows"][0]["days"] = json!(["Mon-Sun"]);
+    // No wait for Jobs runs out, which would be reported.
+    scenario.policy["maintenanceWindows"][0]["end"] = json!("08:00");
     scenario.policy["minRotationChances"] = json!(3);
     scenario.policy["surge"]["cooldownAfter"] = json!(one_of(rng, ["5m", "10m"]));
     scenario

@@ -291,7 +291,7 @@ fn other_events(step: &Step) -> Vec<PlanEvent> {
     let is_shown = |notice: &Notice| {
         seen.findings.iter().any(|finding| finding.code.name() == notice.reason)
             || seen.gates.iter().any(|gate| notice.explains == Some(gate.code))
-            || seen.flights().any(|flight| flight.waiting_for == notice.message)
+            || notice.is_awaited
     };
     let others = step.events().filter(|notice| !is_shown(notice));
     others.map(|notice| PlanEvent { reason: notice.reason, message: notice.message.clone() }).collect()

@@ -205,7 +205,7 @@ impl Status {
             .collect();
         let notes = steps.values().flat_map(Step::events).filter(|notice| {
             let is_noted = NOTED.iter().any(|reason| notice.is(*reason)) || notice.reason == Code::PaceLimited.name();
-            is_noted && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
+            is_noted && !notice.is_awaited
         });
         // Without the Lease, the flags of the passes are unknown.
         let label = if lease.is_ok() { label_without_effect(view, config) } else { None };
@@ -276,7 +276,7 @@ impl Status {
 /// Returns a note if Namespaces have opted in to rollouts although passes run without `--rollouts`.
 fn label_without_effect(view: &View, config: &Config) -> Option<Note> {
     let message = rollouts::label_without_effect(config, view.rollout_namespaces().ok()?)?;
-    Some(Note { pool: String::new(), reason: "LabelWithoutEffect", message })
+    Some(Note::new("", "LabelWithoutEffect", message))
 }
 
 impl Passes {

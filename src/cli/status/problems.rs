@@ -21,7 +21,7 @@ use crate::{
     policy::resolve::governing,
     rotation::{
         blockers::{blocker::Blocker, table::BlockerCode},
-        notice::{Notice, OTHERS_FIRST},
+        notice::Notice,
         report::estimate::{Fate, Node},
         step::{Assessment, Drain, Step},
     },
@@ -60,24 +60,34 @@ pub struct Note {
     pub pool: String,
     pub reason: &'static str,
     pub message: String,
+    /// The NodeClaim whose rotation in flight shows the same message as what it waits for.
+    #[serde(skip)]
+    pub awaited_by: Option<String>,
 }
 
 impl Note {
+    pub fn new(pool: &str, reason: &'static str, message: String) -> Self {
+        Self { pool: pool.into(), reason, message, awaited_by: None }
+    }
+
     /// Copies the NodePool, reason and message of an Event.
     pub fn from_notice(notice: &Notice) -> Self {
-        Self { pool: notice.pool.clone(), reason: notice.reason, message: notice.message.clone() }
+        Self {
+            awaited_by: notice.is_awaited.then(|| notice.claim().into()),
+            ..Self::new(&notice.pool, notice.reason, notice.message.clone())
+        }
     }
 
     /// Copies an Event. If it is about a held node, the message also says when that node is replaced.
     pub fn with_estimate(notice: &Notice, forecasts: &Forecasts, now: Time) -> Self {
         let mut note = Self::from_notice(notice);
         let mut nodes = forecasts.get(&notice.pool).into_iter().flat_map(|forecast| &forecast.nodes);
-        if notice.is(Reason::NodeHeld)
+        if let Some((why, advice)) = notice.around_outlook.as_deref()
             && let Some(node) = nodes.find(|node| node.claim == notice.subject && node.obstacle.is_some())
         {
             let lead =
                 if matches!(node.due, Some((Due::Asked, _))) { "A user has requested it, and it" } else { "Unless that changes, it" };
-            note.message = note.message.replacen(OTHERS_FIRST, &format!("{lead} {}", describe::outlook(node, now)), 1);
+            note.message = format!("{why} {lead} {}.{advice}", describe::outlook(node, now));
         }
         note
     }
@@ -96,7 +106,7 @@ pub fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> V
     needs.extend(outages.iter().flat_map(events));
     needs.extend(steps.values().flat_map(|step| unreported_stuck_drains(look, &step.assessment, forecasts)));
     needs.extend(long_freezes(look, freezes));
-    let mut add = |pool: &String, reason, message| needs.push(Note { pool: pool.clone(), reason, message });
+    let mut add = |pool: &String, reason, message| needs.push(Note::new(pool, reason, message));
     for (pool, error) in &look.decision.errors {
         add(pool, "Unjudged", format!("the NodePool can't be evaluated: {error}"));
     }
@@ -118,7 +128,7 @@ pub fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> V
             .for_each(|Styled(sentence, _)| add(pool, "Expiring", sentence));
     }
     needs.extend(others.iter().flat_map(events));
-    needs.extend(missing_policy_message(look).map(|message| Note { pool: String::new(), reason: "Ungoverned", message }));
+    needs.extend(missing_policy_message(look).map(|message| Note::new("", "Ungoverned", message)));
     needs
 }
 
@@ -126,11 +136,10 @@ pub fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> V
 /// but their PodDisruptionBudget says that they must not be down at all.
 pub fn outages_after_forced_drains(look: &Look) -> impl Iterator<Item = Note> {
     look.decision.steps.iter().flat_map(|(pool, step)| {
-        step.assessment.down_by_force.iter().map(|message| Note {
-            pool: pool.clone(),
-            reason: Reason::DrainForced.about().name,
-            message: format!("Karpenter forced a drain, and {message}"),
-        })
+        step.assessment
+            .down_by_force
+            .iter()
+            .map(|message| Note::new(pool, Reason::DrainForced.about().name, format!("Karpenter forced a drain, and {message}")))
     })
 }
 
@@ -142,7 +151,7 @@ fn unreported_stuck_drains(look: &Look, seen: &Assessment, forecasts: &Forecasts
         let why = node.hangs_on()?;
         let deleted = to_annotation(look.view.claims.get(&node.claim)?.metadata.deletion_timestamp?);
         let message = format!("NodeClaim {} has been draining since {deleted}, and is stuck: {why}", node.claim);
-        Some(Note { pool: seen.pool.clone(), reason: "DrainHangs", message })
+        Some(Note::new(&seen.pool, "DrainHangs", message))
     };
     forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(|node| !is_reported(node)).filter_map(note).collect()
 }
@@ -161,7 +170,7 @@ fn long_freezes(look @ Look { decision, now, .. }: &Look, freezes: &[FrozenPool]
             "{subject} {} No rotation starts, but nodes still expire. Once the cause is resolved, run `noderotation unfreeze {argument}`.",
             frozen.describe(forecast::calendar(look))
         );
-        Note { pool: pool.into(), reason: FROZEN, message }
+        Note::new(pool, FROZEN, message)
     };
     of_all.into_iter().take(1).chain(single).map(note).collect()
 }
@@ -177,7 +186,7 @@ pub fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
         let nodes = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes);
         for node in nodes.filter(|node| matches!(node.due, Some((Due::Asked, _)))).filter(|node| !is_shown(node)) {
             let message = format!("NodeClaim {} was requested by a user, and {}", node.claim, describe::outlook(node, look.now));
-            notes.push(Note { pool: pool.clone(), reason: "Requested", message });
+            notes.push(Note::new(pool, "Requested", message));
         }
     }
     notes

@@ -62,9 +62,9 @@ pub fn describe_problems(status: &Status, screen: Screen) -> Vec<String> {
     status.needs_you.iter().filter(|note| !is_repeated(status, note)).map(sentence).chain(of_passes).collect()
 }
 
-/// Whether this is the `DrainBlocked` of a drain that is also reported as stuck. Both messages begin with the NodeClaim.
+/// Whether this is the `DrainBlocked` of a drain that is also reported as stuck.
 fn is_repeated(status: &Status, note: &Note) -> bool {
-    let is_about = |flight: &RotationStatus| note.message.starts_with(&format!("NodeClaim {} ", flight.claim));
+    let is_about = |flight: &RotationStatus| note.awaited_by.as_ref() == Some(&flight.claim);
     note.reason == Reason::DrainBlocked.about().name && status.in_flight.iter().any(|flight| flight.stuck && is_about(flight))
 }
 
@@ -97,7 +97,9 @@ fn present_rows(status: &Status) -> Vec<(&str, Styled)> {
     let unfinished = Vec::from_iter(last_rollouts(status).filter(|rollout| rollout.ended_at.is_none()));
     rows.extend(unfinished.iter().map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
     let has_progress = |pool: &str| unfinished.iter().any(|one| one.pool == pool && one.kind == RolloutKind::Restart);
-    for note in status.notes.iter().filter(|note| status.needs_you.iter().all(|need| need.message != note.message)) {
+    for note in
+        status.notes.iter().filter(|note| status.needs_you.iter().all(|need| (&need.pool, need.reason) != (&note.pool, note.reason)))
+    {
         if note.reason != Reason::RestartPending.about().name || !has_progress(&note.pool) {
             rows.push((&note.pool, Styled::plain(status.localize_message(&note.message))));
         }
@@ -186,7 +188,7 @@ fn describe_rotation(flight: &RotationStatus, status: &Status) -> Styled {
     };
     let is_draining = flight.state == State::Draining && flight.is_deleting;
     // What blocks a drain is among the problems.
-    let is_explained = is_draining || status.needs_you.iter().any(|need| need.message == flight.waiting_for);
+    let is_explained = is_draining || status.needs_you.iter().any(|need| need.awaited_by.as_ref() == Some(&flight.claim));
     let why = if is_explained { String::new() } else { format!(": {}", status.localize_message(&flight.waiting_for)) };
     Styled::plain(format!("{name} {state}{since}{why}"))
 }

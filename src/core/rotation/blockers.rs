@@ -8,6 +8,7 @@ pub mod daemon_sets;
 pub(super) mod gates;
 pub(super) mod jobs;
 pub(super) mod last_moment;
+pub(super) mod last_resort;
 pub(super) mod launches;
 pub(super) mod marks;
 pub(super) mod node;

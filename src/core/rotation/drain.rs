@@ -20,6 +20,7 @@ use crate::{
     rotation::{
         blockers::remedy,
         context::PoolContext,
+        notice::Notice,
         step::{Action, Awaited, Command, Drain, Planned, Wait},
     },
     schedule::derive::Derivation,
@@ -43,15 +44,12 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     }
     let found = pods_left_on(context, claim)?;
     let blockers = &found.summary;
+    let describe = |blockers: &str| {
+        let (elapsed, estimate) = (format_duration(elapsed), format_duration(estimate));
+        format!("NodeClaim {name} has been draining for {elapsed} (expected {estimate}): {blockers}. {}", describe_outlook(context, claim))
+    };
     // The blockers are part of the subject, so that a change is reported in a new Event.
-    let subject = format!("{name}: {blockers}");
-    let drains = format!(
-        "NodeClaim {name} has been draining for {} (expected {}): {blockers}. {}",
-        format_duration(elapsed),
-        format_duration(estimate),
-        describe_outlook(context, claim)
-    );
-    next.events.push(context.notice(Reason::DrainBlocked, drains.clone()).on(&subject));
+    next.events.push(Notice { is_awaited: true, ..context.notice(Reason::DrainBlocked, describe(blockers)).on_part_of(name, blockers) });
     next.drain = Drain::Blocked;
     if elapsed > bound {
         let stuck = format!(
@@ -62,12 +60,12 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
             effect_on_other_nodes(context, name),
             describe_outlook(context, claim)
         );
-        next.events.push(context.notice(Reason::DrainStuck, stuck).on(&subject));
+        next.events.push(context.notice(Reason::DrainStuck, stuck).on_part_of(name, blockers));
         next.drain = Drain::Stuck;
     } else {
         next.wait = Wait::until(first_second_after(since, bound));
     }
-    Ok(next.waiting(drains.replace(blockers, &found.all())))
+    Ok(next.waiting(describe(&found.all())))
 }
 
 /// Returns the sentences that say when Karpenter forces a blocked drain, and how to unblock it.

@@ -11,9 +11,6 @@ use crate::{
 
 /// The prefix of a message that identifies a Node by its NodeClaim's name. `status` shows the Node's name instead.
 pub const NODE_OF_CLAIM: &str = "The node of NodeClaim";
-/// The words of `NodeHeld` that `status` replaces with its estimate.
-#[doc(hidden)]
-pub const OTHERS_FIRST: &str = "Other nodes are replaced first";
 
 /// The object that an Event is attached to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,6 +63,15 @@ pub struct Notice {
     pub message: String,
     /// The blocker whose detail the message includes, so that a screen can show just one of the two.
     pub explains: Option<BlockerCode>,
+    /// The NodeClaim that it is about, if the subject has more than that name.
+    #[doc(hidden)]
+    pub about_claim: Option<String>,
+    /// Whether a rotation in flight shows this message as what it waits for.
+    #[doc(hidden)]
+    pub is_awaited: bool,
+    /// The sentences of `NodeHeld` before and after its outlook, between which commands put their estimate.
+    #[doc(hidden)]
+    pub around_outlook: Option<Box<(String, String)>>,
 }
 
 impl Notice {
@@ -80,6 +86,9 @@ impl Notice {
             subject: String::new(),
             message,
             explains: None,
+            about_claim: None,
+            is_awaited: false,
+            around_outlook: None,
         }
     }
 
@@ -94,6 +103,9 @@ impl Notice {
             subject: String::new(),
             message: finding.message.clone(),
             explains: None,
+            about_claim: None,
+            is_awaited: false,
+            around_outlook: None,
         }
     }
 
@@ -102,14 +114,19 @@ impl Notice {
         self.reason == reason.about().name
     }
 
-    /// Returns the name of the NodeClaim that an Event about a rotation's start or end refers to.
+    /// Returns the name of the NodeClaim that an Event about a node or its rotation refers to.
     pub fn claim(&self) -> &str {
-        if self.regarding.kind == "NodeClaim" { &self.regarding.name } else { &self.subject }
+        if self.regarding.kind == "NodeClaim" { &self.regarding.name } else { self.about_claim.as_ref().unwrap_or(&self.subject) }
     }
 
     /// Records that the message includes the detail of this blocker.
     pub fn explaining(self, code: BlockerCode) -> Self {
         Self { explains: Some(code), ..self }
+    }
+
+    /// Sets a subject that distinguishes several Events about one NodeClaim.
+    pub(crate) fn on_part_of(self, claim: &str, part: impl std::fmt::Display) -> Self {
+        Self { about_claim: Some(claim.into()), ..self.on(format!("{claim}: {part}")) }
     }
 
     /// Sets the subject, which distinguishes this Event from others with the same reason on the same object.

@@ -180,7 +180,7 @@ impl Command {
     /// Adds an Event, and sets its message as what the command is waiting for.
     pub fn waiting_on(mut self, notice: Notice) -> Self {
         let detail = notice.message.clone();
-        self.events.push(notice);
+        self.events.push(Notice { is_awaited: true, ..notice });
         self.waiting(detail)
     }
 }

@@ -4,6 +4,7 @@
 use super::{
     blocker::Blocker,
     jobs::{self, Outlook},
+    last_resort::LastResort,
     overrides,
     pods::{self, Drainer},
     ready_replicas, rejected,
@@ -20,7 +21,7 @@ use crate::{
     policy::ReplacementMethod,
     rotation::{
         context::{LookAhead, PoolContext},
-        notice::{NODE_OF_CLAIM, Notice, OTHERS_FIRST},
+        notice::{NODE_OF_CLAIM, Notice},
         rollouts,
     },
     view::Missing,
@@ -214,24 +215,29 @@ pub fn describe_cordon(context: &PoolContext<'_>, cordon_at: Time) -> String {
 /// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do. Commands
 /// take the time from the estimate instead, which also knows the gates and the other nodes.
 fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Notice {
-    let (name, why) = (&claim.metadata.name, &hold.detail);
+    let name = &claim.metadata.name;
+    let (why, advice) = (format!("{NODE_OF_CLAIM} {name} can't be drained now: {}.", hold.detail), advice(hold));
     let outlook = if context.config.look_ahead == LookAhead::Nowhere { describe_last_resort(context, claim, hold) } else { ".".into() };
-    let message = format!("{NODE_OF_CLAIM} {name} can't be drained now: {why}. {OTHERS_FIRST}{outlook}{}", advice(hold));
-    context.notice(Reason::NodeHeld, message).on(name).explaining(hold.code)
+    let event = context.notice(Reason::NodeHeld, format!("{why} Other nodes are replaced first{outlook}{advice}"));
+    Notice { around_outlook: Some((why, advice).into()), ..event.on(name).explaining(hold.code) }
 }
 
-/// Returns what happens to a node if its hold remains, as the rest of the sentence that [`OTHERS_FIRST`] begins.
+/// Returns what happens to a node if its hold remains, as the rest of a sentence about the other nodes.
 fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> String {
-    let (then, afterwards) = match (claim.spec.grace(), hold.code.override_effect()) {
-        (Some(_), _) | (None, None | Some(Then::Lifted | Then::GoesLast)) => ("replaced anyway", ""),
-        (None, Some(Then::AwaitsPods)) => ("replaced anyway", " Its drain then waits until these Pods have finished."),
-        (None, Some(Then::NeedsGrace)) => ("cordoned", " It is drained as soon as nothing blocks the drain."),
+    let last_resort = LastResort::of(claim, hold.code);
+    let (then, afterwards) = match (last_resort, hold.code.override_effect()) {
+        (LastResort::None, Some(Then::NeedsGrace)) => ("cordoned", " It is drained as soon as nothing blocks the drain."),
+        (LastResort::Drained, Some(Then::AwaitsPods)) => ("replaced anyway", " Its drain then waits until these Pods have finished."),
+        _ => ("replaced anyway", ""),
     };
     let when = match hold.code.overridden_by() {
+        [] => String::new(),
         [Urgency::Requested, ..] if context.rules().is_asked_for(claim) => {
             format!("; then this one is {then}, because a user requested it")
         }
-        [Urgency::Requested] => format!("; this one is left to expire, unless you run `noderotation rotate {}`", claim.metadata.name),
+        _ if last_resort == LastResort::OnRequest => {
+            format!("; this one is left to expire, unless you run `noderotation rotate {}`", claim.metadata.name)
+        }
         [.., Urgency::TwoWindows] if claim.deadline().is_none() => "; this one is replaced once it has been due for two windows".into(),
         urgencies if urgencies.contains(&Urgency::Backlog) && claim.deadline().is_some() => {
             "; this one is replaced at the last moment before it expires".into()

@@ -78,12 +78,12 @@ pub fn override_event_because(context: &PoolContext<'_>, claim: &NodeClaim, safe
     let reason = if is_pause { Reason::PauseOverridden } else { Reason::SafeguardYielded };
     let name = &claim.metadata.name;
     let message = format!("NodeClaim {name} is replaced although a safeguard ({code}) applies, because {why}. Overridden: {detail}.");
-    context.notice(reason, message).on(format!("{name}: {code}"))
+    context.notice(reason, message).on_part_of(name, code).explaining(*code)
 }
 
 /// Extracts the NodeClaim and the safeguard from an Event about an override. Returns `None` for other Events.
 pub fn parse_override_event(event: &Notice) -> Option<Yield> {
     let is_override = event.is(Reason::PauseOverridden) || event.is(Reason::SafeguardYielded);
-    let (claim, safeguard) = event.subject.split_once(": ").filter(|_| is_override)?;
-    Some(Yield { claim: claim.into(), safeguard: safeguard.into() })
+    let safeguard = event.explains?.to_string();
+    is_override.then(|| Yield { claim: event.claim().into(), safeguard })
 }

@@ -36,6 +36,8 @@ mod holds;
 
 use holds::{HoldCheck, check_hold};
 
+pub use crate::rotation::blockers::last_resort::LastResort;
+
 /// The holds of the nodes whose Pods were read, by NodeClaim.
 pub type Holds = BTreeMap<String, Option<Held>>;
 
@@ -44,25 +46,6 @@ pub type Holds = BTreeMap<String, Option<Held>>;
 pub struct Held {
     pub why: String,
     pub last_resort: LastResort,
-}
-
-/// What happens to a held node at its last chance, or when a user requests it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LastResort {
-    /// It is drained, and Karpenter deletes the Pods that are left after this grace period.
-    Forced(TimeDelta),
-    /// It is drained normally.
-    Drained,
-    /// It is drained if a user requests it by name, and otherwise left to expire.
-    OnRequest,
-    /// It is not drained.
-    None,
-    /// It is cordoned earlier, and replaced when its Jobs have finished.
-    #[doc(hidden)]
-    AfterJobs,
-    /// It is drained before it expires, and a request doesn't make that sooner.
-    #[doc(hidden)]
-    OnlyBeforeExpiration,
 }
 
 /// What is expected to happen to a node.

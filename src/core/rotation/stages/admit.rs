@@ -96,7 +96,7 @@ fn circuit_breaker(steps: &mut Steps, view: &View, now: Time) {
 
 /// Removes the start from a step, and reports `gate` as the reason. Rotations in flight keep their writes and actions.
 fn drop_start(step: &mut Step, gate: Blocker) {
-    let shows_start = step.start.take().is_some_and(|start| start.command.detail == step.detail);
+    let shows_start = step.start.take().is_some_and(|start| start.command.action == step.action);
     match step.assessment.in_flight.first() {
         None => {
             let Command { action, detail, .. } = Command::gated(&gate);

@@ -8,7 +8,7 @@ use crate::{
         blockers::{
             blocker::Blocker,
             node, overrides, pods, remedy,
-            table::{Act, BlockerCode, Then, Urgency},
+            table::{Act, BlockerCode},
         },
         context::PoolContext,
         report::repairs,
@@ -36,13 +36,7 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
     if let Some(cordon) = cordon {
         return Ok(HoldCheck::Held(Held { why: format!("{}; {cordon}", hold.detail), last_resort: LastResort::AfterJobs }));
     }
-    let last_resort = match (hold.code.override_effect(), claim.spec.grace()) {
-        _ if hold.code.overridden_by() == [Urgency::Requested] => LastResort::OnRequest,
-        (None, _) | (Some(Then::NeedsGrace), None) => LastResort::None,
-        _ if !hold.code.overridden_by().contains(&Urgency::Requested) => LastResort::OnlyBeforeExpiration,
-        (Some(Then::AwaitsPods | Then::NeedsGrace), Some(grace)) => LastResort::Forced(grace),
-        (Some(Then::AwaitsPods | Then::GoesLast | Then::Lifted), _) => LastResort::Drained,
-    };
+    let last_resort = LastResort::of(claim, hold.code);
     let why = match last_resort {
         LastResort::None if remedy::may_operator_end_hold(context, claim) => {
             format!("{}; {}", hold.detail, describe_operator(context, claim))

@@ -1,0 +1,38 @@
+//! Decides what happens to a held node if its hold remains. Events and estimates both report that.
+
+use chrono::TimeDelta;
+
+use super::table::{BlockerCode, Then, Urgency};
+use crate::api::karpenter::NodeClaim;
+
+/// What happens to a held node at its last chance, or when a user requests it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LastResort {
+    /// It is drained, and Karpenter deletes the Pods that are left after this grace period.
+    Forced(TimeDelta),
+    /// It is drained normally.
+    Drained,
+    /// It is drained if a user requests it by name, and otherwise left to expire.
+    OnRequest,
+    /// It is not drained.
+    None,
+    /// It is cordoned earlier, and replaced when its Jobs have finished.
+    #[doc(hidden)]
+    AfterJobs,
+    /// It is drained before it expires, and a request doesn't make that sooner.
+    #[doc(hidden)]
+    OnlyBeforeExpiration,
+}
+
+impl LastResort {
+    /// Returns the last resort of a node with this kind of hold, if no cordon ends it.
+    pub(crate) fn of(claim: &NodeClaim, hold: BlockerCode) -> Self {
+        match (hold.override_effect(), claim.spec.grace()) {
+            _ if hold.overridden_by() == [Urgency::Requested] => Self::OnRequest,
+            (None, _) | (Some(Then::NeedsGrace), None) => Self::None,
+            _ if !hold.overridden_by().contains(&Urgency::Requested) => Self::OnlyBeforeExpiration,
+            (Some(Then::AwaitsPods | Then::NeedsGrace), Some(grace)) => Self::Forced(grace),
+            (Some(Then::AwaitsPods | Then::GoesLast | Then::Lifted), _) => Self::Drained,
+        }
+    }
+}

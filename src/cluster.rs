@@ -40,6 +40,10 @@ pub enum Failure {
     /// One request failed. The pass can continue.
     #[error("{attempted}: {why}")]
     Call { attempted: String, why: String },
+    /// The API server denied one request (HTTP 403). The pass can continue.
+    #[doc(hidden)]
+    #[error("{attempted}: {why}")]
+    Forbidden { attempted: String, why: String },
     /// A list of tenants' objects, such as Pods, exceeds a size limit.
     #[error("{attempted}: {why}")]
     OverLimit { attempted: String, why: String },

@@ -126,6 +126,7 @@ impl CallError {
             Self::ClocksApart(apart) => Failure::ClocksApart(format_duration(apart)),
             Self::NoLease(why) => Failure::LeaseLost(why.into()),
             Self::OverLimit(why) => Failure::OverLimit { attempted: attempted.into(), why },
+            denied @ Self::Status { code: 403, .. } => Failure::Forbidden { attempted: attempted.into(), why: denied.to_string() },
             other => Failure::Call { attempted: attempted.into(), why: other.to_string() },
         }
     }

@@ -199,7 +199,7 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
 /// Converts the failure of a read that only rollouts need.
 fn unread_for_rollouts(api: &Api, failure: Failure) -> Unread {
     match &failure {
-        Failure::Call { why, .. } if api.are_rollouts_implicit && why.starts_with("HTTP 403") => Unread::Forbidden(failure.to_string()),
+        Failure::Forbidden { .. } if api.are_rollouts_implicit => Unread::Forbidden(failure.to_string()),
         _ => failure.into(),
     }
 }

@@ -22,6 +22,8 @@ use crate::{
     view::Need,
 };
 
+mod predictions;
+
 /// What a reader takes from a text.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Answer {
@@ -98,11 +100,12 @@ fn read_table(text: &str) -> Answer {
 /// Reads the cluster and decides, as a pass or a command with these settings does.
 fn look(fleet: &Fleet, config: &Config) -> Look {
     let mut view = fleet.load();
-    let schedules = schedules(&view, now());
+    let now = now() + fleet.delay;
+    let schedules = schedules(&view, now);
     loop {
-        let decision = decide(&view, now(), config, &schedules);
+        let decision = decide(&view, now, config, &schedules);
         if decision.needs.is_empty() {
-            return Look { view, decision, now: now() };
+            return Look { view, decision, now };
         }
         fleet.answer(&mut view, &decision.needs);
     }

@@ -26,7 +26,7 @@ use crate::{
     view::View,
 };
 
-mod outlook;
+pub(super) mod outlook;
 
 use outlook::Outlook;
 

@@ -115,6 +115,9 @@ fn describe_problem(first: &Node, count: usize, calendar: Calendar) -> Option<St
         Fate::Leaving if first.hangs_on().is_some() => {
             Styled(format!("{}: {why}", counted(count, "drain is stuck", "drains are stuck")), Tone::Bad)
         }
+        Fate::Replaced(at) if first.is_canary_of_halt() => {
+            Styled(format!("the halted NodePool tries {} as a canary on {}", display_name(first), calendar.date_time(at)), Tone::Warning)
+        }
         Fate::Leaving | Fate::Replaced(_) => return None,
         Fate::Stays if first.due.is_none() => return None,
         Fate::Stays => Styled(format!("{}: {why}", counted(count, "node is not replaced", "nodes are not replaced")), Tone::Warning),

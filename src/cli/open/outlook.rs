@@ -1,15 +1,14 @@
 //! Predicts which nodes a one-off window will replace, using the same forecast as `plan`.
 
 use crate::{
-    api::{karpenter::NodePool, keys, time::Time},
+    api::{karpenter::NodePool, keys, safe_text::first_of, time::Time},
     cli::{
-        calendar::Calendar,
         connection::Connection,
-        forecast::{self, Depth, describe},
+        forecast::{self, Depth, Forecasts, describe},
         screen::counted,
     },
     kube::session::Session,
-    pass::decide_with_facts,
+    pass::{Look, decide_with_facts},
     rotation::{
         blockers::table::{BlockerCode, Ends},
         decide::schedules,
@@ -22,6 +21,8 @@ use crate::{
 
 /// How many nodes of each NodePool have their Pods checked.
 const CHECKED: usize = 20;
+/// The maximum number of a canary's workloads that are listed.
+const NAMED: usize = 5;
 
 /// The expected result of opening one-off windows.
 #[derive(Default)]
@@ -44,27 +45,35 @@ pub async fn predict(connection: &Connection, session: &Session, mut view: View,
     let mut look = decide_with_facts(session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| window_of(pool).is_some());
     let forecasts = forecast::read(connection, &mut look, &config, |_| Depth::First(CHECKED)).await;
-    let mut outlook = Outlook::default();
-    for (pool, window) in windows {
-        let name = &pool.metadata.name;
-        match look.decision.steps.get(name).zip(forecasts.get(name)) {
-            Some((step, of_pool)) => outlook.add_pool(&step.assessment, &of_pool.nodes, window.end, forecast::calendar(&look)),
-            None => outlook
-                .obstacles
-                .push(format!("NodePool {name} can't be evaluated, so no rotation starts. Run `noderotation plan` to see why.")),
-        }
-    }
-    outlook
+    Outlook::of(&look, &forecasts, windows.iter().map(|(pool, window)| (pool.metadata.name.as_str(), window.end)))
 }
 
 impl Outlook {
+    /// Summarizes the forecasts of these NodePools, each with the end of its window.
+    pub fn of<'a>(look: &Look, forecasts: &Forecasts, windows: impl IntoIterator<Item = (&'a str, Time)>) -> Self {
+        let mut outlook = Self::default();
+        for (name, end) in windows {
+            match look.decision.steps.get(name).zip(forecasts.get(name)) {
+                Some((step, of_pool)) => outlook.add_pool(look, &step.assessment, &of_pool.nodes, end),
+                None => outlook
+                    .obstacles
+                    .push(format!("NodePool {name} can't be evaluated, so no rotation starts. Run `noderotation plan` to see why.")),
+            }
+        }
+        outlook
+    }
+
     /// Adds one NodePool: counts the nodes whose rotation starts before `end`, and explains what blocks the others.
-    fn add_pool(&mut self, seen: &Assessment, nodes: &[Node], end: Time, calendar: Calendar) {
-        let pool = &seen.pool;
+    fn add_pool(&mut self, look: &Look, seen: &Assessment, nodes: &[Node], end: Time) {
+        let (pool, calendar) = (&seen.pool, forecast::calendar(look));
         let is_due = |node: &&Node| node.fate != Fate::Leaving && node.due.is_some_and(|(_, since)| since < end);
         let goes = |node: &&Node| node.fate.start().is_some_and(|start| start < end);
         let (going, staying): (Vec<&Node>, Vec<&Node>) = nodes.iter().filter(is_due).partition(goes);
         self.replaced += going.len();
+        if let Some(canary) = going.iter().find(|node| node.is_canary_of_halt()) {
+            self.obstacles.push(describe_canary(look, pool, canary));
+            return;
+        }
         let is_usual = |code: BlockerCode| matches!(code.row().ends, Ends::Routinely | Ends::Soon);
         let gates = Vec::from_iter(seen.gates.iter().filter(|gate| !is_usual(gate.code)));
         self.obstacles.extend(
@@ -84,4 +93,15 @@ impl Outlook {
             None => {}
         }
     }
+}
+
+/// Describes the node that a halted NodePool tries, and what is at stake.
+fn describe_canary(look: &Look, pool: &str, canary: &Node) -> String {
+    let name = describe::display_name(canary);
+    let stake = match look.view.pods_on(name).map(|pods| pods.ready_workloads()) {
+        Ok(workloads) if workloads.is_empty() => "It runs no Ready Pod of a workload.".into(),
+        Ok(workloads) => format!("It runs {}: if the AMI is still bad, those Pods go down too.", first_of(workloads, NAMED, [", "; 2])),
+        Err(_) => "If the AMI is still bad, its Pods go down too.".into(),
+    };
+    format!("NodePool {pool} is halted, and tries {name} as a canary. {stake} If the canary passes, the other due nodes follow.")
 }

@@ -126,7 +126,11 @@ fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
         let node = flight.node.as_ref().unwrap_or(&flight.claim);
         next.push(Styled(format!("the drain of {node} is blocked ({})", gate.code), Tone::Warning));
     }
-    let mut days = nodes.iter().filter_map(|node| if let Fate::Replaced(at) = node.fate { Some(at) } else { None }).peekable();
+    let mut days = nodes
+        .iter()
+        .filter(|node| !node.is_canary_of_halt())
+        .filter_map(|node| if let Fate::Replaced(at) = node.fate { Some(at) } else { None })
+        .peekable();
     if let Some(first) = days.peek().copied() {
         let count = days.filter(|at| calendar.day(*at) == calendar.day(first)).count();
         let when = if first <= calendar.now {

@@ -175,7 +175,8 @@ fn long_freezes(look @ Look { decision, now, .. }: &Look, freezes: &[FrozenPool]
     of_all.into_iter().take(1).chain(single).map(note).collect()
 }
 
-/// Returns a note for each node that a user has requested, unless it is in flight or reported as held.
+/// Returns a note for each node that a user has requested, unless it is in flight or reported as held, and for the next
+/// canary of each halted NodePool.
 pub fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     let mut notes = Vec::new();
     for (pool, step) in &look.decision.steps {
@@ -184,6 +185,13 @@ pub fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
                 || step.events().any(|event| event.is(Reason::NodeHeld) && event.subject == node.claim)
         };
         let nodes = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes);
+        for node in nodes.clone().filter(|node| node.is_canary_of_halt()) {
+            notes.push(Note::new(
+                pool,
+                "NextCanary",
+                format!("NodeClaim {} {}, as a canary", node.claim, describe::outlook(node, look.now)),
+            ));
+        }
         for node in nodes.filter(|node| matches!(node.due, Some((Due::Asked, _)))).filter(|node| !is_shown(node)) {
             let message = format!("NodeClaim {} was requested by a user, and {}", node.claim, describe::outlook(node, look.now));
             notes.push(Note::new(pool, "Requested", message));

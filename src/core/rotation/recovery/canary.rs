@@ -19,6 +19,7 @@ use crate::{
         state::{Due, State},
         time::{Time, later},
     },
+    candidates::soonest,
     effect::Ended,
     pods::{node_of, workload::Workload},
     policy::ReplacementMethod,
@@ -311,8 +312,21 @@ fn is_outdated(context: &PoolContext<'_>, pass: &Pass) -> bool {
 /// or the AMI may have changed since.
 fn retry_due(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
     let Verdict::Halted(halt) = &recovery.canary.verdict else { return Ok(None) };
+    Ok((halt.at < valid_since(context) || may_ami_have_changed(context, halt)).then_some(Event::RetryDue))
+}
+
+/// Whether a node has drifted since the halt, or the NodePool's template or NodeClass has changed.
+pub fn may_ami_have_changed(context: &PoolContext<'_>, halt: &Halt) -> bool {
     let has_node_drifted = context.drifted().any(|claim| claim.drifted_at() > Some(halt.at));
     // Nodes that had already drifted don't show a further change.
-    let has_template_changed = halt.template.is_some() && halt.template != new_nodes::template_version(context);
-    Ok((halt.at < valid_since(context) || has_node_drifted || has_template_changed).then_some(Event::RetryDue))
+    has_node_drifted || (halt.template.is_some() && halt.template != new_nodes::template_version(context))
+}
+
+/// Returns from when a halted NodePool can try a canary, or `None` if it isn't halted.
+pub fn next_retry(context: &PoolContext<'_>, verdict: &Verdict) -> Option<Time> {
+    match verdict {
+        Verdict::Halted(halt) => soonest(context.window().map(|window| window.end), Some(later(halt.at, VALID_FOR))),
+        Verdict::Retrying(_) => Some(context.now),
+        Verdict::Untested | Verdict::Passed(_) => None,
+    }
 }

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    api::{history::History, keys, state::State},
+    api::{history::History, keys, state::State, time::Time},
     candidates::{Bucket, Census},
     policy::ReplacementMethod,
     rotation::{
-        blockers::{blocker::Blocker, pool, table::Act},
+        blockers::{blocker::Blocker, canary::halt_gate, pool, table::Act},
         context::PoolContext,
+        records::canary::Verdict,
+        recovery::canary::next_retry,
         state::{Absence, PoolState, Recovery},
         step::{Assessment, Command, Drift, InFlight},
     },
@@ -61,6 +63,14 @@ pub fn build(
         not_back: state.recovery.overdue().count(),
         down: state.recovery.overdue().filter(|absence| absence.is_down).count(),
         are_nodes_bad: state.recovery.canary.verdict.halt().is_some(),
+        retry_from: retry_from(&context, &state.recovery),
+        broken_nodes: state
+            .recovery
+            .overdue()
+            .flat_map(|absence| &absence.unready_nodes)
+            .filter(|node| state.recovery.is_broken(node))
+            .cloned()
+            .collect(),
         down_by_force: down_by_force(&context, &state.recovery),
         is_mark_ignored: state.marks.ignored_at.is_some(),
         drift,
@@ -79,6 +89,15 @@ fn gate_of(context: &PoolContext<'_>, state: &PoolState, flight: &InFlight) -> O
         ReplacementMethod::Placeholder => pool::first_blocking(context, claim, state.stopping(Act::Drain)).ok()?.cloned(),
         ReplacementMethod::Karpenter => state.blockers.against_marks().cloned(),
     }
+}
+
+/// Returns from when a halted NodePool can try a canary, unless the outcome of one is pending.
+fn retry_from(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
+    let is_retrying = matches!(recovery.canary.verdict, Verdict::Retrying(_));
+    if is_retrying && (!context.anchors.is_empty() || recovery.canary.run.is_some() || halt_gate(context, recovery).is_some()) {
+        return None;
+    }
+    next_retry(context, &recovery.canary.verdict)
 }
 
 /// Returns a message for each workload that has no Ready Pod after a forced drain, and is not overdue yet.

@@ -33,6 +33,7 @@ use crate::{
 
 mod hanging;
 mod holds;
+mod retry;
 
 use holds::{HoldCheck, check_hold};
 
@@ -141,6 +142,12 @@ impl Node {
         }
     }
 
+    /// Whether it is the node that a halted NodePool tries next.
+    #[doc(hidden)]
+    pub fn is_canary_of_halt(&self) -> bool {
+        matches!((self.fate, &self.obstacle), (Fate::Replaced(_), Some(Obstacle::Gate(gate))) if gate.code == BlockerCode::NewNodesBad)
+    }
+
     /// Returns a sort key: nodes that are being replaced come first, then the others by time, and those without a time
     /// last.
     pub fn order(&self) -> impl Ord + use<> {
@@ -187,6 +194,8 @@ struct Queued {
     /// The earliest time at which its rotation can start.
     from: Time,
     is_held: bool,
+    /// Whether it is neither requested, nor runs only the unready Pods of broken workloads.
+    can_wait: bool,
     candidate: Candidate,
 }
 
@@ -218,7 +227,8 @@ fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -
         queue.extend(candidate.filter(|_| gate.is_none_or(is_overridden_before_expiration)).and_then(|candidate| {
             let slot_is_free = if is_left_to_karpenter { context.now } else { slot_is_free? };
             let from = earliest_start(context, claim, &node)?.max(slot_is_free);
-            Some(Queued { index, from, is_held: node.obstacle.is_some(), candidate })
+            let can_wait = candidate.due != Due::Asked && !assessment.broken_nodes.contains(&candidate.node);
+            Some(Queued { index, from, is_held: node.obstacle.is_some(), can_wait, candidate })
         }));
         nodes.push(node);
     }
@@ -238,6 +248,7 @@ fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -
         }
     }
     name_gates_of_flights(assessment, &mut nodes);
+    retry::name_canary(context, assessment, from, &mut nodes);
     nodes.sort_by_key(Node::order);
     Forecast { nodes, rotation: derivation.t_rot_est }
 }
@@ -382,7 +393,7 @@ fn assign_starts(
         let mut at = open.start;
         while at < open.end {
             while let Some(queued) = coming.pop_if(|queued| queued.from <= at) {
-                due.insert((queued.is_held, urgency(&queued.candidate), queued.index, queued.candidate.deadline));
+                due.insert(((queued.is_held, queued.can_wait), urgency(&queued.candidate), queued.index, queued.candidate.deadline));
             }
             let ready = later(at, derivation.provisioning_estimate());
             match due.pop_first() {

@@ -70,6 +70,12 @@ pub struct Assessment {
     pub down_by_force: Vec<String>,
     /// Whether the NodePool is halted because workloads don't recover on its new nodes.
     pub are_nodes_bad: bool,
+    /// From when the halted NodePool can try a canary; `None` while it is trying one.
+    #[doc(hidden)]
+    pub retry_from: Option<Time>,
+    /// The Nodes that run only unready Pods of broken workloads. They are replaced first.
+    #[doc(hidden)]
+    pub broken_nodes: Vec<String>,
     pub drift: Drift,
     /// The number of drifted NodeClaims that have outlasted two windows in which no other one was replaced.
     pub drift_stalled: usize,

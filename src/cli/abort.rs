@@ -119,13 +119,15 @@ fn success_message(shown: &Rollback, step: &Step) -> String {
     }
     let has_begun = step.assessment.marked.iter().any(|flight| flight.begun.is_some());
     let rest = if has_begun { " Karpenter finishes the replacements that it has already started." } else { "" };
-    format!("Removed the marks in NodePool {pool}.{rest}")
+    format!("Removed the marks in NodePool {pool}.{rest}{}", shown.remainder())
 }
 
 /// The rotations that can still be aborted, and the step that rolls them back.
 struct Rollback {
     pool: Meta,
     claims: Vec<String>,
+    /// Those of them that a user has requested.
+    requested: Vec<String>,
     step: Step,
 }
 
@@ -136,7 +138,7 @@ impl Rollback {
         self.claims.iter().any(|claim| Anchor::of(&self.pool, claim).is_some())
     }
 
-    /// Returns sentences about the drains and Deployment rollouts that the abort can't stop, each with a leading space.
+    /// Returns sentences about the drains, Deployment rollouts and requests that the abort can't stop, each with a leading space.
     fn remainder(&self) -> String {
         let drains = match Anchor::all(&self.pool).iter().filter(|anchor| anchor.is_draining()).count() {
             0 => String::new(),
@@ -149,13 +151,18 @@ impl Rollback {
             )),
             _ => None,
         });
-        drains + &String::from_iter(rollouts)
+        let requests = self.requested.iter().map(|claim| {
+            format!(" The request for NodeClaim {claim} remains, so it is tried again. To withdraw it, run `noderotation rotate {claim} --cancel`.")
+        });
+        drains + &String::from_iter(rollouts.chain(requests))
     }
 }
 
 /// Computes the step that rolls back the abortable rotations of NodePool `name`, without performing it.
 async fn plan_rollback(session: &Session, mut view: View, config: &Config, name: &str) -> Result<Rollback, CommandError> {
     let claims = abortable_claims(&view, name).map_err(|why| nothing_changed_error(&why))?;
+    let requested =
+        claims.iter().filter(|claim| view.claims[*claim].metadata.annotation(keys::ROTATE_REQUESTED).is_some()).cloned().collect();
     view.pools.retain(|pool, _| pool == name);
     let pool = view.pools[name].metadata.clone();
     // Apply the request to the local copy, so that the rules plan the rollback.
@@ -163,7 +170,7 @@ async fn plan_rollback(session: &Session, mut view: View, config: &Config, name:
     let schedules = schedules(&view, session.now());
     let mut decision = decide_with_facts(session, view, config, &schedules).await.decision;
     match decision.steps.remove(name) {
-        Some(step) => Ok(Rollback { pool, claims, step }),
+        Some(step) => Ok(Rollback { pool, claims, requested, step }),
         None => Err(nothing_changed_error(&decision.errors.into_values().collect::<Vec<_>>().join("; "))),
     }
 }

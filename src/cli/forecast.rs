@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{calendar::Calendar, connection::Connection};
 use crate::{
-    api::{karpenter::NodeClaim, time::Time},
+    api::{karpenter::NodeClaim, keys, time::Time},
     cluster::Cluster,
     pass::Look,
     rotation::{
@@ -30,7 +30,7 @@ pub type Forecasts = BTreeMap<String, Forecast>;
 #[derive(Clone, Copy)]
 pub enum Depth<'a> {
     All,
-    /// This many nodes, earliest deadline first.
+    /// This many nodes: requested ones, then by deadline.
     First(usize),
     /// The NodeClaim with this name.
     Only(&'a str),
@@ -92,10 +92,11 @@ fn known_holds(basis: Basis<'_>) -> Holds {
     holds
 }
 
-/// Returns the names of the NodeClaims that `depth` selects, earliest deadline first. Those being removed are skipped.
+/// Returns the names of the NodeClaims that `depth` selects: requested ones, then by deadline. Those being removed are skipped.
 fn selected_claims<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth<'_>) -> Vec<String> {
     let mut staying: Vec<&NodeClaim> = claims.filter(|claim| !claim.is_leaving()).collect();
-    staying.sort_by_key(|claim| (claim.deadline().unwrap_or(Time::MAX_UTC), claim.metadata.creation_timestamp));
+    let is_unrequested = |claim: &NodeClaim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_none();
+    staying.sort_by_key(|claim| (is_unrequested(claim), claim.deadline().unwrap_or(Time::MAX_UTC), claim.metadata.creation_timestamp));
     match depth {
         Depth::All => {}
         Depth::First(count) => staying.truncate(count),

@@ -15,6 +15,7 @@ use super::{
     slow_drains,
 };
 use crate::{
+    api::keys,
     cluster::Cluster,
     kube::stop::Stop,
     rotation::context::{Config, LookAhead},
@@ -33,8 +34,8 @@ use model::Status;
 
 /// The refresh interval of `--watch`.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
-/// How many nodes have their Pods checked in a NodePool that is restarting or drifted. Held nodes are the oldest that
-/// remain.
+/// How many nodes have their Pods checked in a NodePool that is restarting, drifted or has a requested node. Held nodes
+/// are the oldest that remain.
 const CHECKED: usize = 20;
 
 const CONTEXT: &str = "A kubeconfig context, or a pattern such as '*prod-*'. Can be repeated";
@@ -91,7 +92,9 @@ pub fn run(args: StatusArgs) -> ExitCode {
 /// Reads one cluster, and builds the status of the selected NodePools.
 async fn read_status(filter: &PoolFilterArgs, connection: &Connection) -> Result<Status, CommandError> {
     let (mut look, lease, config) = connection.look(filter, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
-    let rolling: Vec<String> = look.view.pools.keys().filter(|pool| history::has_rollout(&look.view, pool)).cloned().collect();
+    let has_request = |pool: &str| look.view.claims_of(pool).any(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_some());
+    let rolling =
+        Vec::from_iter(look.view.pools.keys().filter(|pool| history::has_rollout(&look.view, pool) || has_request(pool)).cloned());
     let depth = |pool: &str| if rolling.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
     let mut forecasts = forecast::read(connection, &mut look, &config, depth).await;
     slow_drains::read_blocking_pods(connection, &mut look, &config, &mut forecasts).await;

@@ -97,6 +97,21 @@ fn a_request_is_shown_with_the_time_that_rotate_has_promised() {
 }
 
 #[test]
+fn after_an_abort_the_request_is_named_and_its_forced_drain_is_a_warning() {
+    let server = with_waiting_rotation(writable());
+    for claim in ["web-1", "db-1"] {
+        annotate(&server, &format!("{CLAIMS}/{claim}"), json!({"noderotation.io/rotate-requested": ago(&server, 9)}));
+    }
+    server.run("abort web --yes").exits(0).prints("To withdraw it, run `noderotation rotate web-1 --cancel`");
+
+    let failed = json!({"noderotation.io/state": "failed", "noderotation.io/failed-at": ago(&server, 1)});
+    annotate(&server, &format!("{CLAIMS}/db-1"), failed);
+    let warnings = json_of(&server, "status db")["warnings"].to_string();
+    assert!(warnings.contains("db-1 will be replaced by force") && warnings.contains("rotate ip-db-1 --cancel"), "{warnings}");
+    server.run("status db").never_says("No action needed");
+}
+
+#[test]
 fn an_emergency_stop_names_each_rotation_and_the_screens_show_its_reason() {
     let server = with_waiting_rotation(draining(writable(), 1));
     server

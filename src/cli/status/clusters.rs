@@ -138,7 +138,8 @@ impl ClusterStatus {
         let needs = summary::describe_problems(status, screen);
         let more = if needs.len() > 1 { format!(" (and {} more)", needs.len() - 1) } else { String::new() };
         let frozen = || Some(format!("until {}", status.calendar.date_time_with_zone(status.cluster_freeze_end()?)));
-        let why = needs.first().map(|first| format!("{first}{more}")).or_else(frozen);
+        let warning = || Some(summary::describe_note(status, status.warnings.first()?));
+        let why = needs.first().map(|first| format!("{first}{more}")).or_else(warning).or_else(frozen);
         vec![name, self.state.cell(), Styled::plain(status.in_flight.len()), or_dash(why)]
     }
 }
@@ -153,9 +154,11 @@ pub fn render(all: &Clusters, format: Format, screen: Screen) -> String {
     let [silent, absent] =
         [ClusterState::NoAnswer, ClusterState::NotInstalled].map(|state| all.clusters.iter().filter(|one| one.state == state).count());
     let needy = all.clusters.iter().filter_map(|cluster| cluster.status.as_ref()).filter(|status| status.needs_action()).count();
+    let warned = all.clusters.iter().filter_map(|cluster| cluster.status.as_ref()).filter(|status| !status.warnings.is_empty()).count();
     let total = counted(all.clusters.len(), "cluster", "clusters");
     let lacking = if absent > 0 { format!(" noderotation is not installed in {absent}.") } else { String::new() };
     let headline = match (needy, silent, absent) {
+        (0, 0, 0) if warned > 0 => Styled(format!("Of {total}, {} a warning.", counted(warned, "has", "have")), Tone::Warning),
         (0, 0, 0) => Styled(format!("No action needed in {total}."), Tone::Good),
         _ => Styled(
             format!(

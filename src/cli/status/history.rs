@@ -5,6 +5,7 @@ use serde::Serialize;
 use crate::{
     api::{
         history::{Gap, History, Rollout, RolloutKind, Tally, Window},
+        state::Due,
         time::{Time, later},
     },
     cli::forecast::Forecasts,
@@ -74,6 +75,7 @@ impl Progress {
         let start = |node: &&Node| match node.fate {
             Fate::Leaving => node.hangs_on().is_none().then_some(now),
             Fate::Replaced(at) => Some(at),
+            Fate::LastChance(at) if matches!(node.due, Some((Due::Asked, _))) => Some(at),
             Fate::LastChance(_) | Fate::Drifts | Fate::Expires(_) | Fate::Waits | Fate::Stays => None,
         };
         let without_day = left.iter().filter(|node| start(node).is_none()).count();

@@ -77,6 +77,8 @@ pub struct Status {
     pub outcomes: Vec<PoolTotals>,
     /// NodePool problems that persist until a user acts, the most serious first.
     pub needs_you: Vec<Note>,
+    /// Moved workloads that have no Ready Pod yet, and drains that will soon be forced. They don't set the exit code.
+    pub warnings: Vec<Note>,
     /// The progress of NodePool restarts and drift replacements.
     pub rollouts: Vec<Progress>,
     pub history: Vec<PoolHistory>,
@@ -238,6 +240,7 @@ impl Status {
             held,
             notes,
             needs_you: problems::find_all(look, forecasts, &freezes),
+            warnings: problems::risks(look, forecasts),
             freezes,
             outcomes,
             rollouts,

@@ -53,6 +53,8 @@ const NAMED: usize = 5;
 const SOON: TimeDelta = TimeDelta::days(1);
 /// The reason of the note about a freeze that no user will wait for.
 pub const FROZEN: &str = "Frozen";
+/// The reason of the warning about a forced drain, which `NodeHeld` may announce as well.
+pub const FORCED_SOON: &str = "ForcedSoon";
 
 /// A message about a NodePool, or about the whole cluster if `pool` is empty.
 #[derive(Serialize)]
@@ -141,6 +143,28 @@ pub fn outages_after_forced_drains(look: &Look) -> impl Iterator<Item = Note> {
             .iter()
             .map(|message| Note::new(pool, Reason::DrainForced.about().name, format!("Karpenter forced a drain, and {message}")))
     })
+}
+
+/// Returns notes on what needs no action yet, but is not fine either: moved workloads without a Ready Pod, and drains
+/// that will be forced in the open or the next window.
+pub fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+    let mut notes = Vec::new();
+    for (pool, Step { assessment, .. }) in &look.decision.steps {
+        let stop = |message| format!("{message}. To stop further rotations: `noderotation freeze {pool}`");
+        notes.extend(assessment.down_for_now.iter().map(|message| Note::new(pool, "NoReadyPod", stop(message))));
+        let horizon = later(assessment.next_window.unwrap_or(look.now), SOON);
+        let is_forced_soon = |node: &&Node| describe::is_forced(node) && node.fate.start().is_some_and(|start| start < horizon);
+        for node in forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(is_forced_soon) {
+            let cancel = match node.due {
+                Some((Due::Asked, _)) => {
+                    format!(". To withdraw the request: `noderotation rotate {} --cancel`", describe::display_name(node))
+                }
+                _ => String::new(),
+            };
+            notes.push(Note::new(pool, FORCED_SOON, format!("NodeClaim {} {}{cancel}", node.claim, describe::outlook(node, look.now))));
+        }
+    }
+    notes
 }
 
 /// Returns a note for each stuck drain that no Event reports: passes only report their own drains, and only once those

@@ -8,7 +8,7 @@ use super::{
     freezes,
     history::{PoolHistory, Progress},
     model::{RotationStatus, Status},
-    problems::Note,
+    problems::{FORCED_SOON, Note},
     wide,
 };
 use crate::{
@@ -54,12 +54,16 @@ pub fn render(status: &Status, screen: Screen) -> String {
 
 /// Returns a sentence for each problem that needs action, the most serious first.
 pub fn describe_problems(status: &Status, screen: Screen) -> Vec<String> {
-    let sentence = |note: &Note| match note.pool.as_str() {
+    let of_passes = status.passes.need_action().then(|| wide::describe_passes(status, Screen { color: false, ..screen }));
+    status.needs_you.iter().filter(|note| !is_repeated(status, note)).map(|note| describe_note(status, note)).chain(of_passes).collect()
+}
+
+/// Returns the message of a note for the screen, after the name of its NodePool.
+pub fn describe_note(status: &Status, note: &Note) -> String {
+    match note.pool.as_str() {
         "" => status.localize_message(&note.message),
         pool => format!("{pool}: {}", status.localize_message(&note.message)),
-    };
-    let of_passes = status.passes.need_action().then(|| wide::describe_passes(status, Screen { color: false, ..screen }));
-    status.needs_you.iter().filter(|note| !is_repeated(status, note)).map(sentence).chain(of_passes).collect()
+    }
 }
 
 /// Whether this is the `DrainBlocked` of a drain that is also reported as stuck.
@@ -76,6 +80,12 @@ pub fn headline(status: &Status, screen: Screen) -> String {
         needs.splice(NAMED..NAMED + more, [format!("{more} more problems. Use -o json to list all.")]);
     }
     let mut lines: Vec<Styled> = needs.into_iter().map(|need| Styled(format!("Action needed: {need}"), Tone::Bad)).collect();
+    let has_problem = |note: &&Note| {
+        note.reason == FORCED_SOON
+            && status.needs_you.iter().any(|need| need.pool == note.pool && need.reason == Reason::NodeHeld.about().name)
+    };
+    let warnings = status.warnings.iter().filter(|note| !has_problem(note)).take(NAMED);
+    lines.extend(warnings.map(|note| Styled(format!("Warning: {}", describe_note(status, note)), Tone::Warning)));
     let flights = match status.in_flight.len() {
         0 => "No rotation is".into(),
         count => counted(count, "rotation is", "rotations are"),

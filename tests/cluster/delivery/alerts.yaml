@@ -1420,7 +1420,7 @@ tests:
     - exp_labels: {nodepool: web, severity: critical}
       exp_annotations:
         summary: Pods fail after a drain in NodePool web
-        description: A moved workload lacks at least half of its Pods, or the NodePool is halted. The Events WorkloadNotBack and NewNodesBad show an affected Pod and why it is not Ready.
+        description: "To stop further rotations, run: noderotation freeze web. A moved workload lacks at least half of its Pods, or the NodePool is halted. noderotation status shows an affected Pod and why it is not Ready."
         runbook_url: docs/runbook.md#noderotationworkloadnotback
   - {eval_time: 35m, alertname: NoderotationWorkloadNotBack, exp_alerts: *not-back-warning}
   - {eval_time: 46m, alertname: NoderotationWorkloadNotBack, exp_alerts: []}

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{baseline, canary};
 use crate::{
-    api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, safe_text::first_of},
+    api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, meta::Stamp, safe_text::first_of},
     effect::PoolWrite,
     pods::workload::Workload,
     rotation::{
@@ -13,8 +13,9 @@ use crate::{
         records::{
             canary::{Halt, Scope, Verdict},
             moved::Moved,
+            watch::Watch,
         },
-        state::Recovery,
+        state::{Absence, Recovery},
         step::{Bookkeeping, Command, Planned, Wait},
     },
     view::Missing,
@@ -36,7 +37,9 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
         bookkeeping.wait = Wait::until(next.max(context.horizon()));
     }
     for absence in recovery.overdue().take(MAX_REPORTED) {
-        let message = format!("{}. Nodes that run its Ready Pods are held until they are about to expire.", absence.message);
+        let holds =
+            if absence.ready_nodes.is_empty() { "" } else { " Nodes that run its Ready Pods are held until they are about to expire." };
+        let message = format!("{}. {}{holds}", absence.message, describe_next_step(context, recovery, absence));
         bookkeeping.events.push(context.notice(Reason::WorkloadNotBack, message).on(absence.workload.to_string()));
     }
     bookkeeping.events.extend(recovery.canary.verdict.halt().map(|halt| halt_event(context, recovery, halt)));
@@ -44,8 +47,25 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
     bookkeeping
 }
 
+/// Returns what a user can do about a broken workload: stop rotations, or replace its node once they are stopped.
+fn describe_next_step(context: &PoolContext<'_>, recovery: &Recovery, absence: &Absence) -> String {
+    if recovery.canary.verdict.halt().is_some() || context.freeze() != Stamp::Absent {
+        let node = absence.unready_nodes.first().map_or("NODE", String::as_str);
+        return format!("If the AMI is bad, pin a good one, and run `noderotation rotate {node}`.");
+    }
+    let counts = recovery.moved.watches.iter().flat_map(Watch::counted).any(|workload| *workload == absence.workload);
+    let until = if counts { " until a second workload fails" } else { "" };
+    format!("Rotations continue{until}. To stop now: `noderotation freeze {}`.", context.name())
+}
+
 /// Builds the `NewNodesBad` Event of a halted NodePool.
 fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> Notice {
+    if canary::may_ami_have_changed(context, halt) {
+        let when = if context.freeze() == Stamp::Absent { "" } else { " after the freeze" };
+        let message =
+            format!("The template or AMI has changed, so one node tests it as a canary{when}. The NodePool halted because {}.", halt.why);
+        return context.notice(Reason::NewNodesBad, message);
+    }
     let consequence = match recovery.canary.verdict {
         Verdict::Retrying(_) => "One canary node is tried in each window. Other nodes are replaced only when they are about to expire",
         _ if halt.is_moved_back => "Their Pods now run on old nodes. Only nodes about to expire are replaced for the rest of this window",

@@ -38,6 +38,7 @@ pub fn build(
     };
     let in_flight = Vec::from_iter(anchored.into_iter().zip(running).map(describe));
     let limited = |nodes| context.derivation.limited_to(nodes, context.settings(), context.schedule);
+    let [down_by_force, down_for_now] = without_ready_pods(&context, &state.recovery);
     Assessment {
         pool: context.name().into(),
         policy: context.policy.map(|policy| policy.name.clone()),
@@ -71,7 +72,8 @@ pub fn build(
             .filter(|node| state.recovery.is_broken(node))
             .cloned()
             .collect(),
-        down_by_force: down_by_force(&context, &state.recovery),
+        down_by_force,
+        down_for_now,
         is_mark_ignored: state.marks.ignored_at.is_some(),
         drift,
         drift_stalled: 0,
@@ -100,11 +102,13 @@ fn retry_from(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
     next_retry(context, &recovery.canary.verdict)
 }
 
-/// Returns a message for each workload that has no Ready Pod after a forced drain, and is not overdue yet.
-fn down_by_force(context: &PoolContext<'_>, recovery: &Recovery) -> Vec<String> {
+/// Returns a message for each moved workload that has no Ready Pod, and is not broken yet: first those of forced drains,
+/// and then the others.
+fn without_ready_pods(context: &PoolContext<'_>, recovery: &Recovery) -> [Vec<String>; 2] {
     let is_down = |absence: &&Absence| absence.is_down && absence.ready_nodes.is_empty() && !absence.is_overdue();
     let was_forced = |absence: &&Absence| History::of(&context.pool.metadata).unwrap_or_default().was_forced(&absence.claim);
-    recovery.absent.iter().filter(is_down).filter(was_forced).map(|absence| absence.message.clone()).collect()
+    let (forced, others): (Vec<_>, Vec<_>) = recovery.absent.iter().filter(is_down).partition(was_forced);
+    [forced, others].map(|absent| absent.into_iter().map(|absence| absence.message.clone()).collect())
 }
 
 /// Removes held and rejected nodes from the census's candidates, and counts them in their own buckets instead.

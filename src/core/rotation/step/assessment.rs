@@ -68,6 +68,9 @@ pub struct Assessment {
     pub down: usize,
     /// Messages about workloads that are still within `settleTimeout`, but have had no Ready Pod since a forced drain.
     pub down_by_force: Vec<String>,
+    /// The same for the workloads of the other drains.
+    #[doc(hidden)]
+    pub down_for_now: Vec<String>,
     /// Whether the NodePool is halted because workloads don't recover on its new nodes.
     pub are_nodes_bad: bool,
     /// From when the halted NodePool can try a canary; `None` while it is trying one.

@@ -122,7 +122,7 @@ spec:
             severity: critical
           annotations:
             summary: "Pods fail after a drain in NodePool {{ $labels.nodepool }}"
-            description: "A moved workload lacks at least half of its Pods, or the NodePool is halted. The Events WorkloadNotBack and NewNodesBad show an affected Pod and why it is not Ready."
+            description: "To stop further rotations, run: noderotation freeze {{ $labels.nodepool }}. A moved workload lacks at least half of its Pods, or the NodePool is halted. noderotation status shows an affected Pod and why it is not Ready."
             runbook_url: docs/runbook.md#noderotationworkloadnotback
         - alert: NoderotationRetries
           expr: max_over_time(noderotation_retry_count[5m]) >= 3

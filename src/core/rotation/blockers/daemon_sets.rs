@@ -42,7 +42,11 @@ pub fn override_reason(
     for &urgency in BlockerCode::DaemonSetNotReady.overridden_by() {
         let has_waited = match urgency {
             #[expect(deprecated, reason = "the match is exhaustive")]
-            Urgency::Requested | Urgency::RequestedSinceFailure | Urgency::TwoWindows | Urgency::OnlyUnreadyPods => true,
+            Urgency::Requested
+            | Urgency::RequestedSinceFailure
+            | Urgency::RequestedForRepair
+            | Urgency::TwoWindows
+            | Urgency::OnlyUnreadyPods => true,
             // The canary tests the AMI for all other nodes.
             Urgency::Backlog => !verdict.needs_canary() && context.now - started >= context.derivation.provisioning_estimate(),
             Urgency::LastChance | Urgency::LastAttempt => is_ending || new_nodes::is_ready_for(context, new, settings.settle_timeout),

@@ -27,6 +27,7 @@ pub fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgenc
     Ok(match urgency {
         Urgency::Requested => context.rules().is_asked_for(claim),
         Urgency::RequestedSinceFailure => is_requested_since_failure(context, claim),
+        Urgency::RequestedForRepair => is_requested_for_repair(context, claim),
         #[expect(deprecated, reason = "the match is exhaustive")]
         Urgency::OnlyUnreadyPods => false,
         _ if is_in_one_off_window(context) && !started_in_regular_window(context, claim) => false,
@@ -41,6 +42,12 @@ pub fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgenc
 pub fn is_requested_since_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let failed_at = context.pool.metadata.stamp(keys::LAST_FAILURE_AT).time();
     failed_at.is_some_and(|failed_at| context.rules().is_requested_after(claim, failed_at))
+}
+
+/// Whether a user has requested the node, and it runs unready Pods of a broken workload.
+pub(super) fn is_requested_for_repair(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let mut broken = context.absent_here.get().into_iter().flatten().filter(|absence| absence.is_overdue());
+    broken.any(|absence| claim.node().is_some_and(|node| absence.unready_nodes.contains(node))) && context.rules().is_asked_for(claim)
 }
 
 /// Whether any node of the NodePool would expire if it waited longer, and can therefore override safeguards.
@@ -61,7 +68,7 @@ fn started_in_regular_window(context: &PoolContext<'_>, claim: &NodeClaim) -> bo
 /// Builds the Event that reports that this urgency overrides a safeguard for the node.
 pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
     let why = match urgency {
-        Urgency::Requested | Urgency::RequestedSinceFailure => "a user requested it",
+        Urgency::Requested | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair => "a user requested it",
         Urgency::LastChance | Urgency::Backlog => "it would otherwise risk expiring",
         Urgency::TwoWindows => "it never expires and has been due for two windows",
         #[expect(deprecated, reason = "the match is exhaustive")]

@@ -15,7 +15,7 @@ use crate::{
 
 /// Returns the state with the NodePool's blockers filled in. While any node is about to run out of window time, a
 /// `pauseWhile` result or a halt applies to each node individually instead of being a gate. So does the failure pause
-/// once a user has requested a node during it.
+/// once a user has requested a node during it, and the cooldown while a requested node runs a broken workload.
 pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState, Missing> {
     let mut all = Blockers::default();
     let mut paused = None;
@@ -32,6 +32,9 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
     if is_requested_in_failure_pause(context) {
         // A failure in this pass has a second gate, which stays.
         of_each_node.0.extend(all.0.extract_if(.., |gate| gate.code == BlockerCode::FailurePause).next());
+    }
+    if context.claims.iter().any(|claim| !claim.metadata.is_deleting() && overrides::is_requested_for_repair(context, claim)) {
+        of_each_node.0.extend(all.0.extract_if(.., |gate| gate.code == BlockerCode::Cooldown));
     }
     all.0.extend(paused);
     // Messages list these two before all other gates.

@@ -41,6 +41,9 @@ pub enum Urgency {
     /// A user has requested the node since the NodePool's last failure.
     #[doc(hidden)]
     RequestedSinceFailure,
+    /// A user has requested the node, and it runs unready Pods of a broken workload.
+    #[doc(hidden)]
+    RequestedForRepair,
 }
 
 /// Whether a blocker can be overridden.
@@ -194,7 +197,8 @@ blockers! {
         "Wait, or shorten the [blackout](policies.md#blackouts) in the policy";
     Frozen, "frozen", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], Never, AtItsTime, None,
         "Resume rotations with `unfreeze POOL` or `unfreeze --all`. `status` shows which freeze applies";
-    Cooldown, "cooldown", Gate, [Start, Retry], Never, Routinely, None, "Wait, or lower `surge.cooldownAfter`";
+    Cooldown, "cooldown", Gate, [Start, Retry], To(&[RequestedForRepair], Lifted), Routinely, None,
+        "Wait, or lower `surge.cooldownAfter`";
     FailurePause, "failure-pause", Gate, [Start, Retry, KeepMark, OpenDrift], To(&[RequestedSinceFailure], Lifted),
         AtItsTime, None, READ_EVENT;
     Staggered, "staggered", Gate, [Start, Retry], Never, Routinely, None, OTHER_POOLS;
@@ -289,9 +293,10 @@ impl BlockerCode {
     }
 
     /// Whether this blocker is a safeguard against outages: it can be overridden, but not merely because a node's last
-    /// window has opened, or a user asks for another attempt.
+    /// window has opened, or a user asks for another attempt or a repair.
     pub fn is_safeguard(self) -> bool {
-        let is_routine = |urgency: &Urgency| matches!(urgency, Urgency::LastChance | Urgency::RequestedSinceFailure);
+        let is_routine =
+            |urgency: &Urgency| matches!(urgency, Urgency::LastChance | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair);
         self.override_effect().is_some() && !self.overridden_by().iter().any(is_routine)
     }
 

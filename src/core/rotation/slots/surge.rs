@@ -11,6 +11,7 @@ use crate::{
         time::{Time, later},
     },
     rotation::{
+        blockers::table::BlockerCode,
         context::PoolContext,
         drain,
         state::{PoolState, Recovery},
@@ -24,7 +25,12 @@ fn usable_slots(context: &PoolContext<'_>, recovery: &Recovery) -> usize {
 
 /// Returns how many more rotations the NodePool can start. With one open slot, a gate enforces the cooldown instead.
 pub fn free_slots(context: &PoolContext<'_>, state: &PoolState) -> usize {
-    let resting = if usable_slots(context, &state.recovery) == 1 { 0 } else { count_finished_but_occupied(context, &state.recovery) };
+    let is_gated_by_node = state.of_each_node.0.iter().any(|gate| gate.code == BlockerCode::Cooldown);
+    let resting = if is_gated_by_node || usable_slots(context, &state.recovery) == 1 {
+        0
+    } else {
+        count_finished_but_occupied(context, &state.recovery)
+    };
     let orphaned = drain::in_slots(context).filter(|claim| !context.is_anchored(&claim.metadata.name)).count();
     let free = context.max_surge().saturating_sub(context.anchors.len() + orphaned + resting);
     free.min(canary::placeholder_limit(context, state))

@@ -20,8 +20,15 @@ use crate::{
 
 const ACTS: [Act; 8] = [Act::Start, Act::Retry, Act::KeepMark, Act::GoByMarks, Act::OpenDrift, Act::Drain, Act::Launch, Act::KeepRotation];
 
-const URGENCIES: [Urgency; 6] =
-    [Urgency::Requested, Urgency::LastChance, Urgency::Backlog, Urgency::LastAttempt, Urgency::TwoWindows, Urgency::RequestedSinceFailure];
+const URGENCIES: [Urgency; 7] = [
+    Urgency::Requested,
+    Urgency::LastChance,
+    Urgency::Backlog,
+    Urgency::LastAttempt,
+    Urgency::TwoWindows,
+    Urgency::RequestedSinceFailure,
+    Urgency::RequestedForRepair,
+];
 
 /// The step of the pool `web`.
 fn step(code: Option<BlockerCode>, fleet: Fleet) -> Step {
@@ -75,6 +82,13 @@ fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
     match urgency {
         Urgency::Requested => fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))),
         Urgency::RequestedSinceFailure => fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(1)))),
+        Urgency::RequestedForRepair => {
+            let broken = merged(drain_of("crashing", mins(30)), &json!({"claim": "old", "health": {"brokenAt": ago(mins(15))}}));
+            let pod = |pod: Object| pod.age(mins(29)).condition("Ready", "False");
+            let has_watches = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MOVED].is_string();
+            let fleet = if has_watches { fleet } else { fleet.moved("web", "watches", json!([broken])).running("crashing", "node-a", pod) };
+            urgent(fleet, Urgency::Requested)
+        }
         Urgency::LastChance => fleet.old_claim(|claim| claim.age(days(13))),
         Urgency::Backlog => fleet.old_claim(|claim| claim.age(LAST_MOMENT)),
         Urgency::TwoWindows => without_deadline(fleet, days(8)),
@@ -90,9 +104,9 @@ fn yields_to(code: BlockerCode) -> Vec<Urgency> {
         (true, true) => false,
     };
     let mut found = Vec::from_iter(URGENCIES.into_iter().filter(goes));
-    // A request since a failure is a request, too.
+    // These are requests, too.
     if found.contains(&Urgency::Requested) {
-        found.retain(|urgency| *urgency != Urgency::RequestedSinceFailure);
+        found.retain(|urgency| !matches!(urgency, Urgency::RequestedSinceFailure | Urgency::RequestedForRepair));
     }
     found
 }

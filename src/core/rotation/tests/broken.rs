@@ -35,3 +35,11 @@ fn a_stamp_from_a_wrong_clock_holds_nothing_back() {
     assert_eq!(failed(mins(1)), IDLE);
     assert_eq!(failed(mins(1) + secs(1)), STARTS);
 }
+
+#[test]
+fn only_the_requested_node_of_a_broken_workload_skips_the_cooldown() {
+    let cooling = losing(due(), &["one", "two"]).host("bad", |claim| claim.age(mins(35))).note(keys::LAST_ROTATION_AT, ago(mins(1)));
+    let request = |fleet: Fleet, name| fleet.change(Kind::NodeClaim, name, |claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(5))));
+    let started = |fleet: Fleet| only_step(&fleet).start.map(|start| start.candidate.claim);
+    assert_eq!([request(cooling.clone(), "bad"), request(cooling.clone(), "a"), cooling].map(started), [Some("bad".into()), None, None]);
+}

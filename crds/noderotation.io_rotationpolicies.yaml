@@ -34,6 +34,12 @@ spec:
     - jsonPath: .status.heldNodes
       name: Held
       type: integer
+    - jsonPath: .status.frozenNodePools
+      name: Frozen
+      type: integer
+    - jsonPath: .status.haltedNodePools
+      name: Halted
+      type: integer
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -441,6 +447,14 @@ spec:
                 type: integer
               dueNodes:
                 description: The number of nodes in the policy's NodePools that are due for replacement, for any reason.
+                format: int64
+                type: integer
+              frozenNodePools:
+                description: The number of the policy's NodePools that are frozen. It is absent if none is.
+                format: int64
+                type: integer
+              haltedNodePools:
+                description: The number of the policy's NodePools that are halted because Pods fail on new nodes. It is absent if none is.
                 format: int64
                 type: integer
               heldNodes:

@@ -11,6 +11,7 @@ use crate::{
     cluster::{Cluster, Failure},
     policy::status,
     rotation::{
+        blockers::table::BlockerCode,
         context::Config,
         decide::{Decision, ROUNDS, Schedules, decide_with, schedules},
         methods::placeholder::flight,
@@ -244,6 +245,8 @@ async fn write_status(cluster: &impl Cluster, view: &View, now: Time, report: &m
             due: governed.iter().flat_map(|seen| seen.due.values()).sum(),
             drifted: governed.iter().map(|seen| seen.drifted).sum(),
             held: governed.iter().map(|seen| seen.held).sum(),
+            frozen: governed.iter().filter(|seen| seen.gates.iter().any(|gate| gate.code == BlockerCode::Frozen)).count(),
+            halted: governed.iter().filter(|seen| seen.are_nodes_bad).count(),
         };
         let tied = report.pools.values().filter(|outcome| outcome.assessment.conflict.contains(&policy.name));
         let tied: Vec<String> = tied.map(|outcome| outcome.assessment.pool.clone()).collect();

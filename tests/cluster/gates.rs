@@ -349,7 +349,7 @@ async fn check_statuses(passes: &Passes) {
     }
     let table = passes.kubectl("get rotpol").await;
     let rows: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
-    assert_eq!(rows[0], ["NAME", "READY", "POOLS", "ROTATING", "AGE", "DUE", "DRIFTED", "HELD"]);
+    assert_eq!(rows[0], ["NAME", "READY", "POOLS", "ROTATING", "AGE", "DUE", "DRIFTED", "HELD", "FROZEN", "HALTED"]);
     assert_eq!(rows[1][..4], ["absorb", "True", "1", "0"]);
 }
 

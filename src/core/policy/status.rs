@@ -20,6 +20,12 @@ pub struct Numbers {
     pub due: usize,
     pub drifted: usize,
     pub held: usize,
+    /// The number of frozen NodePools.
+    #[doc(hidden)]
+    pub frozen: usize,
+    /// The number of halted NodePools.
+    #[doc(hidden)]
+    pub halted: usize,
 }
 
 /// Builds the policy's new `status`. `tied_pools` are the NodePools for which another policy is equally specific.
@@ -51,6 +57,9 @@ pub fn status(policy: &Policy, numbers: Numbers, tied_pools: &[String], now: Tim
         "dueNodes": numbers.due,
         "driftedNodes": numbers.drifted,
         "heldNodes": numbers.held,
+        // An older CRD drops these, so a zero would be written again in every pass.
+        "frozenNodePools": (numbers.frozen > 0).then_some(numbers.frozen),
+        "haltedNodePools": (numbers.halted > 0).then_some(numbers.halted),
         "conditions": conditions,
     })
 }
@@ -58,7 +67,7 @@ pub fn status(policy: &Policy, numbers: Numbers, tied_pools: &[String], now: Tim
 /// Returns whether `status` differs from the policy's stored status.
 pub fn changed(policy: &Policy, status: &Value) -> bool {
     let empty = Map::new();
-    status.as_object().unwrap_or(&empty).iter().any(|(field, value)| policy.status.get(field) != Some(value))
+    status.as_object().unwrap_or(&empty).iter().any(|(field, value)| policy.status[field] != *value)
 }
 
 /// Returns the status, reason and message of the policy's `Ready` condition.
@@ -104,11 +113,11 @@ mod tests {
     }
 
     fn whole(matched: usize, rotating: usize, conditions: Value) -> Value {
-        json!({"observedGeneration": 3, "matchedNodePools": matched, "rotatingNodePools": rotating, "dueNodes": 5, "driftedNodes": 4, "heldNodes": 3, "conditions": conditions})
+        json!({"observedGeneration": 3, "matchedNodePools": matched, "rotatingNodePools": rotating, "dueNodes": 5, "driftedNodes": 4, "heldNodes": 3, "frozenNodePools": 2, "haltedNodePools": null, "conditions": conditions})
     }
 
     fn numbers(pools: usize, rotating: usize) -> Numbers {
-        Numbers { pools, rotating, due: 5, drifted: 4, held: 3 }
+        Numbers { pools, rotating, due: 5, drifted: 4, held: 3, frozen: 2, halted: 0 }
     }
 
     const ACCEPTED: &str = "The policy is valid, and doesn't conflict with another policy.";

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     api::keys,
+    effect::Kind,
     fleet::{Fleet, ago, config, due, mins, now, secs, surged, troubles},
     pass::Look,
     rotation::{
@@ -198,4 +199,28 @@ fn no_two_screens_or_events_disagree_about_a_node() {
     }
     assert!(wrong.is_empty(), "{wrong}");
     insta::assert_snapshot!("alone_requested_frozen", table);
+}
+
+/// Returns the text of one screen, as `texts` names it.
+fn screen(fleet: &Fleet, source: &str) -> String {
+    let (nodes, others) = texts(fleet, &config());
+    others.into_iter().find(|(name, _)| *name == source).map_or(nodes, |(_, text)| text)
+}
+
+#[test]
+fn each_fact_stands_once_and_in_plain_words() {
+    let status = screen(&surged(mins(5)), "status");
+    assert!(status.contains("its replacement node-b is Ready. The next pass starts the drain"), "{status}");
+    let plan = screen(&due().budgeted(), "plan");
+    assert_eq!(plan.matches("can't be drained now").count(), 1, "{plan}");
+}
+
+#[test]
+fn a_node_that_is_not_due_is_neither_forced_for_a_new_job_nor_in_backoff() {
+    let young = due().old_claim(|claim| claim.age(mins(30)));
+    let job = json!({"metadata": {"annotations": {keys::DO_NOT_DISRUPT: "9h"}, "creationTimestamp": ago(mins(1))}});
+    let nodes = screen(&young.clone().patch(Kind::Pod, "app-a", job), "nodes");
+    assert!(nodes.contains(", about ") && !nodes.contains("by force"), "{nodes}");
+    let is_in_backoff = |fleet: Fleet| screen(&fleet.old_claim(|claim| claim.failed(mins(1))), "status").contains("is not retried before");
+    assert_eq!([young, due()].map(is_in_backoff), [false, true]);
 }

@@ -70,7 +70,7 @@ fn a_drain_that_its_pdb_can_never_allow_is_reported_at_once_and_only_once() {
         let end = if minutes < 60 { "Karpenter will force the drain at Fri 25 Dec 22:" } else { "terminationGracePeriod has passed" };
         for words in ["PodDisruptionBudget db allows no disruption", end, "Relax the PDB"] {
             assert_eq!(status.matches(words).count(), 1, "{words}: {status}");
-            server.run("nodes ip-db-1").prints("its drain is stuck").prints(words);
+            server.run("nodes ip-db-1").prints("its drain is blocked").prints(words);
         }
         let is_blocked = json_of(&server, "status db")["inFlight"][0]["blocked"].clone();
         assert_eq!(is_blocked, minutes > 10);

@@ -137,10 +137,10 @@ fn a_node_that_anybody_deleted_and_whose_drain_hangs_is_reported_with_its_pod() 
     server
         .run("status --exit-code")
         .exits(1)
-        .prints("Action needed: db: Node ip-db-1 has been draining since Wed 23 Dec 22:00, and is stuck: ")
+        .prints("Action needed: db: Node ip-db-1 has been draining since Wed 23 Dec 22:00, and is blocked: ")
         .prints("shop/db-1")
-        .prints("1 not scheduled");
-    server.run("nodes db-1").prints("its drain is stuck").prints("shop/db-1");
+        .prints("1 of 2 nodes done, 1 in progress\n");
+    server.run("nodes db-1").prints("its drain is blocked").prints("shop/db-1");
 }
 
 #[test]

@@ -32,7 +32,7 @@ async fn a_blocked_drain_is_understood_at_once_and_its_remedy_ends_it() {
     passes.operator(&format!("rotate --yes {claim}")).await.succeeded();
     passes.until("the drain begins", async || passes.claim(&claim).await.is_some_and(|claim| is_deleting(&claim))).await;
 
-    assert_status_begins_with(&passes, &["is stuck", "PodDisruptionBudget api", "Karpenter will force the drain at", "Add a replica"]);
+    assert_status_begins_with(&passes, &["is blocked", "PodDisruptionBudget api", "Karpenter will force the drain at", "Add a replica"]);
     passes.kubectl("scale deployment api --replicas=2").await;
     passes.until("the node is gone", async || passes.claim(&claim).await.is_none()).await;
 }

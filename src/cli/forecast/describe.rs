@@ -32,7 +32,7 @@ pub fn display_name(node: &Node) -> &str {
 /// Returns the table cell that says when a node is replaced or expires.
 pub fn replacement_time(node: &Node, calendar: Calendar) -> Styled {
     match node.fate {
-        Fate::Leaving if node.hangs_on().is_some() => Styled("its drain is stuck".into(), Tone::Bad),
+        Fate::Leaving if node.hangs_on().is_some() => Styled("its drain is blocked".into(), Tone::Bad),
         Fate::Leaving => Styled("now".into(), Tone::Good),
         Fate::Replaced(at) => Styled::plain(format!("{}, about {}", calendar.day(at), calendar.time_of_day(at))),
         Fate::LastChance(at) if is_forced(node) => Styled(format!("{}, by force", calendar.day(at)), Tone::Warning),
@@ -113,7 +113,7 @@ fn describe_problem(first: &Node, count: usize, calendar: Calendar) -> Option<St
     let which = if count == 1 { "" } else { ", the first" };
     Some(match first.fate {
         Fate::Leaving if first.hangs_on().is_some() => {
-            Styled(format!("{}: {why}", counted(count, "drain is stuck", "drains are stuck")), Tone::Bad)
+            Styled(format!("{}: {why}", counted(count, "drain is blocked", "drains are blocked")), Tone::Bad)
         }
         Fate::Replaced(at) if first.is_canary_of_halt() => {
             Styled(format!("the halted NodePool tries {} as a canary on {}", display_name(first), calendar.date_time(at)), Tone::Warning)

@@ -18,6 +18,7 @@ use crate::{
     rotation::{
         blockers::table::{BlockerCode, Ends},
         report::estimate::{Fate, Node},
+        step::Action,
     },
     schedule::findings::{Code, Level},
 };
@@ -196,7 +197,9 @@ fn describe_pool(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
         lines.push(message(Tone::Warning, &lead, messages[0]));
     }
     lines.extend(pool.step.error.iter().map(|error| message(Tone::Bad, "Passes are failing", error)));
-    if pool.gates.is_empty() || pool.in_flight.is_some() {
+    let only_waits_for_hold =
+        pool.step.action == Action::Idle && pool.events.iter().any(|event| event.reason == Reason::NodeHeld.about().name);
+    if (pool.gates.is_empty() && !only_waits_for_hold) || pool.in_flight.is_some() {
         lines.push(message(Tone::Plain, "Next pass", &pool.step.detail));
     }
     lines

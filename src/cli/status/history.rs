@@ -39,7 +39,7 @@ pub struct Progress {
     pub nodes: usize,
     pub done: usize,
     pub under_way: usize,
-    /// The number of remaining nodes for which the forecast has no replacement time.
+    /// The number of nodes that are not in progress, and for which the forecast has no replacement time.
     pub without_day: usize,
     /// When the last node should be replaced. `None` if it has ended, or if a node has no replacement time.
     pub expected_end: Option<Time>,
@@ -78,8 +78,9 @@ impl Progress {
             Fate::LastChance(at) if matches!(node.due, Some((Due::Asked, _))) => Some(at),
             Fate::LastChance(_) | Fate::Drifts | Fate::Expires(_) | Fate::Waits | Fate::Stays => None,
         };
-        let without_day = left.iter().filter(|node| start(node).is_none()).count();
-        let last = left.iter().filter_map(start).max().filter(|_| without_day == 0);
+        let without_day = left.iter().filter(|node| node.fate != Fate::Leaving && start(node).is_none()).count();
+        let starts: Option<Vec<Time>> = left.iter().map(start).collect();
+        let last = starts.into_iter().flatten().max();
         let nodes = left.len().max(rollout.nodes as usize);
         Self {
             pool: pool.into(),

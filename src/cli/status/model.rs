@@ -28,6 +28,7 @@ use crate::{
     },
     kube::lease::{LastPass, Record},
     pass::Look,
+    pods::node_of,
     policy::{Policy, ReplacementMethod},
     rotation::{
         blockers::table::BlockerCode,
@@ -35,6 +36,7 @@ use crate::{
         notice::NODE_OF_CLAIM,
         rollouts,
         step::{Action, Assessment, Drain, InFlight, Step},
+        surge::pod::placeholder_of,
     },
     schedule::findings::Code,
     schedule::window::Schedule,
@@ -159,7 +161,7 @@ pub struct FailedClaim {
     pub state: State,
     pub attempts: u32,
     pub failed_at: Option<Time>,
-    /// When the NodeClaim's retry backoff ends. `None` if it can be retried now, or never.
+    /// When the NodeClaim's retry backoff ends. `None` if it can be retried now or never, or isn't due by then.
     pub backoff_until: Option<Time>,
     /// When Karpenter expires the NodeClaim.
     pub deadline: Option<Time>,
@@ -333,7 +335,12 @@ impl RotationStatus {
             State::Failed | State::Expired => None,
         };
         let anchor = view.pools.get(&seen.pool).and_then(|pool| Anchor::of(&pool.metadata, &flight.claim));
-        let next = || format!("the next pass: {}", step.detail);
+        let host = placeholder_of(view, &flight.claim).and_then(node_of);
+        let is_about_to_drain = flight.next == Action::Drain;
+        let next = || match host {
+            Some(host) if is_about_to_drain => format!("its replacement {host} is Ready. The next pass starts the drain"),
+            Some(_) | None => format!("the next pass: {}", step.detail),
+        };
         Self {
             pool: seen.pool.clone(),
             claim: flight.claim,
@@ -369,7 +376,9 @@ impl FailedClaim {
         }
         let backoff_until = policy.filter(|_| state == State::Failed).and_then(|policy| {
             let schedule = Schedule::from_settings(&policy.settings, now);
-            Rules::new(pool, &policy.settings, &schedule, config.cadence, now).backoff_until(claim)
+            let rules = Rules::new(pool, &policy.settings, &schedule, config.cadence, now);
+            let due_at = rules.upcoming(&[claim]).pop()?.triggered_at;
+            rules.backoff_until(claim).filter(|until| due_at <= *until)
         });
         Some(Self {
             pool: pool.metadata.name.clone(),

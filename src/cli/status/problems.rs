@@ -174,7 +174,7 @@ fn unreported_stuck_drains(look: &Look, seen: &Assessment, forecasts: &Forecasts
     let note = |node: &Node| {
         let why = node.hangs_on()?;
         let deleted = to_annotation(look.view.claims.get(&node.claim)?.metadata.deletion_timestamp?);
-        let message = format!("NodeClaim {} has been draining since {deleted}, and is stuck: {why}", node.claim);
+        let message = format!("NodeClaim {} has been draining since {deleted}, and is blocked: {why}", node.claim);
         Some(Note::new(&seen.pool, "DrainHangs", message))
     };
     forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(|node| !is_reported(node)).filter_map(note).collect()

@@ -26,6 +26,7 @@ use crate::{
         screen::{Screen, Styled, Tone, counted},
     },
     policy::ReplacementMethod,
+    rotation::step::Action,
 };
 
 /// How long finished restarts, finished drift replacements and missed passes are shown.
@@ -191,6 +192,7 @@ fn describe_rotation(flight: &RotationStatus, status: &Status) -> Styled {
         State::None | State::Pending if is_held || (flight.gate.is_some() && flight.by == ReplacementMethod::Placeholder) => {
             "has been cordoned"
         }
+        State::None | State::Pending if flight.next == Action::Drain => "has been cordoned",
         State::None | State::Pending => "has been waiting for its replacement",
         State::Draining => "has been draining",
         State::Failed => "has been rolling back",

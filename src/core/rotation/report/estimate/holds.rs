@@ -7,7 +7,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            node, overrides, pods, remedy,
+            jobs, node, overrides, pods, remedy,
             table::{Act, BlockerCode},
         },
         context::PoolContext,
@@ -28,6 +28,10 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
     let Some(hold) = lasting_hold(context, claim)? else { return Ok(HoldCheck::Free) };
     if hold.code == BlockerCode::Unreadable {
         return Ok(HoldCheck::Unread);
+    }
+    // Its Jobs have probably finished long before it is due.
+    if hold.code == BlockerCode::Work && !context.is_due(&claim.metadata.name) && jobs::outlook(context, claim).is_some() {
+        return Ok(HoldCheck::Free);
     }
     let cordon = match node::planned_cordon(context, claim, &hold) {
         _ if is_awaiting_jobs(context, claim) => Some("it is cordoned, and will be replaced when its Jobs have finished".into()),

@@ -389,7 +389,14 @@ pub fn expected_outages(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<
     let exposed =
         Missing::all(evicted.iter().map(|(workload, pod)| Ok(exposed_pods(context, workload, pod)?.map(|count| (workload, count)))))?;
     let (alone, together): (Vec<_>, Vec<_>) = exposed.into_iter().flatten().partition(|(_, count)| *count == 1);
-    let remedies = [(!alone.is_empty()).then_some(REMEDY), (!together.is_empty()).then_some(SPREAD)];
+    let opted_in = opted_in_with_obstacles(context, claim)?;
+    let could_roll_out =
+        |workload: &Workload| workload.kind() == "Deployment" && opted_in.iter().all(|(opted, _)| opted.workload != *workload);
+    let remedies = [
+        (!alone.is_empty()).then_some("Add a replica"),
+        (!together.is_empty()).then_some("Spread replicas across nodes with topologySpreadConstraints, or add a PodDisruptionBudget"),
+        alone.iter().chain(&together).any(|(workload, _)| could_roll_out(workload)).then_some(ROLLOUTS),
+    ];
     let remedies = Vec::from_iter(remedies.into_iter().flatten()).join(". ");
     let alone: Vec<&Workload> = alone.into_iter().chain(together).map(|(workload, _)| workload).collect();
     Ok((!alone.is_empty()).then(|| {
@@ -417,11 +424,8 @@ fn exposed_pods(context: &PoolContext<'_>, workload: &Workload, pod: &Pod) -> Re
     Ok((replicas.ready.len() == 1 && !budgets.selecting(pod).any(keeps_a_pod)).then_some(count))
 }
 
-/// The advice for a workload whose replicas all run on the drained node.
-const SPREAD: &str =
-    "Spread replicas across nodes with topologySpreadConstraints, add a PodDisruptionBudget, or enable rollouts for the Deployment";
-/// The advice for a workload with a single replica.
-const REMEDY: &str = "Add a replica, or enable rollouts for the Deployment (docs/workloads.md)";
+/// The advice for a Deployment that has not opted in. Its strategy is unknown, because that needs further permissions.
+const ROLLOUTS: &str = "A Deployment with the strategy RollingUpdate can also move by a rollout (docs/workloads.md)";
 
 #[deprecated = "renamed to `expected_outages`"]
 pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {

@@ -226,6 +226,17 @@ fn people_who_ask_learn_which_workloads_will_have_downtime() {
 }
 
 #[test]
+fn rollouts_are_only_advised_where_they_may_work() {
+    let advises = |fleet: Fleet| {
+        let step = decided(&fleet, &Config { look_ahead: LookAhead::In("web".into()), ..config() }).steps.remove("web").unwrap();
+        step.events().find(|event| event.reason == "GapExpected").unwrap().message.contains("rollout")
+    };
+    let deployment = Fleet { rollouts: false, ..due().opting_in("a") };
+    let recreated = due().opting_in("a").patch(Kind::Deployment, "a", json!({"spec": {"strategy": {"type": "Recreate"}}}));
+    assert_eq!([deployment, recreated, due().serving("node-a")].map(advises), [true, false, false]);
+}
+
+#[test]
 fn no_downtime_is_expected_while_another_replica_is_moving() {
     let is_expected = |fleet: &Fleet| {
         let step = decided(fleet, &Config { look_ahead: LookAhead::In("web".into()), ..config() }).steps.remove("web").unwrap();

@@ -153,3 +153,9 @@ fn with_json_as_output_errors_are_json() {
         assert!(error["error"].as_str().unwrap().starts_with(words), "{error}");
     }
 }
+
+#[test]
+fn a_forecast_advises_only_what_helps() {
+    run("simulate --window 'Sat 02:00-06:00'").prints("no rotation can start").never_says("one-off").never_says("first opportunity");
+    run("simulate --days 2").prints("noderotation init --window").never_says("Next steps: none");
+}

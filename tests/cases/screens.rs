@@ -97,6 +97,13 @@ fn a_forecast_with_a_new_ami_advises_the_setting_that_fits() {
 }
 
 #[test]
+fn a_forecast_with_replace_drifted_does_not_compare_settings_that_its_budget_blocks() {
+    let policy = POLICY.replace("  nodePoolSelector", "  replaceDrifted: true\n  nodePoolSelector");
+    let told = fed("simulate --policy - --nodes 4 --from 2026-12-01 --days 7 --drift-at 2026-12-03T12:00:00Z", policy);
+    told.prints("With replaceDrifted: true").never_says("Karpenter replaces 0");
+}
+
+#[test]
 fn status_names_an_instance_that_does_not_register_in_the_zone_of_the_windows() {
     let server = Server::healthy().with([pool("web")]).with(node("web-1", wall() - TimeDelta::hours(719)));
     let open = json!([{"timezone": "Asia/Tokyo", "days": ["Mon-Sun"], "start": "00:00", "end": "24:00"}]);

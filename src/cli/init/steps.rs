@@ -94,7 +94,9 @@ fn change_step(changes: &[&PoolChange]) -> NextStep {
     let pools = list_pools(&names);
     let step = match change.purpose {
         Purpose::Labels => NextStep::required(format!("Change the labels of NodePool {pools}.")),
-        Purpose::BlockDrift => NextStep::required(format!("Stop Karpenter from replacing the drifted nodes of {pools} at any hour.")),
+        Purpose::BlockDrift => {
+            NextStep::required(format!("Stop Karpenter from replacing the drifted nodes of {pools} outside the windows."))
+        }
         Purpose::HandOverBudgets if change.loosens => NextStep::required(format!(
             "Let noderotation manage the disruption budgets of {pools}. This loosens a budget, so it is your choice."
         )),

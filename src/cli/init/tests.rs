@@ -281,6 +281,18 @@ fn single_deployment() -> Vec<Value> {
 }
 
 #[test]
+fn a_node_that_a_pdb_holds_gets_one_warning_with_its_real_name() {
+    let mut fleet = single_deployment();
+    fleet.last_mut().unwrap()["status"] = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
+    let status = json!({"currentHealthy": 1, "desiredHealthy": 1, "disruptionsAllowed": 0, "expectedPods": 1});
+    let (metadata, spec) = (json!({"name": "cart", "namespace": "shop"}), json!({"minAvailable": 1, "selector": {}}));
+    fleet.push(json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": spec, "status": status}));
+    let report = report(&init(&fleet, NIGHTS));
+    let warnings = Vec::from_iter(report.lines().filter(|line| line.starts_with("- web") && line.contains("PodDisruptionBudget")));
+    assert!(matches!(warnings[..], [warning] if warning.contains("drained: web-0. ")), "{report}");
+}
+
+#[test]
 fn single_deployments_get_the_offer_of_rollouts_with_a_column_in_the_table() {
     let mut fleet = single_deployment();
     let output = report(&init(&fleet, NIGHTS));

@@ -64,6 +64,11 @@ pub fn is_step(pool: &PoolForecast, finding: &Finding) -> bool {
     pool.verdict.trouble.is_some() && (is_about_capacity || finding.code.level() == Level::Fatal)
 }
 
+/// Whether a fatal finding blocks all rotations of the NodePool, even in a one-off window.
+pub fn starts_nothing(pool: &PoolForecast) -> bool {
+    pool.findings.iter().any(|finding| finding.code.level() == Level::Fatal)
+}
+
 /// Returns the changes that would fix the NodePool's missing policy, drift handling, findings and exceptions.
 fn actions_for(pool: &PoolForecast) -> BTreeSet<PoolFix<'_>> {
     if pool.policy.is_none() {
@@ -72,10 +77,11 @@ fn actions_for(pool: &PoolForecast) -> BTreeSet<PoolFix<'_>> {
     let is_built_in = pool.verdict.exceptions.contains_key(&Exception::BuiltInDrift);
     let drift = pool.drift_remedy.as_deref().filter(|_| !is_built_in).map(PoolFix::KeepDriftInWindows);
     let findings = pool.findings.iter().filter(|finding| is_step(pool, finding)).map(|finding| PoolFix::FixFinding(&finding.message));
-    let exceptions = pool.verdict.exceptions.keys().map(|kind| match kind {
+    let exceptions = pool.verdict.exceptions.keys().filter_map(|kind| match kind {
+        Exception::OldAlready | Exception::BeforeFirstWindow if starts_nothing(pool) => None,
         // Both have the same remedy.
-        Exception::OldAlready => PoolFix::EndException(Exception::BeforeFirstWindow),
-        kind => PoolFix::EndException(*kind),
+        Exception::OldAlready => Some(PoolFix::EndException(Exception::BeforeFirstWindow)),
+        kind => Some(PoolFix::EndException(*kind)),
     });
     drift.into_iter().chain(findings).chain(exceptions).collect()
 }

@@ -52,7 +52,12 @@ pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: 
     ];
     let notes =
         [Some("An outage is a time in which a workload has no Ready Pod.".into()), late_moves_note(forecast), oldest_node_note(forecast)];
-    let drift = forecast.drift.iter().map(|drifted| drift_setting_note(drifted, calendar));
+    // The NodePool disruption budget of `replaceDrifted` keeps Karpenter from replacing any node.
+    let drift = forecast
+        .drift
+        .iter()
+        .filter(|drifted| drifted.last.is_some() || drifted.replace_drifted)
+        .map(|drifted| drift_setting_note(drifted, calendar));
     Comparison {
         columns: sides.iter().map(|(name, _)| *name).collect(),
         rows: rows.into_iter().flatten().collect(),

@@ -6,7 +6,7 @@ use super::{
     advice,
     command_line::CommandLine,
     comparison::{Comparison, compare},
-    step::{NextStep, Priority},
+    step::{Detail, NextStep, Priority},
     verdict_text,
     warnings::{self, Warning},
 };
@@ -70,6 +70,10 @@ impl<'a> ForecastReport<'a> {
         let mut steps = Vec::from_iter(advice::rollouts_for_outages(forecast).into_iter().chain(advice::steps(forecast, command)));
         if !forecast.is_safe() && steps.iter().all(|step| step.priority == Priority::Optional) {
             steps.push(NextStep::required("Open longer windows, or let `noderotation init` choose the settings."));
+        }
+        if forecast.is_example && steps.is_empty() {
+            let init = Detail::Command(r#"noderotation init --window "daily 01:00-05:00" > policies.yaml"#.into());
+            steps.push(NextStep::required("Generate policies for your own cluster. That changes nothing in it.").with([init]));
         }
         Self::new(forecast, Parts { steps, ..Parts::default() })
     }

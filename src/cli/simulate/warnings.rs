@@ -1,6 +1,6 @@
 //! Collects the warnings of a report: objects that were left out, and the findings and Events of the NodePools.
 
-use super::advice::{is_step, list_pools};
+use super::advice::{is_step, list_pools, starts_nothing};
 use crate::{
     api::events::{Kind, REASONS, Reason},
     cli::calendar::Calendar,
@@ -51,7 +51,12 @@ fn main_warnings(pool: &PoolForecast, calendar: Calendar) -> Vec<Warning<'_>> {
     for finding in pool.findings.iter().filter(|finding| !is_step(pool, finding)) {
         all.extend(short_finding_text(finding).map(|text| warning(Some(finding.code.name()), text)));
     }
-    let is_covered = |event: &Condition| with_cause.iter().any(|(_, reason)| reason.about().name == event.reason);
+    let mut covered = with_cause.map(|(_, reason)| reason).to_vec();
+    if pool.verdict.exceptions.contains_key(&Exception::HeldNodes) {
+        covered.extend([Reason::DrainBlocked, Reason::DrainStuck, Reason::DrainForced, Reason::DriftStalled, Reason::ForceExpected]);
+    }
+    covered.extend(starts_nothing(pool).then_some(Reason::ShortLead));
+    let is_covered = |event: &Condition| covered.iter().any(|reason| reason.about().name == event.reason);
     let is_warning = |event: &Condition| REASONS.iter().all(|about| about.name != event.reason || about.kind == Kind::Warning);
     let events = events(pool).filter(|event| is_warning(event) && !is_covered(event));
     all.extend(events.map(|event| warning(Some(event.reason), event_text(event, calendar))));

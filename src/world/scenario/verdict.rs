@@ -201,8 +201,13 @@ impl VerdictInput<'_> {
                 .hanging
                 .first()
                 .map(|(claim, _)| format!("{claim} has expired, and its drain is stuck: `noderotation status` shows why."));
-            let example = hanging.or_else(|| self.played.held.values().next().cloned()).unwrap_or_else(unmovable);
-            let claims = first_of(&self.held, NAMED, [", "; 2]);
+            // The successors of a held node are held as well, but exist only in the simulation.
+            let is_launched = |claim: &&str| self.events(Event::Launched).any(|entry| entry.claim == *claim);
+            let (launched, given): (Vec<&str>, Vec<&str>) = self.held.iter().copied().partition(is_launched);
+            let named = if given.is_empty() { launched } else { given };
+            let example =
+                hanging.or_else(|| named.iter().find_map(|claim| self.played.held.get(*claim).cloned())).unwrap_or_else(unmovable);
+            let claims = first_of(named, NAMED, [", "; 2]);
             add(Exception::HeldNodes, &format!("These nodes are held, so they may expire or be forcibly drained: {claims}. {example}"));
         }
         if let early @ 1.. = self.events(Event::Expired).filter(|entry| self.is_before_first_window_closes(entry)).count() {

@@ -47,7 +47,12 @@ fn the_example_fleet_keeps_its_size_without_noderotation() {
 fn a_safe_forecast_advises_nothing_against_a_risk_that_it_has_not_met() {
     let forecast = told("--pools 1 --nodes 10 --days 3 --window daily 00:00-24:00").unwrap();
     let summary = summary(&forecast);
-    assert!(summary.contains("Next steps: none.") && summary.contains("if all nodes ever have the same age"), "{summary}");
+    assert!(
+        summary.contains("Next steps:\n1. Generate policies")
+            && !summary.contains("\n2. ")
+            && summary.contains("if all nodes ever have the same age"),
+        "{summary}"
+    );
     assert!(!summary.contains("minRotationChances"), "{summary}");
     assert!(text::wide(&report(&forecast), PIPE).contains("ThroughputBurstShortfall"));
 }

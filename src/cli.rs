@@ -144,12 +144,18 @@ impl Cli {
         // Help must not show the values of variables: they may hold a password.
         let prepared = |flag| if is_empty(&flag) { flag.env(None) } else { flag.hide_env_values(true) };
         let mut command = Self::command().mut_subcommands(|command| command.mut_args(prepared));
+        #[cfg(feature = "cluster")]
+        for name in ["freeze", "unfreeze", "close"] {
+            let hidden =
+                |flag: clap::Arg| if ["cadence", "rollouts", "drains"].contains(&flag.get_id().as_str()) { flag.hide(true) } else { flag };
+            command = command.mut_subcommand(name, |command| command.mut_args(hidden));
+        }
         let name = arguments.first().and_then(|program| std::path::Path::new(program).file_stem()?.to_str());
         if name.is_some_and(|name| name.starts_with("kubectl-")) {
             command = command.bin_name("kubectl noderotation");
         }
         let parsed = command.try_get_matches().and_then(|matches| Self::from_arg_matches(&matches));
-        parsed.unwrap_or_else(|error| exit::exit_with_usage(&suggest_synonym(error)))
+        parsed.unwrap_or_else(|error| exit::exit_with_usage(&suggest_synonym(ask_for_pool(error, &arguments))))
     }
 
     /// Runs the parsed command, and returns its exit code.
@@ -166,12 +172,20 @@ impl Cli {
     }
 }
 
+/// Replaces clap's error if a command that takes a NodePool or `--all` has got neither.
+fn ask_for_pool(error: clap::Error, arguments: &[std::ffi::OsString]) -> clap::Error {
+    let takes_all = arguments.get(1).is_some_and(|command| ["freeze", "unfreeze", "open", "close"].iter().any(|name| command == name));
+    let lacks_pool = error.get(ContextKind::InvalidArg) == Some(&ContextValue::Strings(vec!["<POOL>".into()]));
+    if takes_all && lacks_pool { clap::Error::raw(error.kind(), "name a NodePool, or use --all\n") } else { error }
+}
+
 /// Suggests the command that has the meaning of an unknown one. clap only knows which commands are spelled alike.
 fn suggest_synonym(mut error: clap::Error) -> clap::Error {
     let meant = match error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).as_deref() {
         Some("pause" | "stop" | "suspend") => "freeze",
         Some("resume" | "unpause") => "unfreeze",
         Some("cancel") => "abort",
+        Some("history") => "nodes --replaced",
         _ => return error,
     };
     error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(vec![meant.into()]));

@@ -190,6 +190,9 @@ fn the_first_line_of_nodes_is_about_what_was_asked_and_a_typo_gets_a_suggestion(
 #[test]
 fn common_mistakes_get_the_right_suggestion() {
     fed("pause", "").exits(2).logs("'freeze'").never_says("'status'");
+    fed("history", "").exits(2).logs("'nodes --replaced'");
+    fed("freeze", "").exits(2).logs("name a NodePool, or use --all");
+    fed("freeze --help", "").exits(0).prints("--namespace").never_says("--cadence").never_says("--rollouts");
     let check = |from: &str, to: &str| fed("check -", POLICY.replace(from, to));
     check("timezone", "timeZone").exits(1).prints("Did you mean spec.maintenanceWindows[0].timezone?");
     check("  nodePoolSelector", "  maxSurge: 2\n  nodePoolSelector").exits(1).prints("Did you mean spec.surge.maxSurge?");

@@ -1,4 +1,4 @@
-//! The screens in README and in the troubleshooting page are what the commands print.
+//! The screens in README, the runbook and the troubleshooting page are what the commands print.
 
 use chrono::TimeDelta;
 use noderotation::api::time::parse_annotation;
@@ -12,6 +12,7 @@ use crate::{
 };
 
 const TROUBLESHOOTING: &str = "docs/troubleshooting.md";
+const RUNBOOK: &str = "docs/runbook.md";
 const CLAIM: &str = "/apis/karpenter.sh/v1/nodeclaims/web-1";
 
 /// Returns a time in the night of the screens, which are taken at 01:30.
@@ -86,6 +87,11 @@ fn without_capacity(server: Server) -> Server {
 }
 
 fn halted(server: Server) -> Server {
+    with_broken(server, &["cart", "search"])
+}
+
+/// These workloads have been crashing on `web-2` since their move.
+fn with_broken(server: Server, apps: &[&str]) -> Server {
     let crashing = json!({
         "phase": "Running", "conditions": [{"type": "Ready", "status": "False"}],
         "containerStatuses": [{"name": "app", "image": "", "imageID": "", "ready": false, "restartCount": 5, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}],
@@ -94,9 +100,12 @@ fn halted(server: Server) -> Server {
         let workloads = json!([[["shop", "Deployment", app, [1, ""]], 1]]);
         json!({"claim": "web-0", "since": at("01:00"), "workloads": workloads, "health": {"brokenAt": at("01:15")}})
     };
-    let apps = ["cart", "search"];
-    annotate(&server, &format!("{POOLS}/web"), &[("moved-workloads", &json!({"watches": apps.map(watch)}).to_string())]);
-    server.with(apps.map(|app| pod(app, "ip-web-2", crashing.clone())))
+    annotate(
+        &server,
+        &format!("{POOLS}/web"),
+        &[("moved-workloads", &json!({"watches": Vec::from_iter(apps.iter().map(watch))}).to_string())],
+    );
+    server.with(apps.iter().map(|app| pod(app, "ip-web-2", crashing.clone())))
 }
 
 /// Compares the block after the comment `name` with the first `lines` of a command's screen.
@@ -122,4 +131,30 @@ fn the_screens_of_the_manual_are_true() {
     annotate(&frozen, LEASE, &[("freeze", "9999-12-31T23:59:59Z"), ("freeze-reason", "9999-12-31T23:59:59Z checkout is down")]);
     check(TROUBLESHOOTING, "freeze", &frozen, "status", 3);
     check(TROUBLESHOOTING, "plan", &night(), "plan", ALL);
+}
+
+#[test]
+fn the_screens_of_the_night_of_a_bad_ami_are_true() {
+    let (server, pool) = (with_broken(night(), &["cart"]), format!("{POOLS}/web"));
+    check(RUNBOOK, "first failure", &server, "status", 5);
+    annotate(&server, &pool, &[("freeze", "9999-12-31T23:59:59Z")]);
+    check(RUNBOOK, "stopped", &server, "status", 5);
+
+    let (server, bad) = (halted(server), CLAIM.replace("web-1", "web-2"));
+    let mut conditions = server.cluster.get(&bad).unwrap()["status"]["conditions"].take();
+    conditions.as_array_mut().unwrap().push(json!({"type": "Drifted", "status": "True", "lastTransitionTime": at("01:28")}));
+    change(&server, &bad, json!({"status": {"conditions": conditions}}));
+    check(RUNBOOK, "pinned", &server, "status", 5);
+
+    annotate(&server, &bad, &[("rotate-requested", &at("01:29"))]);
+    change(&server, &pool, json!({"metadata": {"annotations": {"noderotation.io/freeze": null}}}));
+    check(RUNBOOK, "replacing", &server, "status", 5);
+}
+
+#[test]
+fn a_moved_workload_without_a_ready_pod_is_a_warning_before_it_is_broken() {
+    let server = night().with([pod("cart", "ip-web-2", json!({"phase": "Pending", "startTime": at("01:28")}))]);
+    let drain = json!({"since": at("01:04"), "ended": at("01:28"), "workloads": [[["shop", "Deployment", "cart", [1, ""]], 1]]});
+    annotate(&server, &format!("{POOLS}/web"), &[("moved-workloads", &json!({"drains": {"web-0": drain}}).to_string())]);
+    server.run("status --exit-code").exits(0).prints("Warning: web: Deployment shop/cart").never_says("No action needed");
 }

@@ -1,11 +1,13 @@
 //! The first lines of `status` during an incident, on real Karpenter.
 
 use control_plane::Workload;
+use serde_json::{Value, json};
 
 use crate::{
     passes::Passes,
-    policy::by_placeholder,
+    policy::{With, by_placeholder},
     pools::{is_deleting, name, pool},
+    recovery::{are_new_pods_spoilt, spoil_new_pods_if},
     shell::{PROGRAM, bash},
     surge::benchmark::slow_nodes,
 };
@@ -57,4 +59,47 @@ async fn an_emergency_stop_is_understood_and_its_abort_command_works() {
     passes.operator(&format!("{abort} --yes")).await.succeeded();
     passes.until("the rotation is rolled back", async || passes.anchor("web").await.is_none()).await;
     assert_status_begins_with(&passes, &["All NodePools are frozen", "No rotation is in flight"]);
+}
+
+/// Runs the command of the runbook's section on a bad AMI that has this verb, as it is printed.
+fn follow_runbook(passes: &Passes, verb: &str, node: &str) {
+    let runbook = std::fs::read_to_string("docs/runbook.md").unwrap();
+    let (_, section) = runbook.split_once("### NoderotationWorkloadNotBack").unwrap();
+    let command = section.lines().find(|line| line.starts_with(&format!("noderotation {verb} "))).unwrap();
+    let command = command.replacen("noderotation", PROGRAM, 1).replace("POOL", "web").replace("NODE", node);
+    bash(&passes.plane, tempfile::tempdir().unwrap().path(), &command).succeeded();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_runbook_brings_both_workloads_back_from_a_bad_ami_without_a_cooldown() {
+    let passes = Passes::quick().await;
+    passes.install(&pool("web").budget("0")).await;
+    passes.launch_singles("web", 3).await;
+    spoil_new_pods_if(&passes, "request.namespace == 'default'").await;
+    passes.restart(by_placeholder("web").with("surge.settleTimeout", "20s")).await;
+    passes.until("the first workload is broken", async || passes.count("WorkloadNotBack").await > 0).await;
+    assert_status_begins_with(&passes, &["Rotations continue until a second workload fails", "noderotation freeze web"]);
+    passes.until("the NodePool halts", async || passes.count("NewNodesBad").await > 0).await;
+    follow_runbook(&passes, "freeze", "");
+    passes.apply(&[by_placeholder("web").with("surge.settleTimeout", "20s").with("surge.cooldownAfter", "10m")]).await;
+
+    passes.kubectl("delete mutatingadmissionpolicy bad-image").await;
+    passes.wait_for("new Pods are good", async || !are_new_pods_spoilt(&passes).await).await;
+    let pinned = json!({"spec": {"template": {"metadata": {"labels": {"ami": "good"}}}}});
+    passes.kubectl(&format!("patch nodepool web --type=merge --patch={pinned}")).await;
+    passes.until("the pin is noticed", async || passes.operator("status").await.stdout.contains("AMI has changed")).await;
+    assert_status_begins_with(&passes, &["one node tests it as a canary"]);
+
+    let pods = async || passes.items("/api/v1/namespaces/default/pods").await;
+    let is_ready = |pod: &Value| control_plane::has_condition(pod, "Ready");
+    for pod in pods().await.iter().filter(|pod| !is_ready(pod)) {
+        follow_runbook(&passes, "rotate", pod["spec"]["nodeName"].as_str().unwrap());
+    }
+    follow_runbook(&passes, "unfreeze", "");
+    passes.until("the first bad node is replaced", async || passes.totals("web").await["success"] == 3).await;
+    passes.good_pass().await;
+    passes.good_pass().await;
+    assert_eq!(passes.count("RotationStarted").await, 4);
+    passes.until("both workloads are back", async || pods().await.iter().filter(|pod| is_ready(pod)).count() == 3).await;
 }

@@ -84,6 +84,23 @@ fn events_are_documented() {
 }
 
 #[test]
+fn the_runbook_has_the_severity_and_the_delay_of_each_alert() {
+    let rules: Value = serde_yaml_ng::from_str(&fs::read_to_string("kustomize/overlays/monitoring/rules.yaml").unwrap()).unwrap();
+    let row = |rule: &Value| {
+        let name = rule["alert"].as_str().unwrap();
+        let [severity, delay] = [&rule["labels"]["severity"], &rule["for"]].map(|value| value.as_str().unwrap_or("none").to_owned());
+        vec![format!("[{name}](#{})", name.to_lowercase()), severity, delay]
+    };
+    let mut rows = Vec::from_iter(rules["groups"][0]["rules"].as_array().unwrap().iter().map(row));
+    rows.sort_by(|one, other| (&one[1], &one[0]).cmp(&(&other[1], &other[0])));
+    check_between(
+        "docs/runbook.md",
+        ["<!-- table of alerts -->\n", "<!-- end of alerts -->\n"],
+        &table(&["Alert", "Severity", "Delay"], rows),
+    );
+}
+
+#[test]
 fn findings_are_documented() {
     let rows = FINDINGS.iter().map(|(_, name, level, meaning)| {
         let level = match level {

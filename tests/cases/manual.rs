@@ -1,4 +1,4 @@
-//! The screens in README, the runbook and the troubleshooting page are what the commands print.
+//! The screens in README and in the runbook are what the commands print.
 
 use chrono::TimeDelta;
 use noderotation::api::time::parse_annotation;
@@ -11,7 +11,6 @@ use crate::{
     server::{LEASE, Server},
 };
 
-const TROUBLESHOOTING: &str = "docs/troubleshooting.md";
 const RUNBOOK: &str = "docs/runbook.md";
 const CLAIM: &str = "/apis/karpenter.sh/v1/nodeclaims/web-1";
 
@@ -121,16 +120,16 @@ fn check(page: &str, name: &str, server: &Server, command: &str, lines: usize) {
 fn the_screens_of_the_manual_are_true() {
     const ALL: usize = 50;
     check("README.md", "night", &draining(with_history(night()), "01:28"), "status", ALL);
-    check(TROUBLESHOOTING, "history", &with_history(night()), "nodes --replaced", ALL);
-    check(TROUBLESHOOTING, "held", &with_strict_pdb(night()), "nodes", ALL);
-    check(TROUBLESHOOTING, "capacity", &without_capacity(night()), "status", 5);
-    check(TROUBLESHOOTING, "drain", &draining(with_strict_pdb(night()), "01:15"), "status", 4);
-    check(TROUBLESHOOTING, "halt", &halted(night()), "status", 5);
+    check(RUNBOOK, "history", &with_history(night()), "nodes --replaced", ALL);
+    check(RUNBOOK, "held", &with_strict_pdb(night()), "nodes", ALL);
+    check(RUNBOOK, "capacity", &without_capacity(night()), "status", 5);
+    check(RUNBOOK, "drain", &draining(with_strict_pdb(night()), "01:15"), "status", 4);
+    check(RUNBOOK, "halt", &halted(night()), "status", 5);
 
     let frozen = night();
     annotate(&frozen, LEASE, &[("freeze", "9999-12-31T23:59:59Z"), ("freeze-reason", "9999-12-31T23:59:59Z checkout is down")]);
-    check(TROUBLESHOOTING, "freeze", &frozen, "status", 3);
-    check(TROUBLESHOOTING, "plan", &night(), "plan", ALL);
+    check(RUNBOOK, "freeze", &frozen, "status", 3);
+    check(RUNBOOK, "plan", &night(), "plan", ALL);
 }
 
 #[test]

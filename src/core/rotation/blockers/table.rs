@@ -216,7 +216,7 @@ blockers! {
     PodStranded, "pod-stranded", Gate, [Start], Never, ByRepair, None,
         "A Pod with a volume has had no node since the last drain. Check its PersistentVolume";
     NoLaunches, "no-launches", Gate, [Start], Never, ByItself, None,
-        "Launches have failed in several NodePools, so only one keeps trying. Check [Karpenter's log](troubleshooting.md#karpenters-log)";
+        "Launches have failed in several NodePools, so only one keeps trying. Check [Karpenter's log](#karpenters-log)";
     NoCapacity, "no-capacity", Gate, [Start], To(&[Requested, LastChance], Lifted), AtItsTime, None, READ_EVENT;
     SharedBudget, "shared-budget", Gate, [Start], To(&[Requested, LastChance], Lifted), Soon, None, OTHER_POOLS;
 

@@ -180,8 +180,8 @@ fn every_link_leads_to_a_file() {
 
 #[test]
 fn each_function_that_the_architecture_page_links_to_is_in_that_file() {
-    let page = fs::read_to_string("docs/architecture.md").unwrap();
-    let links = page.split("[`").filter_map(|rest| rest.split_once(')')?.0.split_once("`](../"));
+    let page = fs::read_to_string("ARCHITECTURE.md").unwrap();
+    let links = page.split("[`").filter_map(|rest| rest.split_once(')')?.0.split_once("`](")).filter(|(_, file)| file.starts_with("src/"));
     let functions = Vec::from_iter(links.filter(|(name, file)| !file.ends_with(&format!("/{}.rs", name.trim_end_matches(".rs")))));
     assert!(functions.len() > 10, "{functions:?}");
     for (name, file) in functions {
@@ -223,12 +223,12 @@ fn every_command_is_run_by_a_test() {
         .map(|command| format!("{}: {}", command.page.display(), command.text))
         .collect();
     assert!(by_none.is_empty(), "\nhave a test run it (tests/cluster/delivery/commands.rs says which can):\n  {}\n", by_none.join("\n  "));
-    let page = fs::read_to_string("docs/contributing.md").unwrap();
+    let page = fs::read_to_string("docs/compatibility.md").unwrap();
     let (_, untested) = page.split_once("\n## Untested\n").unwrap();
     for command in BY_NOBODY {
         assert!(commands.iter().any(|other| other.text == command), "no page has {command:?} any more");
         let name = command.split(' ').take(2).collect::<Vec<_>>().join(" ");
-        assert!(untested.contains(&name), "docs/contributing.md must say why no test runs {command:?}");
+        assert!(untested.contains(&name), "docs/compatibility.md must say why no test runs {command:?}");
     }
     let checks = fs::read_to_string("tests/tools/test").unwrap();
     for command in commands.iter().filter(|command| command.run_by() == Some(RunBy::Checks)) {

@@ -119,7 +119,7 @@ fn the_core_is_pure_and_exact() {
     );
 }
 
-/// Modules from the lowest layer to the highest. docs/architecture.md has the same table.
+/// Modules from the lowest layer to the highest. ARCHITECTURE.md has the same table.
 const LAYERS: [&[&str]; 9] = [
     &["api", "tls"],
     &["address", "clock", "compact", "effect", "headroom", "pods", "policy"],
@@ -137,10 +137,10 @@ fn modules_import_from_lower_layers_only() {
     let layer = |module: &str| LAYERS.iter().position(|modules| modules.contains(&module));
     let upward = imports().into_iter().filter(|(from, to)| from[0] != to[0] && layer(&from[0]) <= layer(&to[0]));
     none(upward.map(|(from, to)| format!("{} imports {}", from.join("/"), to.join("/"))), "move the shared part to a lower layer");
-    let page = include_str!("../docs/architecture.md");
+    let page = include_str!("../ARCHITECTURE.md");
     for (index, modules) in LAYERS.iter().enumerate() {
         let row = format!("| {} | {} |", index + 1, modules.iter().map(|module| format!("`{module}`")).collect::<Vec<_>>().join(", "));
-        assert!(page.contains(&row), "docs/architecture.md needs the row {row}");
+        assert!(page.contains(&row), "ARCHITECTURE.md needs the row {row}");
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
 /// The first word of a command in the middle of a text.
 const PROGRAMS: [&str; 9] = ["helm ", "kubectl ", "noderotation ", "make ", "cargo ", "skopeo ", "sed ", "curl ", ".ci/"];
 
-/// Commands that no test runs. `docs/contributing.md` has the reasons.
+/// Commands that no test runs. `docs/compatibility.md` has the reasons.
 pub const BY_NOBODY: [&str; 6] = [
     "cargo install --locked --path noderotation",
     "docker build --platform linux/amd64,linux/arm64 --tag YOUR/REPOSITORY/noderotation:0.1.0 noderotation",
@@ -88,9 +88,9 @@ impl Command {
     }
 }
 
-/// All pages for users.
+/// All pages for users and contributors.
 pub fn pages(root: &Path) -> Vec<PathBuf> {
-    let mut pages = vec![PathBuf::from("README.md"), PathBuf::from("kustomize/components/README.md")];
+    let mut pages = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "kustomize/components/README.md"].map(PathBuf::from).to_vec();
     for folder in ["docs", "docs/guides", "docs/runbook"] {
         let entries = fs::read_dir(root.join(folder)).unwrap().map(|entry| entry.unwrap().path());
         let texts = entries.filter(|path| path.extension().is_some_and(|extension| extension == "md"));

@@ -59,9 +59,10 @@ pub fn add_to_some(scenario: &mut Scenario) {
     if theme != Theme::FailingPods || rng.random_bool(0.7) {
         remove_troubles(scenario);
     }
-    // Busy worlds need the default, because their Pods take up to 9 minutes to start.
+    // Busy worlds need these times, because their Pods take up to 9 minutes to start.
     if theme == Theme::Busy {
         scenario.policy["surge"]["settleTimeout"] = json!("10m");
+        scenario.policy["surge"]["readyTimeout"] = json!("20m");
     }
     let moves_by = one_of(rng, [None, None, Some(keys::BY_ROLLOUT)]);
     scenario.config.rollouts = moves_by.is_some();

@@ -20,7 +20,7 @@ pub const BYTES: usize = 64 << 10;
 const BYTES_OF_EARLIER: usize = BYTES / 3;
 /// The size of a drain's entry, without its workloads and the name of its NodeClaim.
 pub(crate) const DRAIN: usize =
-    r#""":{"since":"2030-01-01T00:00:00Z","workloads":[],"ill":[],"first":true,"ended":"2030-01-01T00:00:00Z"},"#.len();
+    r#""":{"since":"2030-01-01T00:00:00Z","workloads":[],"ill":[],"unsteady":[],"first":true,"ended":"2030-01-01T00:00:00Z"},"#.len();
 /// The size of a remembered workload's entry, without the workload's name.
 const EARLIER: usize = r#"{"workload":,"pods":,"at":"2030-01-01T00:00:00Z"},"#.len();
 
@@ -85,7 +85,7 @@ pub struct LegacyCanary {
 }
 
 /// The record of one drain.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drained {
     /// When the workloads were first counted.
     pub since: Time,
@@ -94,6 +94,10 @@ pub struct Drained {
     /// The workloads that were already unhealthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub ill: BTreeSet<Workload>,
+    /// See [`Watch::unsteady`].
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unsteady: BTreeSet<Workload>,
     /// Whether no canary with a workload has passed yet.
     #[serde(rename = "first", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_canary: bool,
@@ -213,7 +217,9 @@ impl Drained {
     /// Keeps only the workloads for which the predicate returns true.
     pub fn retain(&mut self, mut keep: impl FnMut(&Workload) -> bool) {
         self.workloads = Vec::from_iter(self.workloads.iter().filter(|(workload, _)| keep(workload)).cloned()).into();
-        self.ill.retain(|ill| self.workloads.iter().any(|(workload, _)| workload == ill));
+        for part in [&mut self.ill, &mut self.unsteady] {
+            part.retain(|name| self.workloads.iter().any(|(workload, _)| workload == name));
+        }
     }
 
     /// Returns the workloads that had all their Pods Ready before the drain.
@@ -230,13 +236,14 @@ impl Drained {
             is_canary: self.is_canary,
             workloads: self.workloads.clone(),
             ill: self.ill.clone(),
+            unsteady: self.unsteady.clone(),
             health: Health::default(),
         }
     }
 
     /// Returns how many bytes this drain's workloads take in the record.
     pub fn bytes(&self) -> usize {
-        self.workloads.iter().map(|(workload, _)| workload).chain(&self.ill).map(Workload::bytes).sum()
+        self.workloads.iter().map(|(workload, _)| workload).chain(&self.ill).chain(&self.unsteady).map(Workload::bytes).sum()
     }
 }
 

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The size of an entry without its workloads and the name of its NodeClaim.
-const OVERHEAD: usize = 235;
+const OVERHEAD: usize = 249;
 
 /// Workloads that one rotation has moved, and that are in the same state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +31,9 @@ pub struct Watch {
     /// The workloads that were already unhealthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub ill: BTreeSet<Workload>,
+    /// The workloads with a Pod that had not been Ready for `settleTimeout`. They may always have restarted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unsteady: BTreeSet<Workload>,
     pub health: Health,
 }
 
@@ -84,15 +87,16 @@ impl Watch {
         let with_health = |health: Health| {
             let alike = self.workloads.iter().zip(next).filter(|(_, next)| **next == Some(health));
             let workloads = Vec::from_iter(alike.map(|(workload, _)| workload.clone()));
-            let ill = workloads.iter().map(|(workload, _)| workload).filter(|workload| self.ill.contains(workload)).cloned().collect();
-            Self { claim: self.claim.clone(), is_canary: false, workloads: workloads.into(), ill, health, ..*self }
+            let names = BTreeSet::from_iter(workloads.iter().map(|(workload, _)| workload.clone()));
+            let (ill, unsteady) = (&self.ill & &names, &self.unsteady & &names);
+            Self { claim: self.claim.clone(), is_canary: false, workloads: workloads.into(), ill, unsteady, health, ..*self }
         };
         BTreeSet::from_iter(next.iter().flatten().copied()).into_iter().map(with_health).collect()
     }
 
     /// Returns how many bytes the entry takes in the record.
     pub fn bytes(&self) -> usize {
-        let workloads = self.workloads.iter().map(|(workload, _)| workload).chain(&self.ill);
+        let workloads = self.workloads.iter().map(|(workload, _)| workload).chain(&self.ill).chain(&self.unsteady);
         OVERHEAD + self.claim.len() + workloads.map(Workload::bytes).sum::<usize>()
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     },
     pods::{
         template,
-        workload::{Workload, is_serving},
+        workload::{Unready, Workload, is_serving},
     },
     rotation::{
         context::PoolContext,
@@ -38,6 +38,8 @@ struct Count {
     ready: usize,
     /// Whether the workload is already broken, or lacks a Ready Pod or is crashing for a reason other than a rotation.
     is_degraded: bool,
+    /// Whether all its Pods have been Ready for `settleTimeout`.
+    is_steady: bool,
 }
 
 /// Records the current Ready Pod counts of these nodes' workloads in `moved`. Returns the workloads
@@ -100,11 +102,13 @@ fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, o
         };
         let just_evicted = status.replicas.terminating.iter().filter(|terminating| was_ready(&terminating.pod)).count();
         let ready = status.ready() + status.replicas.unready_since(since).count().max(just_evicted);
-        let is_unhealthy = ready < status.wanted || status.crash_looping(context).next().is_some();
+        let is_old = |pod: &Unready| pod.lost_at >= Some(later(pod.started, context.settings().settle_timeout));
+        let is_unhealthy = ready < status.wanted || status.just_restarted(context).any(is_old);
         let is_broken = context.records.watches().any(|watch| watch.is_broken() && watch.pods_of(workload).is_some());
         let is_degraded = is_broken || (is_unhealthy && !context.records.is_in_doubt(context.view, workload));
-        let earlier = context.baselines_of(workload);
-        Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded })))
+        let settled = status.replicas.ready_times.iter().filter(|(_, ready)| context.now - *ready >= context.settings().settle_timeout);
+        let (earlier, is_steady) = (context.baselines_of(workload), settled.count() >= ready);
+        Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded, is_steady })))
     }))
 }
 
@@ -119,19 +123,22 @@ fn store_counts(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is
     let mut room = moved.room();
     let mut unwatched = Vec::new();
     for (claim, counts) in counted {
-        let new = || Drained { since, workloads: Default::default(), ill: BTreeSet::new(), is_canary, ended: None, overdue: None };
         if !moved.drains.contains_key(claim) {
             room = room.saturating_sub(DRAIN + claim.len());
         }
-        let mut drained = moved.drains.remove(claim).unwrap_or_else(new);
+        let mut drained = moved.drains.remove(claim).unwrap_or(Drained { since, ..Drained::default() });
         drained.is_canary |= is_canary;
         let mut workloads = BTreeMap::from_iter(drained.workloads.iter().cloned());
         for (workload, count) in counts {
             let is_newly_ill = count.is_some_and(|count| count.is_degraded) && !drained.ill.contains(&workload);
-            let bytes = workload.bytes() * (usize::from(!workloads.contains_key(&workload)) + usize::from(is_newly_ill));
+            // Later counts may already see the new Pods.
+            let is_new = !workloads.contains_key(&workload);
+            let is_unsteady = is_new && count.is_some_and(|count| !count.is_steady);
+            let bytes = workload.bytes() * (usize::from(is_new) + usize::from(is_newly_ill) + usize::from(is_unsteady));
             match count {
-                Some(Count { ready, is_degraded }) if bytes <= room => {
+                Some(Count { ready, is_degraded, .. }) if bytes <= room => {
                     room -= bytes;
+                    drained.unsteady.extend(is_unsteady.then(|| workload.clone()));
                     if is_degraded {
                         drained.ill.insert(workload.clone());
                     } else {

@@ -107,7 +107,9 @@ impl Move<'_> {
         let now = context.now.trunc_subsecs(0);
         let lack = self.find_lack();
         let mut health = Health { down_at: self.down_since(lack.as_ref()), ..watch.health };
-        let failure = self.find_failure(health.down_at, lack.as_ref());
+        let restarted = status.just_restarted(context).filter(|pod| pod.created >= watch.since);
+        let restarted = if watch.unsteady.contains(workload) { None } else { restarted.min() };
+        let failure = self.find_failure(health.down_at, lack.as_ref(), restarted);
         if failure.is_some() {
             health.ready_at = None;
             health.broken_at.get_or_insert(now);
@@ -123,7 +125,7 @@ impl Move<'_> {
         }
         // Without a known scale, Pods that can't be created look like a scale-down. The last Pods stay protected.
         let may_lack_pods = !status.is_scale_known && (1..self.enough).contains(&status.replicas.existing_pods());
-        if is_long_ago(context, watch.ended) && health.down_at.is_none() && !may_lack_pods {
+        if is_long_ago(context, watch.ended) && health.down_at.is_none() && !may_lack_pods && restarted.is_none() {
             return Verdict::default();
         }
         let absence = match lack {
@@ -184,7 +186,7 @@ impl Move<'_> {
     }
 
     /// Says why the workload is broken in this pass, or returns `None` if nothing shows that now.
-    fn find_failure(&self, down_at: Option<Time>, lack: Option<&Lack>) -> Option<String> {
+    fn find_failure(&self, down_at: Option<Time>, lack: Option<&Lack>, restarted: Option<&Unready>) -> Option<String> {
         let Self { context, watch, status, .. } = self;
         let starting = status.replicas.unready.iter().filter(|pod| !has_failed(context, pod)).count();
         let failed = status.replicas.unready_since(watch.since).filter(|pod| has_failed(context, pod)).min();
@@ -197,9 +199,11 @@ impl Move<'_> {
         if !is_long_ago(context, watch.ended) {
             return None;
         }
+        // A Pod can take `settleTimeout` to start, and then crash in its first minutes.
+        let is_past_its_start = |pod: &&Unready| pod.lost_at >= Some(later(pod.started, context.settings().settle_timeout * 3 / 2));
         match lack {
             Some(lack) if is_long_ago(context, down_at) => Some(lack.why.clone()),
-            Some(_) | None => status.crash_looping(context).find(|pod| pod.created >= watch.since).map(ToString::to_string),
+            Some(_) | None => restarted.filter(is_past_its_start).map(ToString::to_string),
         }
     }
 

@@ -3,7 +3,10 @@
 use chrono::TimeDelta;
 
 use crate::{
-    api::{scale::Controller, time::Time},
+    api::{
+        scale::Controller,
+        time::{Time, later},
+    },
     pods::workload::{Ready, Replicas, Unready, Workload},
     rotation::context::{Evaluated, PoolContext},
     view::{Missing, NO_POOL},
@@ -47,12 +50,10 @@ impl<'a> WorkloadStatus<'a> {
         earlier.min(self.wanted)
     }
 
-    /// Returns the Pods that have restarted within the last `settleTimeout`, and not only at their start.
-    pub fn crash_looping(&self, context: &PoolContext<'_>) -> impl Iterator<Item = &'a Unready> {
-        let (now, settle_timeout) = (context.now, context.settings().settle_timeout);
-        let is_looping =
-            move |pod: &&Unready| pod.lost_at.is_some_and(|exit| now - exit < settle_timeout && exit - pod.started >= settle_timeout);
-        self.replicas.restarted.iter().filter(is_looping)
+    /// Returns the Pods that have restarted at least twice, last within `settleTimeout`.
+    pub fn just_restarted(&self, context: &PoolContext<'_>) -> impl Iterator<Item = &'a Unready> {
+        let since = later(context.now, -context.settings().settle_timeout);
+        self.replicas.restarted.iter().filter(move |pod| pod.lost_at > Some(since))
     }
 
     /// Whether at least the desired number of Pods is Ready.

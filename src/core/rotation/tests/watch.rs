@@ -138,7 +138,7 @@ fn a_pod_that_keeps_restarting_breaks_its_workload_when_the_watch_ends() {
     };
     assert_eq!([mins(19), mins(20)].map(looping), [(0, true), (1, true)]);
     assert_eq!(outcome(mins(20), mins(14), 1, mins(3)), (0, false), "it has restarted once");
-    assert_eq!(outcome(mins(20), mins(12), 2, mins(3)), (0, false), "it only restarted at its start");
+    assert_eq!(outcome(mins(20), mins(12), 2, mins(3)), (0, true), "it may only have restarted at its start");
 }
 
 #[test]
@@ -321,4 +321,18 @@ fn one_warning_reports_the_workloads_that_a_full_record_drops() {
             .count()
     };
     assert_eq!([500, 700].map(watching), [0, 1]);
+}
+
+#[test]
+fn restarts_only_break_a_workload_whose_pods_were_steady_before_its_move() {
+    let broken_after = |ready_for| {
+        let started = json!(record(&due().running("db", "node-a", |pod| pod.age(ready_for).ready_for(ready_for)))).to_string();
+        let moved = |minute| {
+            let restarted = |pod: Object| pod.age(-mins(1)).ready_for(mins(1) - mins(minute)).restarted(3, mins(2) - mins(minute));
+            fleet().running("db", "node-x", restarted)
+        };
+        let watched = record(&moved(3).note(keys::MOVED, started).when(now() + mins(3)));
+        broken(&moved(25).note(keys::MOVED, json!(watched).to_string()).when(now() + mins(25)))
+    };
+    assert_eq!([hours(1), mins(5)].map(broken_after), [1, 0]);
 }

@@ -28,6 +28,8 @@ pub enum Exception {
     IllAfterwards,
     /// Karpenter has chosen the drifted node, and no pass could keep it from that.
     KarpentersDrift,
+    /// Karpenter has chosen a drifted node while no moved Pod of the workload was late yet. Only a PDB stops that.
+    DriftBesideMissingPods,
     /// A halted NodePool's disruption budget was open for a retry, and another drain ended before the next pass closed it.
     FreedPlace,
     /// The placeholder was on another node, and the scheduler has not followed it.

@@ -7,6 +7,7 @@ use super::{
     Case, Exception,
     drains::{By, Drain},
     first,
+    moves::since_condition,
 };
 use crate::judges::{
     history::History,
@@ -15,6 +16,8 @@ use crate::judges::{
 
 /// Twice `drainEstimate`. A node that is out of time waits no longer for another drain.
 const HANGS: TimeDelta = TimeDelta::minutes(20);
+/// A Pod is late after 2 minutes, and the next pass sees that.
+const LATE: TimeDelta = TimeDelta::minutes(3);
 
 pub fn no_eviction_leaves_a_service_without_a_ready_pod(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let mut cases = Vec::new();
@@ -53,11 +56,13 @@ fn exception(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>, index: 
     let is_ill = || !elsewhere().any(is_moving) && !is_harmed(history, drains, drain, index);
     let mut staying = drain.cluster.pools.iter().flat_map(Pool::claims).filter(|claim| !is_leaving(claim));
     let had_another = staying.any(|claim| elsewhere().any(|pod| pod.node() == claim.node() && !is_ours(pod)));
+    let has_late_pod = service.pods.iter().any(|pod| pod.is_starting && since_condition(pod, drain.now()) > LATE);
     first([
         (Exception::OneNode, here >= service.wanted),
         (Exception::AskedFor, drain.is_asked_for()),
         (Exception::OnlyUnreadyPods, !drain.takes_ready_pod_of(service)),
         (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift),
+        (Exception::DriftBesideMissingPods, drain.by == By::Drift && !(has_late_pod && is_harmed(history, drains, drain, index))),
         (Exception::IllAndOutOfTime, is_ill() && drain.is_out_of_time(history)),
         (Exception::IllAfterwards, had_another),
         (Exception::SettleTimeoutZero, drain.is_unguarded()),

@@ -172,7 +172,7 @@ fn age(pod: &Replica, now: Time) -> TimeDelta {
 }
 
 /// The time since the Pod's condition `Ready` last changed.
-fn since_condition(pod: &Replica, now: Time) -> TimeDelta {
+pub fn since_condition(pod: &Replica, now: Time) -> TimeDelta {
     let conditions = pod.object.status.iter().flat_map(|status| status.conditions.iter().flatten());
     now - conditions.filter_map(|condition| condition.last_transition_time.as_ref()).map(from_api).max().unwrap_or_default()
 }

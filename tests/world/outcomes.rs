@@ -42,6 +42,8 @@ pub enum Exception {
     OutOfTime,
     /// No later window was in time for the node.
     LastChance,
+    /// Slow Pods were replaced again before they were Ready, so a workload was really down for a quarter of an hour.
+    ReallyDown,
     /// It is the one node that a halted NodePool tries.
     Retry,
     /// It is tried last, so each of its cases would be an objection without it.

@@ -1,10 +1,13 @@
 //! On a healthy cluster, noise halts no NodePool, raises no critical alert, and holds no node for long. This judge reads
-//! only our metrics.
+//! only our metrics and the Pods.
 
 use chrono::TimeDelta;
 
-use super::{Case, drains::Drain};
-use crate::judges::history::History;
+use super::{Case, Exception, drains::Drain};
+use crate::judges::{
+    history::{Gauges, History},
+    snapshot::Service,
+};
 
 /// Half of the shortest window.
 const LONGEST_HOLD: TimeDelta = TimeDelta::hours(1);
@@ -15,26 +18,49 @@ fn longest_hold(history: &History) -> TimeDelta {
 }
 
 pub fn noise_halts_nothing_wakes_nobody_and_holds_no_node(history: &History, _: &[Drain<'_>]) -> Vec<Case> {
-    let harms = history.pool_names().filter_map(|pool| first_harm(history, pool));
-    harms.map(|words| Case { words, exception: None }).collect()
+    history.pool_names().flat_map(|pool| harms(history, pool)).collect()
 }
 
-fn first_harm(history: &History, pool: &str) -> Option<String> {
+/// Returns a case for the beginning of each halt, critical alert and long hold.
+fn harms(history: &History, pool: &str) -> Vec<Case> {
+    let mut cases = Vec::new();
     let mut held_since = None;
+    let mut before = Gauges::default();
     for pass in &history.passes {
         let (now, gauges) = (history.read_by(pass).now, pass.gauges_of(pool));
-        if gauges.is_halted {
-            return Some(format!("{now}: NodePool {pool} is halted"));
+        let mut add = |harm: &str| {
+            let exception = was_really_down(history, pass.read).then_some(Exception::ReallyDown);
+            cases.push(Case { words: format!("{now}: NodePool {pool} {harm}"), exception });
+        };
+        if gauges.is_halted && !before.is_halted {
+            add("is halted");
         }
-        if gauges.has_workloads_down {
-            return Some(format!("{now}: the critical alert fires for NodePool {pool}"));
+        if gauges.has_workloads_down && !before.has_workloads_down {
+            add("raises the critical alert");
         }
-        if let Some(since) = held_since
-            && now - since >= longest_hold(history)
-        {
-            return Some(format!("{now}: nodes of NodePool {pool} have been held since {since}"));
+        if held_since.take_if(|since| now - *since >= longest_hold(history)).is_some() {
+            add("has held nodes for too long");
         }
         held_since = if gauges.has_held_nodes { held_since.or(Some(now)) } else { None };
+        before = gauges;
     }
-    None
+    cases
+}
+
+/// Whether a workload has lacked half of its Pods for most of some 20 minutes in the hour before this moment, or one Pod
+/// for nearly all of them.
+fn was_really_down(history: &History, moment: usize) -> bool {
+    let now = history.moments[moment].cluster.now;
+    let recent = &history.moments[history.moments.partition_point(|other| now - other.cluster.now > TimeDelta::hours(1))..=moment];
+    let lacks_half = |service: &Service| service.serving().count() * 2 <= service.wanted;
+    let lacks_one = |service: &Service| service.serving().count() < service.wanted;
+    let is_down_from = |first: usize, index: usize| {
+        let span = recent[first..].windows(2).take_while(|pair| pair[0].cluster.now - recent[first].cluster.now < TimeDelta::minutes(20));
+        let minutes = |lacks: fn(&Service) -> bool| {
+            let down = span.clone().filter(|pair| lacks(&pair[0].cluster.services[index]));
+            down.map(|pair| pair[1].cluster.now - pair[0].cluster.now).sum::<TimeDelta>().num_minutes()
+        };
+        minutes(lacks_half) >= 15 || minutes(lacks_one) >= 19
+    };
+    (0..recent[0].cluster.services.len()).any(|index| (0..recent.len()).any(|first| is_down_from(first, index)))
 }

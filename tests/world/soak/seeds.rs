@@ -81,7 +81,7 @@ fn play_with_its_log(seed: u64) {
 }
 
 /// `NODEROTATION_SEEDS`: how many (`make soak` plays more of them), from `NODEROTATION_FIRST_SEED` on.
-/// `NODEROTATION_THEMES`: of these, only the worlds with a theme in this list, such as `Busy,Stuck`.
+/// `NODEROTATION_THEMES`: of these, only the worlds with a theme in this list, such as `Busy,Stuck,None`.
 /// `NODEROTATION_SEED`: only this one, with its log.
 #[test]
 fn invariants_hold_in_every_world() {
@@ -96,7 +96,7 @@ fn invariants_hold_in_every_world() {
     let work = || {
         for seed in repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < first + seeds) {
             let scenario = Scenario::of(seed);
-            if only.as_ref().is_some_and(|only| Theme::of(&scenario).is_none_or(|theme| !only.contains(&format!("{theme:?}")))) {
+            if only.as_ref().is_some_and(|only| !only.contains(&Theme::of(&scenario).map_or("None".into(), |theme| format!("{theme:?}")))) {
                 continue;
             }
             let told = play(&scenario, None, None);

@@ -21,6 +21,25 @@ use crate::{
     scenario::Scenario,
 };
 
+/// The seeds for which the ceilings hold.
+const FIXED_SEEDS: u64 = 2000;
+
+/// The most expirations in the worlds of each theme. Raise one only with a reason.
+const MOST_EXPIRATIONS: [(Theme, usize); 5] =
+    [(Theme::Calm, 4), (Theme::Busy, 3), (Theme::Stuck, 57), (Theme::FailingPods, 102), (Theme::Jobs, 170)];
+
+/// Returns the most cases of an exception in all worlds that have a theme other than `Calm`.
+fn most_cases(exception: Exception) -> usize {
+    match exception {
+        Exception::OneNode => 23_000,
+        Exception::OutOfTime | Exception::LastChance => 330,
+        Exception::Retry | Exception::SettleTimeoutZero | Exception::MergedByScheduler | Exception::MergedByKarpenter => 150,
+        Exception::IllAfterwards | Exception::ReallyDown => 80,
+        Exception::AskedFor | Exception::OnlyUnreadyPods | Exception::IllAndOutOfTime | Exception::DriftBesideMissingPods => 30,
+        Exception::KarpentersDrift | Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
+    }
+}
+
 #[derive(Default)]
 struct Sums {
     rotations: u64,
@@ -28,6 +47,8 @@ struct Sums {
     /// The command that repeats each objection.
     failing: Vec<String>,
     exceptions: BTreeMap<Exception, usize>,
+    /// Those that have a ceiling.
+    bounded: BTreeMap<Exception, usize>,
     /// Of the worlds with a theme, by seed.
     prices: BTreeMap<Theme, BTreeMap<u64, Price>>,
 }
@@ -40,6 +61,9 @@ impl Sums {
     fn add(&mut self, scenario: &Scenario, told: Told) {
         self.rotations += told.rotations;
         self.writes += told.writes;
+        if Theme::of(scenario).is_some_and(|theme| theme != Theme::Calm) {
+            told.exceptions.iter().for_each(|exception| *self.bounded.entry(*exception).or_default() += 1);
+        }
         told.exceptions.into_iter().for_each(|exception| *self.exceptions.entry(exception).or_default() += 1);
         if let Some(theme) = Theme::of(scenario) {
             self.prices.entry(theme).or_default().insert(scenario.seed, told.price);
@@ -48,6 +72,16 @@ impl Sums {
         let of_judges = judge_names().filter_map(|name| told.wrong.iter().find(|wrong| wrong.starts_with(name)));
         let firsts = BTreeSet::from_iter(told.wrong.first().into_iter().chain(of_judges));
         self.failing.extend(firsts.into_iter().map(|wrong| format!("make soak SEED={}    # {wrong}", scenario.seed)));
+    }
+
+    fn assert_below_ceilings(&self) {
+        for (theme, most) in MOST_EXPIRATIONS {
+            let expired: usize = self.prices.get(&theme).into_iter().flatten().map(|(_, price)| price.expired).sum();
+            assert!(expired <= most, "{theme:?} has {expired} expirations");
+        }
+        for (exception, cases) in &self.bounded {
+            assert!(*cases <= most_cases(*exception), "{exception:?} excuses {cases} cases");
+        }
     }
 
     fn print(&self) {
@@ -112,6 +146,9 @@ fn invariants_hold_in_every_world() {
     let count = |name| format!("{name} {}", failing.iter().filter(|line| line.contains(&format!("# {name}"))).count());
     let broken = Vec::from_iter(judge_names().map(count));
     assert!(failing.is_empty(), "{}\nSeeds of {seeds} that break each judge: {}", failing.join("\n"), broken.join(", "));
+    if first + seeds <= FIXED_SEEDS {
+        sums.assert_below_ceilings();
+    }
 }
 
 /// A drain ends while it gives up its turn, and two writes of that are lost.

@@ -77,7 +77,7 @@ pub fn next_command(context: &PoolContext<'_>, state: &PoolState, claim: &NodeCl
     }
     let cordoned_at = attempt_start(context.now, &claim.metadata);
     let Some(window) = context.open_part() else {
-        // A cordon late in a window says nothing about the Jobs, so the node goes first in the next one.
+        // A cordon late in a window says nothing about the Jobs, so the node is replaced first in the next one.
         let was_late = context.schedule.open_at(cordoned_at).is_some_and(|window| window.end - cordoned_at < cordoned_at - window.start);
         let closed = Blocker::new(BlockerCode::WindowClosed, "the window has closed before its Jobs had finished");
         return if was_late { Ok(cancel(context, claim, Cancellation::GateClosed(&closed))) } else { give_up("the window has closed") };
@@ -115,7 +115,7 @@ fn try_to_end_wait(context: &PoolContext<'_>, state: &PoolState, claim: &NodeCla
     let older = context.anchored().take_while(|other| other.metadata.name != claim.metadata.name).filter(|other| other.awaits_jobs());
     let is_older_free = Missing::all(older.map(|other| node::veto(context, other, Act::Drain)))?.contains(&None);
     if is_older_free || canary::placeholder_limit(context, state) == 0 || other_rotations::must_queue(context, claim) {
-        return Ok(Err(Blocker::new(BlockerCode::OwnDrains, "another node goes first")));
+        return Ok(Err(Blocker::new(BlockerCode::OwnDrains, "another node is replaced first")));
     }
     let mut slots = Slots::new(context, state)?;
     let blockers = [

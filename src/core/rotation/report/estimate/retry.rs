@@ -13,7 +13,7 @@ use crate::{
 /// Gives the canary its start, which is not before `from`. No other node that waits only for the halt gets one.
 pub(super) fn name_canary(context: &PoolContext<'_>, assessment: &Assessment, from: Time, nodes: &mut [Node]) {
     let Some(retry_from) = assessment.retry_from else { return };
-    // A requested node goes first, and is then the canary.
+    // A requested node is replaced first, and is then the canary.
     if nodes.iter().any(|node| matches!(node.fate, Fate::Replaced(_))) {
         return;
     }

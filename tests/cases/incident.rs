@@ -109,6 +109,9 @@ fn after_an_abort_the_request_is_named_and_its_forced_drain_is_a_warning() {
     let warnings = json_of(&server, "status db")["warnings"].to_string();
     assert!(warnings.contains("db-1 will be replaced by force") && warnings.contains("rotate ip-db-1 --cancel"), "{warnings}");
     server.run("status db").never_says("No action needed");
+
+    annotate(&server, &format!("{CLAIMS}/db-2"), json!({"noderotation.io/rotate-requested": ago(&server, 9)}));
+    server.run("status db").prints("Warning: db: Node ip-db-1 will be replaced by force").never_says("Warning: db: Node ip-db-2");
 }
 
 #[test]

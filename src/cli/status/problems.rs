@@ -62,20 +62,24 @@ pub struct Note {
     pub pool: String,
     pub reason: &'static str,
     pub message: String,
-    /// The NodeClaim whose rotation in flight shows the same message as what it waits for.
+    /// The NodeClaim that it is about, if it is about one.
     #[serde(skip)]
-    pub awaited_by: Option<String>,
+    pub claim: String,
+    /// Whether that NodeClaim's rotation in flight shows the same message as what it waits for.
+    #[serde(skip)]
+    pub is_awaited: bool,
 }
 
 impl Note {
     pub fn new(pool: &str, reason: &'static str, message: String) -> Self {
-        Self { pool: pool.into(), reason, message, awaited_by: None }
+        Self { pool: pool.into(), reason, message, claim: String::new(), is_awaited: false }
     }
 
     /// Copies the NodePool, reason and message of an Event.
     pub fn from_notice(notice: &Notice) -> Self {
         Self {
-            awaited_by: notice.is_awaited.then(|| notice.claim().into()),
+            claim: notice.claim().into(),
+            is_awaited: notice.is_awaited,
             ..Self::new(&notice.pool, notice.reason, notice.message.clone())
         }
     }
@@ -161,7 +165,8 @@ pub fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
                 }
                 _ => String::new(),
             };
-            notes.push(Note::new(pool, FORCED_SOON, format!("NodeClaim {} {}{cancel}", node.claim, describe::outlook(node, look.now))));
+            let message = format!("NodeClaim {} {}{cancel}", node.claim, describe::outlook(node, look.now));
+            notes.push(Note { claim: node.claim.clone(), ..Note::new(pool, FORCED_SOON, message) });
         }
     }
     notes

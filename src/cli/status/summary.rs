@@ -69,7 +69,7 @@ pub fn describe_note(status: &Status, note: &Note) -> String {
 
 /// Whether this is the `DrainBlocked` of a drain that is also reported as stuck.
 fn is_repeated(status: &Status, note: &Note) -> bool {
-    let is_about = |flight: &RotationStatus| note.awaited_by.as_ref() == Some(&flight.claim);
+    let is_about = |flight: &RotationStatus| note.is_awaited && note.claim == flight.claim;
     note.reason == Reason::DrainBlocked.about().name && status.in_flight.iter().any(|flight| flight.stuck && is_about(flight))
 }
 
@@ -83,7 +83,7 @@ pub fn headline(status: &Status, screen: Screen) -> String {
     let mut lines: Vec<Styled> = needs.into_iter().map(|need| Styled(format!("Action needed: {need}"), Tone::Bad)).collect();
     let has_problem = |note: &&Note| {
         note.reason == FORCED_SOON
-            && status.needs_you.iter().any(|need| need.pool == note.pool && need.reason == Reason::NodeHeld.about().name)
+            && status.needs_you.iter().any(|need| need.claim == note.claim && need.reason == Reason::NodeHeld.about().name)
     };
     let warnings = status.warnings.iter().filter(|note| !has_problem(note)).take(NAMED);
     lines.extend(warnings.map(|note| Styled(format!("Warning: {}", describe_note(status, note)), Tone::Warning)));
@@ -200,7 +200,7 @@ fn describe_rotation(flight: &RotationStatus, status: &Status) -> Styled {
     };
     let is_draining = flight.state == State::Draining && flight.is_deleting;
     // What blocks a drain is among the problems.
-    let is_explained = is_draining || status.needs_you.iter().any(|need| need.awaited_by.as_ref() == Some(&flight.claim));
+    let is_explained = is_draining || status.needs_you.iter().any(|need| need.is_awaited && need.claim == flight.claim);
     let why = if is_explained { String::new() } else { format!(": {}", status.localize_message(&flight.waiting_for)) };
     Styled::plain(format!("{name} {state}{since}{why}"))
 }

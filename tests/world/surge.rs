@@ -119,6 +119,16 @@ fn a_pool_with_one_slot_has_no_annotation_of_parallel_rotations() {
     assert_eq!(night.outcomes(), [3, 0, 0]);
 }
 
+/// `docs/cost.md` has this figure. Each cooldown removes the taints, and the next rotation sets them again.
+#[test]
+fn ten_rotations_with_one_slot_patch_nodes_129_times() {
+    let window = json!({"timezone": "UTC", "days": ["Mon-Sun"], "start": "02:00", "end": "07:00"});
+    let night = Night::new(10, &json!({"maintenanceWindows": [window], "surge": {"cooldownAfter": "10m"}}), |_| ());
+    night.until("07:00");
+    assert_eq!(night.at_rest(), [10, 0, 0]);
+    assert_eq!(night.node_patches.get(), 129);
+}
+
 #[test]
 fn a_percentage_is_taken_of_the_pool_without_its_replacements() {
     assert_eq!(night(&surge("16%"), |_| ()).most_in_flight_until("03:00"), 3);

@@ -39,6 +39,7 @@ pub struct Night {
     pub schedules: Schedules,
     pub notices: RefCell<Vec<Notice>>,
     pub writes: Cell<usize>,
+    pub node_patches: Cell<usize>,
     /// The pass that makes this write dies right after it.
     pub dies_after: usize,
     pub refuses: fn(&Effect) -> bool,
@@ -56,7 +57,16 @@ impl Night {
         let world = scenario.world();
         world.borrow_mut().advance(later(begin(), TimeDelta::minutes(110)));
         let (schedules, config) = (schedules(&world.borrow().view, begin()), scenario.config);
-        Self { world, config, schedules, notices: RefCell::default(), writes: Cell::new(0), dies_after: usize::MAX, refuses: |_| false }
+        Self {
+            world,
+            config,
+            schedules,
+            notices: RefCell::default(),
+            writes: Cell::new(0),
+            node_patches: Cell::new(0),
+            dies_after: usize::MAX,
+            refuses: |_| false,
+        }
     }
 
     pub fn pool(&self) -> RefMut<'_, World> {
@@ -187,6 +197,9 @@ impl Cluster for Night {
             return Ok(Outcome::Refused { status: 403, words: "no".into() });
         }
         let outcome = FakeClient(&self.world).apply(effect).await?;
+        if matches!((effect, &outcome), (Effect::Node(..), Outcome::Landed { .. })) {
+            self.node_patches.update(|count| count + 1);
+        }
         if matches!(outcome, Outcome::Landed { .. }) && self.writes.replace(self.writes.get() + 1) + 1 == self.dies_after {
             return Err(Failure::Interrupted("its next write".into()));
         }

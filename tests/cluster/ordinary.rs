@@ -1,6 +1,6 @@
-//! The benchmark of an ordinary cluster: 80 workloads of well-known projects, after the steps that `init` prints. It gives
-//! the last column of README's comparison.
+//! An ordinary cluster: 80 workloads of well-known projects, after the steps that `init` prints.
 
+mod comparison;
 mod workloads;
 
 use std::{
@@ -10,7 +10,7 @@ use std::{
 
 use chrono::TimeDelta;
 use control_plane::{Options, Pool, has_condition};
-use noderotation::api::{keys::ZONE_LABEL, time::Time};
+use noderotation::api::keys::ZONE_LABEL;
 use serde_json::{Value, json};
 
 use self::workloads::{Row, SERVICE_LABEL, ZONES, rows};
@@ -25,6 +25,7 @@ use crate::{
 };
 
 const POOL: &str = "default";
+const BOOT_SECONDS: i64 = 10;
 const CONSOLIDATE_AFTER: Duration = Duration::from_secs(60);
 
 /// The one of Karpenter's getting-started guide, with small nodes.
@@ -59,43 +60,50 @@ async fn until_consolidated(passes: &Passes) {
     until_all_serve(passes).await;
 }
 
-/// Runs each `kubectl` command that `init` prints.
-fn follow_init(passes: &Passes, opens: Time) {
-    let [start, end] = [opens, opens + TimeDelta::hours(4)].map(|time| time.format("%R"));
+/// Starts the workloads, and returns when Karpenter has consolidated their nodes.
+async fn fill(passes: &Passes) {
+    passes.apply(&Vec::from_iter(rows().iter().flat_map(Row::objects))).await;
+    passes.wait_for("the Pods are created", async || passes.items("/api/v1/pods").await.len() > 100).await;
+    passes.install(&nodepool()).await;
+    until_all_serve(passes).await;
+    // The scheduler fills the first Ready nodes in any order. That can leave so much room that a deploy needs no node.
+    until_consolidated(passes).await;
+}
+
+/// Runs each `kubectl` command that `init` prints, for a window that opens in six hours.
+async fn follow_init(passes: &Passes) {
+    let [start, end] = [6, 10].map(|hours| (now() + TimeDelta::hours(hours)).format("%R"));
     let folder = tempfile::tempdir().unwrap();
     let script = format!(
         "{PROGRAM} init --window 'daily {start}-{end}' >policies.yaml 2>told || {{ cat told; exit 1; }}
-         cat told
-         grep '^ *kubectl ' told | bash -e"
+         grep '^ *kubectl ' told | bash -e || {{ cat told; exit 1; }}"
     );
-    println!("{}", bash(&passes.plane, folder.path(), &script).succeeded().said());
+    bash(&passes.plane, folder.path(), &script).succeeded();
+    // `init` leaves system namespaces to the administrator.
+    passes.kubectl("label namespace kube-system noderotation.io/move=rollout").await;
+}
+
+/// Opens the window, in which consolidation is on.
+async fn open_window(passes: &Passes) {
+    passes.kubectl(&format!(r#"patch nodepool {POOL} --type=json --patch=[{{"op":"remove","path":"/spec/disruption/budgets/2"}}]"#)).await;
+    let window = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "00:00", "end": "24:00"}]);
+    let quick = json!({"spec": {"maintenanceWindows": window, "surge": {"cooldownAfter": "0s"}}});
+    passes.kubectl(&format!("patch rotationpolicy by-placeholder --type=merge --patch={quick}")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn no_single_deployment_that_can_roll_out_has_downtime_and_no_deploy_by_day_drains_a_node() {
     let (passes, rows) = (rollouts::start(Options::default()).await, rows());
-    passes.apply(&Vec::from_iter(rows.iter().flat_map(Row::objects))).await;
-    passes.wait_for("the Pods are created", async || passes.items("/api/v1/pods").await.len() > 100).await;
-    passes.install(&nodepool()).await;
-    until_all_serve(&passes).await;
-    // The scheduler fills the first Ready nodes in any order. That can leave so much room that a deploy needs no node.
-    until_consolidated(&passes).await;
-
-    follow_init(&passes, now() + TimeDelta::hours(6));
-    // `init` leaves system namespaces to the administrator.
-    passes.kubectl("label namespace kube-system noderotation.io/move=rollout").await;
+    fill(&passes).await;
+    follow_init(&passes).await;
     // The new budget doesn't stop a consolidation that has begun.
     until_consolidated(&passes).await;
     deploy_by_day(&passes).await;
 
-    // Consolidation is on in the window.
-    passes.kubectl(&format!(r#"patch nodepool {POOL} --type=json --patch=[{{"op":"remove","path":"/spec/disruption/budgets/2"}}]"#)).await;
-    let window = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "00:00", "end": "24:00"}]);
-    let quick = json!({"spec": {"maintenanceWindows": window, "surge": {"cooldownAfter": "0s"}}});
-    passes.kubectl(&format!("patch rotationpolicy by-placeholder --type=merge --patch={quick}")).await;
+    open_window(&passes).await;
     until_consolidated(&passes).await;
-    slow_nodes(&passes, 10).await;
+    slow_nodes(&passes, BOOT_SECONDS).await;
     passes.good_pass().await;
     passes.operator(&format!("rotate --yes --pool {POOL}")).await.succeeded();
     let forecast = passes.told_as_json("simulate --from-cluster --rollouts --days 1").await;

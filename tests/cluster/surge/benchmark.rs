@@ -43,6 +43,10 @@ pub struct Figures {
 }
 
 impl Figures {
+    pub fn waited_over_5_seconds(&self) -> usize {
+        self.waits.iter().filter(|wait| **wait > 5).count()
+    }
+
     pub fn waited_for_a_boot(&self) -> usize {
         self.waits.iter().filter(|wait| **wait > BOOT * 2 / 3).count()
     }
@@ -50,8 +54,8 @@ impl Figures {
 
 impl fmt::Display for Figures {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { launches, drains, pods, moves, waits, seconds } = self;
-        let (late, boots) = (waits.iter().filter(|wait| **wait > 5).count(), self.waited_for_a_boot());
+        let Self { launches, drains, pods, moves, seconds, .. } = self;
+        let (late, boots) = (self.waited_over_5_seconds(), self.waited_for_a_boot());
         write!(
             formatter,
             "{drains} drains in {seconds} s, {launches} launches, {moves} moves of {pods} Pods, {late} waited over 5 s, {boots} for a boot"

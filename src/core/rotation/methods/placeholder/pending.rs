@@ -7,10 +7,10 @@ use super::{
     abandon, attempt,
     ending::{Cancellation, cancel, delete_claim, required_write},
     launches::{self, UselessLaunches},
-    preferences, ready,
+    placement, ready,
     replacement::{self, Replacement, attempt_start},
     rollback::{RollbackCause, rollback},
-    rolling_out, spread, turns, unscheduled,
+    rolling_out, turns, unscheduled,
 };
 use crate::{
     api::{
@@ -130,7 +130,7 @@ fn await_replacement(
     if is_disrupted(context, claim)? {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter));
     }
-    if let Some(why) = preferences::reason_to_reject_host(context, claim, &node)?
+    if let Some(why) = placement::objection_of_preferences(context, claim, &node)?
         && let Some(again) = reject_host(context, claim, size, &why, &next)?
     {
         return Ok(again);
@@ -142,7 +142,7 @@ fn await_replacement(
     }
     let mut next = move_pods(context, claim, &node, context.now, next)?;
     if veto.is_none() {
-        next.events.extend(overridden.into_iter().chain(spread::override_event(context, claim, &node)?));
+        next.events.extend(overridden.into_iter().chain(placement::override_event(context, claim, &node)?));
     }
     Ok(next)
 }
@@ -282,7 +282,7 @@ fn reason_to_recreate(
     let objection = if is_due {
         Some(format!("the placeholder's node {node} is also due for replacement"))
     } else {
-        spread::reason_to_reject_host(context, claim, node)?
+        placement::objection_of_spread(context, claim, node)?
     };
     match objection {
         Some(why) if whole_node_fits(context, claim, size)? => Ok(Some((why, Reservation::WholeNode))),

@@ -1,0 +1,52 @@
+//! Keeps the placeholder off an existing node that ignores the placement preferences of the moving Pods, or on which a
+//! drain would co-locate replicas that ran on different nodes.
+//!
+//! The scheduler binds the placeholder to any node with room before Karpenter sees it. A placeholder as large as a
+//! whole node finds no such room, so Karpenter launches a node for it.
+
+use super::launches;
+use crate::{
+    api::karpenter::NodeClaim,
+    pods::fit,
+    rotation::{
+        blockers::{overrides, ready_replicas, table::Urgency},
+        context::PoolContext,
+        notice::Notice,
+        surge::affinity,
+    },
+    view::Missing,
+};
+
+/// Returns why this existing node should not be the replacement: it lacks a label that a moving Pod prefers. A node
+/// that Karpenter launched for the placeholder is accepted, because Karpenter dropped the preference for lack of
+/// capacity.
+pub fn objection_of_preferences(context: &PoolContext<'_>, claim: &NodeClaim, host_name: &str) -> Result<Option<String>, Missing> {
+    if !launches::is_possible(context, claim) || context.claim_on(host_name).is_none_or(|host| launches::is_new(context, claim, host)) {
+        return Ok(None);
+    }
+    let Some(old_name) = claim.node() else { return Ok(None) };
+    let nodes = Missing::both(context.view.node(old_name), context.view.node(host_name));
+    let ((Some(old), Some(host)), pods) = Missing::both(nodes, context.view.pods_on(old_name))? else { return Ok(None) };
+    let Some(label) = affinity::unmet_preference(context.pool, claim, old, &fit::moving(pods, claim, old), host) else { return Ok(None) };
+    let is_out_of_time =
+        overrides::has_urgency(context, claim, Urgency::Backlog)? || overrides::has_urgency(context, claim, Urgency::LastAttempt)?;
+    Ok((!is_out_of_time)
+        .then(|| format!("Node {host_name} lacks the label {label}, which a Pod's preferred affinity or topology spread uses")))
+}
+
+/// Returns why `host` should not be the replacement: it would run all Ready Pods of a workload, and another node can be
+/// launched.
+pub fn objection_of_spread(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
+    let Some(colocation) = ready_replicas::colocation_blocker(context, claim, host)? else { return Ok(None) };
+    Ok((launches::is_possible(context, claim) && overrides::reason_for(context, claim, colocation.code)?.is_none())
+        .then_some(colocation.detail))
+}
+
+/// Returns the Event that a drain goes ahead although `host` will then run all Ready Pods of a workload.
+pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Notice>, Missing> {
+    let Some(colocation) = ready_replicas::colocation_blocker(context, claim, host)? else { return Ok(None) };
+    Ok(Some(match overrides::reason_for(context, claim, colocation.code)? {
+        Some(urgency) => overrides::override_event(context, claim, &colocation, urgency),
+        None => overrides::override_event_because(context, claim, &colocation, "no other node is available"),
+    }))
+}

@@ -38,8 +38,9 @@ pub struct Problem {
 }
 
 /// How a node's replacement is launched (`surge.by`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
 pub enum ReplacementMethod {
+    #[default]
     Placeholder,
     Karpenter,
 }

@@ -5,10 +5,11 @@ use serde::{Deserialize, Serialize};
 use crate::api::{keys, meta::Meta};
 
 /// The value of [`keys::STATE`] on a NodeClaim.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
     /// No rotation, or an unknown value.
+    #[default]
     None,
     /// The rotation waits for its replacement node.
     Pending,

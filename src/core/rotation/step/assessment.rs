@@ -92,7 +92,7 @@ pub struct Assessment {
 }
 
 /// A rotation in progress, by placeholder or by Karpenter.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct InFlight {
     pub claim: String,

@@ -29,7 +29,7 @@ use crate::{
         drain,
         notice::{Notice, Regarding},
         state::{Change, MarkFailure, PoolState, Transition},
-        step::{Action, Bookkeeping, Drain, InFlight, OnLanded, Planned, Wait},
+        step::{Action, Bookkeeping, InFlight, OnLanded, Planned, Wait},
         surge::startup,
     },
     view::{BLOCKED, Missing},
@@ -133,12 +133,10 @@ fn track_rotation(
         state: State::Pending,
         since: Some(mark.since()),
         begun: mark.phase.attempt().map(|attempt| attempt.begun),
-        waiting_for: String::new(),
         by: if mark.is_by_placeholder() { ReplacementMethod::Placeholder } else { ReplacementMethod::Karpenter },
         due: Some(mark.due),
         next: Action::AwaitKarpenter,
-        drain: Drain::AsExpected,
-        gate: None,
+        ..InFlight::default()
     };
     flight.waiting_for = match &mark.phase {
         Phase::Draining { attempt, .. } => {

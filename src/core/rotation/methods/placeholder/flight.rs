@@ -5,7 +5,7 @@ use crate::{
     policy::ReplacementMethod,
     rotation::{
         context::PoolContext,
-        step::{Action, Drain, InFlight},
+        step::{Action, InFlight},
     },
 };
 
@@ -16,21 +16,9 @@ pub fn anchored(context: &PoolContext<'_>) -> Vec<InFlight> {
 
 /// Returns the status of a rotation that starts in this pass.
 pub fn begun(claim: &str) -> InFlight {
-    let (state, by, drain) = (State::Pending, ReplacementMethod::Placeholder, Drain::AsExpected);
+    let (state, by) = (State::Pending, ReplacementMethod::Placeholder);
     let waiting_for = "its replacement node was requested in this pass".into();
-    InFlight {
-        claim: claim.into(),
-        node: None,
-        state,
-        since: None,
-        begun: None,
-        waiting_for,
-        by,
-        due: None,
-        next: Action::AwaitSurge,
-        drain,
-        gate: None,
-    }
+    InFlight { claim: claim.into(), state, waiting_for, by, next: Action::AwaitSurge, ..InFlight::default() }
 }
 
 /// Builds the status of one rotation from its NodeClaim and its anchor (its annotations on the NodePool).
@@ -52,17 +40,5 @@ fn in_flight(context: &PoolContext<'_>, anchor: &Anchor) -> InFlight {
     // A rotation's time limit doesn't include a wait for Jobs.
     let begun = if claim.is_some_and(NodeClaim::awaits_jobs) { None } else { begun };
     let due = context.census.as_ref().and_then(|census| census.anchored.get(name).copied());
-    InFlight {
-        claim: name.into(),
-        node,
-        state,
-        since,
-        begun,
-        waiting_for: String::new(),
-        by: ReplacementMethod::Placeholder,
-        due,
-        next: Action::Idle,
-        drain: Drain::AsExpected,
-        gate: None,
-    }
+    InFlight { claim: name.into(), node, state, since, begun, by: ReplacementMethod::Placeholder, due, ..InFlight::default() }
 }

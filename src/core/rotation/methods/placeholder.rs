@@ -54,7 +54,6 @@ mod draining;
 mod ending;
 mod expired;
 mod failed;
-mod failed_attempt;
 mod fallback;
 pub mod flight;
 mod gone;

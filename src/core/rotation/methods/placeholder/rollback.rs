@@ -3,15 +3,16 @@
 use chrono::TimeDelta;
 
 use super::{
-    attempt::begin,
+    attempt::{annotate, begin},
     ending::{Cancellation, cancel, cleanup_writes, rejection_event, release_anchor_and_log, release_anchor_as_canceled},
-    failed_attempt, launches, ready,
+    launches, ready,
     replacement::{self, Replacement, attempt_start},
     rolling_out, shortage, unscheduled,
 };
 use crate::{
     api::{
         events::Reason,
+        failed_attempt::{FailedAttempt, FailureKind, REPEATED},
         karpenter::NodeClaim,
         keys,
         last_failure::LastFailure,
@@ -89,7 +90,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: RollbackCau
     next.effects.extend(failure.map(|failure| failure.note));
     next.effects.extend(rolling_out::revert_rollouts(context, claim)?);
     next.effects.extend(store_cause(context, claim, &why));
-    next.effects.extend(failed_attempt::store_cause(context, claim, &why)?);
+    next.effects.extend(store_repeated_cause(context, claim, &why)?);
     let has_new_node = context.claims.iter().any(|new_claim| ready::came_after(new_claim, started) && new_claim.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);
@@ -127,6 +128,37 @@ fn store_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Optio
     }
     let record = serde_json::to_string(&LastFailure::new(context.now, name, why)).ok()?;
     Some(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteFailure { claim: name.clone(), record })))
+}
+
+/// Returns the write that stores on the NodeClaim why its attempts keep failing, for `status`; `None` for its first
+/// failure, or if the cause is already stored.
+fn store_repeated_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Result<Option<Planned>, Missing> {
+    let attempt = next_retry_count(&claim.metadata);
+    // A repeated rollback has already removed the evidence, so the first cause is kept.
+    let is_noted = FailedAttempt::read(&claim.metadata).is_some_and(|stored| stored.attempt == attempt);
+    if attempt < REPEATED || is_noted {
+        return Ok(None);
+    }
+    let placeholder = placeholder_of(context.view, &claim.metadata.name);
+    let is_launched = launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).any(|new| new.is("Launched"));
+    let failed = match placeholder {
+        Some(pod) if PlaceholderState::of(placeholder) == PlaceholderState::Unbound && !is_launched => {
+            let error = context.view.or_default(unscheduled::karpenters_error(context, pod))?;
+            FailedAttempt::new(
+                attempt,
+                FailureKind::NoNode,
+                &error.map_or(why.into(), |error| format!("Karpenter launched no node: {error}")),
+            )
+        }
+        _ if has_unfinished_rollout(context, claim)? => FailedAttempt::new(attempt, FailureKind::Rollout, why),
+        _ => FailedAttempt::new(attempt, FailureKind::Other, why),
+    };
+    Ok(Some(annotate(context, claim, keys::FAILED_ATTEMPT, &failed)))
+}
+
+fn has_unfinished_rollout(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    let Some(record) = Record::of(context, claim) else { return Ok(false) };
+    Ok(!context.view.or_default(record.staying(context, claim))?.is_empty())
 }
 
 /// Returns the blocker if the replacement is Ready, and the drain only waits for Pods elsewhere or for something brief.

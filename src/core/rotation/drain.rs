@@ -39,7 +39,7 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     let elapsed = context.now - since;
     let (estimate, bound) = (derivation.drain_estimate, derivation.drain_bound);
     if elapsed <= estimate {
-        next.wait = wait_by(context, &derivation, claim, since);
+        next.wait = wait(context, &derivation, claim, since);
         return Ok(next.waiting(format!("NodeClaim {name} has been draining since {}", to_annotation(since))));
     }
     let found = pods_left_on(context, claim)?;
@@ -91,12 +91,7 @@ fn effect_on_other_nodes(context: &PoolContext<'_>, stuck: &str) -> &'static str
 }
 
 /// Returns when to look again at a drain that started at `since`: when it ends, or exceeds its estimated duration.
-pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, since: Time) -> Wait {
-    wait_by(context, &context.rules().derivation(claim), claim, since)
-}
-
-/// Returns the wait until a drain that started at `since` ends, or exceeds the estimate in `derivation`.
-fn wait_by(context: &PoolContext<'_>, derivation: &Derivation, claim: &NodeClaim, since: Time) -> Wait {
+pub fn wait(context: &PoolContext<'_>, derivation: &Derivation, claim: &NodeClaim, since: Time) -> Wait {
     let on = Awaited::Drain {
         claim: claim.metadata.name.clone(),
         hangs_at: first_second_after(since, hanging_threshold(context).min(derivation.drain_bound)),

@@ -21,7 +21,7 @@
 //! | | is gone | [`gone::complete`]: a success if it was draining, else expired |
 //! | | `pending`, and cordoned for its Jobs | [`awaiting_jobs::next_command`] |
 //! | | `pending` or without a state, and someone else deletes it | [`expired::expire`] |
-//! | | the same, and a user aborts it | [`rollback::abort`] |
+//! | | the same, and a user aborts it | [`rollback::rollback`], or only [`ending::cancel`] if no attempt has started |
 //! | | without a state, and a gate is closed | [`ending::cancel`] |
 //! | | `pending` or without a state | [`pending::pending`]: waits for the replacement and for the [`rolling_out`] of Deployments that opted in, then drains. Rolls back at `readyTimeout` or after useless launches |
 //! | | `draining` | [`draining::draining`]: monitors the drain, repeats a lost deletion if the replacement exists, and removes the anchor once the drain has released its slot |
@@ -113,7 +113,8 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, r
     Ok(match State::of(&claim.metadata) {
         // A NodeClaim that someone else has deleted must not get a replacement.
         State::None | State::Pending if is_deleting => expired::expire(context, claim),
-        State::None | State::Pending if context.is_aborted(name) => rollback::abort(context, claim)?,
+        State::None if context.is_aborted(name) => ending::cancel(context, claim, ending::Cancellation::Aborted),
+        State::Pending if context.is_aborted(name) => rollback::rollback(context, claim, rollback::RollbackCause::Operator)?,
         // Anyone who may annotate the NodePool can write an anchor, so the gates are checked again.
         State::None if let Some(gate) = gate => ending::cancel(context, claim, ending::Cancellation::GateClosed(gate)),
         State::None | State::Pending => {

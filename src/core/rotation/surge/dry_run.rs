@@ -60,25 +60,14 @@ fn lost_identity_event(context: &PoolContext<'_>, claim: &NodeClaim, lost: &str)
 /// Returns an Event if a dry run of the NodeClaim's deletion is rejected. It is repeated when the replacement is Ready,
 /// because the placeholder is deleted first.
 pub fn check_deletion(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
-    Ok(deletion_rejection(context, claim)?.map(|(status, text)| {
-        let message = format!(
-            "NodeClaim {} can't be drained, because the API server rejected a dry run of its deletion ({status}): {text}",
-            claim.metadata.name
-        );
-        context.notice(Reason::DeleteRefused, message).on(claim.metadata.name.clone())
-    }))
-}
-
-/// Returns the HTTP status and error with which the API server rejects a dry run of the NodeClaim's deletion, if it
-/// does.
-fn deletion_rejection<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Option<(u16, &'a String)>, Missing> {
     if !context.config.rehearse {
         return Ok(None);
     }
-    match context.view.dry_run(delete(claim))? {
-        Answer::Refused { status, words: message } => Ok(Some((*status, message))),
-        Answer::Agreed { .. } | Answer::Unknown(_) => Ok(None),
-    }
+    let Answer::Refused { status, words } = context.view.dry_run(delete(claim))? else { return Ok(None) };
+    let name = &claim.metadata.name;
+    let message =
+        format!("NodeClaim {name} can't be drained, because the API server rejected a dry run of its deletion ({status}): {words}");
+    Ok(Some(context.notice(Reason::DeleteRefused, message).on(name)))
 }
 
 /// Returns the write that deletes the NodeClaim.

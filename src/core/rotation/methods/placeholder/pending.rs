@@ -52,7 +52,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
     let started = record.as_ref().map_or_else(|| attempt_start(context.now, &claim.metadata), |record| record.since);
     let timeout = context.settings().ready_timeout;
     if context.now - started > timeout {
-        let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| step_after_rollout_timeout(context, claim, &record))?;
+        let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| abandon::step_at_timeout(context, claim, &record))?;
         return eviction.map_or_else(|| rollback(context, claim, RollbackCause::Timeout { after: timeout, gate }), Ok);
     }
     let name = &claim.metadata.name;
@@ -223,15 +223,6 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
     }
 }
 
-/// Returns the command that evicts the Pods or cancels the rotation after its rollouts have timed out; `None` if the
-/// attempt must be rolled back.
-fn step_after_rollout_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
-    match rolling_out::evict_if_out_of_time(context, claim, record)? {
-        None => abandon::step_at_timeout(context, claim, record),
-        eviction => Ok(eviction),
-    }
-}
-
 /// Makes `next` wait for a hold to end while the node stays cordoned, with a `NodeHeld` Event unless the hold is brief.
 fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, next: Command) -> Command {
     let (name, why) = (&claim.metadata.name, &hold.detail);
@@ -368,8 +359,8 @@ fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Com
 /// Returns whether Karpenter found no node for the placeholder while DaemonSet Pods are Pending on the old node. A
 /// larger instance would fit both, so Karpenter is asked first; a whole-node request then leaves room for them.
 fn is_crowded_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Result<bool, Missing> {
-    let is_declined =
-        next_reservation(context, Some(pod)) == Reservation::Pods && context.view.or_default(unscheduled::is_declined(context, pod))?;
+    let is_declined = next_reservation(context, Some(pod)) == Reservation::Pods
+        && context.view.or_default(unscheduled::karpenters_error(context, pod))?.is_some();
     Ok(is_declined && !size::pending_daemonset_pods(context, claim)?.is_empty())
 }
 
@@ -410,7 +401,7 @@ fn start_drain(
     next.action = Action::Drain;
     next.detail =
         format!("Node {host} ({}) is Ready after {}: deleting and draining NodeClaim {name}", path.as_str(), format_duration(wait));
-    next.wait = drain::wait(context, claim, context.now);
+    next.wait = drain::wait(context, &context.rules().derivation(claim), claim, context.now);
     let set_draining = Effect::Claim(name.clone(), ClaimWrite::SetDraining { from: &[State::Pending] });
     let log = format!("the replacement for NodeClaim {name}, Node {host}, is Ready after {}: draining", format_duration(wait));
     next.effects.extend([

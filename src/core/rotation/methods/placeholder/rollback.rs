@@ -38,15 +38,6 @@ use crate::{
     view::{Missing, NOMINATED, PodEvent},
 };
 
-/// Returns the command for a rotation that a user has aborted: a rollback, or only a cancellation if no attempt has
-/// started.
-pub fn abort(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
-    if State::of(&claim.metadata) == State::Pending {
-        return rollback(context, claim, RollbackCause::Operator);
-    }
-    Ok(cancel(context, claim, Cancellation::Aborted))
-}
-
 /// The reason for a rollback.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RollbackCause<'a> {

@@ -104,11 +104,6 @@ pub fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder:
     Ok(affinity::is_reserved(placeholder) || context.view.events_about(&placeholder.metadata.name)?.values().any(shows_shortage))
 }
 
-/// Returns whether Karpenter's latest Event says that it can't schedule this placeholder.
-pub fn is_declined(context: &PoolContext<'_>, placeholder: &Pod) -> Result<bool, Missing> {
-    Ok(karpenters_error(context, placeholder)?.is_some())
-}
-
 /// Returns the reason why Karpenter can't schedule this placeholder, from its latest Event.
 pub fn karpenters_error(context: &PoolContext<'_>, placeholder: &Pod) -> Result<Option<String>, Missing> {
     let mut events = context.view.events_about(&placeholder.metadata.name)?.iter();

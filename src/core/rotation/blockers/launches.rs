@@ -8,8 +8,7 @@ use crate::{
         keys,
         time::{Time, later},
     },
-    pods::node_of,
-    rotation::surge::pod::placeholder_of,
+    rotation::surge::pod::unbound_placeholder,
     view::View,
 };
 
@@ -34,7 +33,7 @@ pub fn pools_without_launches(view: &View, now: Time) -> Option<usize> {
 
 /// Returns the name of the first NodePool whose placeholder Pod is not scheduled yet.
 pub fn pool_that_waits_for_a_node(view: &View) -> Option<&String> {
-    let is_unbound = |claim: &str| placeholder_of(view, claim).is_some_and(|pod| node_of(pod).is_none());
+    let is_unbound = |claim: &str| unbound_placeholder(view, claim).is_some();
     let waiting = view.pools.iter().find(|(_, pool)| Anchor::all(&pool.metadata).iter().any(|anchor| is_unbound(&anchor.claim)));
     waiting.map(|(name, _)| name)
 }

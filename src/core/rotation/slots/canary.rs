@@ -7,7 +7,6 @@ use crate::{
         marks::{Mark, Phase},
         time::Time,
     },
-    pods::node_of,
     rotation::{
         blockers::canary::is_running,
         context::PoolContext,
@@ -16,7 +15,7 @@ use crate::{
         recovery::{canary, new_nodes},
         slots::nodepool_budget,
         state::PoolState,
-        surge::pod::placeholder_of,
+        surge::pod::unbound_placeholder,
     },
     view::Missing,
 };
@@ -103,8 +102,7 @@ fn has_workload<'a>(context: &PoolContext<'_>, claims: impl Iterator<Item = &'a 
 
 /// Whether this NodeClaim's placeholder is unscheduled because of a capacity shortage.
 fn lacks_capacity(context: &PoolContext<'_>, state: &PoolState, claim: &str) -> bool {
-    let is_unbound = placeholder_of(context.view, claim).is_some_and(|placeholder| node_of(placeholder).is_none());
-    is_unbound && state.shortages.iter().any(|shortage| shortage.claim == claim)
+    unbound_placeholder(context.view, claim).is_some() && state.shortages.iter().any(|shortage| shortage.claim == claim)
 }
 
 /// Whether this marked node counts as the canary: its replacement began recently enough to test the current AMI, and

@@ -69,6 +69,11 @@ pub fn placeholder_of<'a>(view: &'a View, claim: &str) -> Option<&'a Pod> {
     view.placeholders.get(&placeholder_name(claim)).map(Deref::deref)
 }
 
+/// Returns the placeholder of this NodeClaim if it is not scheduled.
+pub(in crate::rotation) fn unbound_placeholder<'a>(view: &'a View, claim: &str) -> Option<&'a Pod> {
+    placeholder_of(view, claim).filter(|placeholder| node_of(placeholder).is_none())
+}
+
 /// Returns the names of all placeholders whose annotation names this NodeClaim.
 pub fn placeholders_of<'a>(view: &'a View, claim: &str) -> impl Iterator<Item = &'a String> {
     view.placeholders.iter().filter(move |(_, pod)| claim_of(pod) == Some(claim)).map(|(name, _)| name)

@@ -16,14 +16,14 @@ use crate::{
         safe_text::one_line,
         time::{Time, later},
     },
-    pods::{node_of, required_terms},
+    pods::required_terms,
     rotation::{
         blockers::{blocker::Blocker, overrides, table::BlockerCode},
         context::PoolContext,
         notice::Notice,
         state::Shortage,
         step::Planned,
-        surge::pod::placeholder_of,
+        surge::pod::unbound_placeholder,
     },
     view::Missing,
 };
@@ -57,7 +57,7 @@ pub fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
         return Ok(Vec::new());
     }
     let present = context.anchored().map(|claim| {
-        let Some(placeholder) = unbound_placeholder(context, claim) else { return Ok(None) };
+        let Some(placeholder) = unbound_placeholder(context.view, &claim.metadata.name) else { return Ok(None) };
         let times_out = later(attempt_start(context.now, &claim.metadata), context.settings().ready_timeout);
         let shortage = || Shortage { claim: claim.metadata.name.clone(), labels: required_labels(placeholder), until: Some(times_out) };
         Ok(is_launch_missing(context, claim, placeholder)?.then(shortage))
@@ -120,7 +120,7 @@ pub fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> 
 
 /// Returns the write that records the shortage in which an attempt has timed out; `None` if there was none.
 pub fn store_shortage(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Planned>, Missing> {
-    let labels = match unbound_placeholder(context, claim) {
+    let labels = match unbound_placeholder(context.view, &claim.metadata.name) {
         _ if context.max_surge() == 1 => None,
         Some(placeholder) => is_launch_missing(context, claim, placeholder)?.then(|| required_labels(placeholder)),
         // An earlier pass may have died after it deleted the placeholder.
@@ -135,11 +135,6 @@ pub fn store_shortage(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
 /// Returns the stored capacity shortage if it caused this NodeClaim's last failure, and the NodePool has several slots.
 pub fn record_of_last_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<ShortageRecord> {
     ShortageRecord::read(claim).filter(|record| claim.metadata.stamp(keys::FAILED_AT).time() == Some(record.at) && context.max_surge() > 1)
-}
-
-/// Returns the rotation's placeholder if it is not scheduled.
-fn unbound_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Option<&'a Pod> {
-    placeholder_of(context.view, &claim.metadata.name).filter(|placeholder| node_of(placeholder).is_none())
 }
 
 /// Returns the node labels that the placeholder requires, with their allowed values.

@@ -16,7 +16,7 @@
 //! |---|---|---|
 //! | | belongs to another NodePool | [`gone::release_foreign_anchor`]: the anchor is removed, and that NodePool is not touched |
 //! | the policies tie, or the policy is invalid | isn't being deleted, and hasn't failed | [`ungoverned::end_without_policy`] |
-//! | without a surge | exists | [`fallback::resume`]: deleted, if that is still allowed |
+//! | without a surge | exists | [`draining::resume_fallback`]: deleted, if that is still allowed |
 //! | no policy governs the NodePool | | [`ungoverned::end_without_policy`] |
 //! | | is gone | [`gone::complete`]: a success if it was draining, else expired |
 //! | | `pending`, and cordoned for its Jobs | [`awaiting_jobs::next_command`] |
@@ -54,7 +54,6 @@ mod draining;
 mod ending;
 mod expired;
 mod failed;
-mod fallback;
 pub mod flight;
 mod gone;
 mod launches;
@@ -102,7 +101,7 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, r
         Some(claim) if let Some(gate) = state.stopping(Act::KeepRotation).next().filter(|_| is_reversible(claim)) => {
             return ungoverned::end_without_policy(context, name, &gate.detail);
         }
-        Some(claim) if is_fallback => return fallback::resume(context, claim),
+        Some(claim) if is_fallback => return draining::resume_fallback(context, claim),
         _ if is_ungoverned => return ungoverned::end_without_policy(context, name, "no RotationPolicy matches this NodePool anymore"),
         None => return Ok(gone::complete(context, anchor)),
         Some(claim) if claim.awaits_jobs() => return awaiting_jobs::next_command(context, state, claim, rival),

@@ -1,13 +1,14 @@
 //! Handles the state `draining`: the old NodeClaim is being deleted, which is irreversible. The rotation keeps its
-//! slot, unless other nodes would expire meanwhile.
+//! slot, unless other nodes would expire meanwhile. A forceful fallback starts in this state, without a replacement
+//! node, and continues even if the window closes or the NodePool is frozen.
 
 use super::{
-    ending::{Cancellation, cancel, clean_up_and_release_anchor, delete_claim},
+    ending::{Cancellation, cancel, clean_up_and_release_anchor, delete_claim, required_write},
     replacement,
 };
 use crate::{
-    api::{karpenter::NodeClaim, keys, time::later},
-    effect::{End, PoolWrite},
+    api::{karpenter::NodeClaim, keys, state::State, time::later},
+    effect::{ClaimWrite, Effect, End, PoolWrite},
     rotation::{
         blockers::{node, table::Act},
         context::PoolContext,
@@ -54,13 +55,13 @@ fn postpone_deletion(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) ->
 
 /// Returns the write that copies the state `draining` to the anchor (the rotation's annotations on the NodePool). Once
 /// the NodeClaim is gone, only that distinguishes a completed rotation from an expiration.
-pub fn mirror_draining(context: &PoolContext<'_>, claim: &str) -> Planned {
+fn mirror_draining(context: &PoolContext<'_>, claim: &str) -> Planned {
     Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: claim.into(), at: context.now, surge: None })
 }
 
 /// Returns the command that monitors a drain and deletes leftover placeholders. Once an overlong drain has released its
 /// slot, the command removes the rotation from the NodePool's annotations.
-pub fn watch_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
+fn watch_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
     let (mut next, unprotect) = Missing::both(watch(context, claim), drain::unprotect(context, claim))?;
     if drain::has_released_slot(context, name) {
@@ -79,4 +80,30 @@ pub fn watch_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Comma
         Drain::Stuck => Some(context.horizon()),
     };
     Ok(Command { wait: next.wait.clone().and(Wait::until(next_look)), ..next })
+}
+
+/// Returns the next command of a forceful fallback: monitor its drain, repeat an interrupted deletion, or cancel it if
+/// the deletion is no longer allowed.
+pub fn resume_fallback(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
+    let mut next = if claim.metadata.is_deleting() {
+        watch_drain(context, claim)?
+    } else if context.may_fall_back(claim) {
+        if let Some(hold) = node::veto(context, claim, Act::Drain)? {
+            return Ok(cancel(context, claim, Cancellation::UnsafeDeletion(&hold.detail)));
+        }
+        let detail = format!("deleting NodeClaim {} without a replacement node", claim.metadata.name);
+        Command { effects: delete_without_replacement(context, claim), ..Command::new(Action::ForcefulFallback, detail) }
+    } else {
+        let why = "no policy enables forcefulFallback, or the node is not close to its expiration";
+        return Ok(cancel(context, claim, Cancellation::UnsafeDeletion(why)));
+    };
+    next.effects.insert(0, mirror_draining(context, &claim.metadata.name));
+    Ok(next)
+}
+
+/// Returns the writes that set the NodeClaim to `draining` and delete it.
+pub fn delete_without_replacement(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Planned> {
+    let from = &[State::None, State::Pending, State::Failed, State::Expired];
+    let mark = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::SetDraining { from });
+    vec![required_write(context, claim, mark), delete_claim(context, claim)]
 }

@@ -1,7 +1,7 @@
 //! Starts the rotation of one candidate: checks the limits, does a dry run, writes the anchor, and starts the first
 //! attempt.
 
-use super::{attempt, awaiting_jobs, failed, fallback, shortage};
+use super::{attempt, awaiting_jobs, draining, failed, shortage};
 use crate::{
     api::{
         events::Reason,
@@ -67,7 +67,7 @@ fn check_by_dry_run(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Com
 fn start_fallback(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
     let mut next = Command::new(Action::ForcefulFallback, format!("deleting {why}"));
     next.effects.push(write_anchor(context, claim, true, format!("Deleted without a replacement node: {why}")));
-    next.effects.extend(fallback::delete(context, claim));
+    next.effects.extend(draining::delete_without_replacement(context, claim));
     next
 }
 

@@ -20,16 +20,16 @@
 //! | no policy governs the NodePool | | [`ungoverned::end_without_policy`] |
 //! | | is gone | [`gone::complete`]: a success if it was draining, else expired |
 //! | | `pending`, and cordoned for its Jobs | [`awaiting_jobs::next_command`] |
-//! | | `pending` or without a state, and someone else deletes it | [`expired::expire`] |
+//! | | `pending` or without a state, and someone else deletes it | [`gone::expire`] |
 //! | | the same, and a user aborts it | [`rollback::rollback`], or only [`ending::cancel`] if no attempt has started |
 //! | | without a state, and a gate is closed | [`ending::cancel`] |
 //! | | `pending` or without a state | [`pending::pending`]: waits for the replacement and for the [`rolling_out`] of Deployments that opted in, then drains. Rolls back at `readyTimeout` or after useless launches |
 //! | | `draining` | [`draining::draining`]: monitors the drain, repeats a lost deletion if the replacement exists, and removes the anchor once the drain has released its slot |
 //! | | `failed`, and not counted yet | [`failed::count_failure`] |
-//! | | `failed`, and someone else deletes it | [`expired::expire`] |
+//! | | `failed`, and someone else deletes it | [`gone::expire`] |
 //! | | `failed`, and no gate stops a retry | [`failed::retry`]: tried again, or released |
 //! | | `failed` | [`failed::end_without_retry`] |
-//! | | `expired` | [`expired::clean_up`] |
+//! | | `expired` | [`gone::clean_up_expired`] |
 //!
 //! Leftovers of interrupted passes have no anchor. The sweep removes them before anything else.
 
@@ -52,7 +52,6 @@ mod attempt;
 pub(in crate::rotation) mod awaiting_jobs;
 mod draining;
 mod ending;
-mod expired;
 mod failed;
 pub mod flight;
 mod gone;
@@ -111,7 +110,7 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, r
     let gate = pool::first_blocking(context, claim, state.stopping(Act::Retry))?;
     Ok(match State::of(&claim.metadata) {
         // A NodeClaim that someone else has deleted must not get a replacement.
-        State::None | State::Pending if is_deleting => expired::expire(context, claim),
+        State::None | State::Pending if is_deleting => gone::expire(context, claim),
         State::None if context.is_aborted(name) => ending::cancel(context, claim, ending::Cancellation::Aborted),
         State::Pending if context.is_aborted(name) => rollback::rollback(context, claim, rollback::RollbackCause::Operator)?,
         // Anyone who may annotate the NodePool can write an anchor, so the gates are checked again.
@@ -125,10 +124,10 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, r
         State::Failed if let Some(failed_at) = failed::uncounted_failure_time(context, anchor, claim) => {
             failed::count_failure(context, claim, failed_at)
         }
-        State::Failed if is_deleting => expired::expire(context, claim),
+        State::Failed if is_deleting => gone::expire(context, claim),
         State::Failed if gate.is_none() => failed::retry(context, claim)?,
         State::Failed => failed::end_without_retry(context, claim),
-        State::Expired => expired::clean_up(context, claim),
+        State::Expired => gone::clean_up_expired(context, claim),
     })
 }
 

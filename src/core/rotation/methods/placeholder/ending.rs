@@ -10,7 +10,7 @@
 //! | Cause | Code | Undone | Counted | Retry |
 //! |---|---|---|---|---|
 //! | The NodeClaim is gone after its drain | `gone::complete` | Cleanup | Success | |
-//! | It is gone, or being deleted, before its drain | `gone::complete`, `expired::expire` | Cleanup | Expired, unless it only waited for its Jobs | |
+//! | It is gone, or being deleted, before its drain | `gone::complete`, `gone::expire` | Cleanup | Expired, unless it only waited for its Jobs | |
 //! | `readyTimeout` has passed, new nodes don't take the placeholder, or a user aborts | `rollback::rollback` | Cleanup, rollouts, unused new NodeClaims | Failure | After backoff and `failurePause` |
 //! | With several slots, `readyTimeout` has passed in a capacity shortage | `rollback::rollback` | The same | Failure | After backoff |
 //! | A pass died before it counted a failure | `failed::count_failure` | Cleanup | Failure | As for that failure |

@@ -5,6 +5,9 @@ use std::{borrow::Cow, fmt::Display};
 
 use serde::{Deserialize, Deserializer};
 
+/// The number of nodes, Pods or workloads that a message about a rotation lists with [`first_of`].
+pub(crate) const NAMED: usize = 5;
+
 /// Makes text safe for one line: it can neither begin another line, nor hide text, nor send commands to a terminal or
 /// to the runner of GitHub Actions. The runner obeys `::` at the start of a line, and `##[` anywhere.
 pub fn one_line(text: &str) -> Cow<'_, str> {

@@ -15,7 +15,7 @@ use crate::{
         karpenter::NodeClaim,
         keys,
         pod::Pod,
-        safe_text::{first_of, one_line},
+        safe_text::{NAMED, first_of, one_line},
         state::State,
         time::{Time, later},
     },
@@ -42,8 +42,6 @@ mod opted_in;
 use best_effort::{Abandoned, Abandonment, Deploy};
 pub use opted_in::{OptedIn, label_without_effect};
 
-/// The maximum number of workloads that one Event lists.
-const NAMED: usize = 5;
 /// The time after which a failed rollout is retried if the window never closes.
 const TRIED_AGAIN: TimeDelta = TimeDelta::hours(6);
 

@@ -7,7 +7,7 @@ use crate::{
         karpenter::NodeClaim,
         keys,
         meta::Stamp,
-        safe_text::{first_of, with_colons},
+        safe_text::{NAMED, first_of, with_colons},
         time::{format_duration, later, to_annotation},
     },
     policy::{Policy, ReplacementMethod},
@@ -20,9 +20,6 @@ use crate::{
     },
     schedule::findings::{Code, Level},
 };
-
-/// The maximum number of NodeClaims that a gate lists.
-const NAMED: usize = 5;
 
 /// Returns all gates (blockers of the whole NodePool) that currently follow from the NodePool, its policy and the time.
 pub fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> Vec<Blocker> {

@@ -8,7 +8,7 @@ use crate::{
     api::{
         events::Reason,
         marks::{Mark, Marks, Phase},
-        safe_text::first_of,
+        safe_text::{NAMED, first_of},
         time::{Time, later},
     },
     rotation::{context::PoolContext, drain, slots::nodepool_budget},
@@ -17,8 +17,6 @@ use crate::{
 
 /// How long placeholders are used after Karpenter has ignored a mark. Karpenter may only have been down.
 pub const PLACEHOLDER_FALLBACK_PERIOD: TimeDelta = TimeDelta::hours(1);
-/// The maximum number of nodes that one Event lists.
-const NAMED: usize = 5;
 
 /// Returns a blocker if Karpenter has failed to replace a marked node within the last hour. It should treat such a node
 /// as drifted.

@@ -3,15 +3,12 @@
 
 use chrono::TimeDelta;
 
-use super::force;
+use super::force::{self, list_pods};
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, pod::Pod, safe_text::first_of, time::format_duration},
+    api::{events::Reason, karpenter::NodeClaim, pod::Pod, time::format_duration},
     pods::{eviction::is_waited_for, is_ownerless, is_placeholder, pod_name},
     rotation::{context::PoolContext, notice::Notice, rollouts},
 };
-
-/// The maximum number of Pods that one Event lists.
-const NAMED: usize = 5;
 
 /// Returns the warnings about draining this node: Pods without a controller, Pods that will be deleted by force, and
 /// Pods that are evicted instead of rolled out. The node's Pods must have been read already.
@@ -42,11 +39,4 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
         Some(context.notice(Reason::PodGraceTooLong, message).on(name))
     });
     lost.into_iter().chain(grace_too_long).chain(force::expected(context, claim)).chain(rollouts::notices(context, claim)).collect()
-}
-
-/// Joins the first few Pod names in sorted order, or returns `None` if there are none.
-fn list_pods(pods: impl Iterator<Item = String>) -> Option<String> {
-    let mut pods: Vec<String> = pods.collect();
-    pods.sort();
-    (!pods.is_empty()).then(|| first_of(pods, NAMED, [", "; 2]))
 }

@@ -9,7 +9,7 @@ use crate::{
         events::Reason,
         karpenter::NodeClaim,
         pod::Pod,
-        safe_text::first_of,
+        safe_text::{NAMED, first_of},
         time::{Time, format_duration, from_api, later, to_annotation},
     },
     pods::{budgets::in_namespace_of, eviction, is_placeholder, limits, pod_name, workload::is_serving},
@@ -17,8 +17,6 @@ use crate::{
     view::Missing,
 };
 
-/// The maximum number of Pods that one Event lists.
-const NAMED: usize = 5;
 /// A Pod that took longer than this to become Ready is ignored, because it had some other problem.
 const LONGEST_START: TimeDelta = TimeDelta::hours(1);
 
@@ -63,15 +61,12 @@ pub fn expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> 
 /// they are meant to be deleted at the end of the grace period.
 fn blocking_pdb_warning(context: &PoolContext<'_>, claim: &NodeClaim, budget: &str, pods: &[&Pod]) -> Option<Notice> {
     let (name, grace) = (&claim.metadata.name, format_duration(claim.spec.grace()?));
-    let held = Vec::from_iter(pods.iter().filter(|pod| !eviction::has_opted_in(pod)).map(|pod| pod_name(pod)));
-    (!held.is_empty()).then(|| {
-        let pods = first_of(BTreeSet::from_iter(held), NAMED, [", "; 2]);
-        let message = format!(
-            "PodDisruptionBudget {budget} allows no disruptions. Unless that changes, Karpenter forcibly deletes these Pods when \
-             NodeClaim {name} has been draining for {grace}: {pods}. Make the PDB allow a disruption."
-        );
-        context.notice(Reason::ForceExpected, message).on(name)
-    })
+    let pods = list_pods(pods.iter().filter(|pod| !eviction::has_opted_in(pod)).map(|pod| pod_name(pod)))?;
+    let message = format!(
+        "PodDisruptionBudget {budget} allows no disruptions. Unless that changes, Karpenter forcibly deletes these Pods when \
+         NodeClaim {name} has been draining for {grace}: {pods}. Make the PDB allow a disruption."
+    );
+    Some(context.notice(Reason::ForceExpected, message).on(name))
 }
 
 /// Returns how long the Pod took from its creation to its Ready condition, unless that exceeds an hour.
@@ -119,13 +114,16 @@ fn forced_drain_event(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
     }
     let is_held = |pod: &Pod| !pod.metadata.is_deleting() && !eviction::holding([(pod, None)].into_iter(), budgets, context.now).is_empty();
     let is_never_asked = |pod: &Pod| pod_grace_period(pod) >= grace && in_namespace_of(pod, budgets).selecting(pod).next().is_some();
-    let ended: BTreeSet<String> = due.into_iter().filter(|pod| is_held(pod) || is_never_asked(pod)).map(pod_name).collect();
-    Ok((!ended.is_empty()).then(|| {
-        let (name, pods) = (&claim.metadata.name, first_of(ended, NAMED, [", "; 2]));
-        let message = format!(
-            "The terminationGracePeriod of NodeClaim {name} ends at {}, so Karpenter forcibly deletes these Pods: {pods}",
-            to_annotation(end)
-        );
-        context.notice(Reason::DrainForced, message).on(name)
-    }))
+    let ended = due.into_iter().filter(|pod| is_held(pod) || is_never_asked(pod)).map(pod_name);
+    let Some(pods) = list_pods(ended) else { return Ok(None) };
+    let (name, end) = (&claim.metadata.name, to_annotation(end));
+    let message = format!("The terminationGracePeriod of NodeClaim {name} ends at {end}, so Karpenter forcibly deletes these Pods: {pods}");
+    Ok(Some(context.notice(Reason::DrainForced, message).on(name)))
+}
+
+/// Joins the first few Pod names in sorted order, or returns `None` if there are none.
+pub(super) fn list_pods(pods: impl Iterator<Item = String>) -> Option<String> {
+    let mut pods: Vec<String> = pods.collect();
+    pods.sort();
+    (!pods.is_empty()).then(|| first_of(pods, NAMED, [", "; 2]))
 }

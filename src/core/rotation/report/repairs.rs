@@ -9,7 +9,7 @@ use crate::{
         failed_attempt::{FailedAttempt, FailureKind, REPEATED},
         karpenter::NodeClaim,
         last_failure::LastFailure,
-        safe_text::first_of,
+        safe_text::{NAMED, first_of},
         state::{State, retry_count},
     },
     headroom,
@@ -27,9 +27,6 @@ use crate::{
     },
     view::Missing,
 };
-
-/// The maximum number of other nodes with the same remedy that one message lists.
-const NAMED: usize = 5;
 
 const ALLOW_WRITE: &str = "Change the admission policy, webhook, quota or RBAC role to allow that write (docs/runbook.md#refused-writes)";
 const ALLOW_MORE_TYPES: &str = "Allow more or larger instance types in the NodePool. If no allowed type fits all Pods of the node, you can also \

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::NAMED;
 use crate::{
     api::{
         deployment::{Deployment, OptIn},
@@ -11,7 +10,7 @@ use crate::{
         karpenter::NodeClaim,
         keys,
         pod::Pod,
-        safe_text::first_of,
+        safe_text::{NAMED, first_of},
         time::Time,
     },
     effect::{DeploymentWrite, Effect},

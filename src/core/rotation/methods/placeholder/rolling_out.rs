@@ -11,7 +11,7 @@ use crate::{
         deployment::{Deployment, OptIn},
         events::Reason,
         karpenter::NodeClaim,
-        safe_text::first_of,
+        safe_text::{NAMED, first_of},
         time::{Time, later, to_annotation},
     },
     effect::{ClaimWrite, Effect},
@@ -28,8 +28,6 @@ use crate::{
     view::{Answer, Missing},
 };
 
-/// The maximum number of workloads that one message lists.
-const NAMED: usize = 5;
 /// How often a rollout is started. A pass may die before its write, but a tool that reverts the template would cause a
 /// rollout on each try.
 const TRIES: u8 = 2;

@@ -2,7 +2,6 @@
 
 use super::{drain_warnings, repairs};
 use crate::{
-    api::karpenter::NodeClaim,
     candidates::Census,
     rotation::{
         blockers::{
@@ -16,12 +15,6 @@ use crate::{
     },
     view::Missing,
 };
-
-/// Returns the next candidates, each with its hold if it has one.
-fn next_candidates_with_holds<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a NodeClaim, Option<Blocker>)>, Missing> {
-    let claims = context.candidates().iter().take(BATCH_SIZE).filter_map(|candidate| context.claim(&candidate.claim));
-    Missing::all(claims.map(|claim| node::hold(context, claim).map(|hold| (claim, hold))))
-}
 
 /// Whether every due NodeClaim is held, also those that back off after a cordon. Returns false if there are too many to
 /// check.
@@ -56,7 +49,9 @@ pub fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
     if !is_requested(context) {
         return Ok(preview);
     }
-    let evaluated = next_candidates_with_holds(context)?.into_iter().map(|(claim, hold)| match hold {
+    let claims = Vec::from_iter(context.candidates().iter().take(BATCH_SIZE).filter_map(|candidate| context.claim(&candidate.claim)));
+    let holds = Missing::all(claims.iter().map(|claim| node::hold(context, claim)))?;
+    let evaluated = claims.iter().zip(holds).map(|(claim, hold)| match hold {
         Some(hold) => Ok((claim, Some(node::for_report(context, claim, hold)))),
         None => Ok((claim, pods::unschedulable_pod_blocker(context, claim)?)),
     });
@@ -68,11 +63,7 @@ pub fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
     }
     preview.events.extend(repairs::events(context)?);
     if context.config.look_ahead != LookAhead::Everywhere {
-        let outages = Missing::all(
-            next_candidates_with_holds(context)?
-                .into_iter()
-                .map(|(claim, _)| context.view.or_default(rollouts::expected_outages(context, claim))),
-        )?;
+        let outages = Missing::all(claims.iter().map(|claim| context.view.or_default(rollouts::expected_outages(context, claim))))?;
         preview.events.extend(outages.into_iter().flatten());
     }
     Ok(preview)

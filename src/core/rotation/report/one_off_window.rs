@@ -2,7 +2,6 @@
 
 use crate::{
     api::{events::Reason, history::History, keys, time::to_annotation},
-    effect::PoolWrite,
     rotation::{
         context::PoolContext,
         step::{Bookkeeping, Planned, Wait},
@@ -29,10 +28,7 @@ pub fn bookkeeping(context: &PoolContext<'_>) -> Bookkeeping {
             bookkeeping.wait = Wait::until(once.end);
         }
         Some(once) if is_awaited_by_history(context, once) => bookkeeping.wait = Wait::until(context.horizon()),
-        Some(_) => {
-            let write = PoolWrite::Note { key: keys::OPEN, from: Some(text.into()), to: None };
-            bookkeeping.writes.push(Planned::on_pool(context.pool, write).gone_is_fine());
-        }
+        Some(_) => bookkeeping.writes.extend(Planned::note(context.pool, keys::OPEN, None).map(Planned::gone_is_fine)),
     }
     bookkeeping
 }

@@ -3,7 +3,6 @@
 
 use crate::{
     api::{events::Reason, keys, time::to_annotation},
-    effect::PoolWrite,
     rotation::{
         context::PoolContext,
         step::{Bookkeeping, Planned, Wait},
@@ -25,10 +24,8 @@ pub fn progress(context: &PoolContext<'_>) -> Bookkeeping {
             format!("Replacing all nodes of the NodePool: {left} of {} NodeClaims were created before {at}", context.claims.len());
         next.events.push(context.notice(Reason::RestartPending, message).on(at));
     } else {
-        let end =
-            PoolWrite::Note { key: keys::RESTART_REQUESTED, from: pool.annotation(keys::RESTART_REQUESTED).map(str::to_owned), to: None };
         let notice = context.notice(Reason::RestartCompleted, format!("All NodeClaims created before {at} are gone"));
-        next.writes.push(Planned::on_pool(context.pool, end).on_landed(notice));
+        next.writes.extend(Planned::note(context.pool, keys::RESTART_REQUESTED, None).map(|end| end.on_landed(notice)));
     }
     next
 }

@@ -16,7 +16,6 @@ use crate::{
         time::{Time, later, to_annotation},
     },
     candidates::is_opted_out,
-    effect::PoolWrite,
     headroom::headroom,
     policy::drift::{is_forbidden, remedy},
     rotation::{
@@ -67,11 +66,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
     let from = context.pool.metadata.annotation(keys::DRIFT_PROGRESS);
     let progress = (context.settings().holds_drift() && !drifted.is_empty()).then(|| DriftProgress::updated(context, from, drifted.len()));
     let to = progress.and_then(|progress| serde_json::to_string(&progress).ok());
-    if to.as_deref() != from {
-        next.bookkeeping
-            .writes
-            .push(Planned::on_pool(context.pool, PoolWrite::Note { key: keys::DRIFT_PROGRESS, from: from.map(str::to_owned), to }));
-    }
+    next.bookkeeping.writes.extend(Planned::note(context.pool, keys::DRIFT_PROGRESS, to));
     if drifted.is_empty() {
         return Ok(next);
     }

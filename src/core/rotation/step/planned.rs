@@ -58,6 +58,12 @@ impl Planned {
         Self::new(Effect::Pool(name.clone(), write)).refused(refusal, Vec::new())
     }
 
+    /// Plans the write that sets an annotation of the NodePool, or removes it for `None`. Returns `None` if nothing would change.
+    pub(crate) fn note(pool: &NodePool, key: &'static str, to: Option<String>) -> Option<Self> {
+        let from = pool.metadata.annotation(key).map(str::to_owned);
+        (from != to).then(|| Self::on_pool(pool, PoolWrite::Note { key, from, to }))
+    }
+
     /// Sets what is reported if the write succeeds.
     pub fn on_landed(self, report: impl Into<OnLanded>) -> Self {
         Self { on_landed: Some(report.into()), ..self }

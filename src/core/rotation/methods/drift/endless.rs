@@ -10,7 +10,6 @@ use crate::{
         keys,
         time::{Time, format_duration, later, to_annotation},
     },
-    effect::PoolWrite,
     rotation::{
         blockers::policy::unclear_policy_blocker,
         context::PoolContext,
@@ -53,9 +52,7 @@ pub fn watch(context: &PoolContext<'_>) -> DriftWatch {
     let is_wanted = context.settings().holds_drift() || (from.is_some() && unclear_policy_blocker(context).is_some());
     let watch = is_wanted.then(|| Watch::updated(context, from)).flatten();
     let (mut next, to) = (Bookkeeping::default(), watch.as_ref().and_then(|watch| serde_json::to_string(watch).ok()));
-    if to.as_deref() != from {
-        next.writes.push(Planned::on_pool(context.pool, PoolWrite::Note { key: keys::DRIFT_WATCH, from: from.map(str::to_owned), to }));
-    }
+    next.writes.extend(Planned::note(context.pool, keys::DRIFT_WATCH, to));
     if let Some(watch @ Watch { stopped_at: Some(at), .. }) = &watch {
         let newest = watch.drifted.iter().rev().filter_map(|(_, name, _)| context.claim(name));
         let why =

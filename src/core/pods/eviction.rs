@@ -15,7 +15,7 @@ use crate::api::{
     karpenter::{Condition, NodeClaim},
     keys,
     pod::Pod,
-    safe_text::{first_of, one_line},
+    safe_text::{first_of, one_line, with_colons},
     time::{Time, from_api, later, parse_duration, to_annotation},
 };
 
@@ -296,11 +296,8 @@ fn claim_waits(claim: &NodeClaim, pods: &[Pod], now: Time) -> Vec<String> {
         let found = found.filter(|condition| condition.reason != "TerminationGracePeriodElapsed");
         found.filter(|condition| (condition.status == "True") == wanted).map(|condition| describe_condition(claim, condition))
     };
-    let mut waits: Vec<String> =
-        condition("VolumesDetached", false).or_else(|| condition("InstanceTerminating", true)).into_iter().collect();
-    if waits.is_empty() {
-        waits.extend(condition("Drained", false));
-    }
+    let stages = [("VolumesDetached", false), ("InstanceTerminating", true), ("Drained", false)];
+    let mut waits = Vec::from_iter(stages.into_iter().find_map(|(kind, wanted)| condition(kind, wanted)));
     let stuck = pods.iter().filter(|pod| is_stuck(pod, now) && !is_completed(pod));
     waits.extend(stuck.map(|pod| format!("Pod {} is {}, and Karpenter no longer waits for it", pod_name(pod), terminating_since(pod))));
     if waits.is_empty() {
@@ -312,11 +309,9 @@ fn claim_waits(claim: &NodeClaim, pods: &[Pod], now: Time) -> Vec<String> {
 /// Formats a NodeClaim's condition with its status, time, reason and message.
 fn describe_condition(claim: &NodeClaim, condition: &Condition) -> String {
     let since = condition.last_transition_time.map(|since| format!(" since {}", to_annotation(since))).unwrap_or_default();
-    let mut message: Vec<&str> =
-        [condition.reason.as_str(), condition.message.as_str()].into_iter().filter(|word| !word.is_empty()).collect();
-    message.dedup();
-    let message = if message.is_empty() { String::new() } else { format!(": {}", message.join(": ")) };
-    format!("NodeClaim {}: {} is {}{since}{message}", claim.metadata.name, condition.kind, condition.status)
+    let state = format!("NodeClaim {}: {} is {}{since}", claim.metadata.name, condition.kind, condition.status);
+    let message = if condition.message == condition.reason { "" } else { condition.message.as_str() };
+    with_colons(&[&state, &condition.reason, message])
 }
 
 #[cfg(test)]

@@ -43,10 +43,9 @@ fn sum<'a>(pods: impl Iterator<Item = &'a Pod>) -> Result<Resources, UnreadableQ
 /// sum of containers and sidecars, or the highest peak of an init container with the sidecars before it. Pod-level
 /// `resources` replace this, and overhead is added.
 pub fn effective_requests(pod: &Pod) -> Result<Resources, UnreadableQuantity> {
-    let reader = RequestReader { pod };
     let Some(spec) = &pod.spec else { return Ok(Resources::default()) };
     let mut containers =
-        spec.containers.iter().enumerate().map(|(index, container)| reader.container("spec.containers", index, container, true));
+        spec.containers.iter().enumerate().map(|(index, container)| read_container(pod, "spec.containers", index, container, true));
     let mut running = containers.next().transpose()?.unwrap_or_default();
     for container in containers {
         running.add(&container?);
@@ -55,7 +54,7 @@ pub fn effective_requests(pod: &Pod) -> Result<Resources, UnreadableQuantity> {
     let mut peak = Resources::default();
     for (index, container) in spec.init_containers.iter().flatten().enumerate() {
         let restarts = container.restart_policy.as_deref() == Some("Always");
-        let own = reader.container("spec.initContainers", index, container, restarts)?;
+        let own = read_container(pod, "spec.initContainers", index, container, restarts)?;
         let mut during = sidecars.clone();
         during.add(&own);
         if restarts {
@@ -66,10 +65,10 @@ pub fn effective_requests(pod: &Pod) -> Result<Resources, UnreadableQuantity> {
     }
     running.raise_to(&peak);
     if let Some(resources) = &spec.resources {
-        let whole = reader.list(format_args!("spec.resources.requests"), resources.requests.as_ref())?;
+        let whole = read_list(pod, format_args!("spec.resources.requests"), resources.requests.as_ref())?;
         running.0.extend(whole.0.into_iter().filter(|(resource, _)| counts_for_whole_pod(resource)));
     }
-    running.add(&reader.list(format_args!("spec.overhead"), spec.overhead.as_ref())?);
+    running.add(&read_list(pod, format_args!("spec.overhead"), spec.overhead.as_ref())?);
     Ok(running)
 }
 
@@ -91,45 +90,38 @@ fn counts_for_whole_pod(resource: &str) -> bool {
     matches!(resource, "cpu" | "memory") || resource.starts_with("hugepages-")
 }
 
-/// Parses the resource lists of one Pod, with its name in errors.
-struct RequestReader<'a> {
-    pod: &'a Pod,
+/// Parses one of the Pod's resource lists; empty if absent. `path` locates it in an error.
+fn read_list(pod: &Pod, path: fmt::Arguments<'_>, list: Option<&BTreeMap<String, ApiQuantity>>) -> Result<Resources, UnreadableQuantity> {
+    let Some(list) = list else { return Ok(Resources::default()) };
+    Resources::from_api(list).map_err(|error| error.within(format_args!("Pod {}: {path}", pod_name(pod))))
 }
 
-impl RequestReader<'_> {
-    /// Parses one of the Pod's resource lists; empty if absent. `path` locates it in an error.
-    fn list(&self, path: fmt::Arguments<'_>, list: Option<&BTreeMap<String, ApiQuantity>>) -> Result<Resources, UnreadableQuantity> {
-        let Some(list) = list else { return Ok(Resources::default()) };
-        Resources::from_api(list).map_err(|error| error.within(format_args!("Pod {}: {path}", pod_name(self.pod))))
-    }
+/// Returns a container's requests. A running container (`resizable`) may be in the middle of a resize, so the
+/// largest of its spec, its allocation and its current resources counts. An infeasible resize doesn't count.
+fn read_container(pod: &Pod, path: &str, index: usize, container: &Container, resizable: bool) -> Result<Resources, UnreadableQuantity> {
+    let requests = container.resources.as_ref().and_then(|resources| resources.requests.as_ref());
+    let asked = read_list(pod, format_args!("{path}[{index}].resources.requests"), requests)?;
+    let Some((path, status)) = status_of(pod, &container.name).filter(|_| resizable) else { return Ok(asked) };
+    let Some(resources) = &status.resources else { return Ok(asked) };
+    let mut counted = if resize_is_infeasible(pod) { Resources::default() } else { asked };
+    counted.raise_to(&read_list(pod, format_args!("{path}.resources.requests"), resources.requests.as_ref())?);
+    counted.raise_to(&read_list(pod, format_args!("{path}.allocatedResources"), status.allocated_resources.as_ref())?);
+    Ok(counted)
+}
 
-    /// Returns a container's requests. A running container (`resizable`) may be in the middle of a resize, so the
-    /// largest of its spec, its allocation and its current resources counts. An infeasible resize doesn't count.
-    fn container(&self, path: &str, index: usize, container: &Container, resizable: bool) -> Result<Resources, UnreadableQuantity> {
-        let requests = container.resources.as_ref().and_then(|resources| resources.requests.as_ref());
-        let asked = self.list(format_args!("{path}[{index}].resources.requests"), requests)?;
-        let Some((path, status)) = self.status_of(&container.name).filter(|_| resizable) else { return Ok(asked) };
-        let Some(resources) = &status.resources else { return Ok(asked) };
-        let mut counted = if self.resize_is_infeasible() { Resources::default() } else { asked };
-        counted.raise_to(&self.list(format_args!("{path}.resources.requests"), resources.requests.as_ref())?);
-        counted.raise_to(&self.list(format_args!("{path}.allocatedResources"), status.allocated_resources.as_ref())?);
-        Ok(counted)
-    }
+/// Returns the JSON path and the status of the container with this name.
+fn status_of<'a>(pod: &'a Pod, container: &str) -> Option<(String, &'a ContainerStatus)> {
+    let status = pod.status.as_ref()?;
+    let lists = [("containerStatuses", &status.container_statuses), ("initContainerStatuses", &status.init_container_statuses)];
+    lists.into_iter().find_map(|(path, statuses)| {
+        let (index, status) = statuses.iter().flatten().enumerate().find(|(_, status)| status.name == container)?;
+        Some((format!("status.{path}[{index}]"), status))
+    })
+}
 
-    /// Returns the JSON path and the status of the container with this name.
-    fn status_of(&self, container: &str) -> Option<(String, &ContainerStatus)> {
-        let status = self.pod.status.as_ref()?;
-        let lists = [("containerStatuses", &status.container_statuses), ("initContainerStatuses", &status.init_container_statuses)];
-        lists.into_iter().find_map(|(path, statuses)| {
-            let (index, status) = statuses.iter().flatten().enumerate().find(|(_, status)| status.name == container)?;
-            Some((format!("status.{path}[{index}]"), status))
-        })
-    }
-
-    fn resize_is_infeasible(&self) -> bool {
-        let conditions = self.pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-        conditions.into_iter().any(|condition| condition.type_ == "PodResizePending" && condition.reason.as_deref() == Some("Infeasible"))
-    }
+fn resize_is_infeasible(pod: &Pod) -> bool {
+    let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.into_iter().any(|condition| condition.type_ == "PodResizePending" && condition.reason.as_deref() == Some("Infeasible"))
 }
 
 /// Returns whether a Pod can only run on nodes that it names, so that it can't move to a replacement.

@@ -14,4 +14,3 @@ pub(super) mod preview;
 mod repairs;
 pub(super) mod restart;
 pub(super) mod stalled_drift;
-mod unreadable;

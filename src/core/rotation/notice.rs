@@ -77,31 +77,24 @@ pub struct Notice {
 impl Notice {
     pub fn new(reason: Reason, regarding: Regarding, pool: &str, message: String) -> Self {
         let about = reason.about();
-        Self {
-            regarding,
-            pool: pool.into(),
-            reason: about.name,
-            kind: about.kind,
-            lasting: about.lasting,
-            subject: String::new(),
-            message,
-            explains: None,
-            about_claim: None,
-            is_awaited: false,
-            around_outlook: None,
-        }
+        Self::from_parts(about.name, about.kind, about.lasting, regarding, pool, message)
     }
 
     /// Builds the Event that reports a finding on a NodePool.
     pub fn of_finding(finding: &Finding, pool: &Meta) -> Self {
+        let kind = if finding.code.is_only_a_pace() { Kind::Normal } else { Kind::Warning };
+        Self::from_parts(finding.code.name(), kind, Lasting::Condition, Regarding::pool(pool), &pool.name, finding.message.clone())
+    }
+
+    fn from_parts(reason: &'static str, kind: Kind, lasting: Lasting, regarding: Regarding, pool: &str, message: String) -> Self {
         Self {
-            regarding: Regarding::pool(pool),
-            pool: pool.name.clone(),
-            reason: finding.code.name(),
-            kind: if finding.code.is_only_a_pace() { Kind::Normal } else { Kind::Warning },
-            lasting: Lasting::Condition,
+            regarding,
+            pool: pool.into(),
+            reason,
+            kind,
+            lasting,
             subject: String::new(),
-            message: finding.message.clone(),
+            message,
             explains: None,
             about_claim: None,
             is_awaited: false,

@@ -18,13 +18,8 @@ pub fn for_node(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim)
     for_safeguards(context, claim, state.stopping(Act::Start).chain(&holds))
 }
 
-/// Returns an Event for each safeguard of the NodePool that is overridden for this node.
-pub fn for_pool_safeguards(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
-    for_safeguards(context, claim, state.stopping(Act::Start))
-}
-
 /// Returns an Event for each of these blockers that is a safeguard and is overridden for this node.
-fn for_safeguards<'a>(
+pub fn for_safeguards<'a>(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     blockers: impl Iterator<Item = &'a Blocker>,

@@ -52,7 +52,7 @@ pub fn protect_held_nodes(context: &PoolContext<'_>, state: &PoolState) -> Resul
         match pool::first_blocking(context, claim, state.of_each_node.stopping(Act::OpenDrift))? {
             _ if held.iter().any(|(other, _)| other.metadata.name == claim.metadata.name) => {}
             Some(safeguard) => held.push((claim, safeguard.clone())),
-            None => guard.events.extend(override_events::for_pool_safeguards(context, state, claim)?),
+            None => guard.events.extend(override_events::for_safeguards(context, claim, state.stopping(Act::Start))?),
         }
     }
     for (claim, hold) in held {

@@ -178,6 +178,25 @@ fn every_link_leads_to_a_file() {
     assert!(broken.is_empty(), "\ncorrect the link, or write the file:\n  {}\n", broken.join("\n  "));
 }
 
+/// Alerts, Events and screens print these. They stay in logs, tickets and copied rules, so never remove one.
+#[test]
+fn every_link_that_was_printed_leads_to_its_answer() {
+    let printed = [
+        "docs/by-karpenter.md",
+        "docs/commands.md",
+        "docs/guides/new-image.md",
+        "docs/install.md",
+        "docs/one-replica.md",
+        "docs/runbook.md#noderotationrotationfailed",
+        "docs/runbook.md#refused-writes",
+        "docs/uninstall.md#with-flux-or-argo-cd",
+        "docs/workloads.md",
+    ];
+    for link in printed {
+        assert!(leads_somewhere(Path::new("README.md"), link), "{link}");
+    }
+}
+
 #[test]
 fn each_function_that_the_architecture_page_links_to_is_in_that_file() {
     let page = fs::read_to_string("ARCHITECTURE.md").unwrap();

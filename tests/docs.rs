@@ -16,7 +16,7 @@ use generated::check_between;
 use noderotation::{
     api::{
         events::{Kind, Lasting, REASONS},
-        keys::ANNOTATIONS,
+        keys::{self, ANNOTATIONS, Key},
     },
     report::metrics::METRICS,
     rotation::blockers::table::{BlockerCode, Ends, Shown},
@@ -112,10 +112,17 @@ fn findings_are_documented() {
     check("findings.md", &table(&["Finding", "Meaning"], rows));
 }
 
+/// The manual has the keys that users set, or meet on their own objects.
 #[test]
 fn state_is_documented() {
-    let rows = ANNOTATIONS.iter().map(|key| (format!("On a {}", key.on), vec![code(key.key), key.value.into(), key.purpose.into()]));
-    check("state.md", &tables(&["Key", "Value", "Purpose"], rows));
+    let visible = [keys::MOVED_AT, keys::SURGE_FOR, keys::CORDONED, keys::MARKED, keys::DUE];
+    let is_for_users = |key: &&Key| key.purpose.starts_with("Set by") || visible.contains(&key.key);
+    let (for_users, internal): (Vec<&Key>, Vec<&Key>) = ANNOTATIONS.iter().partition(is_for_users);
+    let rows = for_users.iter().map(|key| vec![code(key.key), key.on.into(), key.value.into(), key.purpose.into()]);
+    check("state.md", &table(&["Key", "On a", "Value", "Purpose"], rows));
+
+    let rows = internal.iter().map(|key| (format!("On a {}", key.on), vec![code(key.key), key.value.into(), key.purpose.into()]));
+    check_between("ARCHITECTURE.md", [BEGIN, END], &tables(&["Key", "Value", "Purpose"], rows).replace("## ", "### "));
 }
 
 /// docs/commands.md promises it.

@@ -1,4 +1,4 @@
-//! The annotations, labels and names that noderotation uses. A test compares `docs/state.md` with [`ANNOTATIONS`].
+//! The annotations, labels and names that noderotation uses. A test compares the docs with [`ANNOTATIONS`].
 
 pub const PREFIX: &str = "noderotation.io/";
 /// A value of [`MOVE`].

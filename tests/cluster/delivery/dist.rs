@@ -35,7 +35,7 @@ async fn the_downloads_install_the_program_and_the_command() {
 
     let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
     fs::create_dir(folder.path().join("programs")).unwrap();
-    for command in of_page(&root(), "docs/install.md", RunBy::Dist) {
+    for command in of_page(&root(), "CONTRIBUTING.md", RunBy::Dist) {
         type_in(&command.replace("/usr/local/bin", "programs").replace("amd64", architecture));
     }
     assert!(type_in("noderotation simulate").contains("Are all nodes replaced in a window, before they expire? Yes."));

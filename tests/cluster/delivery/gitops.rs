@@ -1,4 +1,4 @@
-//! The table "Flux and Argo CD" of `docs/install.md`, with `kubectl` in the place of these tools.
+//! The table "Flux and Argo CD" of `docs/gitops.md`, with `kubectl` in the place of these tools.
 
 use std::path::Path;
 

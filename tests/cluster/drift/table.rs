@@ -1,4 +1,4 @@
-//! The table "Deployment tools" of `docs/by-karpenter.md`: each tool with each way to hold drift back, on real
+//! The table "Changes to a NodePool" of `docs/gitops.md`: each tool with each way to hold drift back, on real
 //! Karpenter.
 
 use std::{collections::BTreeMap, time::Duration};
@@ -160,6 +160,6 @@ async fn deploy_tools_fare_as_documented() {
         rows.entry(words.join(" | ")).or_default().push(cells[0].tool.title());
     }
     let table: String = rows.iter().rev().map(|(words, tools)| format!("| {} | {words} |\n", tools.join("; "))).collect();
-    let page = "docs/by-karpenter.md";
+    let page = "docs/gitops.md";
     assert!(std::fs::read_to_string(root().join(page)).unwrap().contains(&table), "{page} lacks:\n{table}");
 }

@@ -1,4 +1,4 @@
-//! The oddities of `kubernetes_manifest` that `docs/install.md` names. It applies the live value of each field that a
+//! The oddities of `kubernetes_manifest` that `docs/gitops.md` names. It applies the live value of each field that a
 //! manifest lacks.
 
 use serde_json::{Value, json};

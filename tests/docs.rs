@@ -125,7 +125,7 @@ fn state_is_documented() {
     check_between("ARCHITECTURE.md", [BEGIN, END], &tables(&["Key", "Value", "Purpose"], rows).replace("## ", "### "));
 }
 
-/// docs/commands.md promises it.
+/// `run --help` promises it.
 #[test]
 fn each_flag_of_a_pass_has_a_variable_of_its_name() {
     let program = <noderotation::cli::Cli as clap::CommandFactory>::command();

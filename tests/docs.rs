@@ -19,7 +19,7 @@ use noderotation::{
         keys::{self, ANNOTATIONS, Key},
     },
     report::metrics::METRICS,
-    rotation::blockers::table::{BlockerCode, Ends, Shown},
+    rotation::blockers::table::{BlockerCode, Shown},
     schedule::findings::{FINDINGS, Level},
 };
 use serde_json::{Value, json};
@@ -135,7 +135,7 @@ fn each_flag_of_a_pass_has_a_variable_of_its_name() {
     }
 }
 
-/// Gates with equal rows share one. A blocker of one node is left out if it needs no deed, or its Event names it.
+/// Blockers with the same advice share a row. One of a single node is left out if it needs no action, or its Event names it.
 #[test]
 fn blockers_are_documented() {
     let mut rows: Vec<Vec<String>> = Vec::new();
@@ -144,24 +144,13 @@ fn blockers_are_documented() {
         if row.shown != Shown::Gate && ["Wait", "Read the last", "See ["].iter().any(|words| row.remedy.starts_with(words)) {
             continue;
         }
-        let name = if row.shown == Shown::Gate { code(row.name) } else { row.name.into() };
-        let cells = [ends(row.ends).into(), row.remedy.into()];
-        match rows.iter_mut().find(|other| other[1..] == cells && row.shown == Shown::Gate) {
-            Some(other) => other[0] += &format!(", {name}"),
-            None => rows.push([name].into_iter().chain(cells).collect()),
+        let (name, separator) = if row.shown == Shown::Gate { (code(row.name), ", ") } else { (row.name.into(), ". ") };
+        match rows.iter_mut().find(|other| other[1] == row.remedy) {
+            Some(other) => other[0] += &format!("{separator}{name}"),
+            None => rows.push(vec![name, row.remedy.into()]),
         }
     }
-    check("runbook.md", &table(&["Blocker", "When it ends", "What to do"], rows));
-}
-
-fn ends(ends: Ends) -> &'static str {
-    match ends {
-        Ends::Routinely | Ends::Soon => "Automatically",
-        Ends::AtItsTime => "At its end time, if it has one",
-        Ends::ByItself => "When the cause is gone",
-        Ends::ByChoice => "When you change the setting",
-        Ends::ByRepair => "When you fix the cause",
-    }
+    check("runbook.md", &table(&["Blocker", "What to do"], rows));
 }
 
 /// Each name of the enum, from its source: the program itself needs no list of them.

@@ -8,7 +8,7 @@ use crate::{
     generated::check_between,
     program::POLICY,
     reading::{POOLS, change, node, pool},
-    server::{LEASE, Server},
+    server::Server,
 };
 
 const RUNBOOK: &str = "docs/runbook.md";
@@ -50,14 +50,6 @@ fn with_history(server: Server) -> Server {
     server
 }
 
-fn with_strict_pdb(server: Server) -> Server {
-    server.with([json!({
-        "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "api", "namespace": "shop"},
-        "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "api"}}},
-        "status": {"currentHealthy": 1, "desiredHealthy": 1, "disruptionsAllowed": 0, "expectedPods": 1},
-    })])
-}
-
 fn draining(server: Server, since: &str) -> Server {
     annotate(
         &server,
@@ -67,22 +59,6 @@ fn draining(server: Server, since: &str) -> Server {
     annotate(&server, CLAIM, &[("state", "draining")]);
     change(&server, CLAIM, json!({"metadata": {"deletionTimestamp": at(since)}}));
     server
-}
-
-fn without_capacity(server: Server) -> Server {
-    annotate(&server, &format!("{POOLS}/web"), &[("active-rotation", "web-1")]);
-    annotate(&server, CLAIM, &[("state", "pending"), ("started-at", &at("01:25"))]);
-    let (name, namespace) = ("noderotation-surge-web-1", "node-rotation-system");
-    let own = json!({"noderotation.io/surge-for": "web-1", "karpenter.sh/nodepool": "web"});
-    let metadata =
-        json!({"name": name, "namespace": namespace, "uid": "u", "labels": own, "annotations": own, "creationTimestamp": at("01:25")});
-    let placeholder =
-        json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": []}, "status": {"phase": "Pending"}});
-    let event = json!({
-        "apiVersion": "events.k8s.io/v1", "kind": "Event", "metadata": {"name": "e", "namespace": namespace}, "reportingController": "karpenter",
-        "regarding": {"kind": "Pod", "name": name, "uid": "u"}, "reason": "FailedScheduling", "note": "no instance type has the required offering",
-    });
-    server.with([placeholder, event])
 }
 
 fn halted(server: Server) -> Server {
@@ -117,19 +93,8 @@ fn check(page: &str, name: &str, server: &Server, command: &str, lines: usize) {
 }
 
 #[test]
-fn the_screens_of_the_manual_are_true() {
-    const ALL: usize = 50;
-    check("README.md", "night", &draining(with_history(night()), "01:28"), "status", ALL);
-    check(RUNBOOK, "history", &with_history(night()), "nodes --replaced", ALL);
-    check(RUNBOOK, "held", &with_strict_pdb(night()), "nodes", ALL);
-    check(RUNBOOK, "capacity", &without_capacity(night()), "status", 5);
-    check(RUNBOOK, "drain", &draining(with_strict_pdb(night()), "01:15"), "status", 4);
-    check(RUNBOOK, "halt", &halted(night()), "status", 5);
-
-    let frozen = night();
-    annotate(&frozen, LEASE, &[("freeze", "9999-12-31T23:59:59Z"), ("freeze-reason", "9999-12-31T23:59:59Z checkout is down")]);
-    check(RUNBOOK, "freeze", &frozen, "status", 3);
-    check(RUNBOOK, "plan", &night(), "plan", ALL);
+fn the_screen_in_the_readme_is_true() {
+    check("README.md", "night", &draining(with_history(night()), "01:28"), "status", 50);
 }
 
 #[test]

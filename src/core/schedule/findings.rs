@@ -97,7 +97,7 @@ findings! {
     BlackoutCutsChances, Warn, checked_elsewhere, "A blackout leaves nodes fewer than minRotationChances windows before they expire.";
     MaxAgeNotKept, Warn, checked_elsewhere, "The windows are too rare or too short to keep every node younger than maxAge.";
     PaceLimited, Warn, checked_elsewhere, "A PDB, a workload, spec.limits or --max-in-flight limits how many nodes are replaced at a time, so raising maxSurge or atOnce wouldn't help. Commands report this, but passes create no Event.";
-    RolloutsDoNotFit, Warn, checked_elsewhere, "With by: Karpenter, nodes whose Pods move by a rollout need a placeholder, and the last window is too short for all of them.";
+    RolloutsDoNotFit, Warn, checked_elsewhere, "With by: Karpenter, nodes whose Pods move by a rollout need a placeholder, and their last chance is too short for all of them.";
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

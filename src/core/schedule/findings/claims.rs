@@ -116,7 +116,7 @@ pub fn blackout_cuts_chances<'a>(
     cut.sort_unstable();
     let number = cut.len();
     let names = cut.into_iter().map(|(latest, claim, (left, regular))| {
-        format!("{claim} has {left} of {regular} windows until its latest start at {}", to_annotation(latest))
+        format!("{claim} has {left} of {regular} windows left to start by {}", to_annotation(latest))
     });
     let names = first_of(names, NAMED, [", "; 2]);
     (number > 0).then(|| Finding {
@@ -198,8 +198,8 @@ mod tests {
         let claims = [("late", "2027-01-09T00:00:00Z"), ("early", "2026-12-20T00:00:00Z"), ("fine", "2027-01-13T03:00:00Z")];
         assert_eq!(
             cut("2026-12-17T00:00:00Z", &claims).unwrap(),
-            "blackouts leave 2 NodeClaims fewer than 2 windows: early has 0 of 1 windows until its latest start at \
-             2026-12-20T00:00:00Z, late has 1 of 6 windows until its latest start at 2027-01-09T00:00:00Z; open a window before the \
+            "blackouts leave 2 NodeClaims fewer than 2 windows: early has 0 of 1 windows left to start by \
+             2026-12-20T00:00:00Z, late has 1 of 6 windows left to start by 2027-01-09T00:00:00Z; open a window before the \
              blackout, or shorten it"
         );
         // Two weeks earlier there are chances enough.

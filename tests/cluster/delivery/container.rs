@@ -86,7 +86,7 @@ impl Site {
 
     /// Steps 2 and 3. Only the window is another one.
     async fn install(&self) {
-        let [recommended, _budgets, kustomization] = &blocks(&root().join("README.md"), "yaml")[..] else {
+        let [recommended, kustomization, _budgets] = &blocks(&root().join("README.md"), "yaml")[..] else {
             panic!("README.md has other steps")
         };
         symlink(root(), self.folder.join("noderotation")).unwrap();

@@ -129,3 +129,16 @@ fn pods_that_start_slowly_halt_the_pool_until_they_have_recovered_and_the_messag
     assert!(night.told("WorkloadNotBack", "raise surge.settleTimeout") > 0 && night.told("NewNodesBad", "") > 0);
     assert_eq!((night.old_claims().len(), night.pass().are_nodes_bad), (0, false));
 }
+
+#[test]
+fn a_workload_that_has_just_recovered_is_watched_as_a_healthy_one_in_its_next_move() {
+    let mut scenario = Scenario { pod_fault: None, ..failing(&[0; 3], 0, CRASH, FaultyNodes::New) };
+    scenario.policy["surge"] = json!({"by": "Karpenter"});
+    let slow = WorkloadSpec { name: "slow".into(), replicas: 3, ready_after: 900..=900, ..WorkloadSpec::default() };
+    let spec = &mut scenario.pools[0];
+    let nodes = spec.nodes.iter().map(|node| node.node.clone()).collect();
+    spec.placed.push(Placed { workload: WorkloadSpec { request: Size::pod(100, 64), ..slow }, nodes });
+    let told = play(&scenario, None, None);
+    assert_eq!(told.wrong, [""; 0]);
+    assert_eq!(told.notices.iter().filter(|notice| notice.is(Reason::RotationCompleted)).count(), 3);
+}

@@ -7,7 +7,7 @@ use std::{
 
 use chrono::{SubsecRound, TimeDelta};
 
-use super::workload_status::WorkloadStatus;
+use super::{verdict, workload_status::WorkloadStatus};
 use crate::{
     api::{
         karpenter::{DRIFTED, NodeClaim},
@@ -104,12 +104,19 @@ fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, o
         let ready = status.ready() + status.replicas.unready_since(since).count().max(just_evicted);
         let is_old = |pod: &Unready| pod.lost_at >= Some(later(pod.started, context.settings().settle_timeout));
         let is_unhealthy = ready < status.wanted || status.just_restarted(context).any(is_old);
-        let is_broken = context.records.watches().any(|watch| watch.is_broken() && watch.pods_of(workload).is_some());
-        let is_degraded = is_broken || (is_unhealthy && !context.records.is_in_doubt(context.view, workload));
+        let is_degraded = is_still_broken(context, workload)? || (is_unhealthy && !context.records.is_in_doubt(context.view, workload));
         let settled = status.replicas.ready_times.iter().filter(|(_, ready)| context.now - *ready >= context.settings().settle_timeout);
         let (earlier, is_steady) = (context.baselines_of(workload), settled.count() >= ready);
         Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded, is_steady })))
     }))
+}
+
+/// Whether an earlier move has broken this workload. The stored record can't tell, because the workload's next node starts
+/// in the very pass that finds it recovered.
+fn is_still_broken(context: &PoolContext<'_>, workload: &Workload) -> Result<bool, Missing> {
+    let broken = context.records.watches().filter(|watch| watch.is_broken());
+    let verdicts = broken.filter_map(|watch| Some(verdict::of(context, watch, &(workload.clone(), watch.pods_of(workload)?))));
+    Ok(Missing::all(verdicts)?.iter().flat_map(|verdict| &verdict.absence).any(|absence| absence.is_overdue()))
 }
 
 /// Stores each NodeClaim's Ready Pod counts in `moved`. Returns the workloads that have no count, or exceed the

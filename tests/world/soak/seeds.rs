@@ -28,14 +28,15 @@ const FIXED_SEEDS: u64 = 2000;
 const MOST_EXPIRATIONS: [(Theme, usize); 5] =
     [(Theme::Calm, 4), (Theme::Busy, 3), (Theme::Stuck, 57), (Theme::FailingPods, 102), (Theme::Jobs, 170)];
 
-/// Returns the most cases of an exception in all worlds that have a theme other than `Calm`.
+/// Returns the most cases of an exception in all worlds.
 fn most_cases(exception: Exception) -> usize {
     match exception {
-        Exception::OneNode => 23_000,
-        Exception::OutOfTime | Exception::LastChance => 330,
-        Exception::Retry | Exception::SettleTimeoutZero | Exception::MergedByScheduler | Exception::MergedByKarpenter => 150,
-        Exception::IllAfterwards | Exception::ReallyDown => 80,
-        Exception::AskedFor | Exception::OnlyUnreadyPods | Exception::IllAndOutOfTime | Exception::DriftBesideMissingPods => 30,
+        Exception::OneNode => 35_000,
+        Exception::OutOfTime => 640,
+        Exception::LastChance | Exception::SettleTimeoutZero => 370,
+        Exception::Retry | Exception::MergedByScheduler | Exception::MergedByKarpenter => 170,
+        Exception::IllAfterwards | Exception::IllAndOutOfTime | Exception::ReallyDown | Exception::DriftBesideMissingPods => 55,
+        Exception::AskedFor | Exception::OnlyUnreadyPods => 25,
         Exception::KarpentersDrift | Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }
@@ -47,8 +48,6 @@ struct Sums {
     /// The command that repeats each objection.
     failing: Vec<String>,
     exceptions: BTreeMap<Exception, usize>,
-    /// Those that have a ceiling.
-    bounded: BTreeMap<Exception, usize>,
     /// Of the worlds with a theme, by seed.
     prices: BTreeMap<Theme, BTreeMap<u64, Price>>,
 }
@@ -61,9 +60,6 @@ impl Sums {
     fn add(&mut self, scenario: &Scenario, told: Told) {
         self.rotations += told.rotations;
         self.writes += told.writes;
-        if Theme::of(scenario).is_some_and(|theme| theme != Theme::Calm) {
-            told.exceptions.iter().for_each(|exception| *self.bounded.entry(*exception).or_default() += 1);
-        }
         told.exceptions.into_iter().for_each(|exception| *self.exceptions.entry(exception).or_default() += 1);
         if let Some(theme) = Theme::of(scenario) {
             self.prices.entry(theme).or_default().insert(scenario.seed, told.price);
@@ -79,7 +75,7 @@ impl Sums {
             let expired: usize = self.prices.get(&theme).into_iter().flatten().map(|(_, price)| price.expired).sum();
             assert!(expired <= most, "{theme:?} has {expired} expirations");
         }
-        for (exception, cases) in &self.bounded {
+        for (exception, cases) in &self.exceptions {
             assert!(*cases <= most_cases(*exception), "{exception:?} excuses {cases} cases");
         }
     }

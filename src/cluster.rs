@@ -65,6 +65,13 @@ pub enum Failure {
     Interrupted(String),
 }
 
+impl Failure {
+    /// Whether only one request failed, so that the pass can continue.
+    pub(crate) fn is_of_one_request(&self) -> bool {
+        matches!(self, Self::Call { .. } | Self::Forbidden { .. })
+    }
+}
+
 impl From<Failure> for Unread {
     fn from(failure: Failure) -> Self {
         match failure {

@@ -298,7 +298,7 @@ impl PassReport {
 
     /// Marks the pass as aborted by `failure`, unless only a single request failed or the pass is already aborted.
     fn abort(&mut self, failure: &Failure) {
-        if !matches!(failure, Failure::Call { .. } | Failure::Forbidden { .. }) && self.aborted.is_none() {
+        if !failure.is_of_one_request() && self.aborted.is_none() {
             tracing::error!(error = %failure, "the pass was aborted");
             self.aborted = Some(failure.clone());
         }

@@ -140,7 +140,7 @@ enum Continuation {
 async fn apply_write(cluster: &impl Cluster, planned: &Planned, performed: &mut Performed) -> Continuation {
     let outcome = match cluster.apply(&planned.effect).await {
         Ok(outcome) => outcome,
-        Err(failure @ (Failure::Call { .. } | Failure::Forbidden { .. })) => {
+        Err(failure) if failure.is_of_one_request() => {
             performed.errors.push(failure.to_string());
             return Continuation::Stop;
         }

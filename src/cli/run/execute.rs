@@ -146,9 +146,7 @@ async fn connect_and_run(args: &RunArgs, prometheus: Prometheus, stop: &Stop, cl
         }
         // The Lease is the first object that is read. The preflight check can find a more general cause, such as
         // missing permissions.
-        Err(failure @ (Failure::Call { .. } | Failure::Forbidden { .. })) if session.clock().is_of_server() => {
-            session.preflight().await.err().unwrap_or(failure)
-        }
+        Err(failure) if failure.is_of_one_request() && session.clock().is_of_server() => session.preflight().await.err().unwrap_or(failure),
         Err(failure @ Failure::ClocksApart(_)) => {
             if let Err(failure) =
                 continue_without_clock(args, Session::begin(client, SessionSettings { apart: TimeDelta::MAX, ..settings }), &failure).await

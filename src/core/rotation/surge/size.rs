@@ -68,7 +68,7 @@ pub fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, clai
         if pending.is_empty() && counted.len() == pods.len() { pods[..].into() } else { counted.into_iter().cloned().collect() };
     let zone = labels::zone_requirement(context, claim, &pods)?;
     let surge = match request::request(reservation, claim, node, &pods, context.claims) {
-        Ok(clamp) if reservation == Reservation::Pods && !clamp.clamped.is_empty() => {
+        Ok(clamp) if reservation == Reservation::Pods && clamp.falls_short() => {
             return surge_with_size(Reservation::WholeNode, context, claim);
         }
         clamp => clamp.and_then(|clamp| build_surge(reservation, &clamp, zone, context, claim, node, &pods)),

@@ -160,3 +160,21 @@ fn the_placeholder_of_a_windows_node_selects_windows() {
     assert_eq!(selector("windows"), json!({"kubernetes.io/os": "windows"}));
     assert_eq!(selector("linux"), Value::Null);
 }
+
+#[test]
+fn several_pods_with_a_windows_address_get_a_whole_node_and_the_one_address_that_eks_allows() {
+    const ADDRESS: &str = "vpc.amazonaws.com/PrivateIPv4Address";
+    let placeholder = |pods: usize| {
+        let offer = |object: Object| object.status("allocatable", json!({"cpu": "8", "memory": "8Gi", ADDRESS: "9"}));
+        let container = json!({"name": "a", "resources": {"requests": {"cpu": "1", ADDRESS: "1"}}});
+        let mut fleet = due().change(Kind::NodeClaim, "a", offer).change(Kind::Node, "node-a", offer);
+        for index in 0..pods {
+            fleet = fleet.pod(&format!("iis-{index}"), "node-a", |pod| pod.spec("containers", json!([container])));
+        }
+        let placeholder = capacity::created_placeholder(&fleet);
+        let request = crate::pods::requests::effective_requests(&placeholder).unwrap();
+        (request.get(ADDRESS).value(), placeholder.metadata.annotation(keys::RESERVATION).map(str::to_owned))
+    };
+    assert_eq!(placeholder(3), (1, Some(keys::WHOLE_NODE.to_owned())));
+    assert_eq!(placeholder(1), (1, None));
+}

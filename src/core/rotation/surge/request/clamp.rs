@@ -29,6 +29,10 @@ pub struct BeyondBand {
 /// The resources that a whole-node reservation raises.
 const WHOLE: [&str; 2] = ["cpu", "memory"];
 
+/// The IP addresses of Windows Pods on EKS. A webhook sets each Pod's request to 1, also that of the placeholder
+/// (`webhooks/core/pod_webhook.go` in aws/amazon-vpc-resource-controller-k8s).
+const WINDOWS_ADDRESSES: &str = "vpc.amazonaws.com/PrivateIPv4Address";
+
 /// A resource of which the Pods request more than Karpenter expects to be free.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limited {
@@ -57,14 +61,22 @@ impl SurgeRequest {
         self
     }
 
+    /// Whether the placeholder would reserve less than the Pods need.
+    pub(crate) fn falls_short(&self) -> bool {
+        !self.clamped.is_empty() || self.request.get(WINDOWS_ADDRESSES) > Quantity::units(1)
+    }
+
     /// Raises CPU and memory to all that the DaemonSets leave, so that the placeholder fits on no partly used node. A
-    /// resource of which they leave nothing keeps the Pods' request.
+    /// resource of which they leave nothing keeps the Pods' request. One Windows address is then enough.
     pub fn reserve_whole_node(mut self, allocatable: &Resources, daemonsets: &Resources) -> Self {
         let limits = allocatable.saturating_sub(daemonsets);
         for resource in WHOLE {
             if let Some(limit) = limits.0.get(resource).filter(|limit| limit.is_positive()) {
                 self.request.0.insert(resource.into(), *limit);
             }
+        }
+        if let Some(addresses) = self.request.0.get_mut(WINDOWS_ADDRESSES) {
+            *addresses = Quantity::units(1);
         }
         self
     }

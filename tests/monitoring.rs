@@ -64,6 +64,13 @@ fn copies_of_manifests_are_true() {
     assert_eq!(one, all[..1]);
 }
 
+/// With `postBuild`, Flux substitutes each `${name}` in a manifest, and rejects one that is unset.
+#[test]
+fn the_dashboard_has_no_variable_that_flux_would_substitute() {
+    let dashboard = read(DASHBOARD);
+    assert_eq!(dashboard.lines().find(|line| line.contains("${")), None);
+}
+
 /// Flux drops symbolic links.
 #[test]
 fn the_chart_has_true_copies_of_the_manifests_that_it_reads() {

@@ -17,6 +17,7 @@ RUN set -eu; \
       apt-get install --yes --no-install-recommends "$compiler" "libc6-dev-$TARGETARCH-cross"; \
     fi; \
     target="$cpu-unknown-linux-musl"; \
+    rustup show active-toolchain || rustup toolchain install --no-self-update; \
     rustup target add "$target"; \
     env "CC_${cpu}_unknown_linux_musl=$cpu-linux-gnu-gcc" "CFLAGS_${cpu}_unknown_linux_musl=-U_FORTIFY_SOURCE" \
       cargo build --profile shipped --locked --target "$target" --config "target.$target.linker='rust-lld'" --bin noderotation; \

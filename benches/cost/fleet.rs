@@ -13,7 +13,7 @@ use kube::{
 };
 use noderotation::{
     api::{
-        keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, MOVED, PREFIX, STARTED_AT, WINDOW_SETTLED_AT},
+        keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, MOVED, PLACEHOLDER_PREFIX, PREFIX, STARTED_AT, WINDOW_SETTLED_AT},
         time::to_annotation,
     },
     clock::wall,
@@ -104,7 +104,7 @@ impl Fleet {
     pub async fn rotating(&self) -> Vec<String> {
         let placeholders: Api<Pod> = Api::namespaced(self.plane.client(), "node-rotation-system");
         let placeholders = placeholders.list_metadata(&ListParams::default()).await.unwrap();
-        placeholders.iter().map(|pod| pod.name_any().trim_start_matches("noderotation-surge-").to_owned()).collect()
+        placeholders.iter().map(|pod| pod.name_any().trim_start_matches(PLACEHOLDER_PREFIX).to_owned()).collect()
     }
 
     /// Sets the start of each rotation to now. No Karpenter runs here, and after two minutes without a launch a pass

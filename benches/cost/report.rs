@@ -11,6 +11,8 @@ use crate::{
     wire::Traffic,
 };
 
+/// The number of NodeClaims from which [`WALL`] applies. With fewer, the requests for the Lease weigh too much.
+const LARGE: usize = 5000;
 /// Limit for the time of an idle pass, as a multiple of the raw lists.
 const WALL: f64 = 1.35;
 /// Limit for the bytes of an idle pass, as a multiple of the raw lists.
@@ -107,11 +109,10 @@ impl Verdict {
 pub fn verdict(seen: &[Seen], without_pods: &Seen) -> ExitCode {
     let mut verdict = Verdict(true);
     let at = |mood: Mood, claims: usize| seen.iter().find(|seen| seen.mood == mood && seen.claims == claims).unwrap();
-    let (first, last) = (seen[0].claims, seen[seen.len() - 1].claims);
+    let last = seen[seen.len() - 1].claims;
     println!("\n{:64} {:>12} {:>12}", "", "measured", "at most");
     let large = at(Mood::Outside, last);
-    // In a small cluster, the requests for the Lease take as long as the lists.
-    if last >= 1000 {
+    if last >= LARGE {
         verdict.number(&format!("idle at {last} claims: wall / raw lists"), large.wall_ratio(), WALL);
     }
     verdict.number(&format!("idle at {last} claims: bytes / raw lists"), large.bytes_ratio(), BYTES);
@@ -129,9 +130,10 @@ pub fn verdict(seen: &[Seen], without_pods: &Seen) -> ExitCode {
     for surging in seen.iter().filter(|seen| seen.mood == Mood::Surging) {
         verdict.number(&format!("{SLOTS} in flight at {last} claims: wall / deadline"), surging.pass.wall.as_secs_f64() / 45.0, 0.5);
     }
-    let small = at(Mood::Outside, first);
-    verdict.number(&format!("idle at {first} claims: CPU in ms"), small.pass.cpu.as_secs_f64() * 1e3, SMALL.0.as_secs_f64() * 1e3);
-    verdict.number(&format!("idle at {first} claims: peak RSS in MB"), small.pass.memory as f64 / 1000.0, SMALL.1 as f64 / 1000.0);
+    for Seen { claims, pass, .. } in seen.iter().filter(|seen| seen.mood == Mood::Outside && seen.claims <= 100) {
+        verdict.number(&format!("idle at {claims} claims: CPU in ms"), pass.cpu.as_secs_f64() * 1e3, SMALL.0.as_secs_f64() * 1e3);
+        verdict.number(&format!("idle at {claims} claims: peak RSS in MB"), pass.memory as f64 / 1000.0, SMALL.1 as f64 / 1000.0);
+    }
     for claims in seen.iter().filter(|seen| seen.mood == Mood::Rotating).map(|seen| seen.claims) {
         let rotating = at(Mood::Rotating, claims);
         println!("ten pools at {claims} claims: {} writes", writes(rotating));

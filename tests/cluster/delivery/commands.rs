@@ -12,8 +12,8 @@ const PROGRAMS: [&str; 9] = ["helm ", "kubectl ", "noderotation ", "make ", "car
 /// Commands that no test runs. `docs/compatibility.md` has the reasons.
 pub const BY_NOBODY: [&str; 7] = [
     "cargo install --locked --path noderotation",
-    "docker build --platform linux/amd64,linux/arm64 --tag YOUR/REPOSITORY/noderotation:0.1.0 noderotation",
-    "docker push YOUR/REPOSITORY/noderotation:0.1.0",
+    "docker buildx create --name noderotation --driver docker-container",
+    "docker buildx build --builder noderotation --platform linux/amd64,linux/arm64 --tag YOUR/REPOSITORY/noderotation:0.1.0 --push noderotation",
     "make bench",
     "make bench-cluster",
     "make compare",

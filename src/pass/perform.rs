@@ -4,7 +4,7 @@
 use crate::{
     api::{anchors::Anchor, keys, totals::Totals},
     cluster::{Cluster, Failure},
-    effect::{Fresh, Outcome},
+    effect::{Effect, Fresh, NodeWrite, Outcome},
     rotation::{
         notice::Notice,
         step::{OnLanded, OnRefused, Planned, Step},
@@ -26,6 +26,8 @@ pub struct Performed {
     pub anchors: Option<Vec<Anchor>>,
     /// Whether a write did not succeed, so that the later ones were skipped.
     is_cut_short: bool,
+    /// Whether the API server has rejected a new taint.
+    is_taint_rejected: bool,
 }
 
 impl Performed {
@@ -73,7 +75,7 @@ pub async fn write_history_and_apply_step(cluster: &impl Cluster, step: &Step) -
 pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     let mut performed = Performed::default();
     for planned in &step.before {
-        if performed.aborted.is_none() {
+        if performed.aborted.is_none() && !performed.is_futile(planned) {
             performed = performed.then(alone(cluster, planned).await);
         }
     }
@@ -111,6 +113,9 @@ async fn apply_in_order<'a>(cluster: &impl Cluster, effects: impl IntoIterator<I
     let mut performed = Performed::default();
     let mut instead: &[Planned] = &[];
     for planned in effects {
+        if performed.is_futile(planned) {
+            continue;
+        }
         match apply_write(cluster, planned, &mut performed).await {
             Continuation::Next => continue,
             Continuation::Stop => {}
@@ -171,6 +176,10 @@ async fn apply_write(cluster: &impl Cluster, planned: &Planned, performed: &mut 
     }
 }
 
+fn adds_taint(planned: &Planned) -> bool {
+    matches!(planned.effect, Effect::Node(_, NodeWrite::Taint { is_due: true }))
+}
+
 impl Performed {
     /// Merges the result of `later` writes into this one.
     pub fn then(mut self, later: Self) -> Self {
@@ -179,7 +188,14 @@ impl Performed {
         self.aborted = self.aborted.or(later.aborted);
         self.counted = later.counted.or(self.counted);
         self.anchors = later.anchors.or(self.anchors);
+        self.is_taint_rejected |= later.is_taint_rejected;
         self
+    }
+
+    /// Whether this write adds a taint after one was rejected. Some clusters, such as AKS Automatic, reject all of them.
+    /// Removals are always sent, or one protected Node would keep all others tainted.
+    fn is_futile(&self, planned: &Planned) -> bool {
+        self.is_taint_rejected && adds_taint(planned)
     }
 
     /// Remembers the NodePool's counters and rotations in progress, if this was a successful write to it.
@@ -196,6 +212,7 @@ impl Performed {
     /// Records that the API server rejected a write, and returns how to continue. It is an error unless the write was
     /// optional.
     fn record_rejection(&mut self, planned: &Planned, status: u16, text: &str) -> Continuation {
+        self.is_taint_rejected |= adds_taint(planned);
         let (refusal, after) = match &planned.on_refused {
             OnRefused::GoOn(refusal) => (Some(refusal), Continuation::Next),
             OnRefused::Instead(refusal, _) => (refusal.as_ref(), Continuation::Instead),

@@ -113,4 +113,13 @@ async fn a_node_is_replaced_although_labels_and_taints_of_nodes_must_stay() {
     assert_eq!(passes.leftovers().await, [""; 0]);
     assert_eq!(passes.count("SurgeRefused").await + passes.count("CleanupRefused").await, 0);
     assert!(passes.requests().iter().any(|request| request.code == 422), "nothing was refused");
+
+    fill(&passes.plane, &pool("wide"), 4, 5).await;
+    passes.apply(&[once("wide")]).await;
+    let ran = passes.until("a node is replaced", async || passes.totals("wide").await["success"] == 1).await;
+    let patches = Vec::from_iter(passes.requests().into_iter().filter(|request| request.verb == "patch" && request.resource == "nodes"));
+    // The old and the new Node are also cordoned or protected, which is accepted without the label.
+    let is_in_rotation = |node: &str| patches.iter().any(|patch| patch.name == node && patch.code == 200);
+    let taints = patches.iter().filter(|patch| !is_in_rotation(&patch.name)).count();
+    assert!((1..=ran.len()).contains(&taints), "{taints} rejected taints in {} passes", ran.len());
 }

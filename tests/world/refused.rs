@@ -21,6 +21,7 @@ use noderotation::{
 use serde_json::json;
 
 use crate::{
+    faulty_cluster::FaultyCluster,
     scenario::{Meddling, Scenario, begin, pool},
     soak::{Told, play},
 };
@@ -69,7 +70,7 @@ macro_rules! kind {
 const STOPS: usize = 3;
 
 /// Each write, the trouble that needs it, and the Event that people read.
-const WRITES: [((&str, Meets), Trouble, Reason); 22] = [
+const WRITES: [((&str, Meets), Trouble, Reason); 23] = [
     (kind!(Pool(_, PoolWrite::Anchor { is_fallback: false, .. })), Trouble::None, NodePoolRefused),
     (kind!(Pool(_, PoolWrite::MirrorDraining { .. })), Trouble::None, NodePoolRefused),
     (kind!(Pool(_, PoolWrite::Release { .. })), Trouble::None, NodePoolRefused),
@@ -90,6 +91,7 @@ const WRITES: [((&str, Meets), Trouble, Reason); 22] = [
     (kind!(Node(_, NodeWrite::Cordon { .. }), FIRST), Trouble::None, SurgeRefused),
     (kind!(Node(_, NodeWrite::Protect { .. })), Trouble::None, CleanupRefused),
     (kind!(Node(_, NodeWrite::Restore { .. })), Trouble::None, CleanupRefused),
+    (kind!(Node(_, NodeWrite::Taint { .. })), Trouble::None, CleanupRefused),
     (kind!(Placeholder(PlaceholderWrite::Create { .. }), FIRST), Trouble::None, SurgeRefused),
     (kind!(Placeholder(PlaceholderWrite::Delete { .. })), Trouble::None, CleanupRefused),
 ];
@@ -143,6 +145,25 @@ fn a_write_that_is_refused_for_ever_stops_no_other_node() {
                 log.iter().any(|line| line.ends_with(&format!("NodeClaim {claim}: delete, so that Karpenter drains the node")))
             };
             assert_eq!(OTHERS.map(is_replaced), [index >= STOPS; 2], "{write}, {status}: {log:#?}");
+        }
+    }
+}
+
+/// AKS Automatic rejects every taint.
+#[test]
+fn a_pass_sends_one_rejected_taint_to_each_nodepool() {
+    let refusal = Refusal { meets: |effect| matches!(effect, Node(_, NodeWrite::Taint { .. })), status: 403 };
+    for by in ["Placeholder", "Karpenter"] {
+        let mut scenario = scenario(Trouble::None, Some(refusal));
+        scenario.policy["surge"] = json!({"by": by});
+        scenario.pools.push(pool("db", 3, "168h", Some("1h"), 5));
+        let cluster = FaultyCluster::new(&scenario, None);
+        // The first pass taints before its start, and the second one for the rotation in flight.
+        for minutes in [1, 2] {
+            cluster.advance(later(begin(), TimeDelta::minutes(minutes)));
+            cluster.pass();
+            let rejected = cluster.told.take().into_iter().filter(|notice| notice.is(CleanupRefused));
+            assert_eq!(Vec::from_iter(rejected.map(|notice| notice.pool)), ["db", "web"], "{by}, pass {minutes}");
         }
     }
 }

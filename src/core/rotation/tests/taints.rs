@@ -1,10 +1,10 @@
 //! Due nodes are tainted, so that a moved Pod doesn't land on the node that is drained next.
 
 use super::*;
-use crate::effect::{ClaimWrite, Effect, NodeWrite};
+use crate::effect::{ClaimWrite, Effect, Fresh, NodeWrite, PoolWrite, Verdict, apply};
 
 /// Returns the changes of taints, such as `+node-a` or `-node-b`.
-fn taints(fleet: &Fleet) -> String {
+pub fn taints(fleet: &Fleet) -> String {
     let step = only_step(fleet);
     let changes = step.writes().filter_map(|planned| match &planned.effect {
         Effect::Node(node, NodeWrite::Taint { is_due }) => Some(format!("{}{node}", if *is_due { '+' } else { '-' })),
@@ -93,4 +93,51 @@ fn drifted_nodes_are_tainted_only_while_the_budget_is_open() {
     let drifting = drifted("y")(drifted("x")(marks::by_karpenter().setting("driftInWindows", json!(true))));
     assert_eq!(taints(&drifting), "+node-x +node-y");
     assert_eq!(taints(&tainted(drifting, "node-x").note(keys::LAST_FAILURE_AT, ago(mins(1)))), "-node-x");
+}
+
+/// `a` drains, and `b` and `c` are due. Each has 4 cpu.
+fn one_of_three_draining() -> Fleet {
+    let three = ["a", "b", "c"].into_iter().fold(fleet(), |fleet, name| fleet.hashed(name, |claim| claim));
+    three.mirrored("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)))
+}
+
+#[test]
+fn a_freeze_during_a_drain_prevents_new_taints() {
+    assert_eq!(taints(&one_of_three_draining()), "+node-b +node-c");
+    assert_eq!(taints(&one_of_three_draining().note(keys::FREEZE, ago(-hours(1)))), "");
+}
+
+#[test]
+fn the_taints_stay_while_a_rotation_fills_the_limits() {
+    let full = one_of_three_draining().limits(json!({"cpu": "12"}), json!({"cpu": "12"}));
+    assert_eq!(taints(&tainted(tainted(full, "node-b"), "node-c")), "");
+}
+
+#[test]
+fn the_nodepool_records_a_taint_that_is_being_removed_so_that_the_next_pass_checks_it() {
+    let is_recorded =
+        |fleet: Fleet| only_step(&fleet).writes().any(|planned| matches!(planned.effect, Effect::Pool(_, PoolWrite::Record(_))));
+    let young = || fleet().host("b", |claim| claim);
+    assert_eq!([young(), tainted(young(), "node-b")].map(is_recorded), [false, true]);
+}
+
+#[test]
+fn the_write_changes_only_our_taint_and_its_labels_and_repairs_half_of_them() {
+    let patch = |labels: Value, taints: &[&str], is_due| {
+        let taints = Vec::from_iter(taints.iter().map(|key| json!({"key": key, "effect": "PreferNoSchedule"})));
+        let node = Fresh::Node(typed(&json!({"metadata": {"labels": labels}, "spec": {"taints": taints}})));
+        match apply(&Effect::Node("n".into(), NodeWrite::Taint { is_due }), Some(&node), "pass") {
+            Verdict::Patch(patch) => {
+                json!([patch.to_value()["metadata"]["labels"], Vec::from_iter(patch.taints.iter().flatten().map(|taint| &taint.key))])
+            }
+            other => json!(format!("{other:?}")),
+        }
+    };
+    let (ours, removed) = (json!({keys::DUE: "true", keys::MARKED: "due"}), json!({keys::DUE: null, keys::MARKED: null}));
+    assert_eq!(patch(json!({}), &["theirs"], true), json!([ours, ["theirs", keys::DUE]]));
+    assert_eq!(patch(ours.clone(), &["theirs", keys::DUE], false), json!([removed, ["theirs"]]));
+    assert_eq!(patch(ours.clone(), &[keys::DUE], true), "Already");
+    assert_eq!(patch(json!({}), &["theirs"], false), "Already");
+    assert_eq!(patch(json!({}), &[keys::DUE], false), json!([removed, []]), "its labels were removed");
+    assert_eq!(patch(json!({keys::MARKED: "true"}), &[], true), json!([{keys::DUE: "true"}, [keys::DUE]]), "it is cordoned");
 }

@@ -136,7 +136,7 @@ fn a_request_ends_the_wait() {
 #[test]
 fn only_a_cordon_from_the_first_half_of_its_window_has_run_out_when_that_closes() {
     let backs_off = |since| check(&busy().cordoned(since).when(at("2026-12-02T06:00:00Z"))).contains("back off a");
-    assert_eq!([mins(50), -hours(2)].map(backs_off), [true, false]);
+    assert_eq!([-hours(1), -hours(1) - secs(1)].map(backs_off), [true, false]);
 }
 
 #[test]
@@ -341,4 +341,38 @@ fn a_job_that_a_pdb_protects_is_waited_for_even_in_its_init_containers() {
     };
     assert_tells(&with_job(mins(1)), &["web: idle", "Normal AwaitingJobs"]);
     assert_tells(&with_job(hours(7)), &["web: idle", "Warning NodeHeld", "Wait until the Pod completes"]);
+}
+
+#[test]
+fn a_job_is_young_for_six_hours() {
+    assert_eq!([hours(6), hours(6) + secs(1)].map(|age| held(&restarted(mins(30)).with_job("a", age))), [(0, false), (1, true)]);
+}
+
+#[test]
+fn only_a_job_that_began_after_the_node_became_due_leads_to_a_cordon() {
+    let window = |start, end| json!({"timezone": "UTC", "days": ["Mon-Sun"], "start": start, "end": end});
+    let second_window = restarted(hours(5)).setting("maintenanceWindows", json!([window("22:00", "23:00"), window("02:00", "06:00")]));
+    assert_eq!([hours(5), hours(5) - secs(1)].map(|age| cordons(&second_window.clone().with_job("a", age))), [false, true]);
+}
+
+#[test]
+fn a_rotation_that_was_canceled_in_the_first_window_is_no_cordon_that_has_run_out() {
+    let first_window_end = days(4) - hours(3);
+    let canceled =
+        |since| restarted(days(4)).with_job("a", mins(5)).cordoned(mins(5)).old_claim(|claim| claim.note(keys::BACKED_OFF_AT, ago(since)));
+    assert_eq!([first_window_end, first_window_end - secs(1)].map(|since| held(&canceled(since))), [(0, false), (1, true)]);
+}
+
+#[test]
+fn a_cordon_for_jobs_taints_no_other_node() {
+    assert_eq!(taints::taints(&long_lived(fleet().busy("a").busy("b"))), "");
+}
+
+#[test]
+fn the_next_node_at_its_last_chance_is_only_reported_as_held_if_its_grace_period_may_cut_young_jobs_short() {
+    let is_reported = |grace: &str| {
+        let late = |claim: Object| claim.age(days(13)).spec("terminationGracePeriod", json!(grace));
+        check(&fleet().claim("a", late).with_job("a", mins(5)).claim("b", late).with_job("b", mins(5))).contains("NodeHeld")
+    };
+    assert_eq!(["5h59m", "6h"].map(is_reported), [true, false]);
 }

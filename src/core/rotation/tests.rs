@@ -18,6 +18,7 @@ mod canary;
 mod capacity;
 mod cases;
 mod census;
+mod counts;
 mod draining;
 mod drift;
 mod dry_run;

@@ -163,3 +163,6 @@ fn store_counts(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is
     }
     unwatched
 }
+
+#[cfg(test)]
+mod tests;

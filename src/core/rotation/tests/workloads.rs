@@ -7,10 +7,6 @@ use super::{
 };
 use crate::{effect::Effect, view::Need};
 
-fn wanting(fleet: Fleet, pods: usize) -> Fleet {
-    Fleet { scales: [(("StatefulSet".into(), "db".into()), pods)].into(), ..fleet }
-}
-
 /// One Pod of `db` is on the node `a`, so many are Ready elsewhere, and so many have been down for an hour.
 fn with_pods(fleet: Fleet, ready: usize, down: usize) -> Fleet {
     let fleet = (0..ready).fold(fleet.serving("node-a"), |fleet, _| fleet.serving("node-x"));
@@ -82,9 +78,9 @@ fn a_pod_on_a_node_that_is_gone_is_missing() {
 
 #[test]
 fn a_pod_that_was_not_created_is_missing() {
-    assert_tells(&wanting(with_pods(due(), 1, 0), 3), &["NodeHeld", "A Pod has not been created"]);
+    assert_tells(&with_pods(due(), 1, 0).wanting(3), &["NodeHeld", "A Pod has not been created"]);
     assert_tells(
-        &wanting(due().serving("node-x"), 2).drained("web", 2, just_gone()),
+        &due().serving("node-x").wanting(2).drained("web", 2, just_gone()),
         &["no rotation can start (settling)", "A Pod has not been created"],
     );
 }
@@ -93,7 +89,7 @@ fn a_pod_that_was_not_created_is_missing() {
 fn a_workload_that_is_scaled_down_during_the_drain_has_recovered_despite_the_crashing_pod_of_a_failed_deploy() {
     let drained = with_pods(due(), 3, 0).unready("node-y", mins(20)).drained("web", 5, json!({"ended": ago(mins(15))}));
     let outcome = |wanted| {
-        let fleet = wanting(drained.clone(), wanted);
+        let fleet = drained.clone().wanting(wanted);
         (only_step(&fleet).assessment.not_back, starts(&fleet))
     };
     assert_eq!([5, 4].map(outcome), [(1, String::new()), (0, "placeholder a".into())]);
@@ -103,7 +99,7 @@ fn a_workload_that_is_scaled_down_during_the_drain_has_recovered_despite_the_cra
 fn without_its_controller_the_count_before_our_drains_stands_in_for_a_day() {
     let after = |since| starts(&due().serving("node-a").in_doubt("web", since));
     assert_eq!([hours(23), hours(25)].map(after), ["", "placeholder a"]);
-    assert_eq!(starts(&wanting(due().serving("node-a").in_doubt("web", hours(1)), 1)), "placeholder a");
+    assert_eq!(starts(&due().serving("node-a").in_doubt("web", hours(1)).wanting(1)), "placeholder a");
 }
 
 #[test]
@@ -232,4 +228,10 @@ fn without_a_deadline_it_holds_the_node_for_two_windows() {
 fn a_node_that_is_replaced_although_a_budget_allows_nothing_is_warned_of() {
     let asked_for = due().budgeted().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
     assert_tells(&asked_for, &["web: start:", "ForceExpected", "PodDisruptionBudget shop/app allows no disruption", "shop/app-a"]);
+}
+
+#[test]
+fn the_last_pod_of_a_healthy_workload_is_not_drained_beside_a_hanging_drain_even_at_the_last_moment() {
+    let hanging = due().old_claim(|claim| claim.age(LAST_MOMENT)).host("x", |claim| claim.deleting(mins(30)));
+    assert_tells(&hanging.serving("node-a").serving("node-x"), &["web: idle:", "this one is left to expire"]);
 }

@@ -174,3 +174,54 @@ fn the_budget_for_the_first_node_leaves_room_beside_nodes_that_use_it() {
     let budget = |fleet: Fleet| budgets(&only_step(&fleet)).concat();
     assert_eq!([drifting.clone(), lost(drifting.clone()), draining(drifting), draining(marked)].map(budget), ["1", "2", "1", "2"]);
 }
+
+#[test]
+fn one_starting_pod_of_many_keeps_the_slot_of_its_drain() {
+    assert_eq!(starts(&due().mostly_elsewhere().unready("node-x", secs(30)).drained("web", 4, just_gone())), "");
+}
+
+#[test]
+fn a_terminating_pod_is_only_waited_for_if_it_may_be_the_moved_one() {
+    let terminating = due().running("db", "node-y", |pod| pod.deleting(-secs(10))).drained("web", 2, just_gone()).wanting(2);
+    let moved_is_ready = terminating.clone().running("db", "node-x", |pod| pod.age(mins(2)).ready_for(mins(1)));
+    let has_successor = terminating.clone().serving("node-x").unready("node-x", hours(1));
+    let fleets = [terminating.serving("node-x"), moved_is_ready, has_successor];
+    assert_eq!(fleets.map(|fleet| starts(&fleet)), ["", "placeholder a", "placeholder a"]);
+}
+
+#[test]
+fn a_workload_whose_pods_cannot_be_read_is_only_down_once_it_is_broken() {
+    let down = |ended| {
+        let mut fleet = due().drained("web", 1, json!({"ended": ago(ended)}));
+        fleet.failing.insert(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))), "HTTP 500".into());
+        let assessment = only_step(&fleet).assessment;
+        (assessment.down, assessment.down_for_now.len())
+    };
+    assert_eq!([mins(19), mins(20)].map(down), [(0, 0), (1, 0)]);
+}
+
+#[test]
+fn a_finished_drain_frees_its_slot_while_another_drain_moves_the_same_workload() {
+    let entry = |since| json!({"since": ago(since), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});
+    let draining =
+        due().surge("maxSurge", json!(2)).proven().mirrored("y", mins(4)).host("y", |claim| claim.state("draining").deleting(mins(4)));
+    let both =
+        draining.serving("node-z").unready("node-x", mins(3)).moved("web", "drains", json!({"y": entry(mins(5)), "x": entry(mins(4))}));
+    assert_eq!(starts(&both), "placeholder a");
+}
+
+#[test]
+fn a_drain_whose_pod_is_late_takes_one_more_node_from_the_budget_for_drift() {
+    let drifting = by_karpenter().setting("driftInWindows", json!(true)).proven().host("x", |claim| claim.age(days(1)).drifted());
+    let draining = drifting.host("old", |claim| claim.deleting(mins(3))).mostly_elsewhere().drained("web", 4, json!({}));
+    assert_eq!([secs(119), mins(2)].map(|age| budgets(&only_step(&draining.clone().unready("node-y", age))).concat()), ["3", "2"]);
+}
+
+#[test]
+fn a_pass_is_due_each_minute_while_pods_are_awaited_and_else_when_a_watch_can_end() {
+    let settling = fleet().unready("node-x", mins(3)).drained("web", 1, just_gone());
+    let canary = fleet().canary(json!({"run": run("old", "daemonSets")})).host("new", |claim| claim.age(secs(30)));
+    let watching = fleet().watching("web", "db", 1, mins(5)).running("db", "node-x", |pod| pod.age(mins(6)).ready_for(mins(5)));
+    let wakes = [settling, canary, losing(fleet(), &["one"]), watching].map(|fleet| only_step(&fleet).wait.until.unwrap() - now());
+    assert_eq!(wakes, [mins(1), mins(1), mins(1), mins(5)]);
+}

@@ -5,7 +5,10 @@ use super::{
     marks::starts,
     *,
 };
-use crate::rotation::records::{moved, watch::Watch};
+use crate::rotation::records::{
+    moved,
+    watch::{Health, Watch},
+};
 
 impl Object {
     /// A Pod whose condition `Ready` has had this status for so long.
@@ -23,7 +26,7 @@ impl Object {
     }
 
     /// A Pod that has restarted so many times, last so long ago, and is Ready again.
-    fn restarted(self, times: u32, since: TimeDelta) -> Self {
+    pub fn restarted(self, times: u32, since: TimeDelta) -> Self {
         let container = json!({"restartCount": times, "lastState": {"terminated": {"finishedAt": ago(since)}}});
         self.ready_for(since).status("containerStatuses", json!([container]))
     }
@@ -38,7 +41,7 @@ impl Fleet {
     }
 
     /// That Pod lost its readiness so long ago.
-    fn lapsed(self, workload: &str, since: TimeDelta) -> Self {
+    pub fn lapsed(self, workload: &str, since: TimeDelta) -> Self {
         let delay = self.delay;
         self.last_pod(workload, |pod| pod.readiness("False", since - delay))
     }
@@ -124,6 +127,7 @@ fn the_successor_of_a_pod_that_the_kubelet_evicted_breaks_the_workload() {
     let evicted = |age| single().last_pod("db", |pod| pod.phase("Failed")).running("db", "node-x", |pod| pod.starting(age));
     assert_eq!([mins(9), mins(10)].map(|age| broken(&evicted(age))), [0, 1]);
     assert_tells(&evicted(mins(10)), &["raise surge.settleTimeout"]);
+    assert!(!check(&single().crashed("db")).contains("raise surge.settleTimeout"), "that Pod had started");
 }
 
 #[test]
@@ -257,7 +261,7 @@ fn a_workload_that_was_already_crashing_is_watched_but_does_not_count_toward_a_h
     let restarted = |times, since| due().running("db", "node-a", |pod| pod.ready_for(since).restarted(times, since));
     let half_ready = due().serving("node-a").unready("node-a", hours(1));
     assert_eq!(
-        [restarted(9, hours(1)), restarted(1, mins(1)), restarted(9, mins(1)), half_ready].map(counted),
+        [restarted(9, mins(10)), restarted(1, mins(1)), restarted(9, mins(1)), half_ready].map(counted),
         [(1, 1), (1, 1), (1, 0), (1, 0)]
     );
 }
@@ -335,4 +339,49 @@ fn restarts_only_break_a_workload_whose_pods_were_steady_before_its_move() {
         broken(&moved(25).note(keys::MOVED, json!(watched).to_string()).when(now() + mins(25)))
     };
     assert_eq!([hours(1), mins(5)].map(broken_after), [1, 0]);
+}
+
+/// Gives the only watch this health.
+fn with_health(fleet: Fleet, health: Value) -> Fleet {
+    let mut watches = json!(record(&fleet).watches);
+    watches[0]["health"] = health;
+    fleet.moved("web", "watches", watches)
+}
+
+fn health(fleet: &Fleet) -> Health {
+    record(fleet).watches[0].health
+}
+
+#[test]
+fn a_workload_is_watched_from_its_first_ready_moment_although_the_old_node_still_drains() {
+    let draining = fleet().host("old", |claim| claim.deleting(mins(3))).drained("web", 1, json!({}));
+    assert_eq!(health(&draining.running("db", "node-x", |pod| pod.age(mins(2)).ready_for(mins(1)))).ready_at, Some(now()));
+}
+
+#[test]
+fn a_watched_workload_whose_pod_is_deleted_and_not_recreated_keeps_the_slot() {
+    assert_tells(&due().watching("web", "db", 1, mins(5)).wanting(1), &["(settling)", "A Pod has not been created"]);
+}
+
+#[test]
+fn a_watched_workload_that_has_all_its_pods_again_is_no_longer_down() {
+    assert_eq!(health(&with_health(single(), json!({"readyAt": ago(mins(5)), "downAt": ago(mins(1))}))).down_at, None);
+}
+
+#[test]
+fn a_time_beyond_the_next_pass_does_not_prolong_the_watch() {
+    let ready_at = |ahead: TimeDelta| health(&with_health(single(), json!({"readyAt": ago(-ahead)}))).ready_at.unwrap() - now();
+    assert_eq!([mins(1), secs(61)].map(ready_at), [mins(1), secs(0)]);
+}
+
+#[test]
+fn a_released_workload_counts_toward_a_halt_again_although_a_retry_had_cleared_it() {
+    let cleared = with_health(single(), json!({"readyAt": ago(mins(20)), "brokenAt": ago(mins(25)), "cleared": true}));
+    assert_eq!(health(&cleared), Health { ready_at: Some(now() - mins(20)), ..Health::default() });
+}
+
+#[test]
+fn without_a_known_scale_the_watch_lasts_while_a_pod_may_be_missing() {
+    let one_of_two = fleet().serving("node-x").drained("web", 2, json!({"ended": ago(mins(20))}));
+    assert_eq!((is_watched(&one_of_two), broken(&one_of_two)), (true, 0));
 }

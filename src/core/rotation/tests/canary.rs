@@ -271,7 +271,9 @@ fn a_halt_lasts_for_its_window_if_the_pods_were_only_moved_back_to_old_nodes() {
     assert_tells(&moved_back, &["(new-nodes-bad)", "Their Pods now run on old nodes"]);
     assert_eq!(stored(&moved_back.when(at("2026-12-02T06:00:00Z"))).verdict, Verdict::Untested);
     assert!(!is_halted(&running_again("node-new", mins(11))), "they were recreated on a new node");
-    assert!(!is_halted(&running_again("node-a", mins(29))), "they have started where they were");
+    assert!(!is_halted(&running_again("node-a", mins(15))), "they have started where they were");
+    let not_yet = running_again("node-a", mins(11)).when(now() - mins(1));
+    assert_tells(&not_yet, &["until the failing Pods recover"]);
 }
 
 #[test]
@@ -281,4 +283,90 @@ fn of_two_rotations_that_are_ready_only_the_older_one_drains_in_a_pass() {
     let both = second.placeholder("c", |pod| pod.on("node-d").phase("Running")).host("d", |claim| claim);
     let next = Vec::from_iter(only_step(&both).assessment.in_flight.iter().map(|flight| flight.next));
     assert_eq!(next, [Action::Drain, Action::AwaitSurge]);
+}
+
+#[test]
+fn the_events_say_what_follows_a_broken_workload_and_a_halt() {
+    let frozen = |fleet: Fleet| fleet.note(keys::FREEZE, ago(-hours(1)));
+    let new_ami = halted(due()).host("x", |claim| claim.age(days(1)).drifted_since(mins(1)));
+    for (fleet, words) in [
+        (losing(due(), &["one"]), "Rotations continue until a second workload fails. To stop now: `noderotation freeze web`."),
+        (frozen(losing(due(), &["one"])), "pin a good one, and run `noderotation rotate node-bad`"),
+        (halted(due()), "pin a good one, and run `noderotation rotate node-bad`"),
+        (halted(due()), "until the failing Pods recover or a new canary succeeds in the next window"),
+        (halted(due()).when(now() + days(3)), "One canary node is tried in each window"),
+        (new_ami.clone(), "so one node tests it as a canary. "),
+        (frozen(new_ami), "so one node tests it as a canary after the freeze. "),
+    ] {
+        assert_tells(&fleet, &[words]);
+    }
+}
+
+#[test]
+fn a_halted_pool_can_retry_when_its_window_has_closed() {
+    assert_eq!(only_step(&halted(due())).assessment.retry_from, Some(at("2026-12-02T06:00:00Z")));
+}
+
+#[test]
+fn a_pass_counts_from_the_start_of_the_window_until_the_next_run() {
+    let has_passed = |(at, since)| {
+        let pass = json!({"at": ago(at), "scope": "workloads", "nodes": {"since": ago(since), "daemonSets": []}});
+        stored(&slots().canary(json!({"verdict": {"passed": pass}}))).verdict.covers(Scope::Workloads)
+    };
+    assert_eq!([(mins(5), hours(1)), (mins(5), hours(1) + secs(1))].map(has_passed), [true, false]);
+    assert_eq!([(-mins(1), mins(5)), (-secs(61), mins(5))].map(has_passed), [true, false]);
+}
+
+/// Adds a watch of the only Pod of this workload, which has left the NodeClaim of the same name unless `entry` says otherwise.
+fn also_watching(fleet: Fleet, workload: &str, entry: Value) -> Fleet {
+    let mut watches = record(&fleet).watches;
+    watches
+        .push(serde_json::from_str(&merged(merged(drain_of(workload, mins(7)), &json!({"claim": workload})), &entry).to_string()).unwrap());
+    fleet.moved("web", "watches", json!(watches))
+}
+
+/// Makes `old` the canary. It is gone, and a workload runs on its replacement.
+fn with_finished_canary(fleet: Fleet, verdict: Value) -> Fleet {
+    let replaced = fleet.host("new", |claim| claim.age(mins(7))).running("cart", "node-new", |pod| pod);
+    replaced.canary(json!({"verdict": verdict, "run": run("old", "workloads")}))
+}
+
+fn has_passed_for_workloads(fleet: &Fleet) -> bool {
+    stored(fleet).verdict.covers(Scope::Workloads)
+}
+
+#[test]
+fn the_canary_waits_for_its_own_workload_that_has_lost_its_pod_and_for_no_other() {
+    let lapsed = |claim| {
+        let watched = also_watching(slots(), "db", json!({"claim": claim, "health": {"readyAt": ago(mins(2))}}));
+        with_finished_canary(watched.running("db", "node-x", |pod| pod.age(mins(3))).lapsed("db", mins(1)), json!("untested"))
+    };
+    assert_eq!(["old", "other"].map(|claim| has_passed_for_workloads(&lapsed(claim))), [false, true]);
+}
+
+#[test]
+fn a_retry_passes_although_the_workload_of_another_drain_is_still_watched() {
+    let watched = also_watching(losing(due(), &["one", "two"]), "db", json!({"health": {"readyAt": ago(mins(2))}}));
+    let ready = watched.running("db", "node-x", |pod| pod.age(mins(3)).ready_for(mins(2)));
+    assert!(has_passed_for_workloads(&with_finished_canary(ready, retrying())));
+}
+
+#[test]
+fn a_watch_that_outlasts_its_deadline_delays_a_retry_no_longer() {
+    let gone_for = |since| {
+        let entry = json!({"since": ago(mins(25)), "ended": ago(since), "health": {"readyAt": ago(since)}});
+        let watched = also_watching(losing(due(), &["one", "two"]), "db", entry).canary(json!({"verdict": retrying()}));
+        starts(&watched.running("db", "node-x", |pod| pod.age(mins(12)).restarted(2, mins(3))))
+    };
+    assert_eq!([mins(20) - secs(1), mins(20)].map(gone_for), ["", "placeholder a"]);
+}
+
+#[test]
+fn only_a_rotation_since_the_halt_that_breaks_a_workload_after_it_ends_the_retry() {
+    let halts = |(since, broken)| {
+        let entry = json!({"since": ago(since), "health": {"brokenAt": ago(broken)}});
+        let third = also_watching(losing(due(), &["one", "two"]), "db", entry).unready("node-bad", mins(14));
+        is_halted(&third.canary(json!({"verdict": retrying()})))
+    };
+    assert_eq!([(mins(15), mins(1)), (mins(16), mins(1)), (mins(15), mins(15))].map(halts), [true, false, false]);
 }

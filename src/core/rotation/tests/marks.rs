@@ -360,3 +360,20 @@ fn a_drift_that_no_pass_recorded_takes_a_place_until_its_drain_is_stuck() {
     assert_eq!(beside_drain(mins(5)), "");
     assert_eq!(beside_drain(days(1)), "a");
 }
+
+#[test]
+fn with_settle_timeout_zero_a_success_after_the_last_failure_counts_as_the_canary() {
+    let unchecked = |fleet: Fleet| starts(&fleet.with("b c d").surge("settleTimeout", json!("0s")).surge("failurePause", json!("0s")));
+    let after_failure = |since| by_karpenter().note(keys::LAST_ROTATION_AT, ago(mins(20))).note(keys::LAST_FAILURE_AT, ago(since));
+    assert_eq!(
+        [draining(mins(1)).without(Kind::NodeClaim, "a"), after_failure(mins(21)), after_failure(mins(20))].map(unchecked),
+        ["b c d", "b c d", "b"]
+    );
+}
+
+#[test]
+fn the_end_of_a_drift_replacement_begins_no_canary() {
+    let entry = json!({"due": "drift", "begun": ago(mins(2)), "deleted": ago(mins(1)), "reason": "Drifted"});
+    let ended = by_karpenter().setting("driftInWindows", json!(true)).recorded("a", entry).host("new", |claim| claim);
+    assert!(canary::stored(&ended.host("next", |claim| claim.age(days(1)).drifted())).is_untested());
+}

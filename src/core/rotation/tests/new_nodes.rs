@@ -1,10 +1,12 @@
 //! The proof of a pool's new nodes by their DaemonSets.
 
 use super::{
+    canary::stored,
     marks::{budgets, by_karpenter, starts},
     recovery::LAST_MOMENT,
     *,
 };
+use crate::rotation::records::canary::Scope;
 
 const DRAINS: &str = "delete claim a";
 
@@ -73,8 +75,12 @@ fn an_attempt_that_gets_no_other_node_names_the_daemon_set_and_uncordons_its_hos
 
 #[test]
 fn a_node_that_came_just_before_the_timeout_stops_nothing() {
-    let told = check(&failing(mins(16)).change(Kind::NodeClaim, "b", |claim| claim.age(mins(2))));
-    assert!(told.contains("RotationFailed") && !told.contains("NewNodesBad"), "{told}");
+    let outcome = |(since, age)| {
+        let told = check(&failing(since).change(Kind::NodeClaim, "b", |claim| claim.age(age)));
+        ["RotationFailed", "NewNodesBad"].map(|reason| told.contains(reason))
+    };
+    let attempts = [(mins(15), mins(5)), (mins(16), secs(299)), (mins(16), mins(5))];
+    assert_eq!(attempts.map(outcome), [[false, false], [true, false], [true, true]]);
 }
 
 /// A tenant's Pod that names a DaemonSet as its owner looks the same.
@@ -132,13 +138,14 @@ fn an_ami_that_turns_bad_after_the_canary_stops_the_marks() {
 #[test]
 fn the_next_window_tries_one_node_and_so_does_a_corrected_ami() {
     let failed = |since| halted(marking(), since);
-    assert_eq!([mins(30), days(4)].map(|since| starts(&failed(since))), ["", "a"]);
-    assert_eq!(starts(&failed(mins(30)).host("bad", |claim| claim.age(mins(30)).drifted_since(mins(1)))), "a");
+    assert_eq!([hours(1), hours(1) + secs(1), days(4)].map(|since| starts(&failed(since))), ["", "a", "a"]);
+    let drifted = |since| starts(&failed(mins(30)).host("bad", |claim| claim.age(mins(30)).drifted_since(since)));
+    assert_eq!([mins(30), mins(29)].map(drifted), ["", "a"]);
 }
 
 /// The attempt that halted the NodePool has been rolled back, and its new node is gone.
 fn after_rollback(before: impl Fn(Fleet) -> Fleet) -> Fleet {
-    let canary = json!(super::canary::stored(&before(failing(mins(16)))));
+    let canary = json!(stored(&before(failing(mins(16)))));
     before(due().agent("node-a", "True")).canary(canary)
 }
 
@@ -177,4 +184,33 @@ fn a_halt_ends_when_the_daemon_set_recovers() {
 fn a_failure_that_an_earlier_version_stored_still_halts_the_pool() {
     let trial = json!({"since": ago(mins(40)), "daemonSets": ["shop/agent"], "hasWorkload": false, "failure": "it fails"});
     assert_tells(&due().agent("node-a", "True").moved("web", "trial", trial), &["no rotation can start (new-nodes-bad): it fails"]);
+}
+
+#[test]
+fn a_halt_from_beyond_the_next_pass_is_dated_now() {
+    let dated = |ahead: TimeDelta| stored(&halted(due(), -ahead)).verdict.halt().unwrap().at - now();
+    assert_eq!([mins(1), secs(61)].map(dated), [mins(1), secs(0)]);
+}
+
+#[test]
+fn a_later_bad_node_only_halts_a_pool_that_has_several_slots_and_due_nodes() {
+    let halts = |fleet: Fleet, slots: u32, change: fn(Object) -> Object| {
+        let pass = json!({"at": ago(mins(30)), "scope": "workloads", "nodes": agents_since(mins(40))});
+        let passed = fleet.surge("maxSurge", json!(slots)).canary(json!({"verdict": {"passed": pass}}));
+        only_step(&passed.host("bad", |claim| change(claim.age(mins(10)))).agent("node-bad", "False")).assessment.are_nodes_bad
+    };
+    assert!(halts(due(), 2, |claim| claim));
+    assert!(!halts(due(), 1, |claim| claim), "each rotation checks its own node");
+    assert!(!halts(fleet(), 2, |claim| claim), "nothing is due");
+    assert!(!halts(due(), 2, |claim| claim.deleting(mins(1))), "the node is leaving");
+    assert!(!halts(due(), 2, Object::drifted), "the next node gets another AMI");
+}
+
+#[test]
+fn a_canary_whose_workloads_moved_to_old_nodes_passes_for_daemon_sets_once_all_new_nodes_run_them() {
+    let finished =
+        fleet().canary(json!({"run": run("old", "workloads")})).host("new", |claim| claim.age(mins(5))).agent("node-new", "True");
+    assert_eq!([Scope::DaemonSets, Scope::Workloads].map(|scope| stored(&finished).verdict.covers(scope)), [true, false]);
+    let starting = finished.host("newer", |claim| claim.age(mins(2))).agent("node-newer", "False");
+    assert!(stored(&starting).run.is_some());
 }

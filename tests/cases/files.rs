@@ -114,8 +114,8 @@ fn text_of_a_file_begins_no_line_and_hides_nothing() {
     }
 }
 
-/// The memory of a forecast for a list with 20 Pods on each node.
-fn memory_for(nodes: usize, [head, tail]: [&str; 2], item: fn(Value) -> String) -> u64 {
+/// The peak memory of `simulate` for a list with 20 Pods on each node. It must say `expected`.
+fn memory_for(nodes: usize, [head, tail]: [&str; 2], item: fn(Value) -> String, expected: &str) -> u64 {
     let metadata = json!({"name": "NODE", "creationTimestamp": "2026-11-30T00:00:00Z", "labels": {"karpenter.sh/nodepool": "web"}});
     let node = item(json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata}));
     let container = json!({"name": "c", "env": vec![json!({"name": "V", "value": "v"}); 20], "resources": {"requests": {"cpu": 0.1}}});
@@ -128,18 +128,34 @@ fn memory_for(nodes: usize, [head, tail]: [&str; 2], item: fn(Value) -> String) 
     for text in [head.into()].into_iter().chain(items).chain([tail.into()]) {
         child.stdin.as_mut().unwrap().write_all(text.as_bytes()).unwrap();
     }
-    assert!(String::from_utf8_lossy(&child.wait_with_output().unwrap().stdout).contains(&format!("{nodes} nodes")));
+    let output = child.wait_with_output().unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(said.contains(expected), "{said}");
     memory.join().unwrap()
 }
 
+/// The memory of the program itself, which is mostly its code in a debug build.
+const PROGRAM_BYTES: u64 = 60_000_000;
+
+/// A last document with a syntax error ends the program when it has read the list.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells the memory of a process in /proc")]
 fn a_large_cluster_is_read_from_a_pipe_in_little_memory() {
     let nodes = 5000 / one_in(40);
-    let yaml = memory_for(nodes, ["items:\n", "kind: List\n"], |item| serde_yaml_ng::to_string(&[item]).unwrap());
-    let json = memory_for(nodes, ["{\"items\": [", "{}], \"kind\": \"List\"}"], |item| format!("{item},"));
-    // The forecast sets the peak. `docs/commands.md` states about 350 MB for 5,000 nodes, and this is 380 MB.
-    assert!(yaml.max(json) < 60_000_000 + 64_000 * nodes as u64, "{yaml} and {json} bytes");
+    let yaml = memory_for(nodes, ["items:\n", "kind: List\n---\n{"], |item| serde_yaml_ng::to_string(&[item]).unwrap(), "error: -:");
+    let json = memory_for(nodes, ["{\"items\": [", "{}], \"kind\": \"List\"}\n}"], |item| format!("{item},"), "error: -:2:");
+    // 150 MB for 5,000 nodes, as `docs/commands.md` states.
+    assert!(yaml.max(json) < PROGRAM_BYTES + 18_000 * nodes as u64, "{yaml} and {json} bytes");
+}
+
+/// The simulated cluster keeps each Pod as an object, beside the input and the facts of a pass.
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells the memory of a process in /proc")]
+fn the_memory_of_a_forecast_is_proportional_to_the_cluster() {
+    let nodes = 5000 / one_in(40);
+    let bytes = memory_for(nodes, ["{\"items\": [", "{}], \"kind\": \"List\"}"], |item| format!("{item},"), &format!("{nodes} nodes"));
+    // 380 MB for 5,000 nodes. `docs/commands.md` states about 350 MB.
+    assert!(bytes < PROGRAM_BYTES + 64_000 * nodes as u64, "{bytes} bytes");
 }
 
 /// The same policy with carriage returns, a byte order mark, aliases, as JSON, in a `List`, and among empty

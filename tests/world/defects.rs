@@ -169,6 +169,15 @@ fn every_planted_defect_is_caught_by_the_seeds_that_run() {
     }
 }
 
+#[test]
+fn a_drain_without_a_ready_replacement_is_caught_after_the_nodepool_was_replaced() {
+    let mut night = night_of_workloads(json!({}), false);
+    night.meddling = vec![(begin(), Meddling::ReplacePool)];
+    let [sound, planted] = [None, Some(Defect::BelieveTheSurge)].map(|defect| play(&night, defect, None).wrong);
+    assert_eq!(sound, [""; 0]);
+    assert!(planted.iter().any(|wrong| wrong.starts_with("(5)")), "{planted:?}");
+}
+
 /// Six due nodes, a window from 02:00, and marks that queue. Few seeds have the trouble that shows this defect.
 fn night_for(defect: Defect) -> Scenario {
     let mut scenario = Scenario { calm: false, trouble: TimeDelta::hours(10), length: TimeDelta::hours(18), ..Scenario::quiet() };

@@ -274,11 +274,7 @@ impl Player<'_> {
             }
             Meddling::Heal(pod) => self.cluster.world.borrow_mut().set_ready(pod, true),
             Meddling::RefusePods(ref workload) => self.cluster.world.borrow_mut().refuse_pods_of(workload),
-            Meddling::ReplacePool => {
-                self.cluster.history.borrow_mut().wipe();
-                // An anchor may go with the other annotations.
-                self.cluster.ledger.borrow_mut().vandal = true;
-            }
+            Meddling::ReplacePool => self.cluster.history.borrow_mut().wipe(),
             _ => {}
         }
         for pool in 0..self.scenario.pools.len() {

@@ -46,7 +46,9 @@ async fn an_emergency_stop_is_understood_and_its_abort_command_works() {
     passes.install(&pool("web")).await;
     passes.launch_singles("web", 1).await;
     slow_nodes(&passes, 60).await;
-    passes.restart(by_placeholder("web")).await;
+    let old = name(&passes.claims("web").await[0]);
+    // Only the abort can end this rotation.
+    passes.restart(by_placeholder("web").with("surge.readyTimeout", "1h")).await;
     passes.until("a rotation starts", async || passes.anchor("web").await.is_some()).await;
 
     let stopped = passes.operator("freeze --all --yes --reason incident-4711").await.succeeded().stdout;
@@ -57,7 +59,10 @@ async fn an_emergency_stop_is_understood_and_its_abort_command_works() {
 
     let (_, abort) = stopped.lines().find_map(|line| line.split_once("run: noderotation ")).unwrap();
     passes.operator(&format!("{abort} --yes")).await.succeeded();
-    passes.until("the rotation is rolled back", async || passes.anchor("web").await.is_none()).await;
+    passes.good_pass().await;
+    assert_eq!(passes.anchor("web").await, None, "the next pass rolls the rotation back");
+    assert_eq!(passes.placeholders().await, [""; 0]);
+    assert!(passes.claim(&old).await.is_some_and(|claim| !is_deleting(&claim)));
     assert_status_begins_with(&passes, &["All NodePools are frozen", "No rotation is in flight"]);
 }
 

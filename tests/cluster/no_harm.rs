@@ -75,7 +75,11 @@ async fn no_pod_with_a_shared_gpu_waits_for_a_node() {
     passes.kubectl("rollout status deployments").await;
     let (ours, alone) = (benchmark.figures("ours").await, benchmark.figures("alone").await);
     println!("noderotation: {ours}\nKarpenter alone: {alone}");
-    assert_eq!(ours.waited_for_a_boot(), 0, "{ours}");
+    for side in [&ours, &alone] {
+        assert_eq!((side.drains, side.pods), (2, 6), "{side}");
+        assert!(side.moves >= side.pods, "{side}");
+    }
+    assert_eq!((ours.waited_for_a_boot(), alone.waited_for_a_boot()), (0, 0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -131,8 +135,8 @@ async fn with_one_slot_a_moved_pod_does_not_join_its_replica_on_the_next_due_nod
     let_karpenter_replace(&passes, "alone", async || ()).await;
     passes.until_restarted("ours").await;
     let history = chronicle.history().await;
-    println!("fewest Ready Pods with Karpenter alone: {}", history.ready_min("alone"));
     assert_eq!(history.ready_min("ours"), 1);
+    assert_eq!(history.ready_min("alone"), 0, "without the taint, the Pods must meet on one node, or this test shows nothing");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,6 +7,7 @@ use std::{
 };
 
 use control_plane::Request;
+use noderotation::api::anchors::Anchor;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::Value;
 use tokio::time::timeout;
@@ -15,6 +16,7 @@ use crate::{
     chronicle::{Chronicle, History},
     churn::{self, POOLS, SLOW, WIDE},
     passes::{NAMESPACE, OUR_PODS, Passes},
+    policy::POLICIES,
     pools::{is_deleting, name},
     shell::{Finish, Pass},
 };
@@ -36,7 +38,7 @@ async fn passes_killed_at_random_moments_leave_correct_objects_and_counters() {
     let (kills, seed) = (asked("NODEROTATION_KILLS").unwrap_or(KILLS), asked("NODEROTATION_KILL_SEED").unwrap_or(9));
     let passes = churn::start().await;
     let chronicle = Chronicle::begin(&passes.plane);
-    kill(&passes, kills, seed).await;
+    let max_surges = kill(&passes, kills, seed).await;
     churn::settle(&passes).await;
 
     let history = chronicle.history().await;
@@ -48,6 +50,7 @@ async fn passes_killed_at_random_moments_leave_correct_objects_and_counters() {
         println!("{pool}: {} rotations and {} claims at once", history.in_flight_max(pool), history.claims_max(pool));
         assert!(history.in_flight_max(pool) <= slots && (pool == SLOW || history.claims_max(pool) <= 2 * slots), "{pool}");
     }
+    starts_had_a_free_slot(&history, &max_surges);
     deletions_had_a_ready_replacement(&history, &stored);
     for Request { body, .. } in &stored {
         let mut keys = ["annotations", "labels"].iter().filter_map(|part| body["metadata"][part].as_object()).flatten();
@@ -56,8 +59,10 @@ async fn passes_killed_at_random_moments_leave_correct_objects_and_counters() {
     passes.assert_rights_sufficed();
 }
 
-/// Runs passes, and aims at two out of three, until so many are killed.
-async fn kill(passes: &Passes, kills: u64, seed: u64) {
+/// Runs passes, and aims at two out of three, until so many are killed. Returns each `maxSurge` of the wide NodePool, by
+/// the revision from which it applied.
+async fn kill(passes: &Passes, kills: u64, seed: u64) -> BTreeMap<u64, u32> {
+    let mut max_surges = BTreeMap::from([(0, WIDE.1)]);
     let (mut random, mut usual, mut killed) = (StdRng::seed_from_u64(seed), Duration::from_secs(1), 0);
     let (start, mut ended) = (Instant::now(), BTreeMap::<i32, u32>::new());
     while killed < kills {
@@ -73,7 +78,10 @@ async fn kill(passes: &Passes, kills: u64, seed: u64) {
         }
         killed += 1;
         if killed.is_multiple_of(UNDER_ONE_POLICY) {
-            passes.apply(&[churn::wide_policy(random.random_range(1..=WIDE.1))]).await;
+            let slots = random.random_range(1..=WIDE.1);
+            passes.apply(&[churn::wide_policy(slots)]).await;
+            let policy = passes.read(&format!("{POLICIES}/{}", WIDE.0)).await;
+            max_surges.insert(policy["metadata"]["resourceVersion"].as_str().unwrap().parse().unwrap(), slots);
         }
         if killed.is_multiple_of(LEFT_TO_EXPIRE) {
             churn::exit_code(&passes.command().arg("--wait-for-lease=60s").finish().await);
@@ -83,6 +91,25 @@ async fn kill(passes: &Passes, kills: u64, seed: u64) {
         remove_terminating_placeholders(passes).await;
     }
     println!("kill: seed {seed}: {killed} killed, the others ended {ended:?}, in {:?}", start.elapsed());
+    max_surges
+}
+
+/// Each start must fit the `maxSurge` of its moment. Rotations in flight may exceed a value that was lowered later.
+fn starts_had_a_free_slot(history: &History, max_surges: &BTreeMap<u64, u32>) {
+    let mut before = BTreeSet::new();
+    let mut starts = BTreeMap::<u32, usize>::new();
+    for pool in history.named("NodePool", WIDE.0) {
+        let metadata = serde_json::from_value(pool.object["metadata"].clone()).unwrap();
+        let in_flight = BTreeSet::from_iter(Anchor::all(&metadata).into_iter().map(|anchor| anchor.claim));
+        if !in_flight.is_subset(&before) {
+            let (_, &slots) = max_surges.range(..pool.revision).next_back().unwrap();
+            assert!(in_flight.len() <= slots as usize, "revision {}: {in_flight:?} with maxSurge {slots}", pool.revision);
+            *starts.entry(slots).or_default() += 1;
+        }
+        before = in_flight;
+    }
+    println!("starts for each maxSurge: {starts:?}");
+    assert!(!starts.is_empty(), "the wide NodePool started no rotation");
 }
 
 /// The API server deletes a placeholder in two writes, and skips the second if the pass dies in between. A kubelet would

@@ -116,6 +116,7 @@ async fn the_limit_on_nodes_holds_and_a_shortage_in_one_zone_lets_the_other_go_o
     // A drained Pod can take the node of the other placeholder. Karpenter then launches one more, because it doesn't
     // count the draining node.
     assert_eq!(history.most_claims("limited", |claim| !is_deleting(claim)), 10);
+    assert!(history.claims_max("limited") <= 11, "{} NodeClaims at once", history.claims_max("limited"));
     assert_eq!(passes.outcomes("limited").await, json!({"success": 8}));
     assert_eq!(benchmark.figures("short").await.waited_for_a_boot(), 0);
 }

@@ -118,6 +118,22 @@ impl Fleet {
         }
     }
 
+    /// Changes one NodeClaim, Node and Pod, as happens all the time in a real cluster. If no object of a kind changes between
+    /// two compactions of etcd, the API server's cache has no snapshot left, and later pages of a list are read from etcd
+    /// (`pkg/storage/cacher` in k8s.io/apiserver).
+    pub async fn stir(&self) {
+        let (node, patch) = (node_name(0), Patch::Merge(json!({"metadata": {"annotations": {"example.com/stirred": wall()}}})));
+        let objects = [
+            ("/apis/karpenter.sh/v1/nodeclaims", &node),
+            ("/api/v1/nodes", &node),
+            ("/api/v1/namespaces/default/pods", &format!("app-0-{node}")),
+        ];
+        for (path, name) in objects {
+            let request = Request::new(path).patch(name, &PatchParams::default(), &patch).unwrap();
+            self.plane.client().request::<Value>(request).await.unwrap();
+        }
+    }
+
     /// Deletes the Pods without an owner.
     pub async fn empty(&mut self) {
         let api: Api<Pod> = Api::default_namespaced(self.plane.client());

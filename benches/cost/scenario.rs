@@ -60,10 +60,11 @@ pub async fn bench(flags: &Flags) -> ExitCode {
 impl Stage {
     async fn measure(&self, mood: Mood, claims: usize, pods: usize) -> Seen {
         self.fleet.turn(mood).await;
+        self.fleet.stir().await;
         if mood == Mood::Surging {
             for _ in 0..SLOTS {
                 self.pass(&self.kubeconfig);
-                self.fleet.restart_waits().await;
+                self.settle(mood, false).await;
             }
             assert_eq!(self.fleet.rotating().await.len(), SLOTS, "each pass starts one rotation");
         }
@@ -95,6 +96,7 @@ impl Stage {
         if mood == Mood::Marking && is_repeated {
             self.fleet.turn(mood).await;
         }
+        self.fleet.stir().await;
     }
 
     fn pass(&self, kubeconfig: &str) -> Cost {

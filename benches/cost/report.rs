@@ -23,8 +23,9 @@ const REQUESTS: usize = 8;
 const MEMORY: u64 = 40_000;
 /// Limit for the peak memory with Pods, as a multiple of that without Pods.
 const WITH_PODS: f64 = 1.05;
-/// Limits for CPU time and peak memory at 100 NodeClaims. Most of that memory is the program's own pages.
-const SMALL: (Duration, u64) = (Duration::from_millis(60), 17_000);
+/// Limits for CPU time and peak memory at 100 NodeClaims. Most of that memory is code. The benchmark's own build takes 3 MB
+/// more than the image's static binary, 2 MB of them for the system's shared libraries.
+const SMALL: (Duration, u64) = (Duration::from_millis(60), 20_000);
 
 /// The results of one case at one size.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ const PROGRAMS: [&str; 9] = ["helm ", "kubectl ", "noderotation ", "make ", "car
 pub const BY_NOBODY: [&str; 7] = [
     "cargo install --locked --path noderotation",
     "docker buildx create --name noderotation --driver docker-container",
-    "docker buildx build --builder noderotation --platform linux/amd64,linux/arm64 --tag YOUR/REPOSITORY/noderotation:0.1.0 --push noderotation",
+    "docker buildx build --builder noderotation --push --platform linux/amd64,linux/arm64 --tag YOUR/REPOSITORY/noderotation:0.1.0 noderotation",
     "make bench",
     "make bench-cluster",
     "make compare",

@@ -143,9 +143,14 @@ impl<'a> Slots<'a> {
     /// makes it wait. On success, it returns a warning if the drain will queue behind other drains for a PDB.
     pub fn reserve_placeholder(&mut self, claim: &NodeClaim) -> Result<Result<Option<Notice>, Blocker>, Missing> {
         let (context, marks) = (self.context, &self.state.marks);
+        if !self.fits_record_beside_placeholders(claim)? {
+            // The other nodes wait too. Their dry runs could use up the rounds, and so stop the rotations in flight.
+            self.placeholders = 0;
+            return Ok(Err(own_drains_blocker()));
+        }
         let mut pdbs = PdbUse::default();
         let can_wait = self.can_wait(claim, BlockerCode::SharedBudget)?;
-        if (can_wait && !pdbs.try_reserve(context, marks, claim)?) || !self.fits_record_beside_placeholders(claim)? {
+        if can_wait && !pdbs.try_reserve(context, marks, claim)? {
             return Ok(Err(own_drains_blocker()));
         }
         let queues = !can_wait && self.is_beside_placeholders() && pdbs.shares_if_allowed(context, marks, claim)?.is_none();

@@ -150,3 +150,23 @@ fn a_placeholder_stays_until_its_claim_can_be_deleted() {
     let words = "NodeClaim a can't be drained, because the API server rejected a dry run of its deletion (403): no, says the policy";
     assert!(told.contains(&format!("await-surge: {words}")) && told.contains(&format!("! DeleteRefused {words}")), "{told}");
 }
+
+#[test]
+fn a_full_record_of_moved_workloads_ends_the_search_after_the_dry_run_of_one_node() {
+    let names = Vec::from_iter((0..75).map(|index| format!("{index:0>250}")));
+    let workloads = Vec::from_iter(names.iter().map(|name| json!(["shop", "StatefulSet", name, null])));
+    let counts = Vec::from_iter(workloads.iter().map(|workload| json!([workload, 1])));
+    let entry = json!({"since": ago(mins(1)), "workloads": counts, "ill": workloads, "unsteady": workloads});
+    let in_flight = fleet().awaiting(mins(1)).placeholder("a", |pod| pod).surge("maxSurge", json!(3)).proven();
+    let full =
+        names.iter().fold(in_flight, |fleet, name| fleet.running(name, "node-a", |pod| pod)).moved("web", "drains", json!({"a": entry}));
+    let waiting = ["b", "c", "d"]
+        .into_iter()
+        .fold(full, |fleet, name| fleet.claim(name, |claim| claim).running(name, &format!("node-{name}"), |pod| pod));
+
+    let config = Config { rehearse: true, ..config() };
+    let (view, asked) = read(&waiting, &config);
+    assert_eq!(["b", "c", "d"].map(|name| asked.contains(&format!("dry run: delete claim {name}"))), [true, false, false], "{asked}");
+    let step = &decide(&waiting, &view, &config).steps["web"];
+    assert_eq!((step.action, step.start.is_some()), (Action::AwaitSurge, false));
+}

@@ -241,7 +241,9 @@ async fn make_replica(client: Client, node: String, workload: usize) {
     pod["metadata"]["ownerReferences"] = json!([owner]);
     pod["metadata"]["labels"] = json!({"app": app, "pod-template-hash": "5d4f8c7b9"});
     api.create(&PostParams::default(), &serde_json::from_value(pod).unwrap()).await.unwrap();
-    let status = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}});
+    // Workloads that have just become Ready take twice the room in the NodePool's record, and fewer rotations would start.
+    let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    let status = json!({"status": {"phase": "Running", "conditions": [ready]}});
     api.patch_status(&name, &PatchParams::default(), &Patch::Merge(status)).await.unwrap();
 }
 

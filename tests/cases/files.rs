@@ -114,20 +114,27 @@ fn text_of_a_file_begins_no_line_and_hides_nothing() {
     }
 }
 
-/// The peak memory of `simulate` for a list with 20 Pods on each node. It must say `expected`.
-fn memory_for(nodes: usize, [head, tail]: [&str; 2], item: fn(Value) -> String, expected: &str) -> u64 {
+/// A list with 20 Pods on each node, as YAML and as JSON.
+fn lists_of(nodes: usize) -> [String; 2] {
     let metadata = json!({"name": "NODE", "creationTimestamp": "2026-11-30T00:00:00Z", "labels": {"karpenter.sh/nodepool": "web"}});
-    let node = item(json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata}));
+    let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata});
     let container = json!({"name": "c", "env": vec![json!({"name": "V", "value": "v"}); 20], "resources": {"requests": {"cpu": 0.1}}});
     let metadata = json!({"name": "p", "ownerReferences": [{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "NODE", "uid": "u"}]});
-    let pod =
-        item(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": "NODE", "containers": [container]}}));
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": "NODE", "containers": [container]}});
+    let items = |item: fn(&Value) -> String| {
+        let of_node = item(&node) + &item(&pod).repeat(20);
+        String::from_iter((0..nodes).map(|number| of_node.replace("NODE", &format!("n{number}"))))
+    };
+    let yaml = items(|item| serde_yaml_ng::to_string(&[item]).unwrap());
+    let json = items(|item| format!("{item},"));
+    [format!("items:\n{yaml}kind: List\n"), format!("{{\"items\": [{json}{{}}], \"kind\": \"List\"}}\n")]
+}
+
+/// The peak memory of `simulate` for this input. It must say `expected`.
+fn memory_for(input: &str, expected: &str) -> u64 {
     let mut child = noderotation("simulate --from 2026-12-01 --days 1 -f -").stdin(Stdio::piped()).spawn().unwrap();
-    let (memory, of_node) = (peak_memory(child.id()), node + &pod.repeat(20));
-    let items = (0..nodes).map(|number| of_node.replace("NODE", &format!("n{number}")));
-    for text in [head.into()].into_iter().chain(items).chain([tail.into()]) {
-        child.stdin.as_mut().unwrap().write_all(text.as_bytes()).unwrap();
-    }
+    let memory = peak_memory(child.id());
+    child.stdin.as_mut().unwrap().write_all(input.as_bytes()).unwrap();
     let output = child.wait_with_output().unwrap();
     let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(said.contains(expected), "{said}");
@@ -137,15 +144,17 @@ fn memory_for(nodes: usize, [head, tail]: [&str; 2], item: fn(Value) -> String, 
 /// The memory of the program itself, which is mostly its code in a debug build.
 const PROGRAM_BYTES: u64 = 60_000_000;
 
-/// A last document with a syntax error ends the program when it has read the list.
+/// A syntax error in the last line ends the program when it has read the list.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells the memory of a process in /proc")]
 fn a_large_cluster_is_read_from_a_pipe_in_little_memory() {
     let nodes = 5000 / one_in(40);
-    let yaml = memory_for(nodes, ["items:\n", "kind: List\n---\n{"], |item| serde_yaml_ng::to_string(&[item]).unwrap(), "error: -:");
-    let json = memory_for(nodes, ["{\"items\": [", "{}], \"kind\": \"List\"}\n}"], |item| format!("{item},"), "error: -:2:");
-    // 150 MB for 5,000 nodes, as `docs/commands.md` states.
-    assert!(yaml.max(json) < PROGRAM_BYTES + 18_000 * nodes as u64, "{yaml} and {json} bytes");
+    for list in lists_of(nodes) {
+        let input = list + "---\n}";
+        let bytes = memory_for(&input, &format!("error: -:{}:", input.lines().count()));
+        // 150 MB for 5,000 nodes, as `docs/commands.md` states.
+        assert!(bytes < PROGRAM_BYTES + 18_000 * nodes as u64, "{bytes} bytes for {input:.20}");
+    }
 }
 
 /// The simulated cluster keeps each Pod as an object, beside the input and the facts of a pass.
@@ -153,9 +162,11 @@ fn a_large_cluster_is_read_from_a_pipe_in_little_memory() {
 #[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells the memory of a process in /proc")]
 fn the_memory_of_a_forecast_is_proportional_to_the_cluster() {
     let nodes = 5000 / one_in(40);
-    let bytes = memory_for(nodes, ["{\"items\": [", "{}], \"kind\": \"List\"}"], |item| format!("{item},"), &format!("{nodes} nodes"));
-    // 380 MB for 5,000 nodes. `docs/commands.md` states about 350 MB.
-    assert!(bytes < PROGRAM_BYTES + 64_000 * nodes as u64, "{bytes} bytes");
+    for list in lists_of(nodes) {
+        let bytes = memory_for(&list, &format!("{nodes} nodes"));
+        // 380 MB for 5,000 nodes. `docs/commands.md` states about 350 MB.
+        assert!(bytes < PROGRAM_BYTES + 64_000 * nodes as u64, "{bytes} bytes for {list:.20}");
+    }
 }
 
 /// The same policy with carriage returns, a byte order mark, aliases, as JSON, in a `List`, and among empty

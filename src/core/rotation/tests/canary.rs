@@ -132,14 +132,17 @@ fn a_rotation_in_flight_waits_for_the_canary_and_does_not_fail_for_that() {
     );
 }
 
+fn has_passed_for_workloads(fleet: &Fleet) -> bool {
+    stored(fleet).verdict.covers(Scope::Workloads)
+}
+
 #[test]
 fn a_pass_ends_with_its_window_a_failure_or_a_lost_workload() {
-    let has_passed = |fleet: Fleet| stored(&fleet).verdict.covers(Scope::Workloads);
     let passed = slots().proven();
-    assert!(has_passed(passed.clone().note(keys::LAST_FAILURE_AT, ago(mins(21)))));
-    assert!(!has_passed(passed.clone().note(keys::LAST_FAILURE_AT, ago(mins(19)))));
-    assert!(!has_passed(passed.when(now() + days(3))));
-    assert!(!has_passed(losing(passed, &["one"])));
+    assert!(has_passed_for_workloads(&passed.clone().note(keys::LAST_FAILURE_AT, ago(mins(21)))));
+    assert!(!has_passed_for_workloads(&passed.clone().note(keys::LAST_FAILURE_AT, ago(mins(19)))));
+    assert!(!has_passed_for_workloads(&passed.when(now() + days(3))));
+    assert!(!has_passed_for_workloads(&losing(passed, &["one"])));
 }
 
 #[test]
@@ -147,7 +150,7 @@ fn a_pass_lasts_for_the_rotations_in_flight_when_its_window_closes() {
     let closed = |fleet: Fleet| {
         fleet.proven().setting("maintenanceWindows", json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": "00:00", "end": "02:59"}]))
     };
-    assert_eq!([slots(), slots().awaiting(mins(5))].map(|fleet| stored(&closed(fleet)).verdict.covers(Scope::Workloads)), [false, true]);
+    assert_eq!([slots(), slots().awaiting(mins(5))].map(|fleet| has_passed_for_workloads(&closed(fleet))), [false, true]);
 }
 
 /// Two broken workloads halted the NodePool a quarter of an hour ago.
@@ -320,8 +323,7 @@ fn a_pass_counts_from_the_start_of_the_window_until_the_next_run() {
 /// Adds a watch of the only Pod of this workload, which has left the NodeClaim of the same name unless `entry` says otherwise.
 fn also_watching(fleet: Fleet, workload: &str, entry: Value) -> Fleet {
     let mut watches = record(&fleet).watches;
-    watches
-        .push(serde_json::from_str(&merged(merged(drain_of(workload, mins(7)), &json!({"claim": workload})), &entry).to_string()).unwrap());
+    watches.push(typed(&merged(merged(drain_of(workload, mins(7)), &json!({"claim": workload})), &entry)));
     fleet.moved("web", "watches", json!(watches))
 }
 
@@ -329,10 +331,6 @@ fn also_watching(fleet: Fleet, workload: &str, entry: Value) -> Fleet {
 fn with_finished_canary(fleet: Fleet, verdict: Value) -> Fleet {
     let replaced = fleet.host("new", |claim| claim.age(mins(7))).running("cart", "node-new", |pod| pod);
     replaced.canary(json!({"verdict": verdict, "run": run("old", "workloads")}))
-}
-
-fn has_passed_for_workloads(fleet: &Fleet) -> bool {
-    stored(fleet).verdict.covers(Scope::Workloads)
 }
 
 #[test]

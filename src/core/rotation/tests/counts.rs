@@ -20,10 +20,6 @@ fn counted(fleet: &Fleet, claim: &str) -> String {
     Vec::from_iter(drained.workloads.iter().map(|(workload, pods)| format!("{} {pods}", workload.name()))).join(", ")
 }
 
-fn starting(age: TimeDelta) -> impl Fn(Object) -> Object {
-    move |pod| pod.age(age).condition("Ready", "False")
-}
-
 /// Karpenter has begun to drain the drifted node `a` since the last pass.
 fn drained_unseen() -> Fleet {
     let old = |claim: Object| claim.age(days(1)).drifted().disrupted("Drifted", secs(50)).deleting(secs(20));
@@ -32,8 +28,10 @@ fn drained_unseen() -> Fleet {
 
 #[test]
 fn a_drain_between_two_passes_gets_the_pods_that_were_just_created_on_new_nodes() {
-    let fleet = drained_unseen().running("moved", "node-new", starting(mins(3))).running("older", "node-new", starting(secs(181)));
-    let beside = fleet.host("next", |claim| claim.age(days(1)).drifted()).running("elsewhere", "node-next", starting(mins(1)));
+    let fleet = drained_unseen()
+        .running("moved", "node-new", |pod| pod.starting(mins(3)))
+        .running("older", "node-new", |pod| pod.starting(secs(181)));
+    let beside = fleet.host("next", |claim| claim.age(days(1)).drifted()).running("elsewhere", "node-next", |pod| pod.starting(mins(1)));
     assert_eq!(counted(&beside, "a"), "moved 1");
 }
 
@@ -46,7 +44,7 @@ fn it_counts_a_terminating_pod_only_of_a_stateful_set_because_that_has_no_succes
     };
     let fleet = drained_unseen().running("db", "node-a", terminating).running("stays", "node-a", |pod| pod);
     let fleet = fleet.pod("evicted", "node-a", |pod| terminating(of_replica_set(pod)));
-    let fleet = fleet.pod("successor", "node-new", |pod| starting(secs(10))(of_replica_set(pod)));
+    let fleet = fleet.pod("successor", "node-new", |pod| of_replica_set(pod).starting(secs(10)));
     assert_eq!(counted(&fleet, "a"), "app 1, db 1, stays 1");
 }
 

@@ -65,11 +65,16 @@ fn a_scale_down_and_a_pod_that_was_unready_before_are_not_waited_for() {
     assert_eq!(action(&due().unready("node-x", hours(1)).drained("web", 1, just_gone())), STARTS);
 }
 
+/// The Pods of the workload that this drain has moved can't be listed.
+fn unreadable_after(drain: Value) -> Fleet {
+    let mut fleet = due().drained("web", 1, drain);
+    fleet.failing.insert(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))), "HTTP 500".into());
+    fleet
+}
+
 #[test]
 fn a_workload_whose_pods_cannot_be_read_is_not_reported_as_recovered() {
-    let mut fleet = due().drained("web", 1, just_gone());
-    fleet.failing.insert(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))), "HTTP 500".into());
-    assert_tells(&fleet, &["no rotation can start (settling)", "HTTP 500"]);
+    assert_tells(&unreadable_after(just_gone()), &["no rotation can start (settling)", "HTTP 500"]);
 }
 
 #[test]
@@ -192,9 +197,7 @@ fn a_terminating_pod_is_only_waited_for_if_it_may_be_the_moved_one() {
 #[test]
 fn a_workload_whose_pods_cannot_be_read_is_only_down_once_it_is_broken() {
     let down = |ended| {
-        let mut fleet = due().drained("web", 1, json!({"ended": ago(ended)}));
-        fleet.failing.insert(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))), "HTTP 500".into());
-        let assessment = only_step(&fleet).assessment;
+        let assessment = only_step(&unreadable_after(json!({"ended": ago(ended)}))).assessment;
         (assessment.down, assessment.down_for_now.len())
     };
     assert_eq!([mins(19), mins(20)].map(down), [(0, 0), (1, 0)]);

@@ -166,10 +166,9 @@ fn several_pods_with_a_windows_address_get_a_whole_node_and_the_one_address_that
     const ADDRESS: &str = "vpc.amazonaws.com/PrivateIPv4Address";
     let placeholder = |pods: usize| {
         let offer = |object: Object| object.status("allocatable", json!({"cpu": "8", "memory": "8Gi", ADDRESS: "9"}));
-        let container = json!({"name": "a", "resources": {"requests": {"cpu": "1", ADDRESS: "1"}}});
         let mut fleet = due().change(Kind::NodeClaim, "a", offer).change(Kind::Node, "node-a", offer);
         for index in 0..pods {
-            fleet = fleet.pod(&format!("iis-{index}"), "node-a", |pod| pod.spec("containers", json!([container])));
+            fleet = fleet.pod(&format!("iis-{index}"), "node-a", |pod| pod.requesting(json!({"cpu": "1", ADDRESS: "1"})));
         }
         let placeholder = capacity::created_placeholder(&fleet);
         let request = crate::pods::requests::effective_requests(&placeholder).unwrap();

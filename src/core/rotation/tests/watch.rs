@@ -21,7 +21,7 @@ impl Object {
     }
 
     /// A Pod of this age that has not been Ready yet.
-    fn starting(self, age: TimeDelta) -> Self {
+    pub fn starting(self, age: TimeDelta) -> Self {
         self.age(age).readiness("False", age)
     }
 

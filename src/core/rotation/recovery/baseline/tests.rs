@@ -3,13 +3,13 @@ use serde_json::json;
 use super::*;
 use crate::rotation::{
     records::moved::BYTES,
-    tests::fleet::{mins, now},
+    tests::fleet::{mins, now, typed},
 };
 
 const HEALTHY: Count = Count { ready: 1, is_degraded: false, is_steady: true };
 
 fn workload(index: usize) -> Workload {
-    serde_json::from_str(&json!(["shop", "Deployment", format!("app-{index:04}"), null]).to_string()).unwrap()
+    typed(&json!(["shop", "Deployment", format!("app-{index:04}"), null]))
 }
 
 fn counts(workloads: usize, count: Count) -> Counts {

@@ -110,11 +110,9 @@ impl Fleet {
     /// Sets the start of each rotation to now. No Karpenter runs here, and after two minutes without a launch a pass
     /// assumes a capacity shortage and starts no more rotations.
     pub async fn restart_waits(&self) {
-        let claims = Request::new("/apis/karpenter.sh/v1/nodeclaims");
-        let now = Patch::Merge(json!({"metadata": {"annotations": {STARTED_AT: to_annotation(wall())}}}));
+        let now = json!({"metadata": {"annotations": {STARTED_AT: to_annotation(wall())}}});
         for name in self.rotating().await {
-            let request = claims.patch(&name, &PatchParams::default(), &now).unwrap();
-            self.plane.client().request::<Value>(request).await.unwrap();
+            merge(&self.plane.client(), "/apis/karpenter.sh/v1/nodeclaims", &name, &now).await;
         }
     }
 
@@ -122,15 +120,14 @@ impl Fleet {
     /// two compactions of etcd, the API server's cache has no snapshot left, and later pages of a list are read from etcd
     /// (`pkg/storage/cacher` in k8s.io/apiserver).
     pub async fn stir(&self) {
-        let (node, patch) = (node_name(0), Patch::Merge(json!({"metadata": {"annotations": {"example.com/stirred": wall()}}})));
+        let (node, patch) = (node_name(0), json!({"metadata": {"annotations": {"example.com/stirred": wall()}}}));
         let objects = [
             ("/apis/karpenter.sh/v1/nodeclaims", &node),
             ("/api/v1/nodes", &node),
             ("/api/v1/namespaces/default/pods", &format!("app-0-{node}")),
         ];
         for (path, name) in objects {
-            let request = Request::new(path).patch(name, &PatchParams::default(), &patch).unwrap();
-            self.plane.client().request::<Value>(request).await.unwrap();
+            merge(&self.plane.client(), path, name, &patch).await;
         }
     }
 
@@ -273,8 +270,12 @@ async fn restore(client: &Client, path: &str) {
         if path.ends_with("nodes") {
             patch["spec"] = json!({"unschedulable": null, "taints": null});
         }
-        let name = metadata["name"].as_str().unwrap();
-        let request = Request::new(path).patch(name, &PatchParams::default(), &Patch::Merge(patch)).unwrap();
-        client.request::<Value>(request).await.unwrap();
+        merge(client, path, metadata["name"].as_str().unwrap(), &patch).await;
     }
+}
+
+/// Sends a merge patch to one object of the collection at `path`.
+async fn merge(client: &Client, path: &str, name: &str, patch: &Value) {
+    let request = Request::new(path).patch(name, &PatchParams::default(), &Patch::Merge(patch)).unwrap();
+    client.request::<Value>(request).await.unwrap();
 }

@@ -23,9 +23,13 @@ const REQUESTS: usize = 8;
 const MEMORY: u64 = 40_000;
 /// Limit for the peak memory with Pods, as a multiple of that without Pods.
 const WITH_PODS: f64 = 1.05;
-/// Limits for CPU time and peak memory at 100 NodeClaims. Most of that memory is code. The benchmark's own build takes 3 MB
-/// more than the image's static binary, 2 MB of them for the system's shared libraries.
-const SMALL: (Duration, u64) = (Duration::from_millis(60), 20_000);
+/// The number of NodeClaims up to which [`SMALL_CPU`] and [`SMALL_MEMORY`] apply.
+const SMALL: usize = 100;
+/// Limit for the CPU time of an idle pass.
+const SMALL_CPU: Duration = Duration::from_millis(60);
+/// Limit for the peak memory of an idle pass, in kB. Most of it is code. The benchmark's own build takes 3 MB more than the
+/// image's static binary, 2 MB of them for the system's shared libraries.
+const SMALL_MEMORY: u64 = 20_000;
 
 /// The results of one case at one size.
 #[derive(Debug)]
@@ -131,9 +135,9 @@ pub fn verdict(seen: &[Seen], without_pods: &Seen) -> ExitCode {
     for surging in seen.iter().filter(|seen| seen.mood == Mood::Surging) {
         verdict.number(&format!("{SLOTS} in flight at {last} claims: wall / deadline"), surging.pass.wall.as_secs_f64() / 45.0, 0.5);
     }
-    for Seen { claims, pass, .. } in seen.iter().filter(|seen| seen.mood == Mood::Outside && seen.claims <= 100) {
-        verdict.number(&format!("idle at {claims} claims: CPU in ms"), pass.cpu.as_secs_f64() * 1e3, SMALL.0.as_secs_f64() * 1e3);
-        verdict.number(&format!("idle at {claims} claims: peak RSS in MB"), pass.memory as f64 / 1000.0, SMALL.1 as f64 / 1000.0);
+    for Seen { claims, pass, .. } in seen.iter().filter(|seen| seen.mood == Mood::Outside && seen.claims <= SMALL) {
+        verdict.number(&format!("idle at {claims} claims: CPU in ms"), pass.cpu.as_secs_f64() * 1e3, SMALL_CPU.as_secs_f64() * 1e3);
+        verdict.number(&format!("idle at {claims} claims: peak RSS in MB"), pass.memory as f64 / 1000.0, SMALL_MEMORY as f64 / 1000.0);
     }
     for claims in seen.iter().filter(|seen| seen.mood == Mood::Rotating).map(|seen| seen.claims) {
         let rotating = at(Mood::Rotating, claims);

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     admission::mutate,
-    chronicle::{Chronicle, History},
+    chronicle::{Chronicle, History, Version},
     passes::{LIMIT, Passes},
     policy::{With, by_karpenter, once},
     pools::pool,
@@ -387,7 +387,7 @@ async fn taint_new_nodes(plane: &ControlPlane, pools: &[&str]) {
 struct Measured {
     /// The longest time from the creation of a moved Pod until it had a Node, as our watches saw it.
     wait: TimeDelta,
-    /// The number of new NodeClaims.
+    /// The number of new NodeClaims, without those of [`launched_for_evicted_pod`].
     new: usize,
     /// Moved Pods that were created before their Node.
     early: Vec<String>,
@@ -397,8 +397,7 @@ impl Measured {
     fn of(history: &History, place: &Place) -> Self {
         let pool = place.pool.name();
         // A node that came in vain goes, too.
-        let is_surplus = |claim: &Value| claim["spec"]["requirements"].to_string().contains("noderotation.io/surge-for");
-        let is_deleted = |claim: &&str| history.named("NodeClaim", claim).any(|version| version.gone && !is_surplus(&version.object));
+        let is_deleted = |claim: &&str| history.named("NodeClaim", claim).any(|version| version.gone && !is_for_placeholder(version));
         let old: Vec<_> = history.claims(pool).into_iter().filter(is_deleted).collect();
         let [old] = &old[..] else { panic!("{pool}: {old:?}") };
         let deleted = history.deleted_at(old);
@@ -411,10 +410,14 @@ impl Measured {
             place.moving.iter().map(|pods| pods.replica_count() as usize).sum::<usize>(),
             "{pool}: every Pod moves once"
         );
-        let new = history.claims(pool).len() - 1 - usize::from(place.beside.is_some());
+        let bound =
+            |pod: &Version| history.of("Pod").find(|it| it.name() == pod.name() && it.object["spec"]["nodeName"].is_string()).unwrap();
+        let last = moved.iter().map(|pod| bound(pod)).max_by_key(|pod| pod.revision).unwrap();
+        let claims = history.claims(pool).len() - launched_for_evicted_pod(history, pool, last);
+        let new = claims - 1 - usize::from(place.beside.is_some());
         let mut measured = Self { wait: TimeDelta::zero(), new, early: Vec::new() };
         for created in moved {
-            let bound = history.named("Pod", created.name()).find(|version| version.object["spec"]["nodeName"].is_string()).unwrap();
+            let bound = bound(created);
             let node = bound.object["spec"]["nodeName"].as_str().unwrap();
             measured.wait = measured.wait.max(bound.at - created.at);
             if history.before("Node", node, created.revision).is_none() {
@@ -423,4 +426,22 @@ impl Measured {
         }
         measured
     }
+}
+
+fn is_for_placeholder(claim: &Version) -> bool {
+    claim.object["spec"]["requirements"].to_string().contains("noderotation.io/surge-for")
+}
+
+/// The number of NodeClaims that Karpenter launched by a race of its own, after the last moved Pod had its Node.
+///
+/// `Provisioner.Schedule` lists the Pods of a draining Node, and later the Pods that they must avoid. If a Pod moves in
+/// between, it has to avoid its own successor, and gets another node.
+fn launched_for_evicted_pod(history: &History, pool: &str, successor: &Version) -> usize {
+    let spec = &successor.object["spec"];
+    if spec["affinity"]["podAntiAffinity"].is_null() && spec["topologySpreadConstraints"].is_null() {
+        return 0;
+    }
+    let created = history.claims(pool).into_iter().filter_map(|claim| history.named("NodeClaim", claim).next());
+    let late = created.filter(|claim| claim.revision > successor.revision);
+    late.filter(|claim| !is_for_placeholder(claim)).count()
 }

@@ -192,7 +192,6 @@ async fn no_moved_pod_waits_for_a_node_and_no_node_too_many_comes() {
         _ = passes.until_totals(&expected) => {}
         () = run_agent(&passes, true) => unreachable!(),
     }
-    let is_bound = |pod: &Value| pod["spec"]["nodeName"].is_string();
     passes.wait_for("every Pod has a Node", async || passes.items("/api/v1/namespaces/default/pods").await.iter().all(is_bound)).await;
     compare(&chronicle.history().await, &places);
     tells(&passes).await;
@@ -410,14 +409,12 @@ impl Measured {
             place.moving.iter().map(|pods| pods.replica_count() as usize).sum::<usize>(),
             "{pool}: every Pod moves once"
         );
-        let bound =
-            |pod: &Version| history.of("Pod").find(|it| it.name() == pod.name() && it.object["spec"]["nodeName"].is_string()).unwrap();
-        let last = moved.iter().map(|pod| bound(pod)).max_by_key(|pod| pod.revision).unwrap();
+        let bound = Vec::from_iter(moved.iter().map(|pod| history.named("Pod", pod.name()).find(|pod| is_bound(&pod.object)).unwrap()));
+        let last = bound.iter().max_by_key(|pod| pod.revision).unwrap();
         let claims = history.claims(pool).len() - launched_for_evicted_pod(history, pool, last);
         let new = claims - 1 - usize::from(place.beside.is_some());
         let mut measured = Self { wait: TimeDelta::zero(), new, early: Vec::new() };
-        for created in moved {
-            let bound = bound(created);
+        for (created, bound) in moved.iter().zip(&bound) {
             let node = bound.object["spec"]["nodeName"].as_str().unwrap();
             measured.wait = measured.wait.max(bound.at - created.at);
             if history.before("Node", node, created.revision).is_none() {
@@ -426,6 +423,10 @@ impl Measured {
         }
         measured
     }
+}
+
+fn is_bound(pod: &Value) -> bool {
+    pod["spec"]["nodeName"].is_string()
 }
 
 fn is_for_placeholder(claim: &Version) -> bool {

@@ -38,6 +38,16 @@ async fn drifted(passes: &Passes, pool: &str) -> usize {
     passes.claims(pool).await.iter().filter(|claim| has_condition(claim, "Drifted")).count()
 }
 
+/// Runs passes until our budget allows one node. One pass may not be enough: after each change to its spec, a NodePool
+/// is not Ready for a moment.
+async fn until_open(passes: &Passes, pool: &str) {
+    passes.until("the budget is open", async || is_open(passes, pool).await).await;
+}
+
+async fn is_open(passes: &Passes, pool: &str) -> bool {
+    passes.pool(pool).await["spec"]["disruption"]["budgets"][1]["nodes"] == "1"
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_new_template_is_applied_in_the_window() {
@@ -80,8 +90,7 @@ async fn a_new_template_is_applied_in_the_window() {
     // Passes stop inside the window.
     let end = minute_after(10);
     passes.apply(&[ending(in_windows("web"), end)]).await;
-    passes.idle(1).await;
-    assert_eq!(passes.pool("web").await["spec"]["disruption"]["budgets"][1]["nodes"], "1");
+    until_open(&passes, "web").await;
     tokio::time::sleep((end - now()).to_std().unwrap_or_default()).await;
     apply("500h").await;
     tokio::time::sleep(Duration::from_secs(35)).await;

@@ -7,7 +7,7 @@ use noderotation::api::{
 };
 use serde_json::{Value, json};
 
-use super::{in_windows, stop};
+use super::{in_windows, stop, until_open};
 use crate::{
     passes::Passes,
     policy::{ending, now},
@@ -79,7 +79,7 @@ async fn entries_that_a_person_applies_are_kept_up(passes: &Passes) {
     file["spec"]["disruption"]["budgets"][0]["nodes"] = json!("20%");
     passes.kubectl_with(&["apply", "-f", "-"], &file.to_string()).await;
     passes.apply(&[in_windows("edited")]).await;
-    passes.idle(1).await;
+    until_open(passes, "edited").await;
     assert_eq!(passes.budgets("edited").await, json!([{"nodes": "20%"}, budget::for_drift(Nodes::Count(1))]));
     passes.delete_policy("edited").await;
     assert_eq!(passes.budgets("edited").await, json!([{"nodes": "20%"}]));

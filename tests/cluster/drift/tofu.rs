@@ -4,8 +4,9 @@
 use serde_json::{Value, json};
 
 use super::{
-    in_windows,
+    in_windows, is_open,
     tools::{Module, Tool},
+    until_open,
 };
 use crate::{passes::Passes, policy::With, pools::pool};
 
@@ -35,12 +36,11 @@ async fn a_saved_plan_is_void_once_the_window_opens(passes: &Passes) {
     passes.idle(1).await;
     plan(&module, "held", "20", true);
     passes.apply(&[in_windows("held")]).await;
-    let is_open = async || passes.pool("held").await["spec"]["disruption"]["budgets"][1]["nodes"] == "1";
-    passes.until("the budget is open", is_open).await;
+    until_open(passes, "held").await;
     assert!(module.run("apply saved").log.contains("conflict"));
     plan(&module, "held", "20", true);
     module.run("apply saved").succeeded();
-    assert!(is_open().await);
+    assert!(is_open(passes, "held").await);
 }
 
 /// Saves the plan for a NodePool with this limit.

@@ -18,7 +18,7 @@ use crate::{
     marks::wide,
     passes::Passes,
     policy::{With, by_placeholder, ending, minute_after, now},
-    pools::{large, name, pool},
+    pools::{large, name, pool, slow_to_stop},
 };
 
 fn in_windows(name: &str) -> Value {
@@ -102,7 +102,7 @@ async fn a_new_template_is_applied_in_the_window() {
 async fn nodes_that_are_drifted_from_birth_stop_after_the_second() {
     let passes = Passes::quick().await;
     passes.install(&pool("web")).await;
-    passes.deploy(&large("web", 4)).await;
+    passes.deploy(&slow_to_stop(large("web", 4))).await;
     let chronicle = Chronicle::begin(&passes.plane);
     let spoil = async || {
         // A NodeClaim may go meanwhile.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use control_plane::{ControlPlane, Pool, Workload};
+use control_plane::{ControlPlane, DELAY_ANNOTATION, Pool, Workload};
 use serde_json::{Value, json};
 
 use crate::{
@@ -43,6 +43,12 @@ pub async fn allow(plane: &ControlPlane, workload: &Workload, away: u32) {
 /// A workload with the name of its pool. Each Pod needs a Node of its own.
 pub fn large(pool: &str, replicas: u32) -> Workload {
     Workload::new(pool, pool).cpu("5").replicas(replicas)
+}
+
+/// For tests that count the nodes that drift takes before a pass closes the budget. With KWOK, Karpenter replaces a node
+/// in ten seconds, and takes the next one if the machine is so busy that no pass has reacted by then.
+pub fn slow_to_stop(workload: Workload) -> Workload {
+    workload.pod_annotation(DELAY_ANNOTATION, "30s")
 }
 
 impl Passes {

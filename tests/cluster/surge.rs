@@ -41,25 +41,26 @@ async fn eighteen_nodes_are_replaced_six_at_a_time_and_no_pod_moves_twice_or_wai
     passes.assert_rights_sufficed();
 }
 
-async fn uneven(pools: &[&str], max_surge: u32) -> Figures {
+/// It asserts while the control plane is still there, so that a failure keeps its logs.
+async fn assert_uneven_is_smooth(name: &str, pools: &[&str], max_surge: u32) {
     let passes = start().await;
     fill_unevenly(&passes, &Vec::from_iter(pools.iter().map(|name| zoned(name)))).await;
     let benchmark = Benchmark::begin(passes).await;
     join_all(pools.iter().map(|name| benchmark.passes.restart(slots(name, max_surge)))).await;
     benchmark.until_restarted(pools).await;
-    benchmark.figures("").await
+    assert_smooth(name, &benchmark.figures("").await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn small_pods_leave_a_large_one_its_room_in_one_pool() {
-    assert_smooth("uneven, one pool", &uneven(&["web"], 6).await);
+    assert_uneven_is_smooth("uneven, one pool", &["web"], 6).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn small_pods_leave_a_large_one_its_room_in_six_pools() {
-    assert_smooth("uneven, six pools", &uneven(&["a", "b", "c", "d", "e", "f"], 1).await);
+    assert_uneven_is_smooth("uneven, six pools", &["a", "b", "c", "d", "e", "f"], 1).await;
 }
 
 /// No rule serves these two, so their price is only printed.

@@ -51,6 +51,7 @@ mod sizes;
 mod start;
 mod sweep;
 mod taints;
+mod turns;
 mod waivers;
 mod watch;
 mod workloads;

@@ -39,10 +39,10 @@ pub fn reason_to_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
         return Ok(None);
     }
     let others = context.records.anchored().filter_map(|name| context.view.claims.get(name));
-    let draining = others.filter(|other| other.metadata.deletion_timestamp.is_some_and(|deleted| is_recent(context, deleted)));
-    let (own, others) = Missing::both(unplaced(context, claim), Missing::all(draining.map(|other| unplaced(context, other))))?;
+    let others = others.filter(|other| competes_for_room(context, other));
+    let (own, others) = Missing::both(unplaced(context, claim), Missing::all(others.map(|other| unplaced(context, other))))?;
     Ok(others.iter().find_map(|other| {
-        let large = pod_name(large_pod_at_risk(context, other, &own).or_else(|| large_pod_at_risk(context, &own, other))?);
+        let large = pod_name(large_pod_to_wait_for(context, &own, other)?);
         Some(format!(
             "its drain waits for the drain of NodeClaim {}, so that Pod {large} still fits on its replacement node",
             other.claim.metadata.name
@@ -50,12 +50,39 @@ pub fn reason_to_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
     }))
 }
 
+/// Returns whether this rotation's drain has begun recently, or could begin in this pass. NodePools decide from the same
+/// View, so none sees the drain that another begins. One NodePool begins only one drain in a pass.
+fn competes_for_room(context: &PoolContext<'_>, other: &NodeClaim) -> bool {
+    if let Some(deleted) = other.metadata.deletion_timestamp {
+        return is_recent(context, deleted);
+    }
+    other.pool() != Some(context.name()) && placeholder_start(context, other).is_some_and(|since| is_recent(context, since))
+}
+
+/// Returns the large Pod for whose sake `own` waits for `other`. If neither drain has begun, the node with the large Pod
+/// goes first, and the name decides if both have one.
+fn large_pod_to_wait_for<'a>(context: &PoolContext<'_>, own: &Unplaced<'a>, other: &Unplaced<'a>) -> Option<&'a Pod> {
+    let (ours, theirs) = (large_pod_at_risk(context, own, other), large_pod_at_risk(context, other, own));
+    if other.claim.metadata.is_deleting() {
+        return theirs.or(ours);
+    }
+    if ours.is_some() && own.claim.metadata.name < other.claim.metadata.name {
+        return None;
+    }
+    theirs
+}
+
 /// Returns whether this drain can keep waiting without causing a rollback or an expiration.
 fn has_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let timeout = later(attempt_start(context.now, &claim.metadata), context.settings().ready_timeout);
     let end = claim.deadline().into_iter().fold(timeout, Time::min);
-    let running = placeholder_of(context.view, &claim.metadata.name).and_then(|pod| pod.status.as_ref()?.start_time.as_ref());
-    later(context.now, context.config.cadence * LAST_PASSES) < end && running.is_none_or(|since| is_recent(context, from_api(since)))
+    let running = placeholder_start(context, claim);
+    later(context.now, context.config.cadence * LAST_PASSES) < end && running.is_none_or(|since| is_recent(context, since))
+}
+
+/// Returns when a kubelet accepted this NodeClaim's placeholder.
+fn placeholder_start(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
+    placeholder_of(context.view, &claim.metadata.name)?.status.as_ref()?.start_time.as_ref().map(from_api)
 }
 
 /// Returns whether less than twice the drain estimate has passed since that time.

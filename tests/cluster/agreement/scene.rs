@@ -172,12 +172,13 @@ pub fn scenes() -> Vec<Scene> {
             .deed(&["launched b"], 1, Deed::Delete("a"))
             .deed(&["expired pool"], 0, Deed::Pool(frozen(true)))
             .deed(&["expired pool", "ready b"], 2, Deed::Budget(2)),
-        // Somebody deletes the new node while a freeze stops the rotation. Another one comes in the same attempt.
-        Scene::new("bereft").deed(&["asked surge"], 0, Deed::Pool(frozen(true))).deed(&["placed surge"], 0, Deed::Delete("b")).deed(
-            &["deleted b"],
-            0,
-            Deed::Pool(frozen(false)),
-        ),
+        // Somebody deletes the new node while a freeze stops the rotation. Another one comes in the same attempt,
+        // which needs time for two launches.
+        Scene::new("bereft")
+            .field("surge.readyTimeout", json!("6m"))
+            .deed(&["asked surge"], 0, Deed::Pool(frozen(true)))
+            .deed(&["placed surge"], 0, Deed::Delete("b"))
+            .deed(&["deleted b"], 0, Deed::Pool(frozen(false))),
         // The PodDisruptionBudget blocks the drain for a while. Somebody deletes the NodeClaim again, which changes
         // nothing.
         Scene::new("held")

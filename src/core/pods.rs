@@ -7,6 +7,7 @@ use crate::api::{
     keys,
     meta::Meta,
     pod::{Container, Pod},
+    time::{Time, from_api},
 };
 
 pub mod budgets;
@@ -43,6 +44,11 @@ pub fn is_mirror(pod: &Pod) -> bool {
 /// Returns the Pod's `status.phase`, or an empty string if it has none yet.
 pub fn phase(pod: &Pod) -> &str {
     pod.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default()
+}
+
+/// Returns when a kubelet accepted the Pod, if one has.
+pub(crate) fn start_time(pod: &Pod) -> Option<Time> {
+    pod.status.as_ref()?.start_time.as_ref().map(from_api)
 }
 
 pub fn is_ready(pod: &Pod) -> bool {

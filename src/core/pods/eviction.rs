@@ -9,14 +9,14 @@ use k8s_openapi::api::{core::v1::Taint, policy::v1::PodDisruptionBudget};
 use super::{
     budgets::{Budgets, in_namespace_of},
     fit::untolerated,
-    is_completed, is_daemonset, is_mirror, is_ready, phase, pod_name, runs_to_completion,
+    is_completed, is_daemonset, is_mirror, is_ready, phase, pod_name, runs_to_completion, start_time,
 };
 use crate::api::{
     karpenter::{Condition, NodeClaim},
     keys,
     pod::Pod,
     safe_text::{first_of, one_line, with_colons},
-    time::{Time, from_api, later, parse_duration, to_annotation},
+    time::{Time, later, parse_duration, to_annotation},
 };
 
 /// How long Karpenter still waits for a Pod after its grace period: `IsStuckTerminating` in its
@@ -225,10 +225,10 @@ fn do_not_disrupt(pod: &Pod, now: Time) -> Option<Hold> {
         return Some(Hold::new(Cause::Protected, format!("{}=true", keys::DO_NOT_DISRUPT)));
     }
     let span = parse_duration(value).filter(|span| *span > TimeDelta::zero())?;
-    let Some(start) = pod.status.as_ref().and_then(|status| status.start_time.as_ref()) else {
+    let Some(start) = start_time(pod) else {
         return Some(Hold::new(Cause::ProtectedForAWhile, format!("{}={value}, and it has not started yet", keys::DO_NOT_DISRUPT)));
     };
-    let until = later(from_api(start), span);
+    let until = later(start, span);
     (now < until).then(|| Hold::new(Cause::ProtectedForAWhile, format!("{}={value} until {}", keys::DO_NOT_DISRUPT, to_annotation(until))))
 }
 

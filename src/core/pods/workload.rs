@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeMap, fmt, sync::Arc};
 use chrono::TimeDelta;
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, runs_to_completion};
+use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, runs_to_completion, start_time};
 use crate::api::{
     keys,
     pod::{ContainerStatus, Pod},
@@ -253,8 +253,7 @@ pub fn is_serving(pod: &Pod) -> bool {
 
 /// Returns when the Pod's kubelet accepted it, or else when it was created.
 fn started(pod: &Pod) -> Time {
-    let accepted = pod.status.as_ref().and_then(|status| status.start_time.as_ref()).map(from_api);
-    accepted.or(pod.metadata.creation_timestamp).unwrap_or_default()
+    start_time(pod).or(pod.metadata.creation_timestamp).unwrap_or_default()
 }
 
 /// Returns when an unready Pod was last Ready. A kubelet first sets the condition together with `startTime` (Kubernetes'

@@ -7,13 +7,13 @@ use crate::{
         karpenter::NodeClaim,
         pod::Pod,
         quantity::Resources,
-        time::{Time, from_api, later},
+        time::{Time, later},
     },
     pods::{
         eviction::is_waited_for,
         is_placeholder, pod_name,
         requests::{effective_requests, moves},
-        template, will_be_recreated,
+        start_time, template, will_be_recreated,
         workload::Workload,
     },
     rotation::{context::PoolContext, surge::pod::placeholder_of},
@@ -82,7 +82,7 @@ fn has_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
 
 /// Returns when a kubelet accepted this NodeClaim's placeholder.
 fn placeholder_start(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
-    placeholder_of(context.view, &claim.metadata.name)?.status.as_ref()?.start_time.as_ref().map(from_api)
+    start_time(placeholder_of(context.view, &claim.metadata.name)?)
 }
 
 /// Returns whether less than twice the drain estimate has passed since that time.

@@ -26,6 +26,9 @@ pub const CANARY: &str = "421680ea";
 /// It has a watched workload, a broken one, a halt, a wait for Jobs, and a freeze with a reason.
 pub const WATCHES: &str = "dd0a42e2";
 
+/// It has a halt, and two NodePools with a rollout in progress. One of those attempts has rejected a host.
+pub const VERDICTS: &str = "0c5f381a";
+
 pub fn file(name: &str) -> String {
     std::fs::read_to_string(format!("tests/promises/{name}")).unwrap()
 }

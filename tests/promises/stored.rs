@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 use noderotation::clock::wall;
 use serde_json::{Value, json};
 
-use crate::recorded::{CANARY, LATER, LEASE, PARALLEL, Recorded, VERSIONS, WATCHES, file, pool};
+use crate::recorded::{CANARY, LATER, LEASE, PARALLEL, Recorded, VERDICTS, VERSIONS, WATCHES, file, pool};
 
 /// The object of this pool in a list.
 fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
@@ -128,8 +128,35 @@ fn watches_a_halt_a_wait_for_jobs_and_the_reason_of_a_freeze_are_taken_up() {
 }
 
 #[test]
+fn rollouts_in_progress_a_rejected_host_and_a_halt_are_taken_up() {
+    let cluster = Recorded::now(VERDICTS);
+    let pass = || {
+        let pass = cluster.ok("run --rollouts --metrics-file -").prints("noderotation_new_nodes_bad{nodepool=\"halted\"} 1");
+        assert!(!reports_unreadable(&pass.log) && cluster.in_flight("halted").is_none(), "{}", pass.log);
+    };
+    let nodes =
+        || cluster.server().store(|store| Vec::from_iter(store.objects.values().filter(|object| object["kind"] == "Node").cloned()));
+    let rolling = ["rolling", "rejected"];
+    pass();
+    assert_eq!(rolling.map(|pool| cluster.drains(pool)), [false; 2]);
+    assert_eq!(nodes().iter().filter(|node| node["spec"]["unschedulable"] == true).count(), 3);
+
+    let is_old_pod =
+        |pod: &Value| pod["metadata"]["annotations"]["noderotation.io/move"].is_string() && pod["status"]["phase"] == "Running";
+    cluster.server().store(|store| store.objects.retain(|_, object| !is_old_pod(object)));
+    pass();
+    assert_eq!(rolling.map(|pool| cluster.drains(pool)), [true; 2]);
+
+    for drained in rolling.map(|pool| cluster.in_flight(pool).unwrap()) {
+        cluster.server().store(|store| store.objects.remove(&drained));
+    }
+    pass();
+    assert!(nodes().iter().all(|node| node["spec"]["unschedulable"] != true && !node.to_string().contains("noderotation.io/")));
+}
+
+#[test]
 fn each_pushed_series_goes_on_and_counters_keep_their_values() {
-    for version in VERSIONS.into_iter().chain([LATER, PARALLEL, CANARY, WATCHES]) {
+    for version in VERSIONS.into_iter().chain([LATER, PARALLEL, CANARY, WATCHES, VERDICTS]) {
         let now = Recorded::now(version).ok("run --rollouts --metrics-file -").stdout;
         for line in file(&format!("stored/{version}.prom")).lines().filter(|line| !line.contains("HELP") && !line.contains("version=")) {
             let is_durable = line.starts_with("# TYPE") || line.contains("_total{") || line.starts_with("noderotation_duration_");

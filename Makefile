@@ -74,9 +74,9 @@ bench-cluster: ## Measure passes over 100, 1,000 and 5,000 NodeClaims with 50,00
 	@cargo bench --workspace --profile shipped --bench cost
 
 .PHONY: compare
-compare: ## Measure README's comparison: replace an ordinary cluster's nodes in four ways, three times each
+compare: ## Measure README's comparison: replace an ordinary cluster's nodes in four ways, RUNS=3 times each; WAY=by_drift is one column
 	@tests/tools/build
-	@GOMAXPROCS=1 tests/tools/matching comparison:: --quiet --workspace --profile fuzz --test cluster -- --ignored --nocapture --test-threads=4
+	@NODEROTATION_RUNS=$(or $(RUNS),3) GOMAXPROCS=1 tests/tools/matching comparison::$(WAY) --quiet --workspace --profile fuzz --test cluster -- --ignored --nocapture --test-threads=4
 
 .PHONY: soak
 soak: ## Play SEEDS=2000 embedded worlds with faults and operators; SEED=N repeats one of them, with its log

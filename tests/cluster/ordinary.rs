@@ -1,7 +1,7 @@
 //! An ordinary cluster: 80 workloads of well-known projects, after the steps that `init` prints.
 
 mod comparison;
-mod workloads;
+pub mod workloads;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use self::workloads::{Row, SERVICE_LABEL, ZONES, rows};
 use crate::{
     chronicle::{Chronicle, History, Version},
-    passes::{CADENCE, LIMIT, Passes, annotation},
+    passes::{LIMIT, Passes, annotation},
     policy::now,
     pools::{is_deleting, name},
     rollouts,
@@ -24,11 +24,12 @@ use crate::{
     surge::benchmark::{Benchmark, slow_nodes},
 };
 
-const POOL: &str = "default";
+pub const POOL: &str = "default";
 const BOOT_SECONDS: i64 = 10;
-const CONSOLIDATE_AFTER: Duration = Duration::from_secs(60);
+/// Karpenter looks for a consolidation every 10 s, validates it for 15 s, and spares a node for 20 s after it planned a Pod there.
+const TIME_TO_CONSOLIDATE: Duration = Duration::from_secs(60);
 
-/// The one of Karpenter's getting-started guide, with small nodes.
+/// The one of Karpenter's getting-started guide, with small nodes and the default `consolidateAfter`.
 fn nodepool() -> Pool {
     let is_in = |key: &str, values: &[&str]| json!({"key": key, "operator": "In", "values": values});
     let requirements = json!([
@@ -38,41 +39,54 @@ fn nodepool() -> Pool {
         is_in("karpenter.kwok.sh/instance-cpu", &["2", "4"]),
         is_in(ZONE_LABEL, &ZONES),
     ]);
-    let disruption =
-        json!({"consolidationPolicy": "WhenEmptyOrUnderutilized", "consolidateAfter": format!("{}s", CONSOLIDATE_AFTER.as_secs())});
+    let disruption = json!({"consolidationPolicy": "WhenEmptyOrUnderutilized", "consolidateAfter": "0s"});
     Pool::new(POOL).expire_after("720h").node_spec("requirements", requirements).spec("disruption", disruption)
 }
 
+async fn pods_of_workloads(passes: &Passes) -> Vec<Value> {
+    passes.items(&format!("/api/v1/pods?labelSelector={SERVICE_LABEL},!job-name")).await
+}
+
 async fn until_all_serve(passes: &Passes) {
-    let all_serve = async || passes.items("/api/v1/pods").await.iter().all(|pod| has_condition(pod, "Ready") && !is_deleting(pod));
+    let all_serve = async || pods_of_workloads(passes).await.iter().all(|pod| has_condition(pod, "Ready") && !is_deleting(pod));
     passes.wait_for("all Pods are Ready", all_serve).await;
 }
 
-async fn until_consolidated(passes: &Passes) {
+/// Returns when Karpenter has nothing left to consolidate.
+pub async fn until_consolidated(passes: &Passes) {
     let mut last = (Vec::new(), Instant::now());
-    while last.1.elapsed() < CONSOLIDATE_AFTER * 3 / 2 {
-        let claims = Vec::from_iter(passes.claims(POOL).await.iter().map(name));
+    while last.1.elapsed() < TIME_TO_CONSOLIDATE * 3 / 2 {
+        let claims = Vec::from_iter(passes.claims(POOL).await.iter().map(|claim| (name(claim), is_deleting(claim))));
         if claims != last.0 {
             last = (claims, Instant::now());
         }
-        tokio::time::sleep(CADENCE).await;
+        make_karpenter_look_again(passes).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
     }
     until_all_serve(passes).await;
 }
 
+/// Changes a limit that is never reached. Karpenter remembers for 5 minutes that it found nothing to consolidate, unless
+/// a NodePool's spec changes (its `pkg/controllers/state/informer/nodepool.go`).
+async fn make_karpenter_look_again(passes: &Passes) {
+    let patch = json!({"spec": {"limits": {"cpu": now().timestamp().to_string()}}});
+    passes.kubectl(&format!("patch nodepool {POOL} --type=merge --patch={patch}")).await;
+}
+
 /// Starts the workloads, and returns when Karpenter has consolidated their nodes.
-async fn fill(passes: &Passes) {
-    passes.apply(&Vec::from_iter(rows().iter().flat_map(Row::objects))).await;
-    passes.wait_for("the Pods are created", async || passes.items("/api/v1/pods").await.len() > 100).await;
+pub async fn fill(passes: &Passes, rows: &[Row]) {
+    passes.apply(&Vec::from_iter(rows.iter().flat_map(Row::objects))).await;
+    let expected: usize = rows.iter().map(Row::pods_without_nodes).sum();
+    passes.wait_for("the Pods are created", async || pods_of_workloads(passes).await.len() >= expected).await;
     passes.install(&nodepool()).await;
     until_all_serve(passes).await;
     // The scheduler fills the first Ready nodes in any order. That can leave so much room that a deploy needs no node.
     until_consolidated(passes).await;
 }
 
-/// Runs each `kubectl` command that `init` prints, for a window that opens in six hours.
-async fn follow_init(passes: &Passes) {
-    let [start, end] = [6, 10].map(|hours| (now() + TimeDelta::hours(hours)).format("%R"));
+/// Runs each `kubectl` command that `init` prints, for a window of four hours.
+pub async fn follow_init(passes: &Passes, opens_in: TimeDelta) {
+    let [start, end] = [0, 4].map(|hours| (now() + opens_in + TimeDelta::hours(hours)).format("%R"));
     let folder = tempfile::tempdir().unwrap();
     let script = format!(
         "{PROGRAM} init --window 'daily {start}-{end}' >policies.yaml 2>told || {{ cat told; exit 1; }}
@@ -95,8 +109,8 @@ async fn open_window(passes: &Passes) {
 #[ignore = "make verify"]
 async fn no_single_deployment_that_can_roll_out_has_downtime_and_no_deploy_by_day_drains_a_node() {
     let (passes, rows) = (rollouts::start(Options::default()).await, rows());
-    fill(&passes).await;
-    follow_init(&passes).await;
+    fill(&passes, &rows).await;
+    follow_init(&passes, TimeDelta::hours(6)).await;
     // The new budget doesn't stop a consolidation that has begun.
     until_consolidated(&passes).await;
     deploy_by_day(&passes).await;
@@ -124,7 +138,7 @@ async fn no_single_deployment_that_can_roll_out_has_downtime_and_no_deploy_by_da
     println!("{}\ngaps by our drains: {ours:?}\ngaps by consolidation: {others:?}\nforetold: {foretold:?}", benchmark.figures(POOL).await);
     for row in rows.iter().filter(|row| row.is_single()) {
         let name = row.full_name();
-        let can_roll_out = row.is_deployment() && !row.is_recreated();
+        let can_roll_out = row.can_roll_out();
         assert!(!can_roll_out || !ours.contains(&name.to_owned()), "{name} had a gap");
         assert_eq!(foretold.contains(name), !can_roll_out, "{name} in the forecast");
         assert!(can_roll_out || ours.iter().chain(&others).any(|other| other == name), "{name} had no gap");
@@ -138,7 +152,7 @@ async fn deploy_by_day(passes: &Passes) {
     passes.kubectl("rollout restart deployments --namespace=mimir").await;
     passes.kubectl("rollout status deployments --namespace=mimir").await;
     let done = Instant::now();
-    passes.until("consolidation would have begun", async || done.elapsed() > CONSOLIDATE_AFTER * 2).await;
+    passes.until("consolidation would have begun", async || done.elapsed() > TIME_TO_CONSOLIDATE * 2).await;
     let history = chronicle.history().await;
     let reasons = history.claims_of(POOL).flat_map(|claim| claim.object["status"]["conditions"].as_array().into_iter().flatten());
     let reasons = BTreeSet::from_iter(reasons.filter(|one| one["type"] == "DisruptionReason").map(|one| text(&one["reason"])));
@@ -151,7 +165,7 @@ fn text(value: &Value) -> &str {
 }
 
 /// The service of each gap: those on a node that we were replacing, and the others.
-fn gaps(history: &History) -> (Vec<String>, Vec<String>) {
+pub fn gaps(history: &History) -> (Vec<String>, Vec<String>) {
     let mut serving: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     let (mut ours, mut others) = (Vec::new(), Vec::new());
     let is_ours = |pod: &Version| {
@@ -160,7 +174,8 @@ fn gaps(history: &History) -> (Vec<String>, Vec<String>) {
             claim.object["status"]["nodeName"] == pod.object["spec"]["nodeName"] && annotation(&claim.object, "state").is_some()
         })
     };
-    for pod in history.of("Pod").filter(|pod| pod.object["metadata"]["ownerReferences"][0]["kind"] != "DaemonSet") {
+    let is_of_service = |pod: &&Version| !["DaemonSet", "Job"].contains(&text(&pod.object["metadata"]["ownerReferences"][0]["kind"]));
+    for pod in history.of("Pod").filter(is_of_service) {
         let meta = &pod.object["metadata"];
         let Some(service) = meta["labels"][SERVICE_LABEL].as_str() else { continue };
         let service = format!("{}/{service}", text(&meta["namespace"]));

@@ -3,21 +3,23 @@
 
 use std::time::Duration;
 
+use chrono::TimeDelta;
 use control_plane::Options;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{BOOT_SECONDS, POOL, fill, follow_init, gaps, open_window, until_consolidated};
+use super::{BOOT_SECONDS, POOL, fill, follow_init, gaps, open_window, until_consolidated, workloads::rows};
 use crate::{
-    passes::{LIMIT, Passes},
-    pools::name,
+    passes::{LIMIT, Passes, annotation},
+    pools::{is_deleting, name},
     rollouts,
     surge::benchmark::{Benchmark, slow_nodes},
 };
 
-const RUNS: usize = 3;
 const ROWS: [&str; 6] = ["Outages", "Pods without a node for over 5 s", "Nodes replaced", "Nodes launched", "Pods moved", "Seconds"];
 /// The nodes are all of one age, unlike those of a real cluster. Expiring them at once would be unfair to Karpenter.
 const BETWEEN_EXPIRATIONS: Duration = Duration::from_secs(30);
+/// The time between two passes of the CronJob.
+const SCHEDULE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy)]
 enum Way {
@@ -52,16 +54,17 @@ async fn by_passes_with_rollouts() {
 }
 
 async fn print_column(way: Way) {
+    let count = std::env::var("NODEROTATION_RUNS").map_or(3, |count| count.parse().unwrap());
     let mut runs = Vec::new();
-    for run in 1..=RUNS {
+    for run in 1..=count {
         let figures = measure(way).await;
-        println!("{way:?}, run {run} of {RUNS}: {figures:?}");
+        println!("{way:?}, run {run} of {count}: {figures:?}");
         runs.push(figures);
     }
     for (index, row) in ROWS.iter().enumerate() {
         let mut values = Vec::from_iter(runs.iter().map(|figures| figures[index]));
         values.sort_unstable();
-        println!("{way:?}: {row}: {} ({} to {})", values[RUNS / 2], values[0], values[RUNS - 1]);
+        println!("{way:?}: {row}: {} ({} to {})", values[count / 2], values[0], values[count - 1]);
     }
 }
 
@@ -71,7 +74,7 @@ async fn measure(way: Way) -> [usize; ROWS.len()] {
         Way::Rollouts => rollouts::start(Options::default()).await,
         Way::Expiration | Way::Drift | Way::Evictions => Passes::start(Options::default()).await,
     };
-    fill(&passes).await;
+    fill(&passes, &rows()).await;
     slow_nodes(&passes, BOOT_SECONDS).await;
     install(&passes, way).await;
     let old = Vec::from_iter(passes.claims(POOL).await.iter().map(name));
@@ -99,7 +102,7 @@ async fn install(passes: &Passes, way: Way) {
     if matches!(way, Way::Expiration | Way::Drift) {
         return;
     }
-    follow_init(passes).await;
+    follow_init(passes, TimeDelta::hours(6)).await;
     open_window(passes).await;
     if matches!(way, Way::Evictions) {
         passes.kubectl("label namespaces --selector=noderotation.io/move noderotation.io/move-").await;
@@ -121,7 +124,15 @@ async fn drift(passes: &Passes) {
     passes.kubectl(&format!("patch nodepool {POOL} --type=merge --patch={patch}")).await;
 }
 
+/// Runs passes seconds apart, but a minute apart during rollouts, when no placeholder keeps consolidation away.
 async fn rotate(passes: &Passes) {
     passes.operator(&format!("rotate --yes --pool {POOL}")).await.succeeded();
-    passes.within(LIMIT * 5, "all nodes are replaced", async || passes.is_restarted(POOL).await).await;
+    let is_rolling_out = |claim: &Value| annotation(claim, "rollouts").is_some() && !is_deleting(claim);
+    let is_restarted = async || {
+        if passes.claims(POOL).await.iter().any(is_rolling_out) {
+            tokio::time::sleep(SCHEDULE).await;
+        }
+        passes.is_restarted(POOL).await
+    };
+    passes.within(LIMIT * 7, "all nodes are replaced", is_restarted).await;
 }

@@ -10,7 +10,7 @@ pub const ZONES: [&str; 3] = ["test-zone-a", "test-zone-b", "test-zone-c"];
 /// Rows of one service have the same value, as the StatefulSets for each zone have in their chart.
 pub const SERVICE_LABEL: &str = "app.kubernetes.io/name";
 
-pub struct Row(Value);
+pub struct Row(pub Value);
 
 pub fn rows() -> Vec<Row> {
     let facts: Value = serde_json::from_str(include_str!("workloads.json")).unwrap();
@@ -27,12 +27,15 @@ impl Row {
         self.0["replicas"] == 1 && self.0["service"].is_null()
     }
 
-    pub fn is_deployment(&self) -> bool {
-        self.0["kind"] == "Deployment"
+    pub fn can_roll_out(&self) -> bool {
+        self.0["kind"] == "Deployment" && self.0["update"] != "Recreate"
     }
 
-    pub fn is_recreated(&self) -> bool {
-        self.0["update"] == "Recreate"
+    /// The number of Pods that its controller creates while there is no node.
+    pub fn pods_without_nodes(&self) -> usize {
+        let replicas = self.0["replicas"].as_u64().unwrap_or(0) as usize;
+        let is_ordered = self.0["kind"] == "StatefulSet" && self.0["parallel"].is_null();
+        if is_ordered { replicas.min(1) } else { replicas }
     }
 
     pub fn objects(&self) -> Vec<Value> {

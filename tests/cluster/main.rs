@@ -30,6 +30,7 @@ mod gates;
 mod halts;
 mod held;
 mod incident;
+mod installed;
 mod jobs;
 mod kill;
 mod marks;

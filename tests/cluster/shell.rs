@@ -11,10 +11,14 @@ use tokio::process::Command;
 
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_noderotation");
 
+/// The program without arguments. Another build shows how a test ends with an earlier version.
+pub fn program_under_test() -> Command {
+    Command::new(std::env::var_os("PROGRAM_UNDER_TEST").unwrap_or(PROGRAM.into()))
+}
+
 /// The program with these words as its arguments.
 pub fn program(kubeconfig: &Path, words: &str) -> Command {
-    // Another build shows how a test ends with an earlier version.
-    let mut command = Command::new(std::env::var_os("PROGRAM_UNDER_TEST").unwrap_or(PROGRAM.into()));
+    let mut command = program_under_test();
     command.args(words.split(' ')).args(["--cadence=2s", "--kubeconfig"]).arg(kubeconfig).env_remove("KUBECONFIG");
     command.env("NO_COLOR", "1").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     command

@@ -18,7 +18,7 @@ use crate::{
     passes::{CADENCE, NAMESPACE, OUR_PODS, Passes, assert_has},
     policy::policy,
     pools::pool,
-    shell::{Finish, program},
+    shell::{Finish, program, program_under_test},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -90,7 +90,7 @@ pub fn pushgateway(variables: &BTreeMap<&str, &str>) -> Option<String> {
 /// The program with the arguments, the environment and a ServiceAccount token of the Pod.
 pub async fn as_in_pod(plane: &ControlPlane, pod: &Value) -> tokio::process::Command {
     let [namespace, account] = [&pod["metadata"]["namespace"], &pod["spec"]["serviceAccountName"]].map(|name| name.as_str().unwrap());
-    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_noderotation"));
+    let mut command = program_under_test();
     command.args(pod["spec"]["containers"][0]["args"].as_array().unwrap().iter().map(|argument| argument.as_str().unwrap()));
     command.env_clear().envs(environment(pod)).env("KUBECONFIG", plane.kubeconfig_for(namespace, account).await.unwrap());
     command

@@ -1,0 +1,47 @@
+//! Tests in which the shipped CronJob decides when and where passes run, in real minutes. They mostly wait, so
+//! `make verify PART=installed` runs them side by side.
+
+mod bad_nodes;
+mod consolidation;
+mod kubelet;
+mod night;
+
+use control_plane::{Options, Workload};
+use serde_json::{Value, json};
+
+use crate::{
+    delivery::{blocks, kustomizations::over, root},
+    passes::Passes,
+};
+
+/// Starts a control plane without the CronJob, so that a test can create its nodes first.
+async fn start() -> Passes {
+    Passes::start(Options::default()).await
+}
+
+/// A folder with the README's kustomization.
+fn as_in_readme() -> tempfile::TempDir {
+    let kustomization = blocks(&root().join("README.md"), "yaml").into_iter().find(|block| block.contains("kind: Kustomization"));
+    let folder = over("base");
+    std::fs::write(folder.path().join("kustomization.yaml"), kustomization.unwrap()).unwrap();
+    folder
+}
+
+/// An empty Node that Karpenter doesn't manage. Passes prefer it.
+fn unmanaged_node(name: &str) -> Value {
+    let labels = json!({"kubernetes.io/os": "linux", "kubernetes.io/hostname": name});
+    json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels, "annotations": {"kwok.x-k8s.io/node": "fake"}}})
+}
+
+/// A single replica without a PDB.
+fn single(name: &str, pool: &str, cpu: &str) -> Workload {
+    Workload::new(name, pool).cpu(cpu).without_budget()
+}
+
+/// Runs the workload as a StatefulSet, which can't move by a rollout.
+async fn deploy_stateful(passes: &Passes, workload: &Workload) {
+    let mut set = workload.objects().remove(0);
+    set["kind"] = json!("StatefulSet");
+    passes.apply(&[set]).await;
+    passes.plane.wait_for_pods(workload).await.unwrap();
+}

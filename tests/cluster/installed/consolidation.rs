@@ -1,0 +1,108 @@
+//! Karpenter's consolidation in the minutes between rollouts and the drain. `make verify` runs it on the oldest version,
+//! too.
+
+use control_plane::{Pool, SLOW_START_ANNOTATION, Workload};
+use futures::future::join_all;
+use noderotation::api::keys;
+use serde_json::json;
+
+use super::{as_in_readme, deploy_stateful, kubelet::Kubelets, single, start, unmanaged_node};
+use crate::{
+    admission::{forbid, rule},
+    passes::Passes,
+    policy::{With, by_karpenter, by_placeholder},
+    pools::{pool, slow_to_stop},
+    surge::benchmark::Benchmark,
+};
+
+fn consolidating(name: &str, after: &str) -> Pool {
+    pool(name).spec("disruption", json!({"consolidationPolicy": "WhenEmptyOrUnderutilized", "consolidateAfter": after}))
+}
+
+fn rolled(name: &str, pool: &str, cpu: &str) -> Workload {
+    single(name, pool, cpu).pod_annotation(keys::MOVE, keys::BY_ROLLOUT)
+}
+
+/// Creates a due node with a StatefulSet and a slowly starting Deployment, and another node with the bystander.
+async fn fill(passes: &Passes, pool: &Pool, [stateful_cpu, rolled_cpu]: [&str; 2], bystander: Workload) {
+    let name = pool.name();
+    passes.install(pool).await;
+    deploy_stateful(passes, &single(&format!("{name}-db"), name, stateful_cpu)).await;
+    passes.request(&passes.only_claim(name).await).await;
+    passes.deploy(&rolled(&format!("{name}-api"), name, rolled_cpu).pod_annotation(SLOW_START_ANNOTATION, "65")).await;
+    passes.deploy(&bystander).await;
+    assert_eq!(passes.claims(name).await.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn no_bystander_is_consolidated_into_the_replacement_during_rollouts() {
+    let passes = start().await;
+    let apart = json!({"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": {"app": "apart-db"}}});
+    let apart = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}});
+    let cases = [
+        (consolidating("at-once", "0s"), ["5", "1"], single("at-once", "at-once", "4")),
+        (consolidating("minute", "1m"), ["5", "1"], single("minute", "minute", "4")),
+        (consolidating("marks", "0s"), ["5", "1"], single("marks", "marks", "4")),
+        (consolidating("apart", "0s"), ["1", "5"], single("apart", "apart", "2500m").pod_spec("affinity", apart)),
+    ];
+    join_all(cases.iter().map(|(pool, cpus, bystander)| fill(&passes, pool, *cpus, bystander.clone()))).await;
+    let policies = [by_placeholder("at-once"), by_placeholder("minute"), by_karpenter("marks", 1), by_placeholder("apart")];
+    passes.apply(&policies.map(|policy| policy.with("surge.readyTimeout", "4m"))).await;
+    // A pass on a bystander's node would restart its `consolidateAfter`.
+    passes.apply(&[unmanaged_node("tools")]).await;
+    let benchmark = Benchmark::begin(passes).await;
+    let passes = &benchmark.passes;
+    let mut kubelets = Kubelets::install(passes, as_in_readme().path()).await;
+
+    let pools = cases.each_ref().map(|(pool, ..)| pool.name());
+    let mut results = Vec::new();
+    for pool in pools {
+        kubelets.until(12, "the rotation ends", async || passes.outcomes(pool).await != json!({})).await;
+        let (figures, history) = (benchmark.figures(pool).await, benchmark.history().await);
+        let ready = [history.ready_min(pool), history.ready_min(&format!("{pool}-api"))];
+        let outcomes = passes.outcomes(pool).await;
+        results.push(format!("{pool}: {outcomes}, ready {ready:?}, {} launched, {} waited", figures.launches, figures.waited_for_a_boot()));
+    }
+    assert_eq!(results, pools.map(|pool| format!(r#"{pool}: {{"success":1}}, ready [1, 1], 1 launched, 0 waited"#)));
+    assert!(!json!(passes.items("/api/v1/nodes").await).to_string().contains(keys::DUE));
+}
+
+/// Replaces nodes that each run a StatefulSet and two Deployments. No Pod may wait for a node, or move twice.
+async fn replace_all(passes: Passes, nodes: usize, slots: u32) -> Benchmark {
+    passes.install(&consolidating("web", "0s")).await;
+    for index in 0..nodes {
+        deploy_stateful(&passes, &slow_to_stop(single(&format!("db-{index}"), "web", "3200m"))).await;
+        for app in ["api", "cart"] {
+            passes.deploy(&rolled(&format!("{app}-{index}"), "web", "2200m")).await;
+        }
+    }
+    passes.restart(by_placeholder("web").with("surge.readyTimeout", "15m").with("surge.maxSurge", slots)).await;
+    passes.skip_the_first_node("web").await;
+    let benchmark = Benchmark::begin(passes).await;
+    let passes = &benchmark.passes;
+    let mut kubelets = Kubelets::install(passes, as_in_readme().path()).await;
+    kubelets.until(20, "all nodes are replaced", async || passes.is_restarted("web").await).await;
+
+    let (figures, history) = (benchmark.figures("web").await, benchmark.history().await);
+    println!("rollouts with maxSurge {slots}: {figures}");
+    assert_eq!((figures.launches, figures.moves, figures.waited_for_a_boot()), (nodes, figures.pods, 0), "{figures}");
+    assert!(history.of("Deployment").all(|deployment| history.ready_min(deployment.name()) == 1));
+    benchmark
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn parallel_rollouts_leave_each_drain_its_room() {
+    let benchmark = replace_all(start().await, 3, 3).await;
+    assert!(benchmark.history().await.in_flight_max("web") > 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn rollouts_work_in_a_cluster_that_rejects_taints() {
+    let passes = start().await;
+    passes.apply(&forbid("taints", rule("UPDATE", "", "nodes"), "object.spec.?taints == oldObject.spec.?taints")).await;
+    let benchmark = replace_all(passes, 1, 1).await;
+    benchmark.passes.told_once("CleanupRefused", "kept by its owner").await;
+}

@@ -65,6 +65,12 @@ pub struct RunArgs {
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_timeout, env = "NODEROTATION_WAIT_FOR_LEASE")]
     wait_for_lease: Option<Duration>,
 
+    /// If the API server can't be reached or the clock is wrong, exit only this long after the start [default: at once]
+    ///
+    /// The CronJob sets 75s. Its next Pod avoids the node of one that is still running.
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_timeout, env = "NODEROTATION_LINGER")]
+    linger: Option<Duration>,
+
     /// The number of NodePools to process in parallel
     #[arg(long, value_name = "N", default_value = "8", value_parser = at_least_one, env = "NODEROTATION_CONCURRENCY")]
     concurrency: NonZeroUsize,

@@ -53,8 +53,24 @@ pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus
         if let Some(address) = &args.reporting.webhook {
             webhook_message::send(address, &args.reporting, &result.report.digests).await;
         }
+        if result.may_work_elsewhere {
+            linger(args.linger.unwrap_or_default().saturating_sub(began.elapsed()), stop).await;
+        }
         result.code
     })
+}
+
+/// Keeps the Pod running for this long, or until a signal, so that the scheduler puts the next pass on another node. The
+/// metrics must have been pushed before, or they would overwrite those of that pass.
+async fn linger(time: Duration, stop: &Stop) {
+    if time.is_zero() {
+        return;
+    }
+    tracing::info!("exiting in {}s, so that the next pass runs on another node", time.as_secs());
+    tokio::select! {
+        () = tokio::time::sleep(time) => {}
+        () = stop.wait() => {}
+    }
 }
 
 /// The result of a pass: its exit code, how much of the cluster its metrics cover, and its report.
@@ -62,13 +78,15 @@ struct PassResult {
     code: ExitCode,
     extent: Extent,
     report: PassReport,
+    /// Whether it failed for a reason that may lie with its node.
+    may_work_elsewhere: bool,
 }
 
 impl PassResult {
     /// Returns the result of a pass that failed in `stage`, before it read the cluster.
     fn failed_early(code: ExitCode, stage: Stage) -> Self {
         let errors = BTreeMap::from([(stage, 1)]);
-        Self { code, extent: Extent::NoView, report: PassReport { errors, ..PassReport::default() } }
+        Self { code, extent: Extent::NoView, report: PassReport { errors, ..PassReport::default() }, may_work_elsewhere: false }
     }
 
     /// Logs why the pass couldn't start, and returns a failed result with the exit code for that cause.
@@ -97,7 +115,7 @@ impl PassResult {
             _ if report.failed() => (ExitCode::Failed, Extent::PoolsFailed),
             _ => (ExitCode::Done, Extent::Complete),
         };
-        Self { code, extent, report }
+        Self { code, extent, report, may_work_elsewhere: false }
     }
 
     /// Replaces the exit code with that of the signal, if one was received.
@@ -157,7 +175,9 @@ async fn connect_and_run(args: &RunArgs, prometheus: Prometheus, stop: &Stop, cl
         }
         Err(failure) => failure,
     };
-    Some(PassResult::from_startup_failure(&failure, &server))
+    let is_unanswered = matches!(failure, Failure::Call { .. } | Failure::Deadline(_)) && !session.clock().is_of_server();
+    let may_work_elsewhere = is_unanswered || matches!(failure, Failure::ClocksApart(_));
+    Some(PassResult { may_work_elsewhere, ..PassResult::from_startup_failure(&failure, &server) })
 }
 
 /// Runs the pass while holding the Lease, then releases the Lease with a summary of the result.

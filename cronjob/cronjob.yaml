@@ -8,7 +8,8 @@ metadata:
 spec:
   # If you change this, set --cadence to the same interval.
   schedule: "* * * * *"
-  concurrencyPolicy: Forbid
+  # The Lease keeps passes apart. With Forbid, a Pod that stays terminating on a hung node would stop all later ones.
+  concurrencyPolicy: Allow
   # Skip a run that is nearly a minute late: the next one is about to start.
   startingDeadlineSeconds: 50
   successfulJobsHistoryLimit: 1
@@ -17,7 +18,7 @@ spec:
     spec:
       # No retry: the next pass starts within a minute.
       backoffLimit: 0
-      # Ends a Pod that hangs or can't be scheduled, so that later passes can start.
+      # Ends a Pod that hangs or can't be scheduled, so that at most three wait at a time.
       activeDeadlineSeconds: 180
       # The usual alert on failed Jobs fires for as long as the Job exists, so finished Jobs are deleted early.
       ttlSecondsAfterFinished: 3600
@@ -44,6 +45,17 @@ spec:
           enableServiceLinks: false
           nodeSelector:
             kubernetes.io/os: linux
+          tolerations:
+            # Otherwise this taint would send every pass to the new node, which nothing has tested yet.
+            - {key: noderotation.io/due, operator: Exists}
+          # A weaker form of the anti-affinity below, for overlays that replace `affinity`. With a lower maxSkew,
+          # Karpenter would launch a node for each Pod that waits.
+          topologySpreadConstraints:
+            - maxSkew: 3
+              topologyKey: kubernetes.io/hostname
+              whenUnsatisfiable: ScheduleAnyway
+              labelSelector:
+                matchLabels: {app.kubernetes.io/name: noderotation}
           affinity:
             nodeAffinity:
               preferredDuringSchedulingIgnoredDuringExecution:
@@ -59,6 +71,26 @@ spec:
                   preference:
                     matchExpressions:
                       - {key: karpenter.sh/nodepool, operator: DoesNotExist}
+                # During a rotation, prefer an old node, which is known to work.
+                - weight: 60
+                  preference:
+                    matchExpressions:
+                      - {key: noderotation.io/due, operator: Exists}
+            podAntiAffinity:
+              preferredDuringSchedulingIgnoredDuringExecution:
+                # Avoid a node on which an earlier pass is stuck, even if it is preferred and empty.
+                - weight: 100
+                  podAffinityTerm:
+                    topologyKey: kubernetes.io/hostname
+                    labelSelector:
+                      matchLabels: {app.kubernetes.io/name: noderotation}
+                # No node meets this term while another pass exists. Karpenter therefore drops both terms, the higher
+                # weight first, instead of launching a node for each Pod that waits (its scheduling/preferences.go).
+                - weight: 1
+                  podAffinityTerm:
+                    topologyKey: kubernetes.io/os
+                    labelSelector:
+                      matchLabels: {app.kubernetes.io/name: noderotation}
           securityContext:
             runAsNonRoot: true
             runAsUser: 65532
@@ -78,6 +110,9 @@ spec:
                   value: json
                 - name: NODEROTATION_PRIORITY_CLASS
                   value: noderotation-surge
+                # A pass that can't reach the API server stays until the next one has been scheduled elsewhere.
+                - name: NODEROTATION_LINGER
+                  value: 75s
               resources:
                 requests: {cpu: 20m, memory: 32Mi}
                 limits: {memory: 256Mi}

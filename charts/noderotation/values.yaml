@@ -91,7 +91,8 @@ resources:
 nodeSelector:
   kubernetes.io/os: linux
 tolerations: []
-# If empty, passes prefer nodes that Karpenter doesn't manage.
+# If empty, passes prefer nodes that Karpenter doesn't manage. They keep avoiding each other unless you set a preferred
+# podAntiAffinity.
 affinity: {}
 priorityClassName: ""
 

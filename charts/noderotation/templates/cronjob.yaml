@@ -13,15 +13,18 @@
 {{- $_ := set $pod "serviceAccountName" .Values.serviceAccount.name }}
 {{- if .Values.eksAutoMode }}
   {{- $placement := include "noderotation.readOne" (list . "kustomize/components/eks-auto-mode/placement.yaml") | fromJson }}
-  {{- include "noderotation.override" (list $pod $placement.spec.jobTemplate.spec.template.spec) }}
+  {{- $_ := mergeOverwrite $pod $placement.spec.jobTemplate.spec.template.spec }}
 {{- end }}
+{{- $antiAffinity := $pod.affinity.podAntiAffinity }}
 {{- include "noderotation.override" (list $pod (pick .Values "affinity" "imagePullSecrets" "nodeSelector" "priorityClassName")) }}
-{{- include "noderotation.override" (list $pod (dict "tolerations" (concat ($pod.tolerations | default list) (.Values.tolerations | default list)))) }}
+{{- $_ := set $pod "affinity" (merge dict $pod.affinity (dict "podAntiAffinity" $antiAffinity)) }}
+{{- /* The toleration of our own taint stays last, so that it shifts no index in a post-renderer's patch. */}}
+{{- $_ := set $pod "tolerations" (concat (initial $pod.tolerations) (.Values.tolerations | default list) (list (last $pod.tolerations))) }}
 
 {{- $_ := set $container "image" (include "noderotation.image" .) }}
 {{- include "noderotation.override" (list $container (dict "imagePullPolicy" .Values.image.pullPolicy "resources" .Values.resources)) }}
 
-{{- $env := $container.env }}
+{{- $env := initial $container.env }}
 {{- $mounts := $container.volumeMounts }}
 {{- $volumes := $pod.volumes }}
 {{- $components := dict
@@ -37,7 +40,13 @@
   {{- end }}
 {{- end }}
 {{- $settings := include "noderotation.env" . | fromJsonArray }}
-{{- $_ := set $container "env" (include "noderotation.join" (list "name" $env $settings .Values.extraEnv) | fromJsonArray) }}
+{{- $env = include "noderotation.join" (list "name" $env $settings .Values.extraEnv) | fromJsonArray }}
+{{- /* NODEROTATION_LINGER stays last as well, unless extraEnv sets it. */}}
+{{- $linger := last $container.env }}
+{{- if not (contains (quote $linger.name) (toJson $env)) }}
+  {{- $env = append $env $linger }}
+{{- end }}
+{{- $_ := set $container "env" $env }}
 {{- $_ := set $container "volumeMounts" (include "noderotation.join" (list "mountPath" $mounts .Values.extraVolumeMounts) | fromJsonArray) }}
 {{- $_ := set $pod "volumes" (include "noderotation.join" (list "name" $volumes .Values.extraVolumes) | fromJsonArray) }}
 

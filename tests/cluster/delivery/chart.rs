@@ -115,10 +115,12 @@ fn each_value_reaches_the_pods(version: &str) {
     }
     let all = json!(objects).to_string();
     let once = ["noderotation:edge\"", "\"Always\"", "\"account\"", "\"of\":\"cronjob\"", "\"label\"", "\"annotation\"", "\"high\""];
-    for part in once.into_iter().chain(["\"EXTRA\"", "\"volume\"", "\"mount\"", "\"1Gi\""]) {
+    for part in
+        once.into_iter().chain(["\"EXTRA\"", "\"volume\"", "\"mount\"", "\"1Gi\"", "podAntiAffinity", "\"key\":\"noderotation.io/due\""])
+    {
         assert_eq!(all.matches(part).count(), 1, "{part} in {all}");
     }
-    for part in ["\"a\":\"b\"", "[{\"key\":\"a\"}]", "\"affinity\":{\"podAffinity\":{}}"] {
+    for part in ["\"a\":\"b\"", "[{\"key\":\"a\"}", "\"affinity\":{\"podAffinity\":{}"] {
         assert_eq!(all.matches(part).count(), 2, "{part} in {all}");
     }
     assert_eq!(all.matches("'system:serviceaccount:node-rotation-system:rotator'").count(), all.matches("is-a-pass").count());

@@ -118,7 +118,7 @@ async fn as_designed(plane: &ControlPlane, pod: &Value) {
     let cronjob = list(plane, &["cronjobs", "--namespace", NAMESPACE]).await.remove(0);
     assert_has(
         &cronjob["spec"],
-        json!({"concurrencyPolicy": "Forbid", "startingDeadlineSeconds": 50, "successfulJobsHistoryLimit": 1, "failedJobsHistoryLimit": 3}),
+        json!({"concurrencyPolicy": "Allow", "startingDeadlineSeconds": 50, "successfulJobsHistoryLimit": 1, "failedJobsHistoryLimit": 3}),
     );
 
     let owner = &pod["metadata"]["ownerReferences"][0];
@@ -147,8 +147,29 @@ async fn as_designed(plane: &ControlPlane, pod: &Value) {
     let preferred = &spec["affinity"]["nodeAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"];
     assert_eq!(preferred[0]["preference"]["matchExpressions"][0]["key"], "kubernetes.io/os");
     assert_eq!(preferred[1]["preference"]["matchExpressions"], json!([{"key": "karpenter.sh/nodepool", "operator": "DoesNotExist"}]));
+    avoids_bad_nodes(pod);
     let namespace = plane.run_kubectl(&["get", "namespace", NAMESPACE, "--output=jsonpath={.metadata.labels}"], "").await.unwrap();
     assert!(namespace.contains("\"pod-security.kubernetes.io/enforce\":\"restricted\""), "{namespace}");
+}
+
+/// Checks the fields that keep one bad node from stopping passes. The tests in `installed` show their effect.
+fn avoids_bad_nodes(pod: &Value) {
+    let spec = &pod["spec"];
+    assert_eq!(environment(pod)["NODEROTATION_LINGER"], "75s");
+    let due = json!({"key": "noderotation.io/due", "operator": "Exists"});
+    assert!(spec["tolerations"].as_array().unwrap().contains(&due));
+    let terms = |kind: &str| spec["affinity"][kind]["preferredDuringSchedulingIgnoredDuringExecution"].as_array().unwrap();
+    assert_eq!(terms("nodeAffinity").last().unwrap()["preference"]["matchExpressions"][0], due);
+    for kind in ["nodeAffinity", "podAntiAffinity"] {
+        assert!(terms(kind).is_sorted_by(|one, next| one["weight"].as_u64() > next["weight"].as_u64()), "{kind}");
+    }
+    let passes = json!({"matchLabels": {"app.kubernetes.io/name": pod["metadata"]["labels"]["app.kubernetes.io/name"]}});
+    let apart = ["kubernetes.io/hostname", "kubernetes.io/os"].map(|key| json!({"topologyKey": key, "labelSelector": passes}));
+    assert_eq!(Vec::from_iter(terms("podAntiAffinity").iter().map(|term| term["podAffinityTerm"].clone())), apart);
+    assert_has(
+        &spec["topologySpreadConstraints"][0],
+        json!({"maxSkew": 3, "whenUnsatisfiable": "ScheduleAnyway", "labelSelector": passes}),
+    );
 }
 
 /// Runs passes as in the Pod, until one more node is replaced. A proxy leads the name of the Pushgateway to a real one.

@@ -11,11 +11,12 @@ spec:
           tolerations:
             # The taint of the built-in NodePool `system`.
             - {key: CriticalAddonsOnly, operator: Exists}
+            - {key: noderotation.io/due, operator: Exists}
           affinity:
             nodeAffinity:
               # Karpenter can't consolidate a node on which a Pod starts every minute. So prefer a node that
               # Karpenter doesn't manage, and then the small built-in NodePool `system`.
-              # ../../../cronjob/cronjob.yaml explains the first term.
+              # ../../../cronjob/cronjob.yaml explains the first and the last term.
               preferredDuringSchedulingIgnoredDuringExecution:
                 - weight: 100
                   preference:
@@ -29,3 +30,7 @@ spec:
                   preference:
                     matchExpressions:
                       - {key: karpenter.sh/nodepool, operator: In, values: [system]}
+                - weight: 20
+                  preference:
+                    matchExpressions:
+                      - {key: noderotation.io/due, operator: Exists}

@@ -53,6 +53,19 @@ fn only_a_new_and_empty_node_of_the_placeholder_is_reaped() {
 }
 
 #[test]
+fn a_pass_keeps_no_new_node_whether_it_runs_there_or_waits_for_it() {
+    let for_placeholder = |claim: Object| claim.spec("requirements", json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}]));
+    let ready = timed_out().placeholder("a", |pod| pod.on("node-b")).host("b", for_placeholder);
+    let booting = timed_out().placeholder("a", |pod| pod).host("b", |claim| for_placeholder(claim).condition("Initialized", "False"));
+    for (fleet, node) in [(ready, "node-b"), (booting, "")] {
+        let labeled = fleet.pod("pass", node, |pod| pod.label("app.kubernetes.io/name", keys::PROGRAM));
+        let of_tenant = labeled.patch(Kind::Pod, "pass", owned("batch/v1", "Job"));
+        assert!(!check(&of_tenant).contains("reap claim b"), "{node}");
+        assert_tells(&of_tenant.patch(Kind::Pod, "pass", json!({"metadata": {"namespace": "rotation"}})), &["reap claim b"]);
+    }
+}
+
+#[test]
 fn a_full_reservation_is_reported() {
     let reserved = requiring(&[term(keys::CAPACITY_TYPE_LABEL, "In", &["reserved"])]);
     let fleet = timed_out().placeholder("a", |pod| pod.spec("affinity", reserved));

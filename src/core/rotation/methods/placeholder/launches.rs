@@ -15,7 +15,7 @@ use crate::{
     effect::{ClaimWrite, Effect},
     headroom::Spare,
     pods::{
-        is_daemonset, is_placeholder,
+        is_daemonset, is_pass, is_placeholder,
         requests::{daemonset_requests, effective_requests},
         template,
     },
@@ -129,7 +129,7 @@ pub fn delete_unused(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &N
 }
 
 /// Returns whether `new_claim` was launched for the attempt to replace `claim`, and its Node runs only that rotation's
-/// placeholder and DaemonSet, mirror or completed Pods.
+/// placeholder, passes, and DaemonSet, mirror or completed Pods.
 pub fn is_empty(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> Result<bool, Missing> {
     let Some(node) = new_claim.node() else { return Ok(false) };
     Ok(ready::reapable(
@@ -147,7 +147,8 @@ fn may_be_awaited(context: &PoolContext<'_>) -> Result<bool, Missing> {
     if context.view.claims.values().any(|other| other.is_leaving() && !other.metadata.is_deleting()) {
         return Ok(true);
     }
-    let is_work = |pod: &&Pod| !is_daemonset(pod) && !is_placeholder(pod, &context.config.placeholder.namespace);
+    let namespace = &context.config.placeholder.namespace;
+    let is_work = |pod: &&Pod| !is_daemonset(pod) && !is_placeholder(pod, namespace) && !is_pass(pod, namespace);
     Ok(context.view.pods_on(NO_NODE)?.iter().filter(is_work).any(|pod| template::refusal(pod, context.pool, None).is_none()))
 }
 

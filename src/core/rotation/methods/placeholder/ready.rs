@@ -7,7 +7,7 @@ use crate::{
         pod::Pod,
         time::Time,
     },
-    pods::{fit::untolerated, is_completed, is_daemonset, is_mirror, is_placeholder},
+    pods::{fit::untolerated, is_completed, is_daemonset, is_mirror, is_pass, is_placeholder},
     rotation::surge::pod::{PlaceholderState, claim_of},
 };
 
@@ -55,13 +55,15 @@ pub fn came_after(claim: &NodeClaim, started_at: Time) -> bool {
 }
 
 /// Returns whether the rollback of `rotation` (the old NodeClaim's name) may delete `claim`: it was created after the
-/// attempt started, and its Node runs only this rotation's placeholder and DaemonSet, mirror or completed Pods.
+/// attempt started, and its Node runs only this rotation's placeholder, passes, and DaemonSet, mirror or completed Pods.
+/// If the deletion ends this pass, the next one finishes the rollback.
 ///
 /// `pods` are those on its Node, and `namespace` is that of the placeholders. A NodeClaim without a Node is kept,
 /// because other Pods may be waiting for it.
 pub fn reapable(claim: &NodeClaim, started_at: Time, rotation: &str, pods: &[Pod], namespace: &str) -> bool {
     let is_own_placeholder = |pod: &Pod| is_placeholder(pod, namespace) && claim_of(pod) == Some(rotation);
-    let is_disposable = |pod: &Pod| is_own_placeholder(pod) || is_daemonset(pod) || is_mirror(pod) || is_completed(pod);
+    let is_disposable =
+        |pod: &Pod| is_own_placeholder(pod) || is_pass(pod, namespace) || is_daemonset(pod) || is_mirror(pod) || is_completed(pod);
     let is_new = claim.metadata.name != rotation && !claim.metadata.is_deleting() && came_after(claim, started_at);
     is_new && claim.node().is_some() && pods.iter().all(is_disposable)
 }

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{address::Address, api::keys::PROGRAM, tls};
 
-/// How long a push may take.
+/// How long each of the two tries of a push may take.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The number of bytes that an error quotes from a response.
@@ -60,8 +60,13 @@ impl Gateway {
         let failed = |source: reqwest::Error| Error::Send { group: self.group.to_string(), source: source.without_url() };
         let builder = Client::builder().timeout(TIMEOUT).connect_timeout(TIMEOUT).redirect(redirects());
         let client = tls::client(builder).map_err(failed)?;
-        let request = client.request(method, self.group.url()).header(CONTENT_TYPE, TEXT_FORMAT).body(text);
-        let response = request.send().await.map_err(failed)?;
+        let send = || client.request(method.clone(), self.group.url()).header(CONTENT_TYPE, TEXT_FORMAT).body(text.clone()).send();
+        let mut response = send().await;
+        // A NetworkPolicy can admit the address of a new Pod some seconds late, and drops its packets until then.
+        if response.as_ref().is_err_and(reqwest::Error::is_timeout) {
+            response = send().await;
+        }
+        let response = response.map_err(failed)?;
         let status = response.status();
         if status.is_success() {
             return Ok(());

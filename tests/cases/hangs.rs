@@ -1,7 +1,13 @@
 //! A pass that hangs must not stop later ones. If any server hangs, the program ends by itself, names the call, and
 //! releases the Lease.
 
-use std::{net::TcpListener, sync::Arc};
+use std::{
+    net::TcpListener,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -51,10 +57,20 @@ fn the_pass_ends_at_its_deadline_and_names_the_request_it_waited_for() {
 }
 
 #[test]
-fn a_silent_pushgateway_delays_the_end_by_5s_and_costs_no_exit_code() {
+fn a_silent_pushgateway_delays_the_end_by_10s_and_costs_no_exit_code() {
     let gateway = Server::start(|_, _| Some(Reply::Stall(""))).url;
-    let ended = taking(5..12, || Server::healthy().run(&format!("run --pushgateway {gateway}")));
+    let ended = taking(10..17, || Server::healthy().run(&format!("run --pushgateway {gateway}")));
     ended.exits(0).logs(&format!("the metrics were not pushed: pushing metrics to {gateway}/")).logs("timed out");
+}
+
+#[test]
+fn a_push_that_times_out_is_tried_once_more() {
+    let is_admitted = AtomicBool::new(false);
+    let gateway = Server::start(move |_, _| {
+        Some(if is_admitted.swap(true, Ordering::Relaxed) { Reply::Text("200", String::new()) } else { Reply::Stall("") })
+    });
+    Server::healthy().run(&format!("run --pushgateway {}", gateway.url)).exits(0).never_says("not pushed");
+    assert_eq!(gateway.heard("PUT /metrics"), 2);
 }
 
 #[test]

@@ -50,7 +50,8 @@ fn the_lease_shows_whether_passes_work_fail_or_are_missing() {
     let last = |clock, code, failed: &[&str], why| {
         Some(LastPass::new(at(&format!("2026-12-05T{clock}Z")), code, failed.iter().map(ToString::to_string), why))
     };
-    let overdue = "A pass should start every 1m: check the CronJob and the logs of its Pods.";
+    let overdue = "A pass should start every 1m: check the CronJob and the logs of its Pods. If they are Pending, a rotation may have \
+                   cordoned their only node: run `noderotation run` here.";
     for (lease, words) in [
         (Ok(None), "There is no Lease: either no pass has run yet, or noderotation is installed in another namespace (use -n)."),
         (Err("get Lease: HTTP 403".into()), "Can't check whether passes are running: get Lease: HTTP 403."),

@@ -166,6 +166,9 @@ pub fn describe_passes(status: &Status, screen: Screen) -> String {
     if passes.overdue_since.is_some() {
         let question = format!("A pass should start every {}: check the CronJob and the logs of its Pods.", short_duration(status.cadence));
         sentences.push(screen.paint(&question, Tone::Bad));
+        if !status.in_flight.is_empty() {
+            sentences.push("If they are Pending, a rotation may have cordoned their only node: run `noderotation run` here.".into());
+        }
     }
     sentences.join(" ")
 }

@@ -185,11 +185,13 @@ fn node(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     let body = write.body;
     only(body, &["metadata", "spec"])?;
     only(&body["metadata"], &["resourceVersion", "annotations", "labels"])?;
-    if body["spec"].get("taints").is_some() || body["metadata"]["labels"].get(keys::DUE).is_some() {
-        return taint(store, write);
+    keeps_taints_of_others(store, write)?;
+    let is_restored = body["metadata"]["annotations"].get(keys::SURGE_FOR).is_some_and(Value::is_null);
+    if (body["spec"].get("taints").is_some() && !is_restored) || body["metadata"]["labels"].get(keys::DUE).is_some() {
+        return taint(write);
     }
     only(&body["metadata"]["labels"], &[keys::MARKED])?;
-    only(&body["spec"], &["unschedulable"])?;
+    only(&body["spec"], &["unschedulable", "taints"])?;
     let marks = [keys::SURGE_FOR, keys::DO_NOT_DISRUPT_OWNED, keys::DO_NOT_DISRUPT_WAS, keys::CORDONED, keys::DO_NOT_DISRUPT];
     only(&body["metadata"]["annotations"], &marks)?;
     let node = stored(store, write)?;
@@ -226,11 +228,14 @@ fn node(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     must(marked || anchored(node) || is_in_a_record, "a write on a Node that no rotation is about")
 }
 
-/// The list of taints is written whole, and must keep those of others.
-fn taint(store: &Store, write: &Write<'_>) -> Ruling {
+fn taint(write: &Write<'_>) -> Ruling {
     only(&write.body["metadata"], &["resourceVersion", "labels"])?;
     only(&write.body["metadata"]["labels"], &[keys::DUE, keys::MARKED])?;
-    only(&write.body["spec"], &["taints"])?;
+    only(&write.body["spec"], &["taints"])
+}
+
+/// The list of taints is written whole.
+fn keeps_taints_of_others(store: &Store, write: &Write<'_>) -> Ruling {
     let of_others = |node: &Value| {
         let taints = node["spec"]["taints"].as_array().into_iter().flatten();
         taints.map(|taint| taint["key"].as_str().unwrap_or_default().to_owned()).filter(|key| key != keys::DUE).collect::<Vec<_>>()

@@ -19,8 +19,10 @@ for node in $(kubectl get nodes -l noderotation.io/marked=true -o name); do
   fi
   kubectl label "$node" noderotation.io/marked-
 done
+for node in $(kubectl get nodes -o json | jq --raw-output '.items[] | select(.spec.taints[]?.key == "noderotation.io/due").metadata.name'); do
+  kubectl taint node "$node" noderotation.io/due-
+done
 for node in $(kubectl get nodes -l noderotation.io/due -o name); do
-  kubectl taint node "${node#node/}" noderotation.io/due-
   kubectl label "$node" noderotation.io/due- noderotation.io/marked-
 done
 change() { kubectl patch "$1" --field-manager=noderotation --type=merge -p "$(kubectl get "$1" -o json --show-managed-fields | jq "$2")"; }

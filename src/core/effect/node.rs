@@ -14,9 +14,10 @@ pub enum NodeWrite {
     Protect { claim: String },
     /// Protects it, and cordons it unless it is cordoned.
     Cordon { claim: String },
-    /// Removes the annotations, the cordon and the protection that this owner set.
+    /// Removes the annotations, the cordon and the protection that this owner set, and the taint of a replacement.
     Restore { owner: Owner },
-    /// Adds or removes the `due` taint. A label goes with it, because metadata-only lists show no taints.
+    /// Adds or removes the `due` taint. A label goes with it, because metadata-only lists show no taints. A replacement
+    /// gets none: its annotation shows it, and passes prefer Nodes with the label.
     Taint { is_due: bool },
 }
 
@@ -102,22 +103,37 @@ fn cordon(node: &Node, claim: &str) -> Patch {
 
 /// Returns the patch that adds (`is_due`) or removes noderotation's `PreferNoSchedule` taint and its labels.
 fn taint(node: &Node, is_due: bool) -> Verdict {
-    let (ours, mut taints): (Vec<_>, Vec<_>) = node.spec.taints.iter().cloned().partition(|taint| taint.key == keys::DUE);
     let meta = &node.metadata;
-    if ours.is_empty() != is_due && is_tainted(meta) == is_due {
+    let needs_label = is_due && !is_replacement(meta);
+    if has_taint(node) == is_due && is_tainted(meta) == needs_label {
         return Verdict::Already;
     }
+    let mut taints = taints_of_others(node);
     taints.extend(is_due.then(|| Taint {
         key: keys::DUE.into(),
         value: Some(TRUE.into()),
         effect: "PreferNoSchedule".into(),
         time_added: None,
     }));
-    let patch = Patch::of(meta).label(keys::DUE, is_due.then_some(TRUE)).taints(taints);
+    let patch = Patch::of(meta).label(keys::DUE, needs_label.then_some(TRUE)).taints(taints);
     if meta.label(keys::MARKED) == Some(TRUE) {
         return patch.into();
     }
-    patch.label(keys::MARKED, is_due.then_some(ONLY_TAINTED)).into()
+    patch.label(keys::MARKED, needs_label.then_some(ONLY_TAINTED)).into()
+}
+
+/// Whether the Node is reserved for the rotation of a NodeClaim other than its own. Karpenter makes a NodeClaim the owner
+/// of its Node (`pkg/controllers/nodeclaim/lifecycle/registration.go`).
+fn is_replacement(node: &Meta) -> bool {
+    node.annotation(keys::SURGE_FOR).is_some_and(|claim| node.owner_references.iter().all(|owner| owner.name != claim))
+}
+
+fn has_taint(node: &Node) -> bool {
+    node.spec.taints.iter().any(|taint| taint.key == keys::DUE)
+}
+
+fn taints_of_others(node: &Node) -> Vec<Taint> {
+    node.spec.taints.iter().filter(|taint| taint.key != keys::DUE).cloned().collect()
 }
 
 /// Returns the patch that reverts a rotation's annotations, protection and cordon, if they belong to `owner`.
@@ -143,6 +159,9 @@ fn restore(node: &Node, owner: &Owner) -> Verdict {
     }
     if meta.annotation(keys::CORDONED) == Some(TRUE) && node.spec.unschedulable {
         patch = patch.cordon(false);
+    }
+    if has_taint(node) && !is_tainted(meta) {
+        patch = patch.taints(taints_of_others(node));
     }
     if meta.label(keys::MARKED).is_some() {
         patch = patch.label(keys::MARKED, is_tainted(meta).then_some(ONLY_TAINTED));

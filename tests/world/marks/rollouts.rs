@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use chrono::TimeDelta;
 use noderotation::{
     api::{keys, time::later},
+    rotation::records::{canary::Scope, moved::Moved},
     world::{
         fleet::{NAMESPACE, Placed, WorkloadSpec},
         history::Event,
@@ -16,6 +17,7 @@ use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 
 use super::{by_karpenter, night::Night};
+use crate::scenario::{Scenario, begin};
 
 /// Three nodes, and on two of them a Pod whose budget allows nothing.
 fn night(policy: &Value, ready_after: i64) -> Night {
@@ -154,4 +156,38 @@ fn if_one_rollout_of_ten_fails_its_pod_stays_the_nine_move_once_and_the_other_no
             assert_eq!(rollouts, [1; 9], "node {node}");
         }
     }
+}
+
+/// Six nodes of 8 CPUs and three slots. `pods` gives the millicores and the annotation of each single replica on a node.
+fn parallel_night(pods: impl Fn(usize) -> Vec<(i64, &'static str)>, change: impl FnOnce(&mut Scenario)) -> Night {
+    Night::new(6, &json!({"surge": {"maxSurge": 3, "cooldownAfter": "0s"}}), |scenario| {
+        let pool = &mut scenario.pools[0];
+        pool.workloads.clear();
+        for (index, node) in pool.nodes.iter().enumerate() {
+            for (cpu, way) in pods(index) {
+                let name = format!("app-{}", pool.placed.len());
+                let workload = WorkloadSpec { name, request: Size::pod(cpu, 64), moves_by: Some(way), is_deployment: true, ..small() };
+                pool.placed.push(Placed { workload, nodes: vec![node.node.clone()] });
+            }
+        }
+        scenario.model.consolidate_after = None;
+        scenario.config.rollouts = true;
+        change(scenario);
+    })
+}
+
+#[test]
+fn rolled_pods_that_avoid_a_replacement_with_a_bad_ami_do_not_pass_the_canary() {
+    // Each of the three young nodes has room for one rolled Pod, and none for a placeholder.
+    let pods = |node| if node < 3 { vec![(5000, keys::BY_EVICTION)] } else { vec![(2000, keys::BY_ROLLOUT); 3] };
+    let night = parallel_night(pods, |scenario| {
+        scenario.pools[0].nodes[..3].iter_mut().for_each(|node| node.created = begin() - TimeDelta::hours(1));
+        scenario.model.bad_image = Some(begin()..later(begin(), TimeDelta::days(1)));
+    });
+    night.each_minute("04:00", || {
+        let moved = Moved::of(&night.pool().view.pools["web"].metadata).unwrap();
+        assert!(!moved.canary.verdict.covers(Scope::Workloads));
+        assert!(night.pool().view.claims.values().filter(|claim| claim.metadata.annotation(keys::STATE) == Some("pending")).count() <= 1);
+    });
+    assert_eq!((night.outcomes()[0], most_down(&night)), (1, 0));
 }

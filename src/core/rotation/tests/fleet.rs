@@ -373,8 +373,9 @@ impl Fleet {
             "status": {"nodeName": node, "conditions": conditions, "allocatable": {"cpu": "4"}},
         });
         labels[keys::HOSTNAME_LABEL] = json!(node);
+        let owner = json!({"apiVersion": "karpenter.sh/v1", "kind": "NodeClaim", "name": name, "uid": format!("uid-{name}")});
         let node_object = json!({
-            "metadata": {"labels": labels}, "spec": {},
+            "metadata": {"labels": labels, "ownerReferences": [owner]}, "spec": {},
             "status": {"allocatable": {"cpu": "4"}, "conditions": [{"type": "Ready", "status": "True"}]},
         });
         self.add(Kind::NodeClaim, name, object, |claim| change(claim.age(mins(1)))).add(Kind::Node, &node, node_object, |node| node)

@@ -12,6 +12,7 @@ use crate::{
 };
 
 mod best_effort;
+mod reservation;
 
 impl Fleet {
     fn deployment(self, patch: Value) -> Self {

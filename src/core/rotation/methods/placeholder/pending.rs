@@ -219,7 +219,8 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
     } else if is_marked && replacement::has_usable_reserved_node(context, claim)? {
         move_pods(context, claim, &record.node, record.since, next)
     } else {
-        Ok(next.waiting(format!("Node {} can no longer run the Pods of the old node", record.node)))
+        let why = replacement::why_unusable(context, claim, &record.node)?.unwrap_or_else(|| "it is not reserved for this rotation".into());
+        Ok(next.waiting(format!("Node {} can no longer run the Pods of the old node: {why}", record.node)))
     }
 }
 
@@ -381,7 +382,7 @@ fn adopt_replacement(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, n
     next.effects.extend(its_claim.filter(|_| is_new).and_then(|new| store_original_capacity_type(context, claim, new)));
     next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: claim.metadata.name.clone() })));
     // Karpenter plans no Pod for a tainted node, and would launch another one for the Pods on the old node.
-    if its_claim.is_some_and(|host| context.is_due(&host.metadata.name)) {
+    if Record::of(context, claim).is_some() || its_claim.is_some_and(|host| context.is_due(&host.metadata.name)) {
         next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Taint { is_due: false })));
     }
     Ok(if is_new { SurgePath::Provisioned } else { SurgePath::Absorbed })

@@ -71,15 +71,23 @@ pub fn rejected_hosts<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> impl 
 /// annotation too.
 pub fn has_usable_reserved_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     for name in context.reserved_nodes(claim) {
-        if context.claim_on(name).is_some_and(|host| host.is("Initialized") && !host.metadata.is_deleting())
-            && let Some(host) = context.view.node(name)?
-            && ready::unusable(host, context.name()).is_none()
-            && reason_pods_do_not_fit(context, claim, host).or_else(|missing| context.view.failure(missing).map(Some))?.is_none()
-        {
+        if why_unusable(context, claim, name)?.is_none() {
             return Ok(true);
         }
     }
     Ok(false)
+}
+
+/// Returns why this Node can't take over the old node's Pods; `None` if it can.
+pub fn why_unusable(context: &PoolContext<'_>, claim: &NodeClaim, node: &str) -> Result<Option<String>, Missing> {
+    if !context.claim_on(node).is_some_and(|host| host.is("Initialized") && !host.metadata.is_deleting()) {
+        return Ok(Some("its NodeClaim is deleted or not initialized".into()));
+    }
+    let Some(host) = context.view.node(node)? else { return Ok(Some("it does not exist".into())) };
+    if let Some(why) = ready::unusable(host, context.name()) {
+        return Ok(Some(format!("it {why}")));
+    }
+    reason_pods_do_not_fit(context, claim, host).or_else(|missing| context.view.failure(missing).map(Some))
 }
 
 /// Returns why the old node's Pods can't run on `host`; `None` if they can.

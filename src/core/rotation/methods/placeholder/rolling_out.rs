@@ -1,5 +1,8 @@
 //! Handles the last part of `pending` if Pods move by a rollout: the replacement is Ready, its placeholder is deleted,
 //! and the drain waits until these Pods have left. They get a `readyTimeout` of their own.
+//!
+//! Meanwhile the replacement is tainted, or consolidation would take its room for spare. Karpenter plans no Pod for a node
+//! with a `PreferNoSchedule` taint (`pkg/scheduling/taints.go`), but the scheduler still uses it.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +17,7 @@ use crate::{
         safe_text::{NAMED, first_of},
         time::{Time, later, to_annotation},
     },
-    effect::{ClaimWrite, Effect},
+    effect::{ClaimWrite, Effect, NodeWrite},
     rotation::{
         blockers::{overrides, table::BlockerCode},
         context::PoolContext,
@@ -47,9 +50,9 @@ pub fn store_record(context: &PoolContext<'_>, claim: &NodeClaim, record: &Recor
     required_write(context, claim, write)
 }
 
-/// Makes `next` wait for the recorded rollouts. It deletes the placeholder to make room, and starts the rollouts that
-/// have not started. A Deployment that can no longer have one leaves the record, unless its owner's deploy moves the
-/// Pod.
+/// Makes `next` wait for the recorded rollouts. It taints the replacement, deletes the placeholder to make room, and
+/// starts the rollouts that have not started. A Deployment that can no longer have one leaves the record, unless its
+/// owner's deploy moves the Pod.
 pub fn wait(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
@@ -79,6 +82,10 @@ pub fn wait(
     }
     rest.tries += u8::from(!writes.is_empty());
     next.effects.extend((Record::of(context, claim).as_ref() != Some(&rest)).then(|| store_record(context, claim, &rest)));
+    // Anyone who may annotate the NodeClaim can put any Node into a stored record.
+    if Record::of(context, claim).is_none() || context.reserved_nodes(claim).any(|node| node == record.node) {
+        next.effects.push(context.dispensable(Effect::Node(record.node.clone(), NodeWrite::Taint { is_due: true })));
+    }
     next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
     next.effects.extend(writes);
     next.wait = Wait::until(context.horizon());

@@ -191,3 +191,10 @@ fn rolled_pods_that_avoid_a_replacement_with_a_bad_ami_do_not_pass_the_canary() 
     });
     assert_eq!((night.outcomes()[0], most_down(&night)), (1, 0));
 }
+
+#[test]
+fn parallel_rollouts_cause_no_further_launch_and_move_each_pod_once() {
+    let night = parallel_night(|_| vec![(3200, keys::BY_EVICTION), (2200, keys::BY_ROLLOUT), (2200, keys::BY_ROLLOUT)], |_| ());
+    night.until("02:50");
+    assert_eq!((night.settled(), night.count(Event::Launched), night.told("RolloutStarted", "")), ([6, 0, 0], 6, 12));
+}

@@ -100,3 +100,39 @@ fn a_pod_that_has_made_the_replacement_unusable_is_named() {
     let fleet = rolled_out().pod("proxy", "node-a", with_port).pod("intruder", "node-b", with_port);
     assert_tells(&fleet, &["can no longer run the Pods of the old node: Pod shop/proxy needs the host port 80, which Pod shop/intruder"]);
 }
+
+/// Adds a rotation of `c`, whose rollout could begin.
+fn beside_rollout(fleet: Fleet) -> Fleet {
+    let fleet = fleet.surge("maxSurge", json!(2)).proven().note(keys::FURTHER_ROTATIONS, r#"[{"claim": "c"}]"#);
+    let fleet = fleet.claim("c", |claim| claim.state("pending").note(keys::STARTED_AT, ago(mins(4)))).opting_in("c");
+    fleet.placeholder("c", |pod| pod.on("node-d").phase("Running")).host("d", |claim| claim)
+}
+
+fn draining() -> Fleet {
+    due().mirrored("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)))
+}
+
+#[test]
+fn rollouts_wait_while_a_drain_needs_its_room() {
+    for fleet in [draining(), surged(mins(5)), rolled_out().pod("db", "node-a", |pod| pod)] {
+        let fleet = beside_rollout(fleet);
+        let why = &only_step(&fleet).assessment.in_flight[1].waiting_for;
+        assert!(why.contains("its rollouts wait for the drain of NodeClaim a, so that Pod shop/"), "{why}");
+        assert_silent_about(&fleet, &["start a rollout"]);
+    }
+}
+
+#[test]
+fn rollouts_wait_for_nothing_else_and_not_until_their_timeout() {
+    let is_late = |claim: Object| claim.note(keys::STARTED_AT, ago(mins(12)));
+    for fleet in [
+        beside_rollout(draining().change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)))),
+        beside_rollout(rolling(mins(1))),
+        beside_rollout(surged(mins(5)).opting_in("a")),
+        beside_rollout(surged(mins(5)).budgeted()),
+        beside_rollout(placed(|pod| pod)),
+        beside_rollout(draining()).change(Kind::NodeClaim, "c", is_late),
+    ] {
+        assert_tells(&fleet, &["Deployment shop/c: start a rollout"]);
+    }
+}

@@ -68,6 +68,7 @@ pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, s
         let claims = claims.get(name).map_or(&[][..], Vec::as_slice);
         PoolContext::new((view, now, config), (&view.pools[name], claims), records, schedules, in_flight)
     };
+    let mut steps = BTreeMap::new();
     for name in view.pools.keys() {
         let step = || {
             let context = context_of(name);
@@ -78,13 +79,14 @@ pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, s
         match catch_unwind(AssertUnwindSafe(step)) {
             Ok(Ok((restores, step))) => {
                 decision.sweep.extend(restores);
-                decision.steps.insert(name.clone(), step);
+                steps.insert(name.clone(), step);
             }
             Ok(Err(missing)) => decision.request_facts(view, name, missing),
             Err(panic) => decision.report_bug(name, panic.as_ref()),
         }
     }
-    admit(&mut decision.steps, view, now, config, in_flight);
+    admit(&mut steps, view, now, config, in_flight);
+    decision.steps = steps.into_iter().map(|(name, (step, _))| (name, step)).collect();
     for pool in view.unreadable.iter().filter(|broken| broken.kind == "NodePool") {
         let error = format!("NodePool {}: {}", pool.name, pool.why);
         decision.errors.insert(pool.name.clone(), error);

@@ -3,19 +3,20 @@
 use crate::{
     api::{history::History, state::State},
     candidates::Candidate,
-    effect::Effect,
     rotation::{blockers::blocker::Blocker, notice::Notice},
     schedule::window::Occurrence,
 };
 
 mod action;
 mod assessment;
+mod intent;
 mod planned;
 mod shares;
 mod wait;
 
 pub use action::Action;
 pub use assessment::{Assessment, Drain, Drift, InFlight};
+pub(super) use intent::{Intent, Next};
 pub use planned::{OnLanded, OnRefused, Planned};
 pub use shares::{Share, Shares};
 pub use wait::{Awaited, Wait};
@@ -149,13 +150,6 @@ impl Step {
         let flights = self.assessment.in_flight.iter().zip(&self.running);
         let running = flights.map(|(flight, writes)| if is_wanted(flight) { writes.clone() } else { Vec::new() }).collect();
         Self { history: None, running, start: None, after: Vec::new(), opening: None, ..self.clone() }
-    }
-}
-
-impl Start {
-    /// Whether it creates a placeholder. A start that only cordons a held node doesn't.
-    pub(crate) fn asks_for_a_node(&self) -> bool {
-        self.command.effects.iter().any(|planned| matches!(planned.effect, Effect::Placeholder(_)))
     }
 }
 

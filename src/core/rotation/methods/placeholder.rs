@@ -41,7 +41,7 @@ use crate::{
         context::PoolContext,
         rollouts::Record,
         state::PoolState,
-        step::{Action, Command, Wait},
+        step::{Action, Command, Next, Wait},
         surge::pod::placeholder_of,
     },
     view::Missing,
@@ -58,6 +58,7 @@ mod gone;
 mod launches;
 mod other_rotations;
 mod pending;
+mod phase;
 mod placement;
 pub mod ready;
 mod replacement;
@@ -70,65 +71,67 @@ mod ungoverned;
 mod unscheduled;
 
 pub(in crate::rotation) use other_rotations::must_queue;
+use phase::{Phase, Rotation};
 pub(in crate::rotation) use rolling_out::revert_rollouts as restore_rollouts;
 pub(in crate::rotation) use start::start;
 
 /// Returns the next command of each of the NodePool's rotations by placeholder. Only the oldest ready one starts its
 /// drain in a pass, so that each drain is checked against those that have already started.
-pub(in crate::rotation) fn next_commands(
-    context: &PoolContext<'_>,
-    state: &PoolState,
-    rival: Option<&str>,
-) -> Result<Vec<Command>, Missing> {
+pub(in crate::rotation) fn next_commands(context: &PoolContext<'_>, state: &PoolState, rival: Option<&str>) -> Result<Vec<Next>, Missing> {
     let mut commands = Missing::all(context.anchors.iter().map(|anchor| next_command(context, state, anchor, rival)))?;
-    for later in commands.iter_mut().filter(|command| command.action.deletes()).skip(1) {
+    for later in commands.iter_mut().filter(|next| next.command.action.deletes()).skip(1) {
         let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
-        *later = waiting.waiting("an older rotation starts its drain in this pass".into());
+        *later = waiting.waiting("an older rotation starts its drain in this pass".into()).into();
     }
     Ok(commands)
 }
 
 /// Returns the next command of one rotation by placeholder, from its NodeClaim's state. The module comment has the
 /// table.
-fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, rival: Option<&str>) -> Result<Command, Missing> {
+fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, rival: Option<&str>) -> Result<Next, Missing> {
     let name = anchor.claim.as_str();
     // A drain without a surge is irreversible, so it continues without a policy.
     let is_fallback = anchor.is_fallback();
     let is_ungoverned = context.policy.is_none() && !is_fallback;
     let claim = match context.view.claims.get(name) {
-        Some(claim) if claim.pool() != Some(context.name()) => return Ok(gone::release_foreign_anchor(context, claim)),
+        Some(claim) if claim.pool() != Some(context.name()) => return Ok(gone::release_foreign_anchor(context, claim).into()),
         Some(claim) if let Some(gate) = state.stopping(Act::KeepRotation).next().filter(|_| is_reversible(claim)) => {
-            return ungoverned::end_without_policy(context, name, &gate.detail);
+            return ungoverned::end_without_policy(context, name, &gate.detail).map(Next::from);
         }
-        Some(claim) if is_fallback => return draining::resume_fallback(context, claim),
-        _ if is_ungoverned => return ungoverned::end_without_policy(context, name, "no RotationPolicy matches this NodePool anymore"),
-        None => return Ok(gone::complete(context, anchor)),
-        Some(claim) if claim.awaits_jobs() => return awaiting_jobs::next_command(context, state, claim, rival),
+        Some(claim) if is_fallback => return Ok(Rotation::parse(context, claim).with_intent(draining::resume_fallback(context, claim)?)),
+        _ if is_ungoverned => {
+            return ungoverned::end_without_policy(context, name, "no RotationPolicy matches this NodePool anymore").map(Next::from);
+        }
+        None => return Ok(gone::complete(context, anchor).into()),
         Some(claim) => claim,
     };
     let is_deleting = claim.metadata.is_deleting();
     let gate = pool::first_blocking(context, claim, state.stopping(Act::Retry))?;
-    Ok(match State::of(&claim.metadata) {
+    let rotation = Rotation::parse(context, claim);
+    Ok(rotation.with_intent(match rotation.phase {
+        Phase::AwaitingJobs => awaiting_jobs::next_command(context, state, &rotation, rival)?,
         // A NodeClaim that someone else has deleted must not get a replacement.
-        State::None | State::Pending if is_deleting => gone::expire(context, claim),
-        State::None if context.is_aborted(name) => ending::cancel(context, claim, ending::Cancellation::Aborted),
-        State::Pending if context.is_aborted(name) => rollback::rollback(context, claim, rollback::RollbackCause::Operator)?,
+        Phase::Anchored | Phase::Surging | Phase::RollingOut(_) if is_deleting => gone::expire(context, claim),
+        Phase::Anchored if context.is_aborted(name) => ending::cancel(context, claim, ending::Cancellation::Aborted),
+        Phase::Surging | Phase::RollingOut(_) if context.is_aborted(name) => {
+            rollback::rollback(context, &rotation, rollback::RollbackCause::Operator)?
+        }
         // Anyone who may annotate the NodePool can write an anchor, so the gates are checked again.
-        State::None if let Some(gate) = gate => ending::cancel(context, claim, ending::Cancellation::GateClosed(gate)),
-        State::None | State::Pending => {
+        Phase::Anchored if let Some(gate) = gate => ending::cancel(context, claim, ending::Cancellation::GateClosed(gate)),
+        Phase::Anchored | Phase::Surging | Phase::RollingOut(_) => {
             let of_canary = canary::against_drain(context, &state.recovery, claim)?;
             let against_drain = pool::first_blocking(context, claim, state.stopping(Act::Drain).chain(&of_canary))?;
-            pending::pending(context, &state.recovery.canary.verdict, claim, against_drain)?
+            return pending::pending(context, &state.recovery.canary.verdict, &rotation, against_drain);
         }
-        State::Draining => draining::draining(context, claim)?,
-        State::Failed if let Some(failed_at) = failed::uncounted_failure_time(context, anchor, claim) => {
+        Phase::Draining => draining::draining(context, claim)?,
+        Phase::Failed if let Some(failed_at) = failed::uncounted_failure_time(context, anchor, claim) => {
             failed::count_failure(context, claim, failed_at)
         }
-        State::Failed if is_deleting => gone::expire(context, claim),
-        State::Failed if gate.is_none() => failed::retry(context, claim)?,
-        State::Failed => failed::end_without_retry(context, claim),
-        State::Expired => gone::clean_up_expired(context, claim),
-    })
+        Phase::Failed if is_deleting => gone::expire(context, claim),
+        Phase::Failed if gate.is_none() => failed::retry(context, claim)?,
+        Phase::Failed => failed::end_without_retry(context, claim),
+        Phase::Expired => gone::clean_up_expired(context, claim),
+    }))
 }
 
 /// Returns whether a rotation has neither started to drain nor ended with an outcome that must be counted.

@@ -9,15 +9,14 @@ use crate::{
     rotation::{
         blockers::{blocker::Blocker, gates::describe_max_in_flight, launches, table::BlockerCode},
         context::Config,
-        methods::placeholder::awaiting_jobs,
         notice::{Notice, Regarding},
-        step::{Awaited, Command, Shares, Start, Step, Wait},
+        step::{Awaited, Command, Intent, Shares, Start, Step, Wait},
     },
     view::View,
 };
 
-/// The step of each NodePool, by name.
-type Steps = BTreeMap<String, Step>;
+/// The step of each NodePool, by name, with the intent of its start.
+type Steps = BTreeMap<String, (Step, Intent)>;
 
 /// Removes the starts and budget openings from `steps` that the limits of the whole cluster don't allow.
 pub fn admit(steps: &mut Steps, view: &View, now: Time, config: &Config, in_flight: usize) {
@@ -71,9 +70,9 @@ fn enforce_shared_pdbs(steps: &mut Steps) {
 /// Returns the steps sorted by the urgency of their starts. Steps without a start come first, and waits for Jobs
 /// last.
 fn by_urgency(steps: &mut Steps) -> Vec<&mut Step> {
-    let mut steps: Vec<&mut Step> = steps.values_mut().collect();
-    steps.sort_by_key(|step| step.start.as_ref().map(|start| (awaiting_jobs::is_begun_by(&start.command), urgency(&start.candidate))));
-    steps
+    let mut steps = Vec::from_iter(steps.values_mut());
+    steps.sort_by_key(|(step, intent)| step.start.as_ref().map(|start| (*intent == Intent::AwaitJobs, urgency(&start.candidate))));
+    steps.into_iter().map(|(step, _)| step).collect()
 }
 
 /// Lets only one NodePool start a surge while launches are failing in several NodePools. Each attempt cordons a node,
@@ -81,12 +80,12 @@ fn by_urgency(steps: &mut Steps) -> Vec<&mut Step> {
 fn circuit_breaker(steps: &mut Steps, view: &View, now: Time) {
     let Some(failed) = launches::pools_without_launches(view, now) else { return };
     let last_failure = |name: &str| last_counted_at(&view.pools.get(name)?.metadata);
-    let mut starts: Vec<_> = steps.iter_mut().filter(|(_, step)| step.start.as_ref().is_some_and(Start::asks_for_a_node)).collect();
+    let mut starts: Vec<_> = steps.iter_mut().filter(|(_, (_, intent))| *intent == Intent::Launch).collect();
     // NodePools take turns, so that one with a fault of its own doesn't block all others.
     starts.sort_by_key(|(name, _)| last_failure(name));
     let Some(trying) = launches::pool_that_waits_for_a_node(view).or(starts.first().map(|(name, _)| *name)) else { return };
     let detail = format!("launches failed in {failed} NodePools, so only NodePool {trying} keeps retrying until a launch succeeds");
-    for (name, step) in starts.into_iter().filter(|(name, _)| *name != trying) {
+    for (name, (step, _)) in starts.into_iter().filter(|(name, _)| *name != trying) {
         drop_start(step, Blocker::new(BlockerCode::NoLaunches, detail.clone()));
         let Some(pool) = view.pools.get(name) else { continue };
         let message = format!("No rotation can start: {detail}. Check Karpenter's log and your cloud provider's quotas.");

@@ -3,7 +3,7 @@
 
 use crate::{
     api::{encoded::Encoded, marks::Marks},
-    effect::{ClaimWrite, DeploymentWrite, Effect},
+    effect::{ClaimWrite, Effect},
     policy::ReplacementMethod,
     rotation::{
         blockers::node,
@@ -24,7 +24,7 @@ use crate::{
             surge,
         },
         state::PoolState,
-        step::{Action, Assessment, Bookkeeping, Command, Planned, Start, Step, Wait},
+        step::{Action, Assessment, Bookkeeping, Command, Intent, Planned, Start, Step, Wait},
         taints,
     },
     view::Missing,
@@ -36,13 +36,14 @@ mod start;
 
 use start::Planning;
 
-/// Returns the step of one NodePool: all its writes in order, its Events, and the report about it. `rival` is from
-/// [`rival::find`].
-pub fn plan(context: PoolContext<'_>, state: PoolState, rival: Option<&str>) -> Result<Step, Missing> {
+/// Returns the step of one NodePool: all its writes in order, its Events, and the report about it. The intent is that of
+/// its start. `rival` is from [`rival::find`].
+pub fn plan(context: PoolContext<'_>, state: PoolState, rival: Option<&str>) -> Result<(Step, Intent), Missing> {
     let running = placeholder::next_commands(&context, &state, rival);
     let taints = taints::plan(&context, &state);
     let followed = karpenter::follow(&context, &state, taints.as_ref().is_ok_and(|taints| taints.is_any_left));
-    let (mut running, (followed, taints)) = Missing::both(running, Missing::both(followed, taints))?;
+    let (running, (followed, taints)) = Missing::both(running, Missing::both(followed, taints))?;
+    let (mut running, intents): (Vec<_>, Vec<_>) = running.into_iter().map(|next| (next.command, next.intent)).unzip();
     let Followed { marks, flights, bookkeeping: of_marks, prelaunch } = followed;
     let mut planning = search_if_room(&context, &state, &marks, &running)?;
     let (guard, for_drift) =
@@ -51,7 +52,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, rival: Option<&str>) -> 
     let changed = context.stored.moved.changed_to(&moved);
     let of_recovery = recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref());
     let mut moved = changed.unwrap_or_else(|| context.stored.moved.clone());
-    prepare_drains(&context, &state, &mut moved, &mut running, &mut planning)?;
+    prepare_drains(&context, &state, &mut moved, &mut running, &intents, &mut planning)?;
     let preview = preview::build(&context)?;
     let settlement = missed_windows::plan_write(&context, &state)?;
     // Karpenter only counts a rotation by placeholder once its node is draining.
@@ -104,7 +105,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, rival: Option<&str>) -> 
     let mut assessment = assessment::build(context, state, &planning.skipped, &running, flights, budget.state);
     assessment.gates.extend(planning.gate);
     assessment.findings.extend(planning.finding);
-    Ok(Step {
+    let step = Step {
         history,
         assessment: Assessment { drift_stalled: stalled.nodes, drifted: stalled.drifted, held, ..assessment }.into(),
         before: bookkeeping.writes,
@@ -117,14 +118,15 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, rival: Option<&str>) -> 
         events,
         wait: Wait::and(command.wait, bookkeeping.wait),
         error: command.error.or(error),
-    })
+    };
+    Ok((step, planning.intent))
 }
 
 /// Puts the taints before a start that lets Pods move, so that `admit` drops both together. Without such a start, it
 /// returns the writes that remove all taints.
 fn taint_with_start(taints: taints::Taints, planning: &mut Planning) -> Vec<Planned> {
     match &mut planning.start {
-        Some(start) if start.asks_for_a_node() || start.command.action.deletes() || !planning.marked.is_empty() => {
+        Some(start) if !matches!(planning.intent, Intent::AwaitJobs | Intent::Cordon) => {
             start.command.effects.splice(..0, taints.while_moving);
             Vec::new()
         }
@@ -168,32 +170,29 @@ fn prepare_drains(
     state: &PoolState,
     moved: &mut Encoded<Moved>,
     running: &mut [Command],
+    intents: &[Intent],
     planning: &mut Planning,
 ) -> Result<(), Missing> {
-    let mut prepare = |occasion, command: &mut Command, names: &[&str]| {
+    let in_flight =
+        running.iter_mut().zip(intents).zip(context.anchors).map(|((command, intent), anchor)| (command, intent, &anchor.claim));
+    let start = planning.start.as_mut().map(|Start { command, candidate, .. }| (command, &planning.intent, &candidate.claim));
+    for (command, intent, claim) in in_flight.chain(start) {
+        let occasion = match intent {
+            Intent::Nothing if awaiting_jobs::is_ended_by(command) => Occasion::Preparation,
+            Intent::Nothing => continue,
+            Intent::AwaitJobs => Occasion::WaitForJobs,
+            Intent::Cordon | Intent::Launch | Intent::RollOut => Occasion::Preparation,
+            Intent::Drain { .. } | Intent::Mark(_) => Occasion::Drain,
+        };
+        let names = if let Intent::Mark(names) = intent { names } else { std::slice::from_ref(claim) };
         let claims = Vec::from_iter(names.iter().filter_map(|name| context.claim(name)));
         if occasion == Occasion::Drain {
             let events = Missing::all(claims.iter().map(|claim| override_events::for_node(context, state, claim)))?;
             command.events.extend(events.into_iter().flatten());
         }
-        recovery::bookkeeping::record_before(occasion, context, &state.recovery, moved, &claims, command)
-    };
-    let is_rollout = |planned: &Planned| matches!(planned.effect, Effect::Deployment { write: DeploymentWrite::RollOut { .. }, .. });
-    for (command, anchor) in running.iter_mut().zip(context.anchors) {
-        if command.action.deletes() {
-            prepare(Occasion::Drain, command, &[&anchor.claim])?;
-        } else if command.effects.iter().any(is_rollout) || awaiting_jobs::is_ended_by(command) {
-            prepare(Occasion::Preparation, command, &[&anchor.claim])?;
-        }
+        recovery::bookkeeping::record_before(occasion, context, &state.recovery, moved, &claims, command)?;
     }
-    let Some(Start { command, candidate, .. }) = &mut planning.start else { return Ok(()) };
-    if !planning.marked.is_empty() {
-        prepare(Occasion::Drain, command, &Vec::from_iter(planning.marked.iter().map(String::as_str)))
-    } else if awaiting_jobs::is_begun_by(command) {
-        prepare(Occasion::WaitForJobs, command, &[&candidate.claim])
-    } else {
-        prepare(if command.action.deletes() { Occasion::Drain } else { Occasion::Preparation }, command, &[&candidate.claim])
-    }
+    Ok(())
 }
 
 /// Searches for a rotation to start, if the running rotations leave room for one.

@@ -7,11 +7,11 @@ use super::{
     attempt,
     ending::{Cancellation, cancel},
     launches,
-    replacement::attempt_start,
+    phase::Rotation,
     rolling_out::{self, RolloutProgress},
 };
 use crate::{
-    api::{karpenter::NodeClaim, keys},
+    api::keys,
     rotation::{
         blockers::{
             blocker::Blocker,
@@ -32,14 +32,15 @@ use crate::{
 /// none. `staying` are the Deployments that still have Ready Pods on the old node.
 pub fn abandon_impossible_rollouts(
     context: &PoolContext<'_>,
-    claim: &NodeClaim,
+    rotation: &Rotation<'_>,
     record: &Record,
     staying: &[OptedIn<'_>],
 ) -> Result<Option<Command>, Missing> {
+    let claim = rotation.claim;
     let mut next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
     let mut rest = record.clone();
-    let mut abandoned = abandoned_in_this_attempt(context, claim).map(|earlier| earlier.deployments).unwrap_or_default();
-    for (opted, progress) in staying.iter().zip(rolling_out::progress_of_all(context, claim, record, staying)?) {
+    let mut abandoned = abandoned_in_this_attempt(context, rotation).map(|earlier| earlier.deployments).unwrap_or_default();
+    for (opted, progress) in staying.iter().zip(rolling_out::progress_of_all(context, rotation, record, staying)?) {
         let RolloutProgress::Impossible(abandonment, why) = progress else { continue };
         // A reverted template needs no write, and the admission policy rejects one after an opt-out.
         if abandonment == Abandonment::QuotaFull {
@@ -66,20 +67,21 @@ pub fn abandon_impossible_rollouts(
 
 /// Returns the command for an attempt whose rollouts have timed out: evict the Pods if no time is left, give up the
 /// impossible rollouts, or cancel the rotation. It is `None` if the attempt must be rolled back.
-pub fn step_at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
+pub fn step_at_timeout(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record) -> Result<Option<Command>, Missing> {
+    let claim = rotation.claim;
     if let Some(eviction) = rolling_out::evict_if_out_of_time(context, claim, record)? {
         return Ok(Some(eviction));
     }
     let staying = context.view.or_default(record.staying(context, claim))?;
     if staying.is_empty() {
-        return cancel_if(context, claim, |_| true);
+        return cancel_if(context, rotation, |_| true);
     }
-    let progress = rolling_out::progress_of_all(context, claim, record, &staying)?;
+    let progress = rolling_out::progress_of_all(context, rotation, record, &staying)?;
     if progress.contains(&RolloutProgress::Awaited) {
         return Ok(None);
     }
     if !progress.contains(&RolloutProgress::OwnerDeploys) {
-        return abandon_impossible_rollouts(context, claim, record, &staying);
+        return abandon_impossible_rollouts(context, rotation, record, &staying);
     }
     let mut next = cancel(context, claim, Cancellation::OwnerDeploying);
     next.effects.splice(..0, rolling_out::revert_rollouts(context, claim)?);
@@ -88,16 +90,21 @@ pub fn step_at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Re
 
 /// Returns the command that cancels the rotation if a rollout was given up as impossible, and Pods that can't be
 /// evicted now hold the node. Without the Namespace label, the attempt would not have started.
-pub fn cancel_if_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Command>, Missing> {
-    cancel_if(context, claim, |hold| {
-        hold.code.row().check == Some(Check::Pods) && !hold.fails_pass() && !node::is_brief(context, claim, hold)
+pub fn cancel_if_held(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<Command>, Missing> {
+    cancel_if(context, rotation, |hold| {
+        hold.code.row().check == Some(Check::Pods) && !hold.fails_pass() && !node::is_brief(context, rotation.claim, hold)
     })
 }
 
 /// Returns the command that cancels the rotation if this attempt has given up a rollout as impossible, and the drain
 /// has a blocker that `ends_attempt` accepts.
-fn cancel_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl Fn(&Blocker) -> bool) -> Result<Option<Command>, Missing> {
-    if abandoned_in_this_attempt(context, claim).is_none() {
+fn cancel_if(
+    context: &PoolContext<'_>,
+    rotation: &Rotation<'_>,
+    ends_attempt: impl Fn(&Blocker) -> bool,
+) -> Result<Option<Command>, Missing> {
+    let claim = rotation.claim;
+    if abandoned_in_this_attempt(context, rotation).is_none() {
         return Ok(None);
     }
     let Some(hold) = node::veto(context, claim, Act::Drain)?.filter(ends_attempt) else { return Ok(None) };
@@ -107,6 +114,6 @@ fn cancel_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl Fn
 }
 
 /// Returns the rollouts that the present attempt has given up as impossible, as stored on the NodeClaim.
-fn abandoned_in_this_attempt(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Abandoned> {
-    Abandoned::read(context, claim).filter(|abandoned| abandoned.at >= attempt_start(context.now, &claim.metadata))
+fn abandoned_in_this_attempt(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Option<Abandoned> {
+    Abandoned::read(context, rotation.claim).filter(|abandoned| abandoned.at >= rotation.started)
 }

@@ -7,7 +7,7 @@ use super::{
     attempt,
     ending::{Cancellation, cancel, required_write},
     other_rotations,
-    replacement::attempt_start,
+    phase::Rotation,
     shortage,
 };
 use crate::{
@@ -41,11 +41,6 @@ pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     store_time(context, claim, keys::AWAITING_JOBS)
 }
 
-/// Whether this command only cordons a node until its Jobs have finished.
-pub fn is_begun_by(command: &Command) -> bool {
-    stores(command, keys::AWAITING_JOBS)
-}
-
 /// Whether this command ends such a wait, and starts the attempt.
 pub fn is_ended_by(command: &Command) -> bool {
     stores(command, keys::STARTED_AT)
@@ -63,7 +58,13 @@ pub fn names(context: &PoolContext<'_>) -> BTreeSet<String> {
 
 /// Returns the command that keeps waiting for the Jobs, starts the attempt once they have finished, or uncordons the
 /// node. `rival` is a node that needs the slot of the NodePool's youngest wait.
-pub fn next_command(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim, rival: Option<&str>) -> Result<Command, Missing> {
+pub fn next_command(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    rotation: &Rotation<'_>,
+    rival: Option<&str>,
+) -> Result<Command, Missing> {
+    let Rotation { claim, started: cordoned_at, .. } = *rotation;
     let name = &claim.metadata.name;
     let give_up = |why: &str| Ok(cancel(context, claim, Cancellation::JobsStillRunning(why)));
     if claim.is_leaving() {
@@ -75,7 +76,6 @@ pub fn next_command(context: &PoolContext<'_>, state: &PoolState, claim: &NodeCl
     if let Some(gate) = pool::first_blocking(context, claim, state.stopping(Act::Drain))? {
         return Ok(cancel(context, claim, Cancellation::GateClosed(gate)));
     }
-    let cordoned_at = attempt_start(context.now, &claim.metadata);
     let Some(window) = context.open_part() else {
         // A cordon late in a window says nothing about the Jobs, so the node is replaced first in the next one.
         let was_late = context.schedule.open_at(cordoned_at).is_some_and(|window| window.end - cordoned_at < cordoned_at - window.start);

@@ -7,8 +7,9 @@ use super::{
     abandon, attempt,
     ending::{Cancellation, cancel, delete_claim, required_write},
     launches::{self, UselessLaunches},
+    phase::Rotation,
     placement, ready,
-    replacement::{self, Replacement, attempt_start},
+    replacement::{self, Replacement},
     rollback::{RollbackCause, rollback},
     rolling_out, turns, unscheduled,
 };
@@ -31,7 +32,7 @@ use crate::{
         records::canary::Verdict,
         recovery::new_nodes,
         rollouts::{self, Record},
-        step::{Action, Command, OnLanded, Planned, Wait},
+        step::{Action, Command, Next, OnLanded, Planned, Wait},
         surge::{
             self, dry_run, labels,
             pod::{PlaceholderState, placeholder_name, placeholder_of},
@@ -44,16 +45,17 @@ use crate::{
 
 /// Returns the next command of a rotation that is waiting for its replacement node. `gate` is what blocks its drain, if
 /// anything, and `verdict` is the result of the window's canary.
-pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Command, Missing> {
+pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Next, Missing> {
+    let claim = rotation.claim;
     if claim.is("DisruptionReason") {
-        return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter));
+        return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into());
     }
-    let record = Record::of(context, claim);
-    let started = record.as_ref().map_or_else(|| attempt_start(context.now, &claim.metadata), |record| record.since);
+    let record = rotation.rollouts();
+    let started = record.map_or(rotation.started, |record| record.since);
     let timeout = context.settings().ready_timeout;
     if context.now - started > timeout {
-        let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| abandon::step_at_timeout(context, claim, &record))?;
-        return eviction.map_or_else(|| rollback(context, claim, RollbackCause::Timeout { after: timeout, gate }), Ok);
+        let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| abandon::step_at_timeout(context, rotation, record))?;
+        return eviction.map_or_else(|| rollback(context, rotation, RollbackCause::Timeout { after: timeout, gate }), Ok).map(Next::from);
     }
     let name = &claim.metadata.name;
     let (pod_name, pod) = (placeholder_name(name), placeholder_of(context.view, name));
@@ -69,17 +71,17 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
     if let Some(gate) = gate {
         let times_out = to_annotation(later(started, timeout));
         let state = if node::is_brief(context, claim, gate) { "is waiting".into() } else { format!("is blocked ({})", gate.code) };
-        return Ok(next.waiting(format!("the drain of {name} {state}: {}; the attempt times out at {times_out}", gate.detail)));
+        return Ok(next.waiting(format!("the drain of {name} {state}: {}; the attempt times out at {times_out}", gate.detail)).into());
     }
     if let Some(record) = record {
-        return await_rollouts(context, claim, &record, next);
+        return await_rollouts(context, rotation, record, next);
     }
     if let Some(node) = state.node()
-        && let Some(again) = reason_to_recreate(context, claim, size, node, host)?
+        && let Some(again) = reason_to_recreate(context, rotation, size, node, host)?
     {
-        return add_placeholder(context, claim, Some(again), next);
+        return add_placeholder(context, claim, Some(again), next).map(Next::from);
     }
-    match state {
+    let command = match state {
         PlaceholderState::Missing => match node::veto(context, claim, Act::Drain)? {
             Some(hold) => Ok(await_end_of_hold(context, claim, &hold, next)),
             None => add_placeholder(context, claim, None, next),
@@ -90,59 +92,60 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
         }
         PlaceholderState::Terminating => Ok(next.waiting(format!("the previous placeholder {pod_name} is terminating"))),
         PlaceholderState::Unbound => match pod {
-            Some(pod) => await_node(context, claim, pod, next),
+            Some(pod) => await_node(context, rotation, pod, next),
             None => Ok(next),
         },
         PlaceholderState::Bound { node, waiting } => {
             let why = waiting.unwrap_or_else(|| "its container is starting".into());
             Ok(next.waiting(format!("the placeholder is scheduled on Node {node} but is not Running: {why}")))
         }
-        PlaceholderState::Running { .. } => await_replacement(context, verdict, claim, size, next),
-    }
+        PlaceholderState::Running { .. } => return await_replacement(context, verdict, rotation, size, next),
+    };
+    command.map(Next::from)
 }
 
 /// Returns the next command once the placeholder is running: move the Pods, keep waiting, or ask for a different node.
 fn await_replacement(
     context: &PoolContext<'_>,
     verdict: &Verdict,
-    claim: &NodeClaim,
+    rotation: &Rotation<'_>,
     size: Reservation,
     next: Command,
-) -> Result<Command, Missing> {
+) -> Result<Next, Missing> {
+    let claim = rotation.claim;
     let (node, overridden) = match replacement::find_state(context, claim)? {
         Replacement::Ready(node) => (node, None),
         Replacement::AwaitingDaemonSets(node, hold) => {
-            let attempt = (node.as_str(), attempt_start(context.now, &claim.metadata));
-            let urgency = daemon_sets::override_reason(context, verdict, claim, attempt)?;
+            let urgency = daemon_sets::override_reason(context, verdict, claim, (&node, rotation.started))?;
             // A node that can't wait gets no second try with a whole node.
-            let may_reject = is_established(context, claim, &node) && (urgency.is_none() || size == Reservation::Pods);
+            let may_reject = is_established(context, rotation, &node) && (urgency.is_none() || size == Reservation::Pods);
             if may_reject && let Some(again) = reject_host(context, claim, size, &hold.detail, &next)? {
-                return Ok(again);
+                return Ok(again.into());
             }
             match urgency {
                 Some(urgency) => (node, Some(overrides::override_event(context, claim, &hold, urgency))),
-                None => return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(hold.detail)),
+                None => return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(hold.detail).into()),
             }
         }
-        Replacement::Misfit(why) => return Ok(reject_host(context, claim, size, &why, &next)?.unwrap_or_else(|| next.waiting(why))),
-        Replacement::Awaited(why) => return Ok(next.waiting(why)),
+        Replacement::Misfit(why) => return Ok(reject_host(context, claim, size, &why, &next)?.unwrap_or_else(|| next.waiting(why)).into()),
+        Replacement::Awaited(why) => return Ok(next.waiting(why).into()),
     };
     if is_disrupted(context, claim)? {
-        return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter));
+        return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into());
     }
     if let Some(why) = placement::objection_of_preferences(context, claim, &node)?
         && let Some(again) = reject_host(context, claim, size, &why, &next)?
     {
-        return Ok(again);
+        return Ok(again.into());
     }
     let (veto, turn) = Missing::both(node::veto(context, claim, Act::Drain), turns::reason_to_wait(context, claim))
         .map_err(|missing| missing.and(dry_run::check_deletion(context, claim)))?;
     if let (None, Some(why)) = (&veto, turn) {
-        return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(format!("Node {node} is Ready, and {why}")));
+        return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(format!("Node {node} is Ready, and {why}")).into());
     }
-    let mut next = move_pods(context, claim, &node, context.now, next)?;
+    let mut next = move_pods(context, rotation, &node, context.now, next)?;
     if veto.is_none() {
-        next.events.extend(overridden.into_iter().chain(placement::override_event(context, claim, &node)?));
+        next.command.events.extend(overridden.into_iter().chain(placement::override_event(context, claim, &node)?));
     }
     Ok(next)
 }
@@ -174,53 +177,55 @@ fn reject_host(
 }
 
 /// Returns whether this Node is older than the attempt, and its DaemonSets have had time to start.
-fn is_established(context: &PoolContext<'_>, claim: &NodeClaim, node: &str) -> bool {
-    let started = attempt_start(context.now, &claim.metadata);
-    context.claim_on(node).is_some_and(|host| !ready::came_after(host, started)) && new_nodes::has_had_time_in_attempt(context, node)
+fn is_established(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str) -> bool {
+    context.claim_on(node).is_some_and(|host| !ready::came_after(host, rotation.started))
+        && new_nodes::has_had_time_in_attempt(context, node)
 }
 
 /// Returns the command that moves the Pods to `node`, which has been Ready since `ready`: first by their rollouts, then
 /// by the drain. It waits if the old node is held, or if the dry run of its deletion fails.
-fn move_pods(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, ready: Time, mut next: Command) -> Result<Command, Missing> {
+fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, ready: Time, mut next: Command) -> Result<Next, Missing> {
+    let claim = rotation.claim;
     match Missing::both(node::veto(context, claim, Act::Drain), dry_run::check_deletion(context, claim))? {
-        (Some(hold), _) => return Ok(await_end_of_hold(context, claim, &hold, next)),
-        (None, Some(refusal)) => return Ok(next.waiting_on(refusal)),
+        (Some(hold), _) => return Ok(await_end_of_hold(context, claim, &hold, next).into()),
+        (None, Some(refusal)) => return Ok(next.waiting_on(refusal).into()),
         (None, None) => {}
     }
-    let path = adopt_replacement(context, claim, node, &mut next)?;
+    let path = adopt_replacement(context, rotation, node, &mut next)?;
     let moving = rollouts::moving(context, claim)?;
     if !moving.is_empty() {
-        return rolling_out::begin(context, claim, node, &moving, next);
+        return rolling_out::begin(context, rotation, node, &moving, next);
     }
-    let wait = (ready - attempt_start(context.now, &claim.metadata)).max(TimeDelta::zero());
+    let wait = (ready - rotation.started).max(TimeDelta::zero());
     let mut next = start_drain(context, claim, node, (wait, path), next);
     next.effects.extend(drain::unprotect(context, claim)?);
-    Ok(next)
+    Ok(rotation.with_intent(next))
 }
 
 /// Returns the next command once rollouts have begun: wait for them, give up impossible ones, or drain when they have
 /// finished. The placeholder is gone by then, so only an annotation identifies the replacement node.
-fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, next: Command) -> Result<Command, Missing> {
+fn await_rollouts(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, next: Command) -> Result<Next, Missing> {
+    let claim = rotation.claim;
     let next = Command { wait: Wait::until(context.horizon()), ..next };
     let staying = match record.staying(context, claim) {
         Ok(staying) => staying,
         // The attempt must still reach its rollback.
-        Err(missing) => return Ok(next.waiting(context.view.failure(missing)?)),
+        Err(missing) => return Ok(next.waiting(context.view.failure(missing)?).into()),
     };
     let is_marked = context.reserved_nodes(claim).any(|node| node == record.node);
-    if let Some(abandon) = abandon::abandon_impossible_rollouts(context, claim, record, &staying)? {
-        Ok(abandon)
+    if let Some(abandon) = abandon::abandon_impossible_rollouts(context, rotation, record, &staying)? {
+        Ok(abandon.into())
     } else if !staying.is_empty() {
-        rolling_out::wait(context, claim, record, &staying, next)
-    } else if let Some(release) = abandon::cancel_if_held(context, claim)? {
-        Ok(release)
+        rolling_out::wait(context, rotation, record, &staying, next)
+    } else if let Some(release) = abandon::cancel_if_held(context, rotation)? {
+        Ok(release.into())
     } else if is_disrupted(context, claim)? {
-        Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter))
+        Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into())
     } else if is_marked && replacement::has_usable_reserved_node(context, claim)? {
-        move_pods(context, claim, &record.node, record.since, next)
+        move_pods(context, rotation, &record.node, record.since, next)
     } else {
         let why = replacement::why_unusable(context, claim, &record.node)?.unwrap_or_else(|| "it is not reserved for this rotation".into());
-        Ok(next.waiting(format!("Node {} can no longer run the Pods of the old node: {why}", record.node)))
+        Ok(next.waiting(format!("Node {} can no longer run the Pods of the old node: {why}", record.node)).into())
     }
 }
 
@@ -246,16 +251,17 @@ fn next_reservation(context: &PoolContext<'_>, pod: Option<&Pod>) -> Reservation
 /// Returns why the placeholder can't stay on this node, and the size with which to recreate it; `None` if it can stay.
 fn reason_to_recreate(
     context: &PoolContext<'_>,
-    claim: &NodeClaim,
+    rotation: &Rotation<'_>,
     size: Reservation,
     node: &str,
     host: Option<&NodeClaim>,
 ) -> Result<Option<(String, Reservation)>, Missing> {
+    let claim = rotation.claim;
     // The scheduler may see the placeholder before a cordon.
     if claim.node() == Some(node) {
         return Ok(Some((format!("the placeholder is running on the old node {node}"), size)));
     }
-    if replacement::rejected_hosts(context, claim).any(|rejected| rejected == node) {
+    if rotation.rejected_hosts.contains(&node) {
         return Ok(Some((format!("the placeholder is running on the rejected node {node}"), size)));
     }
     // A cluster may forbid the label that keeps placeholders off such a node.
@@ -268,7 +274,7 @@ fn reason_to_recreate(
         return Ok(Some((format!("the placeholder's node {node} is being deleted"), size)));
     }
     // With a short lifetime, a node launched for this attempt may be due from its first second.
-    let is_due = !ready::came_after(host, attempt_start(context.now, &claim.metadata)) && context.is_due(&host.metadata.name);
+    let is_due = !ready::came_after(host, rotation.started) && context.is_due(&host.metadata.name);
     // The Pods would move twice. Not every version of Karpenter accepts a term that keeps a Pod off one node, but a Pod
     // of the size of a whole node fits on no node that is in use.
     let objection = if is_due {
@@ -334,7 +340,8 @@ fn add_placeholder(
 
 /// Returns the next command while the placeholder is not scheduled: wait, enlarge it, or roll back. If Karpenter
 /// overestimates an instance type, it launches one useless node after the other.
-fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Command) -> Result<Command, Missing> {
+fn await_node(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod, next: Command) -> Result<Command, Missing> {
+    let claim = rotation.claim;
     match context.view.or_default(launches::find_useless(context, claim, pod))? {
         None if is_crowded_out(context, claim, pod)? => {
             let why = "no node can fit both the placeholder and the DaemonSet Pods that are Pending on the old node".into();
@@ -344,14 +351,14 @@ fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Com
         Some(UselessLaunches::TooSmall(node)) => {
             let why = format!("the new node {node} has less allocatable capacity than Karpenter expected");
             if next_reservation(context, Some(pod)) == Reservation::WholeNode {
-                return rollback(context, claim, RollbackCause::UselessLaunches(why));
+                return rollback(context, rotation, RollbackCause::UselessLaunches(why));
             }
             // The useless nodes count toward the limits, so they are deleted now.
             add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next)
         }
         Some(UselessLaunches::TooMany(count)) => rollback(
             context,
-            claim,
+            rotation,
             RollbackCause::UselessLaunches(format!("the placeholder was not scheduled on any of {count} new nodes")),
         ),
     }
@@ -367,13 +374,14 @@ fn is_crowded_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Re
 
 /// Adds the writes that protect and untaint the replacement node, and delete surplus new nodes. Returns whether the
 /// replacement is new or already existed.
-fn adopt_replacement(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, next: &mut Command) -> Result<SurgePath, Missing> {
+fn adopt_replacement(context: &PoolContext<'_>, rotation: &Rotation<'_>, host: &str, next: &mut Command) -> Result<SurgePath, Missing> {
+    let claim = rotation.claim;
     let its_claim = context.claim_on(host);
-    let started = attempt_start(context.now, &claim.metadata);
     // Karpenter may not have recorded the Node in its NodeClaim yet; until then the Node's own age counts. Timestamps
     // have whole seconds, so a node created in the same second is new.
     let of_node = || context.view.node(host).ok().flatten().and_then(|node| node.metadata.creation_timestamp);
-    let is_new = its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= started);
+    let is_new =
+        its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= rotation.started);
     let is_new = is_new || its_claim.is_some_and(|new| launches::is_new(context, claim, new));
     let is_surplus = |other: &&NodeClaim| its_claim.is_some_and(|host| host.metadata.name != other.metadata.name);
     next.effects.extend(
@@ -382,7 +390,7 @@ fn adopt_replacement(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, n
     next.effects.extend(its_claim.filter(|_| is_new).and_then(|new| store_original_capacity_type(context, claim, new)));
     next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: claim.metadata.name.clone() })));
     // Karpenter plans no Pod for a tainted node, and would launch another one for the Pods on the old node.
-    if Record::of(context, claim).is_some() || its_claim.is_some_and(|host| context.is_due(&host.metadata.name)) {
+    if rotation.rollouts().is_some() || its_claim.is_some_and(|host| context.is_due(&host.metadata.name)) {
         next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Taint { is_due: false })));
     }
     Ok(if is_new { SurgePath::Provisioned } else { SurgePath::Absorbed })

@@ -59,12 +59,6 @@ pub fn find_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replac
     })
 }
 
-/// Returns the initialized Nodes, other than the old one, that this attempt has cordoned.
-pub fn rejected_hosts<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> impl Iterator<Item = &'a str> {
-    let is_cordoned = |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::CORDONED).is_some());
-    context.reserved_nodes(claim).filter(is_cordoned).filter(|node| context.claim_on(node).is_some_and(|host| host.is("Initialized")))
-}
-
 /// Returns whether another Node of the NodePool is annotated for this rotation and can take over its Pods.
 ///
 /// Permission to annotate NodePools and NodeClaims is not enough to forge that. Nodes that never became usable have the

@@ -5,8 +5,10 @@ use chrono::TimeDelta;
 use super::{
     attempt::{annotate, begin},
     ending::{Cancellation, cancel, cleanup_writes, rejection_event, release_anchor_and_log, release_anchor_as_canceled},
-    launches, ready,
-    replacement::{self, Replacement, attempt_start},
+    launches,
+    phase::Rotation,
+    ready,
+    replacement::{self, Replacement},
     rolling_out, shortage, unscheduled,
 };
 use crate::{
@@ -28,7 +30,6 @@ use crate::{
         },
         context::PoolContext,
         notice::Notice,
-        rollouts::Record,
         step::{Action, Command, Planned},
         surge::{
             affinity,
@@ -51,11 +52,12 @@ pub enum RollbackCause<'a> {
 
 /// Returns the command that rolls back an attempt: it reverts the rollouts, cleans up, deletes unused new nodes, sets
 /// the NodeClaim to `failed`, and counts the failure. An attempt that only waited for a hold is canceled instead.
-pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: RollbackCause<'_>) -> Result<Command, Missing> {
-    let (name, started) = (&claim.metadata.name, attempt_start(context.now, &claim.metadata));
+pub fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: RollbackCause<'_>) -> Result<Command, Missing> {
+    let claim = rotation.claim;
+    let (name, started) = (&claim.metadata.name, rotation.started);
     let pod = placeholder_of(context.view, name);
     let state = PlaceholderState::of(pod);
-    let record = Record::of(context, claim);
+    let record = rotation.rollouts();
     let has_ordered = pod.is_some() || record.is_some() || claim.metadata.annotation(keys::SURGE_CLAIM).is_some();
     if !has_ordered && let Some(hold) = node::veto(context, claim, Act::Drain)? {
         // Only the cordon was tried, so nothing has failed.
@@ -70,18 +72,18 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: RollbackCau
     }
     // A gate keeps rollouts from beginning, so no Deployment is blamed while it is closed.
     let has_had_its_time = matches!(cause, RollbackCause::Timeout { gate: None, .. });
-    let failure = record.filter(|_| has_had_its_time).map_or(Ok(None), |record| rolling_out::find_failure(context, claim, &record))?;
+    let failure = record.filter(|_| has_had_its_time).map_or(Ok(None), |record| rolling_out::find_failure(context, rotation, record))?;
     let (detail, why) = match &failure {
         Some(failure) => (format!("the rollouts from NodeClaim {name} did not finish within readyTimeout"), failure.why.clone()),
-        None => failure_messages(context, claim, &cause)?,
+        None => failure_messages(context, rotation, &cause)?,
     };
     let mut next = Command::new(Action::Rollback, detail);
     // If the NodeClaim is being deleted or has left `pending`, this write fails and nothing is changed.
     next.effects.push(begin(context, claim, &[State::Pending]));
     next.effects.extend(failure.map(|failure| failure.note));
     next.effects.extend(rolling_out::revert_rollouts(context, claim)?);
-    next.effects.extend(store_cause(context, claim, &why));
-    next.effects.extend(store_repeated_cause(context, claim, &why)?);
+    next.effects.extend(store_cause(context, rotation, &why));
+    next.effects.extend(store_repeated_cause(context, rotation, &why)?);
     let has_new_node = context.claims.iter().any(|new_claim| ready::came_after(new_claim, started) && new_claim.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);
@@ -111,9 +113,9 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: RollbackCau
 
 /// Returns the write that stores the cause of the failure on the NodePool; `None` if this attempt has stored one. The
 /// first cause is kept, because a repeated rollback has already removed the evidence.
-fn store_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Option<Planned> {
-    let (pool, name) = (&context.pool.metadata, &claim.metadata.name);
-    let attempt = attempt_start(context.now, &claim.metadata)..=context.now;
+fn store_cause(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str) -> Option<Planned> {
+    let (pool, name) = (&context.pool.metadata, &rotation.claim.metadata.name);
+    let attempt = rotation.started..=context.now;
     if LastFailure::of(pool).is_some_and(|noted| noted.claim == *name && attempt.contains(&noted.at)) {
         return None;
     }
@@ -123,7 +125,8 @@ fn store_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Optio
 
 /// Returns the write that stores on the NodeClaim why its attempts keep failing, for `status`; `None` for its first
 /// failure, or if the cause is already stored.
-fn store_repeated_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Result<Option<Planned>, Missing> {
+fn store_repeated_cause(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str) -> Result<Option<Planned>, Missing> {
+    let claim = rotation.claim;
     let attempt = next_retry_count(&claim.metadata);
     // A repeated rollback has already removed the evidence, so the first cause is kept.
     let is_noted = FailedAttempt::read(&claim.metadata).is_some_and(|stored| stored.attempt == attempt);
@@ -131,7 +134,7 @@ fn store_repeated_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str)
         return Ok(None);
     }
     let placeholder = placeholder_of(context.view, &claim.metadata.name);
-    let is_launched = launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).any(|new| new.is("Launched"));
+    let is_launched = launches::launched_after(context, claim, rotation.started).any(|new| new.is("Launched"));
     let failed = match placeholder {
         Some(pod) if PlaceholderState::of(placeholder) == PlaceholderState::Unbound && !is_launched => {
             let error = context.view.or_default(unscheduled::karpenters_error(context, pod))?;
@@ -141,15 +144,15 @@ fn store_repeated_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str)
                 &error.map_or(why.into(), |error| format!("Karpenter launched no node: {error}")),
             )
         }
-        _ if has_unfinished_rollout(context, claim)? => FailedAttempt::new(attempt, FailureKind::Rollout, why),
+        _ if has_unfinished_rollout(context, rotation)? => FailedAttempt::new(attempt, FailureKind::Rollout, why),
         _ => FailedAttempt::new(attempt, FailureKind::Other, why),
     };
     Ok(Some(annotate(context, claim, keys::FAILED_ATTEMPT, &failed)))
 }
 
-fn has_unfinished_rollout(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    let Some(record) = Record::of(context, claim) else { return Ok(false) };
-    Ok(!context.view.or_default(record.staying(context, claim))?.is_empty())
+fn has_unfinished_rollout(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
+    let Some(record) = rotation.rollouts() else { return Ok(false) };
+    Ok(!context.view.or_default(record.staying(context, rotation.claim))?.is_empty())
 }
 
 /// Returns the blocker if the replacement is Ready, and the drain only waits for Pods elsewhere or for something brief.
@@ -166,7 +169,8 @@ fn awaited_workload(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<&
 }
 
 /// Returns two messages for a rollback: the description of the action, and the reason for the failure.
-fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &RollbackCause<'_>) -> Result<(String, String), Missing> {
+fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &RollbackCause<'_>) -> Result<(String, String), Missing> {
+    let claim = rotation.claim;
     let name = &claim.metadata.name;
     let pod = placeholder_of(context.view, name);
     let state = PlaceholderState::of(pod);
@@ -174,9 +178,9 @@ fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Rollba
     let hint =
         if is_full { ". A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too" } else { "" };
     let replacement = replacement::find_state(context, claim)?;
-    let is_rolling_out = Record::of(context, claim).is_some();
+    let is_rolling_out = rotation.rollouts().is_some();
     let waits_only_for_gate = is_rolling_out || pod.is_none() || matches!(replacement, Replacement::Ready(_));
-    let rejected = replacement::rejected_hosts(context, claim).map(|node| daemon_sets::hold(context, claim, node));
+    let rejected = rotation.rejected_hosts.iter().map(|node| daemon_sets::hold(context, claim, node));
     let rejected = context.view.or_default(Missing::all(rejected))?.into_iter().flatten().next();
     let is_unusable = matches!(replacement, Replacement::Misfit(_) | Replacement::AwaitingDaemonSets(..));
     let missing = match replacement {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use chrono::SubsecRound;
 
-use super::{ending::required_write, replacement::attempt_start};
+use super::{ending::required_write, phase::Rotation};
 use crate::{
     api::{
         deployment::{Deployment, OptIn},
@@ -25,7 +25,7 @@ use crate::{
             self, OptedIn, Record,
             best_effort::{self, Abandonment, Deploy},
         },
-        step::{Action, Command, OnLanded, Planned, Wait},
+        step::{Action, Command, Intent, Next, OnLanded, Planned, Wait},
         surge::{self, pod::placeholders_of},
     },
     view::{Answer, Missing},
@@ -37,10 +37,10 @@ const TRIES: u8 = 2;
 
 /// Adds the writes to `next` that record and start the rollouts of these Deployments, once the replacement `node` is
 /// Ready.
-pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, pods: &[OptedIn<'_>], next: Command) -> Result<Command, Missing> {
+pub fn begin(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, pods: &[OptedIn<'_>], next: Command) -> Result<Next, Missing> {
     let deployments = pods.iter().map(OptedIn::name).collect();
     let record = Record { since: context.now.trunc_subsecs(0), node: node.into(), deployments, tries: 0 };
-    wait(context, claim, &record, pods, next)
+    wait(context, rotation, &record, pods, next)
 }
 
 /// Returns the write that stores the record of rollouts on the NodeClaim.
@@ -55,11 +55,12 @@ pub fn store_record(context: &PoolContext<'_>, claim: &NodeClaim, record: &Recor
 /// owner's deploy moves the Pod.
 pub fn wait(
     context: &PoolContext<'_>,
-    claim: &NodeClaim,
+    rotation: &Rotation<'_>,
     record: &Record,
     pods: &[OptedIn<'_>],
     mut next: Command,
-) -> Result<Command, Missing> {
+) -> Result<Next, Missing> {
+    let claim = rotation.claim;
     let name = &claim.metadata.name;
     let readable = pods.iter().filter(|_| context.config.rollouts);
     let found = Missing::all(readable.map(|pod| Ok((pod, context.view.or_default(pod.deployment(context))?))))?;
@@ -81,17 +82,19 @@ pub fn wait(
         }
     }
     rest.tries += u8::from(!writes.is_empty());
-    next.effects.extend((Record::of(context, claim).as_ref() != Some(&rest)).then(|| store_record(context, claim, &rest)));
+    next.effects.extend((rotation.rollouts() != Some(&rest)).then(|| store_record(context, claim, &rest)));
     // Anyone who may annotate the NodeClaim can put any Node into a stored record.
-    if Record::of(context, claim).is_none() || context.reserved_nodes(claim).any(|node| node == record.node) {
+    if rotation.rollouts().is_none() || context.reserved_nodes(claim).any(|node| node == record.node) {
         next.effects.push(context.dispensable(Effect::Node(record.node.clone(), NodeWrite::Taint { is_due: true })));
     }
     next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
+    let intent = if writes.is_empty() { Intent::Nothing } else { Intent::RollOut };
     next.effects.extend(writes);
     next.wait = Wait::until(context.horizon());
     let workloads = first_of(BTreeSet::from_iter(pods.iter().map(|pod| &pod.workload)), NAMED, [", "; 2]);
     let until = to_annotation(later(record.since, context.settings().ready_timeout));
-    Ok(next.waiting(format!("Node {} is Ready. Until {until}, the drain waits for the rollouts of {workloads}", record.node)))
+    let command = next.waiting(format!("Node {} is Ready. Until {until}, the drain waits for the rollouts of {workloads}", record.node));
+    Ok(Next { command, intent })
 }
 
 /// Returns the write that starts the rollout of a Deployment.
@@ -145,15 +148,15 @@ pub enum RolloutProgress {
 /// Returns the progress of each Deployment's rollout, in the order of `pods`. One that can't be read counts as awaited.
 pub fn progress_of_all(
     context: &PoolContext<'_>,
-    claim: &NodeClaim,
+    rotation: &Rotation<'_>,
     record: &Record,
     pods: &[OptedIn<'_>],
 ) -> Result<Vec<RolloutProgress>, Missing> {
-    Missing::all(pods.iter().map(|pod| context.view.or_default(progress(context, claim, record, pod))))
+    Missing::all(pods.iter().map(|pod| context.view.or_default(progress(context, rotation, record, pod))))
 }
 
 /// Returns whether a rollout is still awaited, was replaced by the owner's deploy, or is impossible.
-fn progress(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, pod: &OptedIn<'_>) -> Result<RolloutProgress, Missing> {
+fn progress(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, pod: &OptedIn<'_>) -> Result<RolloutProgress, Missing> {
     if pod.opt_in() == OptIn::Annotation || !context.config.rollouts {
         return Ok(RolloutProgress::Awaited);
     }
@@ -163,14 +166,14 @@ fn progress(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, pod: 
     }
     let Some(deployment) = pod.deployment(context)? else { return Ok(RolloutProgress::Awaited) };
     let is_timed_out = context.now - record.since > context.settings().ready_timeout;
-    let may_abandon = rollouts::may_abandon(claim, pod);
+    let may_abandon = rollouts::may_abandon(rotation.claim, pod);
     if may_abandon && is_reverted(deployment, record) && (record.tries >= TRIES || is_timed_out) {
         return Ok(impossible(Abandonment::Reverted));
     }
     if may_abandon && let Some(error) = best_effort::quota_error(context, pod, deployment, record.since)? {
         return Ok(RolloutProgress::Impossible(Abandonment::QuotaFull, format!("{} ({error})", Abandonment::QuotaFull.describe())));
     }
-    let deploy = best_effort::classify_deploy(context, pod, deployment, attempt_start(context.now, &claim.metadata))?;
+    let deploy = best_effort::classify_deploy(context, pod, deployment, rotation.started)?;
     Ok(if deployment.is_rolling_out() && deploy == Deploy::Progressing { RolloutProgress::OwnerDeploys } else { RolloutProgress::Awaited })
 }
 
@@ -194,7 +197,8 @@ pub struct FailedRollouts {
 
 /// Returns the write and the message about the rollouts that have failed by their timeout; `None` if all old Pods have
 /// left the node, or stay for another reason.
-pub fn find_failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<FailedRollouts>, Missing> {
+pub fn find_failure(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record) -> Result<Option<FailedRollouts>, Missing> {
+    let claim = rotation.claim;
     let pods = match record.staying(context, claim) {
         Ok(pods) if pods.is_empty() => return Ok(None),
         Ok(pods) => pods,
@@ -205,7 +209,7 @@ pub fn find_failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Recor
             }));
         }
     };
-    let progress = progress_of_all(context, claim, record, &pods)?;
+    let progress = progress_of_all(context, rotation, record, &pods)?;
     let pods =
         Vec::from_iter(pods.into_iter().zip(progress).filter_map(|(pod, progress)| (progress == RolloutProgress::Awaited).then_some(pod)));
     if pods.is_empty() {

@@ -14,20 +14,21 @@ use crate::{
     rotation::{
         blockers::{blocker::Blocker, node, replacement, table::Act},
         context::PoolContext,
-        step::{Action, Command, Planned},
+        step::{Action, Command, Intent, Next, Planned},
         surge::dry_run,
     },
     view::Missing,
 };
 
 /// Returns the command that starts a rotation by placeholder or a forceful fallback, or the blocker that prevents it.
-pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Command, Blocker>, Missing> {
+pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Next, Blocker>, Missing> {
     let veto = node::veto(context, claim, Act::Drain)?;
     let why = candidate.describe(context.now);
     if veto.is_none() && context.may_fall_back(claim) {
         let bound = format_duration(context.rules().derivation(claim).t_rot);
         let why = format!("{why}: less time is left than a rotation can take ({bound}), and forcefulFallback is enabled");
-        return check_by_dry_run(context, claim, start_fallback(context, claim, &why));
+        let intent = Intent::Drain { claim: candidate.claim.clone(), replacement: None };
+        return check_by_dry_run(context, claim, start_fallback(context, claim, &why), intent);
     }
     let surge = match replacement::plan_surge(context, claim)? {
         Ok(surge) => surge,
@@ -40,25 +41,32 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
     let mut next = Command::new(Action::Start, format!("starting the rotation of {why}"));
     next.effects.push(write_anchor(context, claim, false, format!("Started the rotation of {why}; reason: {}", candidate.due)));
     let from = &[State::None, State::Failed];
-    match veto {
-        None => attempt::add_attempt(context, claim, from, surge, &mut next),
-        // The cordon may end the hold, as when a database operator moves its primary. No node is launched before that.
-        Some(hold) => {
-            next.effects.extend(attempt::cordon(context, claim, from));
-            next.effects.extend(node::may_await_jobs(context, claim, &hold).then(|| awaiting_jobs::begin(context, claim)));
-        }
+    let Some(hold) = veto else {
+        attempt::add_attempt(context, claim, from, surge, &mut next);
+        return check_by_dry_run(context, claim, next, Intent::Launch);
+    };
+    // The cordon may end the hold, as when a database operator moves its primary. No node is launched before that.
+    next.effects.extend(attempt::cordon(context, claim, from));
+    if !node::may_await_jobs(context, claim, &hold) {
+        return check_by_dry_run(context, claim, next, Intent::Cordon);
     }
-    check_by_dry_run(context, claim, next)
+    next.effects.push(awaiting_jobs::begin(context, claim));
+    check_by_dry_run(context, claim, next, Intent::AwaitJobs)
 }
 
 /// Returns `start` if a dry run of its required writes succeeds, and otherwise the blocker with the rejection.
-fn check_by_dry_run(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Command) -> Result<Result<Command, Blocker>, Missing> {
+fn check_by_dry_run(
+    context: &PoolContext<'_>,
+    claim: &NodeClaim,
+    mut start: Command,
+    intent: Intent,
+) -> Result<Result<Next, Blocker>, Missing> {
     // The anchor is written first, so its rejection leaves nothing to undo.
     let needed = start.effects.iter().filter(|planned| !planned.instead().is_empty());
     let answer = dry_run::check_rotation(context, claim, needed.map(|planned| &planned.effect))?;
     Ok(answer.map(|events| {
         start.events.extend(events);
-        start
+        Next { command: start, intent }
     }))
 }
 

@@ -27,7 +27,7 @@ use crate::{
         slots::starts::Slots,
         stages::select::{self, Choice, Selected, Turn},
         state::PoolState,
-        step::{Action, Awaited, Command, Shares, Start, Wait},
+        step::{Action, Awaited, Command, Intent, Next, Shares, Start, Wait},
     },
     schedule::findings::{Code, Finding},
     view::{Missing, Need},
@@ -40,8 +40,8 @@ const DRY_RUNS: usize = 5;
 #[derive(Default)]
 pub struct Planning {
     pub start: Option<Start>,
-    /// The NodeClaims that the start marks.
-    pub marked: Vec<String>,
+    /// What the start does.
+    pub intent: Intent,
     /// Whether a rotation by placeholder starts, or only waits for a slot.
     pub wants_placeholder: bool,
     /// The action, Events and wait of the NodePool if no rotation by placeholder is in flight. It has no writes.
@@ -102,14 +102,19 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Mark
     search.try_held_nodes()?;
     let Search { by_placeholder, to_mark, skipped, slots, .. } = search;
     let wants_placeholder = by_placeholder.is_some();
-    let start = match by_placeholder {
+    let marked = to_mark.iter().map(|selected| selected.candidate.claim.clone()).collect();
+    let (start, intent) = match by_placeholder {
+        Some((start, intent)) if context.claim(&start.candidate.claim).is_some_and(|claim| slots.admit_placeholder(claim)) => {
+            (Some(start), intent)
+        }
         // No mark is added meanwhile, so a slot for the placeholder becomes free.
-        Some(start) => context.claim(&start.candidate.claim).is_some_and(|claim| slots.admit_placeholder(claim)).then_some(start),
-        None => karpenter::start(context, marks, to_mark.iter().map(|selected| (selected.candidate, selected.claim))),
+        Some(_) => (None, Intent::Nothing),
+        None => {
+            (karpenter::start(context, marks, to_mark.iter().map(|selected| (selected.candidate, selected.claim))), Intent::Mark(marked))
+        }
     };
     let start = start.map(|start| Start { shares: slots.shares(), ..start });
-    let marked = to_mark.iter().filter(|_| !wants_placeholder).map(|selected| selected.candidate.claim.clone()).collect();
-    let mut planning = Planning { start, marked, wants_placeholder, finding, skipped, ..Planning::default() };
+    let mut planning = Planning { start, intent, wants_placeholder, finding, skipped, ..Planning::default() };
     planning.forget_started();
     match &planning.start {
         Some(Start { command, .. }) => {
@@ -160,7 +165,7 @@ struct Search<'a> {
     context: &'a PoolContext<'a>,
     state: &'a PoolState,
     slots: Slots<'a>,
-    by_placeholder: Option<Start>,
+    by_placeholder: Option<(Start, Intent)>,
     to_mark: Vec<Selected<'a>>,
     /// Held nodes whose holds can be overridden, or ended by a cordon.
     held: Vec<(Selected<'a>, Blocker)>,
@@ -317,15 +322,15 @@ impl<'a> Search<'a> {
             return Ok(());
         }
         let started = match placeholder::start(self.context, candidate, claim)? {
-            Ok(command) => self.slots.reserve_placeholder(claim)?.map(|warning| (command, warning)),
+            Ok(next) => self.slots.reserve_placeholder(claim)?.map(|warning| (next, warning)),
             Err(blocker) => Err(blocker),
         };
         match started {
-            Ok((mut command, warning)) => {
-                if !placeholder::awaiting_jobs::is_begun_by(&command) {
+            Ok((Next { mut command, intent }, warning)) => {
+                if intent != Intent::AwaitJobs {
                     command.events.extend(drain_warnings::notices(self.context, claim).into_iter().chain(warning));
                 }
-                self.by_placeholder = Some(Start { candidate: candidate.clone(), slots: 1, shares: Shares::default(), command });
+                self.by_placeholder = Some((Start { candidate: candidate.clone(), slots: 1, shares: Shares::default(), command }, intent));
             }
             Err(blocker) => self.skipped.push(blocker),
         }

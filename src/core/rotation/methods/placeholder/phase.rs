@@ -1,0 +1,76 @@
+//! Parses the stored state of one rotation by placeholder, which is spread over its NodeClaim, placeholder and Nodes.
+
+use super::replacement::attempt_start;
+use crate::{
+    api::{karpenter::NodeClaim, keys, state::State, time::Time},
+    rotation::{
+        context::PoolContext,
+        rollouts::Record,
+        step::{Action, Command, Intent, Next},
+        surge::pod::{PlaceholderState, placeholder_of},
+    },
+};
+
+/// A rotation by placeholder whose old NodeClaim still exists.
+pub struct Rotation<'a> {
+    pub claim: &'a NodeClaim,
+    pub phase: Phase,
+    /// When its attempt, or its wait for Jobs, began.
+    pub started: Time,
+    /// The Node that is to take over the Pods, once there is one.
+    pub replacement: Option<String>,
+    /// The initialized Nodes, other than the old one, that this attempt has cordoned.
+    pub rejected_hosts: Vec<&'a str>,
+}
+
+pub enum Phase {
+    /// Only the anchor has been written.
+    Anchored,
+    /// The old Node is cordoned until its Jobs have finished.
+    AwaitingJobs,
+    /// The attempt waits for its replacement, or for a hold to end.
+    Surging,
+    /// The replacement is Ready, and Deployments move before the drain.
+    RollingOut(Record),
+    Draining,
+    Failed,
+    Expired,
+}
+
+impl<'a> Rotation<'a> {
+    pub fn parse(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Self {
+        let phase = match State::of(&claim.metadata) {
+            State::None => Phase::Anchored,
+            State::Pending if claim.awaits_jobs() => Phase::AwaitingJobs,
+            State::Pending => Record::of(context, claim).map_or(Phase::Surging, Phase::RollingOut),
+            State::Draining => Phase::Draining,
+            State::Failed => Phase::Failed,
+            State::Expired => Phase::Expired,
+        };
+        let hosts = context.reserved_nodes(claim).filter(|node| context.claim_on(node).is_some_and(|host| host.is("Initialized")));
+        let is_cordoned =
+            |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::CORDONED).is_some());
+        let (rejected_hosts, adopted): (Vec<_>, Vec<_>) = hosts.partition(is_cordoned);
+        let placeholder = PlaceholderState::of(placeholder_of(context.view, &claim.metadata.name));
+        let replacement = match &phase {
+            Phase::RollingOut(record) => Some(record.node.clone()),
+            _ => placeholder.node().or(adopted.first().copied()).map(str::to_owned),
+        };
+        Self { claim, phase, started: attempt_start(context.now, &claim.metadata), replacement, rejected_hosts }
+    }
+
+    /// Returns the record of its rollouts, while it is in that phase.
+    pub fn rollouts(&self) -> Option<&Record> {
+        if let Phase::RollingOut(record) = &self.phase { Some(record) } else { None }
+    }
+
+    /// Adds its intent to a command that starts no rollout.
+    pub fn with_intent(&self, command: Command) -> Next {
+        let replacement = match command.action {
+            Action::Drain => self.replacement.clone(),
+            Action::ForcefulFallback => None,
+            _ => return command.into(),
+        };
+        Next { command, intent: Intent::Drain { claim: self.claim.metadata.name.clone(), replacement } }
+    }
+}

@@ -20,7 +20,7 @@ use crate::{
         notice::Notice,
         report::force,
         state::PoolState,
-        step::{Command, Entry, Planned},
+        step::{Entry, Intent, Planned},
     },
     schedule::window::Occurrence,
     view::Missing,
@@ -35,12 +35,12 @@ pub mod rollouts;
 const HELD_BYTES: usize = 6 * 1024;
 
 /// Returns the history after this pass and its write, or `None` if no history is kept. `skipped` are the blockers of the
-/// skipped candidates, `commands` the next steps of the rotations, and `notices` their Events.
+/// skipped candidates, `intents` the next steps of the rotations, and `notices` their Events.
 pub fn update<'a>(
     context: &PoolContext<'_>,
     state: &PoolState,
     skipped: &[Blocker],
-    commands: &[&Command],
+    intents: &[&Intent],
     notices: impl Iterator<Item = &'a Notice>,
 ) -> Result<Option<Box<Entry>>, Missing> {
     let Some((Recording { last_look }, policy)) = context.config.history.zip(context.policy) else { return Ok(None) };
@@ -72,7 +72,7 @@ pub fn update<'a>(
     keep_last(&mut history.windows);
     keep_last(&mut history.rollouts);
     keep_last(&mut history.gaps);
-    nodes::record_drains(context, &mut history, commands);
+    nodes::record_drains(context, &mut history, intents);
 
     if before.is_none() && context.pool.metadata.annotation(keys::HISTORY).is_some() {
         events.push(unreadable_event(context));

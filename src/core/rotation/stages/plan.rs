@@ -99,8 +99,8 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, rival: Option<&str>) -> 
     events.extend(pool_events(&context, &state, &planning));
     events.extend(bookkeeping.events);
     let of_start = planning.start.iter().flat_map(|start| &start.command.events);
-    let commands = Vec::from_iter(running.iter().chain(planning.start.iter().map(|start| &start.command)));
-    let history = history::update(&context, &state, &planning.skipped, &commands, events.iter().chain(of_start))?;
+    let intents = Vec::from_iter(intents.iter().chain([&planning.intent]));
+    let history = history::update(&context, &state, &planning.skipped, &intents, events.iter().chain(of_start))?;
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
     let mut assessment = assessment::build(context, state, &planning.skipped, &running, flights, budget.state);
     assessment.gates.extend(planning.gate);

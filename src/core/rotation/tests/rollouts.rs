@@ -7,7 +7,7 @@ use super::{
 use crate::{
     api::deployment::Deployment,
     effect::{DeploymentWrite, Effect, Fresh, Verdict, apply},
-    rotation::context::{Config, LookAhead},
+    rotation::context::{Config, LookAhead, Recording},
     view::{Answer, Need},
 };
 
@@ -376,5 +376,16 @@ fn the_strategy_must_keep_a_ready_pod_and_as_many_as_the_budget_demands() {
     ];
     for (replicas, spec, budget, why) in cases {
         assert_eq!(skipped(replicas, spec.clone(), budget), why, "{replicas}, {spec}, {budget:?}");
+    }
+}
+
+#[test]
+fn the_history_names_the_replacement_and_not_a_rejected_host() {
+    let left = rolling(mins(1)).change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)));
+    let fleet = left.host("a0", |claim| claim.age(days(1))).change(Kind::Node, "node-a0", |node| node.held("a"));
+    let interrupted = fleet.clone().without(Kind::Pod, "app-a").old_claim(|claim| claim.state("draining"));
+    for fleet in [fleet, interrupted] {
+        let steps = decided(&fleet, &Config { history: Some(Recording { last_look: None }), ..config() }).steps;
+        assert_eq!(steps["web"].history.as_ref().unwrap().history.nodes[0].replacement.as_deref(), Some("node-b"));
     }
 }

@@ -10,17 +10,12 @@ use crate::{
         state::Due,
         time::{Time, later},
     },
-    effect::{ClaimWrite, Effect},
-    rotation::{
-        context::PoolContext,
-        step::{Action, Command},
-        surge::pod::{PlaceholderState, placeholder_of},
-    },
+    rotation::{context::PoolContext, step::Intent},
 };
 
-/// Records the drains that `commands` begin and those that Karpenter performs for a rotation. Removes the entries of
+/// Records the drains that `intents` begin and those that Karpenter performs for a rotation. Removes the entries of
 /// drains that never happened, and those that are older than the oldest window.
-pub fn record_drains(context: &PoolContext<'_>, history: &mut History, commands: &[&Command]) {
+pub fn record_drains(context: &PoolContext<'_>, history: &mut History, intents: &[&Intent]) {
     let is_called_off = |entry: &NodeEntry| {
         !context.is_in_flight(&entry.claim) && context.claim(&entry.claim).is_some_and(|claim| !claim.metadata.is_deleting())
     };
@@ -28,9 +23,9 @@ pub fn record_drains(context: &PoolContext<'_>, history: &mut History, commands:
     if let Some(oldest) = history.windows.first().filter(|_| history.windows.len() == KEPT) {
         history.forget_nodes_until(later(oldest.opens_at, -TimeDelta::seconds(1)));
     }
-    for command in commands {
-        for claim in deleted_by(context, command) {
-            record_deletion(context, history, claim, command.action);
+    for intent in intents {
+        if let Intent::Drain { claim, replacement } = intent {
+            record_deletion(context, history, claim, replacement.clone());
         }
     }
     record_marks(context, history);
@@ -44,24 +39,15 @@ pub fn record_expiration(context: &PoolContext<'_>, history: &mut History, claim
     *entry = NodeEntry { claim: claim.into(), node, at: deadline, drained: true, outcome, ..NodeEntry::default() };
 }
 
-fn deleted_by<'a>(context: &PoolContext<'a>, command: &Command) -> impl Iterator<Item = &'a NodeClaim> {
-    command.effects.iter().filter_map(|planned| match &planned.effect {
-        Effect::Claim(name, ClaimWrite::Delete { .. }) => context.claim(name),
-        _ => None,
-    })
-}
-
-fn record_deletion(context: &PoolContext<'_>, history: &mut History, claim: &NodeClaim, action: Action) {
-    let name = &claim.metadata.name;
-    let is_fallback = action == Action::ForcefulFallback;
+fn record_deletion(context: &PoolContext<'_>, history: &mut History, name: &str, replacement: Option<String>) {
     *history.node_entry(name, context.now) = NodeEntry {
-        claim: name.clone(),
-        node: claim.node().map(str::to_owned),
+        claim: name.into(),
+        node: context.claim(name).and_then(NodeClaim::node).map(str::to_owned),
         at: context.now.trunc_subsecs(0),
         drained: true,
         reason: due_reason(context, name),
-        method: Some(if is_fallback { DrainMethod::ForcefulFallback } else { DrainMethod::Placeholder }),
-        replacement: replacement_node(context, claim).filter(|_| !is_fallback),
+        method: Some(if replacement.is_none() { DrainMethod::ForcefulFallback } else { DrainMethod::Placeholder }),
+        replacement,
         outcome: None,
     };
 }
@@ -69,16 +55,6 @@ fn record_deletion(context: &PoolContext<'_>, history: &mut History, claim: &Nod
 fn due_reason(context: &PoolContext<'_>, claim: &str) -> Option<Due> {
     let of_rotation = context.census.as_ref()?.anchored.get(claim).copied();
     of_rotation.or_else(|| Some(context.candidates().iter().find(|candidate| candidate.claim == claim)?.due))
-}
-
-/// Returns the placeholder's node or, if the placeholder is already gone, a Ready node that is reserved for this rotation.
-fn replacement_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
-    let name = &claim.metadata.name;
-    if let PlaceholderState::Running { node } = PlaceholderState::of(placeholder_of(context.view, name)) {
-        return Some(node);
-    }
-    let is_ready = |node: &&str| context.claim_on(node).is_some_and(|new| new.is("Initialized") && !new.metadata.is_deleting());
-    context.reserved_nodes(claim).find(is_ready).map(str::to_owned)
 }
 
 /// Records the nodes that Karpenter is replacing. It can drain them at any time, so they are recorded while they wait.

@@ -24,7 +24,7 @@ use crate::{
         stages::{
             admit::admit,
             observe::observe,
-            plan::{plan, rival},
+            plan::{plan, waits},
             sweep,
         },
         step::{Planned, Step},
@@ -72,8 +72,8 @@ pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, s
     for name in view.pools.keys() {
         let step = || {
             let context = context_of(name);
-            let (state, rival) = (observe(&context)?, rival::find(&context, context_of)?);
-            Missing::both(sweep::revert_orphaned_rollouts(&context), plan(context, state, rival.as_deref()))
+            let (state, waits) = (observe(&context)?, waits::search(&context, context_of)?);
+            Missing::both(sweep::revert_orphaned_rollouts(&context), plan(context, state, waits))
         };
         // A panic in one NodePool must not stop the others.
         match catch_unwind(AssertUnwindSafe(step)) {

@@ -31,21 +31,22 @@ use crate::{
 };
 
 mod rejections;
-pub mod rival;
 mod start;
+pub mod waits;
 
 use start::Planning;
+use waits::Waits;
 
 /// Returns the step of one NodePool: all its writes in order, its Events, and the report about it. The intent is that of
-/// its start. `rival` is from [`rival::find`].
-pub fn plan(context: PoolContext<'_>, state: PoolState, rival: Option<&str>) -> Result<(Step, Intent), Missing> {
-    let running = placeholder::next_commands(&context, &state, rival);
+/// its start.
+pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<(Step, Intent), Missing> {
+    let running = placeholder::next_commands(&context, &state, waits.queue());
     let taints = taints::plan(&context, &state);
     let followed = karpenter::follow(&context, &state, taints.as_ref().is_ok_and(|taints| taints.is_any_left));
     let (running, (followed, taints)) = Missing::both(running, Missing::both(followed, taints))?;
     let (mut running, intents): (Vec<_>, Vec<_>) = running.into_iter().map(|next| (next.command, next.intent)).unzip();
     let Followed { marks, flights, bookkeeping: of_marks, prelaunch } = followed;
-    let mut planning = search_if_room(&context, &state, &marks, &running)?;
+    let mut planning = search_if_room(&context, &state, &marks, &running, waits.finished)?;
     let (guard, for_drift) =
         Missing::both(drift::guard::protect_held_nodes(&context, &state), count::free_slots(&context, &state, Method::Drift))?;
     let moved = Moved { protected: guard.protected, awaiting_jobs: awaiting_jobs::names(&context), ..state.recovery.moved.clone() };
@@ -178,7 +179,6 @@ fn prepare_drains(
     let start = planning.start.as_mut().map(|Start { command, candidate, .. }| (command, &planning.intent, &candidate.claim));
     for (command, intent, claim) in in_flight.chain(start) {
         let occasion = match intent {
-            Intent::Nothing if awaiting_jobs::is_ended_by(command) => Occasion::Preparation,
             Intent::Nothing => continue,
             Intent::AwaitJobs => Occasion::WaitForJobs,
             Intent::Cordon | Intent::Launch | Intent::RollOut => Occasion::Preparation,
@@ -195,8 +195,21 @@ fn prepare_drains(
     Ok(())
 }
 
-/// Searches for a rotation to start, if the running rotations leave room for one.
-fn search_if_room(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>, running: &[Command]) -> Result<Planning, Missing> {
+/// Searches for a rotation to start, if the running rotations leave room for one. A wait for Jobs that can end
+/// comes first, in its own slot.
+fn search_if_room(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    marks: &Encoded<Marks>,
+    running: &[Command],
+    finished_wait: Planning,
+) -> Result<Planning, Missing> {
+    if running.iter().any(outdates_search) {
+        return Ok(Planning::without_start(context));
+    }
+    if finished_wait.wants_placeholder {
+        return Ok(finished_wait);
+    }
     if !running.is_empty() && !has_room_for_start(context, state, running) {
         return Ok(Planning::without_start(context));
     }
@@ -207,17 +220,18 @@ fn search_if_room(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<
     Ok(if is_second_drain { Planning::without_start(context) } else { planning })
 }
 
+/// Whether this command changes something that a search in the same pass would rely on.
+fn outdates_search(next: &Command) -> bool {
+    // The gates know nothing yet of a failure in this pass, and a retry is a start itself.
+    let goes_well = matches!(next.action, Action::AwaitSurge | Action::Drain | Action::AwaitDrain | Action::Complete);
+    // The search would assume that a node which this step deletes is staying.
+    !goes_well || next.effects.iter().any(|planned| matches!(planned.effect, Effect::Claim(_, ClaimWrite::Reap { .. })))
+}
+
 /// Returns whether another rotation may start in addition to the running ones.
 fn has_room_for_start(context: &PoolContext<'_>, state: &PoolState, running: &[Command]) -> bool {
-    // The gates know nothing yet of a failure in this pass, and a retry is a start itself.
-    let goes_well = |next: &Command| matches!(next.action, Action::AwaitSurge | Action::Drain | Action::AwaitDrain | Action::Complete);
-    // The search would assume that a node which this step deletes is staying.
-    let is_reap = |planned: &Planned| matches!(planned.effect, Effect::Claim(_, ClaimWrite::Reap { .. }));
-    if running.iter().flat_map(|next| &next.effects).any(is_reap) {
-        return false;
-    }
     match (context.settings().by, context.anchors, running) {
-        (ReplacementMethod::Placeholder, ..) => surge::free_slots(context, state) > 0 && running.iter().all(goes_well),
+        (ReplacementMethod::Placeholder, ..) => surge::free_slots(context, state) > 0,
         // The wait for a held node may take days, and must not stop a large NodePool.
         (ReplacementMethod::Karpenter, [anchor], [next]) => placeholder::needs_no_node(context, anchor, next),
         (ReplacementMethod::Karpenter, ..) => false,

@@ -7,6 +7,7 @@
 //! | lacks a slot or room beside the placeholders in flight, or must wait for one of them | Queued | Its facts aren't even read |
 //! | shares a tight PDB with nodes in flight | Skip | Most do while a large NodePool drains. Nothing else is read |
 //! | is drifted, and has only unready Pods of an unrecovered workload | Placeholder | A fixed node image must arrive first |
+//! | has waited for its Jobs | Placeholder | It has an anchor |
 //! | is in a NodePool that uses placeholders now | Placeholder | By the policy, or Karpenter would replace nothing |
 //! | has another hash version than its NodePool | Placeholder | Karpenter would ignore a mark |
 //! | is at its last chance, and a mark may be slow | Placeholder | Karpenter goes by the time of drift, not by deadlines |
@@ -154,6 +155,7 @@ pub fn choose(
         return Ok(Choice::Skip(wait));
     }
     let needs_placeholder = candidate.due == Due::Drift
+        || claim.awaits_jobs()
         || !state.blockers.allow(Act::GoByMarks)
         || !has_hash_of_same_version(context, claim)
         || is_too_urgent_for_a_mark(context, slots, claim)

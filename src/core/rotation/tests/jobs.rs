@@ -305,6 +305,38 @@ fn only_one_wait_ends_in_a_pass() {
 }
 
 #[test]
+fn a_finished_wait_starts_in_its_own_slot_and_is_announced_once() {
+    for by in ["Placeholder", "Karpenter"] {
+        let finished = long_lived(due().surge("by", json!(by))).cordoned(mins(50));
+        let steps = decided(&finished, &Config { max_in_flight: Some(1), rehearse: true, ..config() }).steps;
+        assert!(steps["web"].effects().any(|planned| matches!(planned.effect, Effect::Placeholder(_))), "{by}");
+        assert!(!check(&finished).contains("RotationStarted"), "{by}");
+    }
+}
+
+#[test]
+fn an_older_wait_that_a_shortage_blocks_keeps_no_younger_one_cordoned() {
+    let both = beside_b(|claim| claim.note(keys::AWAITING_JOBS, ago(mins(1))).label(keys::ZONE_LABEL, "b"));
+    let short = both.claim("c", |claim| starved(claim, mins(1)));
+    assert_eq!([ends_wait(&short, "a"), ends_wait(&short, "b")], [false, true], "{}", check(&short));
+}
+
+#[test]
+fn a_finished_wait_launches_nothing_while_another_nodepool_tries_for_all() {
+    let failing = |fleet: Fleet, name| fleet.pool(name, |pool| pool.note(keys::NO_NODE_AT, ago(mins(20))));
+    let trying = long_lived(due()).cordoned(mins(50)).other_pool("api", days(6)).placeholder("api", |pod| pod);
+    let trying = trying.change(Kind::NodePool, "api", |pool| pool.note(keys::ACTIVE_ROTATION, "api"));
+    assert!(ends_wait(&trying, "a"));
+    let told = check(&["x", "y", "z"].into_iter().fold(trying, failing));
+    assert!(told.contains("NoLaunches") && !told.contains("io/started-at") && !told.contains(UNCORDONS_A), "{told}");
+}
+
+#[test]
+fn a_node_that_is_no_longer_due_is_uncordoned() {
+    assert_tells(&busy().cordoned(mins(50)).setting("ageThreshold", json!("400h")), &[UNCORDONS_A, "no longer due"]);
+}
+
+#[test]
 fn under_max_in_flight_it_gives_its_slot_to_a_requested_node_of_another_nodepool() {
     let steps = |fleet: Fleet, change: fn(Object) -> Object, max| {
         let fleet = fleet.other_pool("other", days(6)).change(Kind::NodeClaim, "other", |claim| claim.spec("expireAfter", json!("720h")));

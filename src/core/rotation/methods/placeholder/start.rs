@@ -1,5 +1,5 @@
 //! Starts the rotation of one candidate: checks the limits, does a dry run, writes the anchor, and starts the first
-//! attempt.
+//! attempt. A node that has waited for its Jobs keeps its anchor.
 
 use super::{attempt, awaiting_jobs, draining, failed, shortage};
 use crate::{
@@ -24,7 +24,7 @@ use crate::{
 pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Next, Blocker>, Missing> {
     let veto = node::veto(context, claim, Act::Drain)?;
     let why = candidate.describe(context.now);
-    if veto.is_none() && context.may_fall_back(claim) {
+    if veto.is_none() && !claim.awaits_jobs() && context.may_fall_back(claim) {
         let bound = format_duration(context.rules().derivation(claim).t_rot);
         let why = format!("{why}: less time is left than a rotation can take ({bound}), and forcefulFallback is enabled");
         let intent = Intent::Drain { claim: candidate.claim.clone(), replacement: None };
@@ -39,8 +39,13 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
     }
     let why = if veto.is_some() { format!("{why}; it is held, so it is only cordoned") } else { why };
     let mut next = Command::new(Action::Start, format!("starting the rotation of {why}"));
-    next.effects.push(write_anchor(context, claim, false, format!("Started the rotation of {why}; reason: {}", candidate.due)));
-    let from = &[State::None, State::Failed];
+    let from: &[State] = if claim.awaits_jobs() {
+        next.effects.push(awaiting_jobs::end(context, claim));
+        &[State::Pending]
+    } else {
+        next.effects.push(write_anchor(context, claim, false, format!("Started the rotation of {why}; reason: {}", candidate.due)));
+        &[State::None, State::Failed]
+    };
     let Some(hold) = veto else {
         attempt::add_attempt(context, claim, from, surge, &mut next);
         return check_by_dry_run(context, claim, next, Intent::Launch);

@@ -330,7 +330,8 @@ impl<'a> Search<'a> {
                 if intent != Intent::AwaitJobs {
                     command.events.extend(drain_warnings::notices(self.context, claim).into_iter().chain(warning));
                 }
-                self.by_placeholder = Some((Start { candidate: candidate.clone(), slots: 1, shares: Shares::default(), command }, intent));
+                let slots = if claim.awaits_jobs() { 0 } else { 1 };
+                self.by_placeholder = Some((Start { candidate: candidate.clone(), slots, shares: Shares::default(), command }, intent));
             }
             Err(blocker) => self.skipped.push(blocker),
         }

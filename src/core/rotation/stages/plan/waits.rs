@@ -1,0 +1,93 @@
+//! Decides who gets the slots of rotations that only wait for Jobs, by searching as if these slots were free.
+
+use super::start::{self, Planning};
+use crate::{
+    candidates::Candidate,
+    rotation::{
+        blockers::{
+            node, overrides,
+            table::{Act, BlockerCode},
+        },
+        context::PoolContext,
+        methods::placeholder::awaiting_jobs::Queue,
+        slots::cluster,
+        stages::observe::observe,
+        step::Action,
+    },
+    view::Missing,
+};
+
+/// Who wants the slots of a NodePool's waits for Jobs.
+#[derive(Default)]
+pub struct Waits {
+    /// The search among the nodes whose Jobs have finished. Other nodes ignore one while it waits, so it must pass the
+    /// checks of any start.
+    pub finished: Planning,
+    /// Another node that needs the slot of the youngest wait.
+    rival: Option<String>,
+}
+
+impl Waits {
+    pub fn queue(&self) -> Queue<'_> {
+        let Planning { start, skipped, command, .. } = &self.finished;
+        let delay = match skipped.first() {
+            _ if start.is_some() => None,
+            Some(blocker) => Some(blocker.detail.as_str()),
+            None if command.action == Action::Gated => Some(command.detail.as_str()),
+            None => Some("another node is replaced first"),
+        };
+        Queue { rival: self.rival.as_deref(), delay }
+    }
+}
+
+/// Searches for a wait that can end, and otherwise for a rival. `context_of` builds the context of a NodePool from its name.
+pub fn search<'a>(context: &PoolContext<'a>, context_of: impl Fn(&str) -> PoolContext<'a>) -> Result<Waits, Missing> {
+    let waiting = Vec::from_iter(context.anchored().filter(|claim| claim.awaits_jobs()));
+    if waiting.is_empty() {
+        return Ok(Waits::default());
+    }
+    let finished = Missing::all(waiting.iter().map(|claim| Ok(node::veto(context, claim, Act::Drain)?.is_none().then_some(*claim))))?;
+    let candidates = context.rules().upcoming(&Vec::from_iter(finished.into_iter().flatten()));
+    let others = context.anchors.iter().filter(|anchor| waiting.iter().all(|claim| claim.metadata.name != anchor.claim));
+    let (anchors, in_flight) = (Vec::from_iter(others.cloned()), context.in_flight.saturating_sub(waiting.len()));
+    let finished = search_among(PoolContext { anchors: &anchors, in_flight, ..context_of(context.name()) }, candidates)?;
+    let rival = if finished.start.is_some() { None } else { find_rival(context, context_of)? };
+    Ok(Waits { finished, rival })
+}
+
+/// Returns the node that would start if the NodePool's youngest wait for Jobs ended. Under `--max-in-flight`, it may be
+/// in any NodePool. It is requested, or at its last chance: any other node may be busy again a pass later, and the two
+/// would take the slot from each other forever.
+fn find_rival<'a>(context: &PoolContext<'a>, context_of: impl Fn(&str) -> PoolContext<'a>) -> Result<Option<String>, Missing> {
+    let Some(waiting) = context.anchored().filter(|claim| claim.awaits_jobs()).last() else { return Ok(None) };
+    let is_affected = |pool: &&String| *pool == context.name() || cluster::free_slots(context) == Some(0);
+    for pool in context.view.pools.keys().filter(is_affected) {
+        let other = context_of(pool);
+        let anchors = Vec::from_iter(other.anchors.iter().filter(|anchor| anchor.claim != waiting.metadata.name).cloned());
+        let without_wait = PoolContext { anchors: &anchors, in_flight: context.in_flight.saturating_sub(1), ..other };
+        if let Some(claim) = urgent_start(without_wait)?
+            && urgent_start(context_of(pool))?.is_none()
+        {
+            return Ok(Some(claim));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the NodeClaim that would start in this NodePool if only those that override a hold by Jobs were due.
+fn urgent_start(context: PoolContext<'_>) -> Result<Option<String>, Missing> {
+    let is_urgent = |name: &str| {
+        context.claim(name).is_some_and(|claim| matches!(overrides::reason_for(&context, claim, BlockerCode::Work), Ok(Some(_))))
+    };
+    let urgent = Vec::from_iter(context.candidates().iter().filter(|candidate| is_urgent(&candidate.claim)).cloned());
+    Ok(search_among(context, urgent)?.start.map(|start| start.candidate.claim))
+}
+
+/// Searches for a start as if only these nodes were due.
+fn search_among(mut context: PoolContext<'_>, candidates: Vec<Candidate>) -> Result<Planning, Missing> {
+    match &mut context.census {
+        Some(census) if !candidates.is_empty() => census.candidates = candidates,
+        Some(_) | None => return Ok(Planning::default()),
+    }
+    context.view.or_default(observe(&context).and_then(|state| start::search(&context, &state, &context.stored.marks)))
+}

@@ -46,6 +46,13 @@ fn of_two_drains_that_could_begin_in_one_pass_that_of_the_large_pod_goes_first()
 }
 
 #[test]
+fn a_pod_with_most_gpus_of_its_node_is_large() {
+    let with_gpus = both_ready(SMALL, SMALL).old_claim(|claim| claim.status("allocatable", json!({"cpu": "4", "nvidia.com/gpu": "4"})));
+    let using = |gpus| with_gpus.clone().change(Kind::Pod, "app-a", |pod| pod.requesting(json!({"cpu": SMALL, "nvidia.com/gpu": gpus})));
+    assert_eq!(["2", "4"].map(|gpus| draining(&using(gpus))), ["api, web", "web"]);
+}
+
+#[test]
 fn two_nodes_with_pods_of_both_sizes_do_not_wait_for_each_other() {
     assert_eq!(draining(&mixed()), "web");
 }

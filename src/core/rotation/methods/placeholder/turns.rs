@@ -33,7 +33,7 @@ const LAST_PASSES: i32 = 3;
 /// The Pods of a node that have no successor yet.
 struct Unplaced<'a> {
     claim: &'a NodeClaim,
-    /// The Pods that request more than half of the node's CPU or memory.
+    /// The Pods that request more than half of any resource of the node.
     large: Vec<&'a Pod>,
     small: Vec<&'a Pod>,
 }
@@ -149,9 +149,7 @@ fn unplaced<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Result<Unpla
     let room = Resources::from_raw(&claim.status.allocatable).unwrap_or_default();
     let is_large = |pod: &&Pod| {
         let request = effective_requests(pod).unwrap_or_default();
-        let is_over_half =
-            |resource| room.0.get(resource).is_some_and(|room| request.get(resource) > room.saturating_sub(request.get(resource)));
-        ["cpu", "memory"].into_iter().any(is_over_half)
+        room.0.iter().any(|(resource, room)| request.get(resource) > room.saturating_sub(request.get(resource)))
     };
     let (large, small) = evicted.filter(|pod| moves(pod) && will_be_recreated(pod) && lacks_successor(pod)).partition(is_large);
     Ok(Unplaced { claim, large, small })

@@ -211,7 +211,8 @@ fn a_ready_surge_drains_the_old_node() {
 
 #[test]
 fn a_node_that_was_there_before_may_take_the_placeholder_too() {
-    assert_like(&surged(mins(5)).host("b", |claim| claim.age(days(2))), &surged(mins(5)), &[("provisioned", "absorbed")]);
+    let differences = [("provisioned", "absorbed"), ("asks node-b\nasks node-a, ", "asks node-a, node-b\nasks ")];
+    assert_like(&surged(mins(5)).host("b", |claim| claim.age(days(2))), &surged(mins(5)), &differences);
 }
 
 #[test]

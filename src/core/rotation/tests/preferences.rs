@@ -98,7 +98,8 @@ fn an_existing_node_that_lacks_the_preferred_value_is_not_accepted_as_the_replac
     let at_limit = on_existing_node(preferring_on_demand()).limits(json!({"nodes": "2"}), json!({"nodes": "2"}));
     let launched_in_a_shortage = on_demand(surged(mins(5)), preferring_on_demand());
     let suitable = on_existing_node(preferring_on_demand()).change(Kind::Node, "node-b", |node| node.label(CAPACITY, "on-demand"));
-    for fleet in [on_existing_node(json!({})), suitable, at_limit, launched_in_a_shortage] {
+    let could_only_be_cordoned = on_existing_node(preferring_on_demand()).surge("wholeNodeReservation", json!(true));
+    for fleet in [could_only_be_cordoned, on_existing_node(json!({})), suitable, at_limit, launched_in_a_shortage] {
         assert_tells(&fleet, &["delete claim a"]);
     }
 }

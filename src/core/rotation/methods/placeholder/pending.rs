@@ -133,11 +133,6 @@ fn await_replacement(
     if is_disrupted(context, claim)? {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into());
     }
-    if let Some(why) = placement::objection_of_preferences(context, claim, &node)?
-        && let Some(again) = reject_host(context, claim, size, &why, &next)?
-    {
-        return Ok(again.into());
-    }
     let (veto, turn) = Missing::both(node::veto(context, claim, Act::Drain), turns::reason_to_wait(context, claim))
         .map_err(|missing| missing.and(dry_run::check_deletion(context, claim)))?;
     if let (None, Some(why)) = (&veto, turn) {
@@ -280,7 +275,8 @@ fn reason_to_recreate(
     let objection = if is_due {
         Some(format!("the placeholder's node {node} is also due for replacement"))
     } else {
-        placement::objection_of_spread(context, claim, node)?
+        let of_spread = placement::objection_of_spread(context, claim, node)?;
+        of_spread.or(context.view.or_default(placement::objection_of_preferences(context, claim, node))?)
     };
     match objection {
         Some(why) if whole_node_fits(context, claim, size)? => Ok(Some((why, Reservation::WholeNode))),

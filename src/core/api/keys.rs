@@ -66,6 +66,8 @@ keys! {
     #[doc(hidden)]
     BACKED_OFF_AT = "noderotation.io/backed-off-at", "NodeClaim", "RFC 3339", "While this equals `failed-at`, the last rotation was canceled, and doesn't count as a failure.";
     RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "The number of failed attempts.";
+    #[doc(hidden)]
+    DRIFTED_REPLACEMENT = "noderotation.io/drifted-replacement", "NodeClaim", "NodeClaim name", "The replacement whose drift canceled an attempt. That happens only once.";
     FAILED_ATTEMPT = "noderotation.io/failed-attempt", "NodeClaim", "JSON", "From the second failed attempt on: why the last one failed.";
     SURGE_CLAIM = "noderotation.io/surge-claim", "NodeClaim", "NodeClaim name", "The replacement NodeClaim.";
     ROLLOUTS = "noderotation.io/rollouts", "NodeClaim", "JSON", "The Deployments that move by a rollout in this attempt, and since when.";

@@ -21,6 +21,7 @@ mod census;
 mod counts;
 mod draining;
 mod drift;
+mod drifted_replacement;
 mod dry_run;
 mod expired;
 mod failed;

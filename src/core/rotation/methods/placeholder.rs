@@ -51,6 +51,7 @@ mod abandon;
 mod attempt;
 pub(in crate::rotation) mod awaiting_jobs;
 mod draining;
+mod drifted;
 mod ending;
 mod failed;
 pub mod flight;

@@ -32,7 +32,7 @@ fn recorded_after(opting_in: fn(Fleet, &str) -> Fleet, since: TimeDelta) -> Flee
 }
 
 /// The same with a new Pod that isn't Ready.
-fn rolling(since: TimeDelta) -> Fleet {
+pub fn rolling(since: TimeDelta) -> Fleet {
     rolling_after(Fleet::opting_in, since)
 }
 

@@ -73,6 +73,8 @@ pub enum Cancellation<'a> {
     /// At the timeout of the rollouts, only a deploy by a workload's owner blocks the drain. The caller reverts the
     /// rollouts.
     OwnerDeploying,
+    /// This NodeClaim, the replacement, has drifted. The caller reverts the rollouts, and deletes it if it is empty.
+    ReplacementDrifted(&'a str),
     /// A deletion that was interrupted must not be resumed, for this reason.
     UnsafeDeletion(&'a str),
     /// The node was cordoned in the hope that this hold would end, and it has not.
@@ -94,7 +96,7 @@ impl Cancellation<'_> {
         match self {
             Self::StillHeld(_) | Self::JobsStillRunning(_) | Self::HeldWithoutRollout(_) | Self::WriteRejected => true,
             Self::Aborted | Self::GateClosed(_) | Self::DisruptedByKarpenter | Self::SlotNeededBy(_) => false,
-            Self::WaitingForWorkload(_) | Self::OwnerDeploying | Self::UnsafeDeletion(_) => false,
+            Self::WaitingForWorkload(_) | Self::OwnerDeploying | Self::ReplacementDrifted(_) | Self::UnsafeDeletion(_) => false,
         }
     }
 
@@ -106,6 +108,7 @@ impl Cancellation<'_> {
             Self::DisruptedByKarpenter => "Karpenter is already replacing its node".into(),
             Self::WaitingForWorkload(hold) => format!("its replacement node is Ready, but {}", hold.detail),
             Self::OwnerDeploying => "its replacement node is Ready, but a Deployment on the old node is in the middle of a deploy".into(),
+            Self::ReplacementDrifted(name) => format!("its replacement, NodeClaim {name}, has drifted"),
             Self::UnsafeDeletion(why) => why.into(),
             Self::StillHeld(hold) => format!("its node is still held: {}", hold.detail),
             Self::JobsStillRunning(why) => format!("it was cordoned until its Jobs had finished, but {why}"),

@@ -4,7 +4,7 @@
 use chrono::TimeDelta;
 
 use super::{
-    abandon, attempt,
+    abandon, attempt, drifted,
     ending::{Cancellation, cancel, delete_claim, required_write},
     launches::{self, UselessLaunches},
     phase::Rotation,
@@ -23,7 +23,6 @@ use crate::{
         time::{Time, format_duration, later, to_annotation},
     },
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite, SurgePath},
-    pods::node_of,
     rotation::{
         blockers::{blocker::Blocker, daemon_sets, node, overrides, table::Act},
         context::PoolContext,
@@ -49,6 +48,9 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
     let claim = rotation.claim;
     if claim.is("DisruptionReason") {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into());
+    }
+    if let Some(cancellation) = drifted::cancel_attempt(context, rotation)? {
+        return Ok(cancellation.into());
     }
     let record = rotation.rollouts();
     let started = record.map_or(rotation.started, |record| record.since);
@@ -113,13 +115,18 @@ fn await_replacement(
     next: Command,
 ) -> Result<Next, Missing> {
     let claim = rotation.claim;
+    if drifted::is_older_host(context, rotation)?
+        && let Some(again) = reject_host(context, rotation, size, "the placeholder's node has drifted", &next)?
+    {
+        return Ok(again.into());
+    }
     let (node, overridden) = match replacement::find_state(context, claim)? {
         Replacement::Ready(node) => (node, None),
         Replacement::AwaitingDaemonSets(node, hold) => {
             let urgency = daemon_sets::override_reason(context, verdict, claim, (&node, rotation.started))?;
             // A node that can't wait gets no second try with a whole node.
             let may_reject = is_established(context, rotation, &node) && (urgency.is_none() || size == Reservation::Pods);
-            if may_reject && let Some(again) = reject_host(context, claim, size, &hold.detail, &next)? {
+            if may_reject && let Some(again) = reject_host(context, rotation, size, &hold.detail, &next)? {
                 return Ok(again.into());
             }
             match urgency {
@@ -127,7 +134,9 @@ fn await_replacement(
                 None => return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(hold.detail).into()),
             }
         }
-        Replacement::Misfit(why) => return Ok(reject_host(context, claim, size, &why, &next)?.unwrap_or_else(|| next.waiting(why)).into()),
+        Replacement::Misfit(why) => {
+            return Ok(reject_host(context, rotation, size, &why, &next)?.unwrap_or_else(|| next.waiting(why)).into());
+        }
         Replacement::Awaited(why) => return Ok(next.waiting(why).into()),
     };
     if is_disrupted(context, claim)? {
@@ -152,15 +161,16 @@ fn await_replacement(
 /// comes second, because it makes some operators move their Pods.
 fn reject_host(
     context: &PoolContext<'_>,
-    claim: &NodeClaim,
+    rotation: &Rotation<'_>,
     size: Reservation,
     why: &str,
     next: &Command,
 ) -> Result<Option<Command>, Missing> {
+    let claim = rotation.claim;
     let mut next = next.clone();
     if size == Reservation::WholeNode {
-        let host = placeholder_of(context.view, &claim.metadata.name).and_then(node_of).and_then(|node| context.claim_on(node));
-        let is_older = host.is_some_and(|host| !launches::is_new(context, claim, host));
+        let host = rotation.replacement.as_ref().and_then(|node| context.claim_on(node));
+        let is_older = host.is_some_and(|host| !launches::is_new(context, claim, host)) || drifted::is_older_host(context, rotation)?;
         let Some(node) = host.and_then(NodeClaim::node).filter(|_| is_older && launches::is_possible(context, claim)) else {
             return Ok(None);
         };

@@ -14,7 +14,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::{Blocker, Blockers},
-            table::Act,
+            table::{Act, BlockerCode},
         },
         notice::Notice,
         records::{canary::Canary, moved::Moved, watch::Watch},
@@ -198,6 +198,11 @@ impl PoolState {
     /// safeguards that hold nodes individually.
     pub fn stopping(&self, act: Act) -> impl Iterator<Item = &Blocker> {
         self.blockers.stopping(act).chain(self.of_each_node.stopping(act))
+    }
+
+    /// Whether a requested repair may use the slot of a finished rotation. That rotation's gate still holds all other nodes.
+    pub fn lends_slot_to_repair(&self) -> bool {
+        self.of_each_node.0.iter().any(|gate| matches!(gate.code, BlockerCode::Cooldown | BlockerCode::Settling))
     }
 
     /// Returns the wait until a gate ends, a window opens or closes, or time alone changes a NodeClaim's status, as

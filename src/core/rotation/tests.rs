@@ -31,6 +31,7 @@ mod governance;
 mod guards;
 mod held;
 mod history;
+mod incident;
 mod jobs;
 mod judge;
 mod last_moment;

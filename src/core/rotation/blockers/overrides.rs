@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     api::{events::Reason, history::Yield, karpenter::NodeClaim, keys},
-    rotation::{context::PoolContext, notice::Notice},
+    rotation::{context::PoolContext, notice::Notice, state::Stage},
     view::Missing,
 };
 
@@ -44,10 +44,10 @@ pub fn is_requested_since_failure(context: &PoolContext<'_>, claim: &NodeClaim) 
     failed_at.is_some_and(|failed_at| context.rules().is_requested_after(claim, failed_at))
 }
 
-/// Whether a user has requested the node, and it runs unready Pods of a broken workload.
+/// Whether a user has requested the node, and it runs unready Pods of a late or broken workload.
 pub(super) fn is_requested_for_repair(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    let mut broken = context.absent_here.get().into_iter().flatten().filter(|absence| absence.is_overdue());
-    broken.any(|absence| claim.node().is_some_and(|node| absence.unready_nodes.contains(node))) && context.rules().is_asked_for(claim)
+    let mut failing = context.absent_here.get().into_iter().flatten().filter(|absence| absence.stage >= Stage::Late);
+    failing.any(|absence| claim.node().is_some_and(|node| absence.unready_nodes.contains(node))) && context.rules().is_asked_for(claim)
 }
 
 /// Whether any node of the NodePool would expire if it waited longer, and can therefore override safeguards.

@@ -15,7 +15,7 @@ use crate::{
 
 /// Returns the state with the NodePool's blockers filled in. While any node is about to run out of window time, a
 /// `pauseWhile` result or a halt applies to each node individually instead of being a gate. So does the failure pause
-/// once a user has requested a node during it, and the cooldown while a requested node runs a broken workload.
+/// once a user has requested a node during it, and so do all waits that a requested repair skips.
 pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState, Missing> {
     let mut all = Blockers::default();
     let mut paused = None;
@@ -29,12 +29,11 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
     if (paused.is_some() || bad_nodes.is_some()) && overrides::is_any_out_of_time(context)? {
         of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take()));
     }
-    if is_requested_in_failure_pause(context) {
+    let is_repair = context.claims.iter().any(|claim| !claim.metadata.is_deleting() && overrides::is_requested_for_repair(context, claim));
+    let is_in_failure_pause = context.pause(keys::LAST_FAILURE_AT, context.settings().failure_pause).is_some();
+    if is_in_failure_pause && (is_repair || is_any_requested_since_failure(context)) {
         // A failure in this pass has a second gate, which stays.
         of_each_node.0.extend(all.0.extract_if(.., |gate| gate.code == BlockerCode::FailurePause).next());
-    }
-    if context.claims.iter().any(|claim| !claim.metadata.is_deleting() && overrides::is_requested_for_repair(context, claim)) {
-        of_each_node.0.extend(all.0.extract_if(.., |gate| gate.code == BlockerCode::Cooldown));
     }
     all.0.extend(paused);
     // Messages list these two before all other gates.
@@ -55,6 +54,9 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
         // With marks, a drain that is recovering occupies only its own slot.
         all.0.extend(unrecovered_workloads::settling_gate(&state.recovery));
     }
+    if is_repair {
+        of_each_node.0.extend(all.0.extract_if(.., |gate| matches!(gate.code, BlockerCode::Cooldown | BlockerCode::Settling)));
+    }
     Ok(PoolState { blockers: all, of_each_node, pause_event, ..state })
 }
 
@@ -72,11 +74,9 @@ pub fn first_blocking<'a>(
     Ok(None)
 }
 
-/// Whether the NodePool is in its failure pause, and a user has requested one of its nodes since the failure.
-fn is_requested_in_failure_pause(context: &PoolContext<'_>) -> bool {
-    let mut staying = context.claims.iter().filter(|claim| !claim.metadata.is_deleting());
-    context.pause(keys::LAST_FAILURE_AT, context.settings().failure_pause).is_some()
-        && staying.any(|claim| overrides::is_requested_since_failure(context, claim))
+/// Whether a user has requested one of the NodePool's nodes since its last failure.
+fn is_any_requested_since_failure(context: &PoolContext<'_>) -> bool {
+    context.claims.iter().any(|claim| !claim.metadata.is_deleting() && overrides::is_requested_since_failure(context, claim))
 }
 
 /// Whether drifted nodes are waiting for Karpenter under `driftInWindows`, so that a placeholder could take over.

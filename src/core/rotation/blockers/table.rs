@@ -41,7 +41,7 @@ pub enum Urgency {
     /// A user has requested the node since the NodePool's last failure.
     #[doc(hidden)]
     RequestedSinceFailure,
-    /// A user has requested the node, and it runs unready Pods of a broken workload.
+    /// A user has requested the node, and it runs unready Pods of a late or broken workload.
     #[doc(hidden)]
     RequestedForRepair,
 }
@@ -199,10 +199,10 @@ blockers! {
         "Resume rotations with `unfreeze POOL` or `unfreeze --all`. `status` shows which freeze applies";
     Cooldown, "cooldown", Gate, [Start, Retry], To(&[RequestedForRepair], Lifted), Routinely, None,
         "Wait, or lower `surge.cooldownAfter`";
-    FailurePause, "failure-pause", Gate, [Start, Retry, KeepMark, OpenDrift], To(&[RequestedSinceFailure], Lifted),
+    FailurePause, "failure-pause", Gate, [Start, Retry, KeepMark, OpenDrift], To(&[RequestedSinceFailure, RequestedForRepair], Lifted),
         AtItsTime, None, READ_EVENT;
     Staggered, "staggered", Gate, [Start, Retry], Never, Routinely, None, OTHER_POOLS;
-    Settling, "settling", Gate, [Start, Retry], Never, Soon, None, NOT_BACK;
+    Settling, "settling", Gate, [Start, Retry], To(&[RequestedForRepair], Lifted), Soon, None, NOT_BACK;
     Paused, "paused", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Backlog], Lifted), ByItself, None,
         "Wait until the [`pauseWhile`](policies.md#pause-during-an-incident) query returns no result";
     QueryFailed, "query-failed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Backlog], Lifted), ByRepair, None,

@@ -31,7 +31,7 @@ pub fn placeholder_limit(context: &PoolContext<'_>, state: &PoolState) -> usize 
         return ANY;
     }
     let tests_nothing = |name: &str| context.claim(name).is_some_and(|claim| claim.awaits_jobs() || drain::is_overlong(context, claim));
-    let is_taken = is_running(&state.recovery)
+    let is_taken = (is_running(&state.recovery) && !state.lends_slot_to_repair())
         || context.anchors.iter().any(|anchor| !tests_nothing(&anchor.claim) && !lacks_capacity(context, state, &anchor.claim));
     usize::from(!is_taken)
 }

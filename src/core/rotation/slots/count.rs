@@ -70,7 +70,7 @@ fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> u
         claim.is_disrupted_for_drift() && !state.marks.claims.contains_key(&claim.metadata.name) && !drain::is_stuck(context, claim)
     };
     let taken = match method {
-        Method::Placeholder if context.max_surge() > 1 => in_flight,
+        Method::Placeholder if context.max_surge() > 1 || state.lends_slot_to_repair() => in_flight,
         Method::Placeholder => recorded,
         Method::Mark => recorded + surge::count_advancing(context) + context.claims.iter().filter(is_unrecorded).count(),
         Method::Drift => 0,

@@ -11,7 +11,6 @@ use crate::{
         time::{Time, later},
     },
     rotation::{
-        blockers::table::BlockerCode,
         context::PoolContext,
         drain,
         state::{PoolState, Recovery},
@@ -25,8 +24,7 @@ fn usable_slots(context: &PoolContext<'_>, recovery: &Recovery) -> usize {
 
 /// Returns how many more rotations the NodePool can start. With one open slot, a gate enforces the cooldown instead.
 pub fn free_slots(context: &PoolContext<'_>, state: &PoolState) -> usize {
-    let is_gated_by_node = state.of_each_node.0.iter().any(|gate| gate.code == BlockerCode::Cooldown);
-    let resting = if is_gated_by_node || usable_slots(context, &state.recovery) == 1 {
+    let resting = if state.lends_slot_to_repair() || usable_slots(context, &state.recovery) == 1 {
         0
     } else {
         count_finished_but_occupied(context, &state.recovery)

@@ -85,7 +85,7 @@ fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
         Urgency::RequestedForRepair => {
             let broken = merged(drain_of("crashing", mins(30)), &json!({"claim": "old", "health": {"brokenAt": ago(mins(15))}}));
             let pod = |pod: Object| pod.age(mins(29)).condition("Ready", "False");
-            let has_watches = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MOVED].is_string();
+            let has_watches = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MOVED].to_string().contains("watches");
             let fleet = if has_watches { fleet } else { fleet.moved("web", "watches", json!([broken])).running("crashing", "node-a", pod) };
             urgent(fleet, Urgency::Requested)
         }

@@ -95,9 +95,9 @@ fn pods_that_the_kubelet_evicts_halt_the_pool_after_two_nodes() {
 }
 
 #[test]
-fn a_crash_loop_that_is_mostly_ready_halts_the_pool_after_three_nodes() {
-    for (up, down) in [(360, 20), (200, 300)] {
-        assert_eq!(moved_before_halt(failing(&[1; 6], 7000, Symptom::CrashLoop { up, down }, FaultyNodes::New)), 3, "{up}");
+fn a_crash_loop_that_is_mostly_ready_halts_the_pool_after_at_most_three_nodes() {
+    for (up, down, nodes) in [(360, 20, 3), (200, 300, 2)] {
+        assert_eq!(moved_before_halt(failing(&[1; 6], 7000, Symptom::CrashLoop { up, down }, FaultyNodes::New)), nodes, "{up}");
     }
 }
 
@@ -116,7 +116,7 @@ fn moving_the_failing_pods_back_to_old_nodes_does_not_end_the_halt() {
     scenario.pools[0].placed.extend(
         others.into_iter().map(|placed| Placed { workload: WorkloadSpec { request: Size::pod(500, 64), ..placed.workload }, ..placed }),
     );
-    scenario.meddling = vec![(later(begin(), TimeDelta::minutes(160)), Meddling::MoveBack)];
+    scenario.meddling = vec![(later(begin(), TimeDelta::minutes(180)), Meddling::MoveBack)];
     assert_eq!(rotations_of(&scenario), 2);
 }
 

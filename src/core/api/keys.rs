@@ -39,6 +39,8 @@ keys! {
     LAST_SHORTAGE_AT = "noderotation.io/last-shortage-at", "NodePool", "RFC 3339", "With `maxSurge`: when an attempt last failed for lack of capacity. This doesn't pause the NodePool.";
     LAST_FAILURE = "noderotation.io/last-failure", "NodePool", "JSON", "Why the last attempt by placeholder failed, for `status`.";
     REJECTIONS = "noderotation.io/rejections", "NodePool", "JSON", "Due NodeClaims for which the API server rejects a dry run, with the first errors, for `status`, `plan` and `nodes`. At most 16 KiB.";
+    #[doc(hidden)]
+    ALERTED_AT = "noderotation.io/alerted-at", "NodePool", "RFC 3339", "When a previously healthy workload first went down in this window. The gate `time-to-act` counts from here.";
     NO_NODE_AT = "noderotation.io/no-node-at", "NodePool", "RFC 3339", "When an attempt last failed without any new node. The next success removes it.";
     LAST_ROTATION_AT = "noderotation.io/last-rotation-at", "NodePool", "RFC 3339", "When the last rotation succeeded. `cooldownAfter` counts from here.";
     COOLDOWNS = "noderotation.io/cooldowns", "NodePool", "JSON", "With `maxSurge`: the start of the cooldown for each slot.";

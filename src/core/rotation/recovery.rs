@@ -15,5 +15,6 @@ pub mod bookkeeping;
 pub mod canary;
 pub mod new_nodes;
 pub mod progress;
+pub mod time_to_act;
 pub mod verdict;
 pub mod workload_status;

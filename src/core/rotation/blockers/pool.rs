@@ -14,8 +14,8 @@ use crate::{
 };
 
 /// Returns the state with the NodePool's blockers filled in. While any node is about to run out of window time, a
-/// `pauseWhile` result or a halt applies to each node individually instead of being a gate. So does the failure pause
-/// once a user has requested a node during it, and so do all waits that a requested repair skips.
+/// `pauseWhile` result, a halt or the time to act applies to each node individually instead of being a gate. So does the
+/// failure pause once a user has requested a node during it, and so do all waits that a requested repair skips.
 pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState, Missing> {
     let mut all = Blockers::default();
     let mut paused = None;
@@ -24,7 +24,8 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
         paused = pause::find_blocker(context, &all, &state.marks)?;
     }
     let pause_event = paused.as_ref().and_then(Blocker::event);
-    let mut bad_nodes = canary::halt_gate(context, &state.recovery);
+    let mut bad_nodes =
+        canary::halt_gate(context, &state.recovery).or_else(|| unrecovered_workloads::time_to_act_gate(context, &state.recovery));
     let mut of_each_node = Blockers::default();
     if (paused.is_some() || bad_nodes.is_some()) && overrides::is_any_out_of_time(context)? {
         of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take()));
@@ -55,7 +56,9 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
         all.0.extend(unrecovered_workloads::settling_gate(&state.recovery));
     }
     if is_repair {
-        of_each_node.0.extend(all.0.extract_if(.., |gate| matches!(gate.code, BlockerCode::Cooldown | BlockerCode::Settling)));
+        of_each_node.0.extend(
+            all.0.extract_if(.., |gate| matches!(gate.code, BlockerCode::Cooldown | BlockerCode::Settling | BlockerCode::TimeToAct)),
+        );
     }
     Ok(PoolState { blockers: all, of_each_node, pause_event, ..state })
 }

@@ -276,6 +276,10 @@ blockers! {
     BudgetUsedUp, "Unready or hanging nodes use those budgets up", Quiet, [KeepMark, GoByMarks], Never, ByRepair, None, RAISE_BUDGET;
     WindowCloses, "The window closes soon", Quiet, [KeepMark], Never, Routinely, None, NOTHING;
     PolicyUnreadable, "A policy or its selector can't be read", Quiet, [OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
+
+    // New rows come last, because the order of the variants is exported.
+    TimeToAct, "time-to-act", Gate, [Start, Retry, KeepMark, OpenDrift], To(&[Backlog, RequestedForRepair], Lifted), AtItsTime, None,
+        "[Check the AMI](#noderotationworkloadnotback) before rotations resume";
 }
 
 impl BlockerCode {
@@ -295,9 +299,8 @@ impl BlockerCode {
     /// Whether this blocker is a safeguard against outages: it can be overridden, but not merely because a node's last
     /// window has opened, or a user asks for another attempt or a repair.
     pub fn is_safeguard(self) -> bool {
-        let is_routine =
-            |urgency: &Urgency| matches!(urgency, Urgency::LastChance | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair);
-        self.override_effect().is_some() && !self.overridden_by().iter().any(is_routine)
+        let is_routine = |urgency: &Urgency| matches!(urgency, Urgency::RequestedSinceFailure | Urgency::RequestedForRepair);
+        !self.overridden_by().contains(&Urgency::LastChance) && !self.overridden_by().iter().all(is_routine)
     }
 
     /// Returns what happens when this blocker is overridden, or `None` if it never is.

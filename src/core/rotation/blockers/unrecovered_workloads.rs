@@ -7,7 +7,7 @@ use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     rotation::{
         context::PoolContext,
-        recovery::progress,
+        recovery::{progress, time_to_act},
         state::{Absence, Recovery, Stage},
     },
     view::Missing,
@@ -54,4 +54,13 @@ pub fn settling_gate(recovery: &Recovery) -> Option<Blocker> {
     let until = absence.until?;
     let detail = format!("{}; the next rotation waits until {} at the latest (twice settleTimeout)", absence.message, to_annotation(until));
     Some(Blocker { until: Some(until), ..Blocker::new(BlockerCode::Settling, detail) })
+}
+
+/// Returns the gate that gives whoever is paged time to stop the NodePool.
+pub fn time_to_act_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Blocker> {
+    Some(Blocker::until(
+        BlockerCode::TimeToAct,
+        "a moved workload is down, so nothing starts while you check the AMI",
+        time_to_act::end(context, recovery)?,
+    ))
 }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{baseline, canary};
+use super::{baseline, canary, time_to_act};
 use crate::{
-    api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, meta::Stamp, safe_text::first_of},
+    api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, meta::Stamp, safe_text::first_of, time::to_annotation},
     effect::PoolWrite,
     pods::workload::Workload,
     rotation::{
@@ -29,6 +29,7 @@ const MAX_REPORTED: usize = 10;
 pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Encoded<Moved>>) -> Bookkeeping {
     let mut bookkeeping = Bookkeeping::default();
     bookkeeping.writes.extend(changed.map(|moved| record_write(context, &context.stored.moved, moved)));
+    bookkeeping.writes.extend(Planned::note(context.pool, keys::ALERTED_AT, time_to_act::alerted_at(context, recovery).map(to_annotation)));
     // No object of the NodePool changes when a Pod becomes Ready.
     let holds_nodes = recovery.overdue().next().is_some() && context.window().is_some();
     if !recovery.settling.is_empty() || recovery.canary.run.is_some() || holds_nodes {
@@ -52,6 +53,9 @@ fn describe_next_step(context: &PoolContext<'_>, recovery: &Recovery, absence: &
     if recovery.canary.verdict.halt().is_some() || context.freeze() != Stamp::Absent {
         let node = absence.unready_nodes.first().map_or("NODE", String::as_str);
         return format!("If the AMI is bad, pin a good one, and run `noderotation rotate {node}`.");
+    }
+    if let Some(end) = time_to_act::end(context, recovery) {
+        return format!("Rotations resume at {}. To stop them: `noderotation freeze {}`.", to_annotation(end), context.name());
     }
     let counts = recovery.moved.watches.iter().flat_map(Watch::counted).any(|workload| *workload == absence.workload);
     let until = if counts { " until a second workload fails" } else { "" };

@@ -203,7 +203,7 @@ fn a_good_drain_that_is_no_canary_neither_prevents_nor_lifts_a_halt() {
 #[test]
 fn a_workload_that_is_deleted_or_scaled_to_zero_stops_counting() {
     let pod = halted(due()).objects.into_keys().find(|(kind, name)| *kind == Kind::Pod && name.starts_with("one")).unwrap().1;
-    let without_pod = halted(due()).without(Kind::Pod, &pod);
+    let without_pod = halted(due()).alerted_earlier().without(Kind::Pod, &pod);
     let wanting = |pods| Fleet { scales: [(("StatefulSet".into(), "one".into()), pods)].into(), ..without_pod.clone() };
     assert_eq!([wanting(1), wanting(0), without_pod.clone()].map(|fleet| starts(&fleet)), ["", "placeholder a", "placeholder a"]);
 }
@@ -293,7 +293,10 @@ fn the_events_say_what_follows_a_broken_workload_and_a_halt() {
     let frozen = |fleet: Fleet| fleet.note(keys::FREEZE, ago(-hours(1)));
     let new_ami = halted(due()).host("x", |claim| claim.age(days(1)).drifted_since(mins(1)));
     for (fleet, words) in [
-        (losing(due(), &["one"]), "Rotations continue until a second workload fails. To stop now: `noderotation freeze web`."),
+        (
+            losing(due(), &["one"]).alerted_earlier(),
+            "Rotations continue until a second workload fails. To stop now: `noderotation freeze web`.",
+        ),
         (frozen(losing(due(), &["one"])), "pin a good one, and run `noderotation rotate node-bad`"),
         (halted(due()), "pin a good one, and run `noderotation rotate node-bad`"),
         (halted(due()), "until the failing Pods recover or a new canary succeeds in the next window"),

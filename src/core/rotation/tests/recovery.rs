@@ -55,7 +55,7 @@ fn the_next_node_waits_until_the_pods_have_recovered_or_their_time_is_over() {
         &["no rotation can start (settling): StatefulSet shop/db has not recovered", "0 of 1 Pods are Ready", "on Node node-x"],
     );
     assert_tells(&after(json!({"ended": ago(mins(10))})), &["no rotation can start (settling)"]);
-    assert_tells(&is_over, &["web: start:", "Warning WorkloadNotBack"]);
+    assert_tells(&is_over.alerted_earlier(), &["web: start:", "Warning WorkloadNotBack"]);
     assert_eq!(action(&after(just_gone()).surge("settleTimeout", json!("0s"))), STARTS);
 }
 
@@ -117,7 +117,7 @@ fn a_mark_stays_only_while_the_pod_is_young_and_most_are_ready_and_the_first_nod
 fn a_due_node_with_only_unready_pods_goes_first() {
     let fleet = due().claim("b", |claim| claim.age(days(7))).unready("node-a", mins(20));
     assert_eq!(starts(&fleet), "placeholder b");
-    assert_eq!(starts(&fleet.drained("web", 1, overdue())), "placeholder a");
+    assert_eq!(starts(&fleet.drained("web", 1, overdue()).alerted_earlier()), "placeholder a");
 }
 
 #[test]

@@ -103,7 +103,7 @@ fn a_pod_breaks_its_workload_once_it_is_older_than_settle_timeout_and_unready_fo
 #[test]
 fn a_workload_that_has_lost_its_pod_keeps_the_slot_until_it_is_broken() {
     assert_eq!(
-        [single(), single().lapsed("db", secs(0)), single().crashed("db")].map(|fleet| starts(&fleet)),
+        [single(), single().lapsed("db", secs(0)), single().crashed("db").alerted_earlier()].map(|fleet| starts(&fleet)),
         ["placeholder a", "", "placeholder a"]
     );
 }

@@ -130,7 +130,7 @@ fn the_wait_for_a_workload_until_ready_timeout_is_no_failure() {
 fn the_hold_of_a_workload_is_overridden_at_the_last_moment_only_if_it_was_unhealthy_before_the_drains() {
     let ill = |age| with_pods(due().old_claim(|claim| claim.age(age)), 0, 1);
     assert_eq!([days(13), LAST_MOMENT].map(|age| starts(&ill(age))), ["", "placeholder a"]);
-    let harmed = ill(LAST_MOMENT).in_doubt("web", hours(30));
+    let harmed = ill(LAST_MOMENT).in_doubt("web", hours(30)).alerted_earlier();
     assert_tells(&harmed, &["web: idle:", "this one is left to expire", "Warning WorkloadNotBack", "has not recovered from a drain"]);
     assert_eq!(starts(&harmed.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))))), "placeholder a");
 }

@@ -114,6 +114,11 @@ impl Fleet {
         self.note(keys::MARKS, marks.to_string())
     }
 
+    /// This window's time to act is over.
+    pub fn alerted_earlier(self) -> Self {
+        self.note(keys::ALERTED_AT, ago(mins(50)))
+    }
+
     /// The canary of this window has passed.
     pub fn proven(self) -> Self {
         self.canary(passed("workloads")).note(keys::LAST_ROTATION_AT, ago(mins(20)))

@@ -70,6 +70,7 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
         BlockerCode::Paused => seeing(fleet, QueryResult::Found { series: 1, names: String::new() }),
         BlockerCode::QueryFailed => seeing(fleet, QueryResult::Failed { why: "no answer".into() }),
         BlockerCode::NewNodesBad => losing(fleet, &["one", "two"]),
+        BlockerCode::TimeToAct => losing(fleet, &["crashing"]),
         BlockerCode::Headroom => fleet.limits(json!({"cpu": "100"}), json!({"cpu": "100"})),
         BlockerCode::Refused => {
             let refusal = Answer::Refused { status: 403, words: "no".into() };

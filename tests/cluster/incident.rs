@@ -1,10 +1,12 @@
 //! The first lines of `status` during an incident, on real Karpenter.
 
-use control_plane::Workload;
+use control_plane::{Workload, has_condition};
+use noderotation::api::time::Time;
 use serde_json::{Value, json};
 
 use crate::{
-    passes::Passes,
+    chronicle::Chronicle,
+    passes::{OUR_PODS, Passes},
     policy::{With, by_placeholder},
     pools::{is_deleting, name, pool},
     recovery::{are_new_pods_spoilt, spoil_new_pods_if},
@@ -75,36 +77,107 @@ fn follow_runbook(passes: &Passes, verb: &str, node: &str) {
     bash(&passes.plane, tempfile::tempdir().unwrap().path(), &command).succeeded();
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn the_runbook_brings_both_workloads_back_from_a_bad_ami_without_a_cooldown() {
+async fn pin_good_ami(passes: &Passes) {
+    passes.kubectl("delete mutatingadmissionpolicy bad-image").await;
+    passes.wait_for("new Pods are good", async || !are_new_pods_spoilt(passes).await).await;
+    let pinned = json!({"spec": {"template": {"metadata": {"labels": {"ami": "good"}}}}});
+    passes.kubectl(&format!("patch nodepool web --type=merge --patch={pinned}")).await;
+    passes
+        .wait_for("the nodes have drifted", async || passes.claims("web").await.iter().all(|claim| has_condition(claim, "Drifted")))
+        .await;
+}
+
+async fn pods_that_are_ready(passes: &Passes, is_ready: bool) -> Vec<Value> {
+    passes.items("/api/v1/namespaces/default/pods").await.into_iter().filter(|pod| has_condition(pod, "Ready") == is_ready).collect()
+}
+
+async fn request_bad_nodes_and_resume(passes: &Passes) {
+    for pod in pods_that_are_ready(passes, false).await {
+        follow_runbook(passes, "rotate", pod["spec"]["nodeName"].as_str().unwrap());
+    }
+    follow_runbook(passes, "unfreeze", "");
+}
+
+/// Three nodes with a single replica each, which fails on every new node.
+async fn with_bad_ami() -> Passes {
     let passes = Passes::quick().await;
     passes.install(&pool("web").budget("0")).await;
     passes.launch_singles("web", 3).await;
     spoil_new_pods_if(&passes, "request.namespace == 'default'").await;
+    passes
+}
+
+/// The operator reacts only when the second rotation has its bad node. No further Pod may get there.
+async fn react_during_the_second_rotation(verbs: &[&str]) -> Passes {
+    let passes = with_bad_ami().await;
+    passes.restart(by_placeholder("web").with("surge.settleTimeout", "20s").with("surge.failurePause", "1h")).await;
+    passes.until("the second rotation starts", async || passes.count("RotationStarted").await == 2).await;
+    let events = passes.events().await;
+    let times = |reason| events.iter().filter(move |event| event["reason"] == reason).map(|event| event["eventTime"].as_str().unwrap());
+    let [alert, start] =
+        [times("WorkloadNotBack").min(), times("RotationStarted").max()].map(|time| time.unwrap().parse::<Time>().unwrap());
+    assert!((start - alert).num_seconds() >= 30, "no time to act between {alert} and {start}");
+
+    let host = async || passes.items(OUR_PODS).await[0]["spec"]["nodeName"].clone();
+    passes.wait_for("the placeholder has a node", async || host().await.is_string()).await;
+    let (bad_node, chronicle) = (host().await, Chronicle::begin(&passes.plane));
+    verbs.iter().for_each(|verb| follow_runbook(&passes, verb, ""));
+    pin_good_ami(&passes).await;
+    request_bad_nodes_and_resume(&passes).await;
+    passes.until("the workload is back", async || pods_that_are_ready(&passes, true).await.len() == 3).await;
+
+    let history = chronicle.history().await;
+    let mut of_workloads = history.of("Pod").filter(|pod| pod.object["metadata"]["namespace"] == "default");
+    assert!(of_workloads.all(|pod| pod.object["spec"]["nodeName"] != bad_node), "a Pod moved to {bad_node}");
+    passes
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_runbook_aborts_a_rotation_in_flight_and_that_does_not_delay_the_repair() {
+    assert_eq!(react_during_the_second_rotation(&["freeze", "abort"]).await.count("RotationFailed").await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn without_the_abort_a_rotation_does_not_resume_onto_a_withdrawn_ami() {
+    assert_eq!(react_during_the_second_rotation(&["freeze"]).await.count("RotationFailed").await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_runbook_repairs_a_workload_that_is_only_late() {
+    let passes = with_bad_ami().await;
+    passes.restart(by_placeholder("web").with("surge.cooldownAfter", "10m")).await;
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    follow_runbook(&passes, "freeze", "");
+    pin_good_ami(&passes).await;
+    request_bad_nodes_and_resume(&passes).await;
+    passes.good_pass().await;
+    assert_eq!((passes.count("RotationStarted").await, passes.count("WorkloadNotBack").await), (2, 0));
+    passes.until("the workload is back", async || pods_that_are_ready(&passes, true).await.len() == 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_runbook_brings_both_workloads_back_from_a_bad_ami_without_a_cooldown() {
+    let passes = with_bad_ami().await;
     passes.restart(by_placeholder("web").with("surge.settleTimeout", "20s")).await;
     passes.until("the first workload is broken", async || passes.count("WorkloadNotBack").await > 0).await;
-    assert_status_begins_with(&passes, &["Rotations continue until a second workload fails", "noderotation freeze web"]);
+    assert_status_begins_with(&passes, &["Rotations resume at", "noderotation freeze web"]);
     passes.until("the NodePool halts", async || passes.count("NewNodesBad").await > 0).await;
     follow_runbook(&passes, "freeze", "");
+    follow_runbook(&passes, "abort", "");
     passes.apply(&[by_placeholder("web").with("surge.settleTimeout", "20s").with("surge.cooldownAfter", "10m")]).await;
 
-    passes.kubectl("delete mutatingadmissionpolicy bad-image").await;
-    passes.wait_for("new Pods are good", async || !are_new_pods_spoilt(&passes).await).await;
-    let pinned = json!({"spec": {"template": {"metadata": {"labels": {"ami": "good"}}}}});
-    passes.kubectl(&format!("patch nodepool web --type=merge --patch={pinned}")).await;
+    pin_good_ami(&passes).await;
     passes.until("the pin is noticed", async || passes.operator("status").await.stdout.contains("AMI has changed")).await;
     assert_status_begins_with(&passes, &["one node tests it as a canary"]);
 
-    let pods = async || passes.items("/api/v1/namespaces/default/pods").await;
-    let is_ready = |pod: &Value| control_plane::has_condition(pod, "Ready");
-    for pod in pods().await.iter().filter(|pod| !is_ready(pod)) {
-        follow_runbook(&passes, "rotate", pod["spec"]["nodeName"].as_str().unwrap());
-    }
-    follow_runbook(&passes, "unfreeze", "");
+    request_bad_nodes_and_resume(&passes).await;
     passes.until("the first bad node is replaced", async || passes.totals("web").await["success"] == 3).await;
     passes.good_pass().await;
     passes.good_pass().await;
     assert_eq!(passes.count("RotationStarted").await, 4);
-    passes.until("both workloads are back", async || pods().await.iter().filter(|pod| is_ready(pod)).count() == 3).await;
+    passes.until("both workloads are back", async || pods_that_are_ready(&passes, true).await.len() == 3).await;
 }

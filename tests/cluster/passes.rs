@@ -163,7 +163,7 @@ impl Passes {
     }
 
     /// Our keys that are left on any NodePool, NodeClaim, Node or Pod, as `Kind name: key`. The counters, the history,
-    /// `last-rotation-at`, `cooldowns`, `no-node-at` and `window-settled-at` stay, so they are left out.
+    /// `alerted-at`, `last-rotation-at`, `cooldowns`, `no-node-at` and `window-settled-at` stay, so they are left out.
     pub async fn leftovers(&self) -> Vec<String> {
         let mut left = Vec::new();
         for (group, kind) in [("apis/karpenter.sh", "nodepools"), ("apis/karpenter.sh", "nodeclaims"), ("api", "nodes"), ("api", "pods")] {
@@ -177,6 +177,7 @@ impl Passes {
                                 &key[PREFIX.len()..],
                                 "totals"
                                     | "history"
+                                    | "alerted-at"
                                     | "cooldowns"
                                     | "last-failure"
                                     | "no-node-at"

@@ -30,6 +30,7 @@ mod outcomes;
 mod quiet;
 mod refused;
 mod rollout_troubles;
+mod runbook;
 mod scenario;
 mod served;
 mod soak;

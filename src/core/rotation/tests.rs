@@ -54,6 +54,7 @@ mod start;
 mod sweep;
 mod taints;
 mod turns;
+mod unread;
 mod waivers;
 mod watch;
 mod workloads;

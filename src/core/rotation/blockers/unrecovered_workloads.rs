@@ -7,7 +7,7 @@ use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     rotation::{
         context::PoolContext,
-        recovery::{progress, time_to_act},
+        recovery::{progress, time_to_act, workload_status::WorkloadStatus},
         state::{Absence, Recovery, Stage},
     },
     view::Missing,
@@ -30,6 +30,10 @@ pub fn holds_of_all(context: &PoolContext<'_>, claims: &[&NodeClaim]) -> Result<
         return Ok(vec![None; claims.len()]);
     }
     let (absent, unavailable) = Missing::both(progress::absent_in_all_pools(context), availability::holds_by_node(context))?;
+    // Any node may run the last Ready Pods of a workload that can't be read.
+    if let Some(unread) = absent.clone().find(|absence| WorkloadStatus::read(context, &absence.workload).is_err()) {
+        return Ok(vec![Some(Blocker::new(BlockerCode::WorkloadLate, &unread.message)); claims.len()]);
+    }
     let unavailable = BTreeMap::from_iter(unavailable);
     let hold = |claim: &&NodeClaim| {
         let served = absent.clone().filter(|absence| absence.ready_nodes.contains(claim.node().unwrap_or_default()));

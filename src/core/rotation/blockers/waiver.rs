@@ -76,7 +76,9 @@ fn hanging_drain(context: &PoolContext<'_>) -> Result<Option<String>, Missing> {
         |claim: &&NodeClaim| claim.metadata.deletion_timestamp.is_some_and(|at| context.now - at > context.derivation.drain_estimate);
     let late = context.view.claims.values().map(|claim| &**claim).filter(is_late);
     let of_rotations = late.filter(|claim| State::of(&claim.metadata) == State::Draining);
-    let read = Missing::all(of_rotations.map(|claim| Ok((claim, context.view.or_default(context.view.pods_of_claim(claim))?))))?;
+    let read = Missing::all(
+        of_rotations.map(|claim| Ok((claim, context.view.within_limits(context.view.pods_of_claim(claim))?.unwrap_or_default()))),
+    )?;
     let is_left = |pod: &Pod| has_opted_in(pod) && is_waited_for(pod, context.now) && !pod.metadata.is_deleting();
     Ok(read.into_iter().find(|(_, pods)| pods.iter().any(is_left)).map(|(claim, _)| {
         let name = &claim.metadata.name;

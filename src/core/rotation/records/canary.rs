@@ -94,6 +94,10 @@ pub struct Halt {
     #[doc(hidden)]
     #[serde(rename = "movedBack", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_moved_back: bool,
+    /// Whether a broken workload has become too large to watch. Only a retry ends the halt then.
+    #[doc(hidden)]
+    #[serde(rename = "unwatched", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unwatched: bool,
 }
 
 /// What failed on the new nodes.

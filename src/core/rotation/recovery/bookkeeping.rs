@@ -72,6 +72,7 @@ fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> No
     }
     let consequence = match recovery.canary.verdict {
         Verdict::Retrying(_) => "One canary node is tried in each window. Other nodes are replaced only when they are about to expire",
+        _ if halt.is_unwatched => "A broken workload is too large to watch, so the halt lasts until a new canary succeeds",
         _ if halt.is_moved_back => "Their Pods now run on old nodes. Only nodes about to expire are replaced for the rest of this window",
         _ => "Only nodes about to expire are replaced, until the failing Pods recover or a new canary succeeds in the next window",
     };

@@ -63,7 +63,7 @@ pub fn stored(context: &PoolContext<'_>) -> Canary {
     {
         let at = past_timestamp(context, keys::LAST_ROTATION_AT).into_iter().fold(legacy.since, Time::max);
         let cause = Cause::DaemonSet(NewNodes { since: legacy.since, daemon_sets: legacy.daemon_sets.clone() });
-        canary = canary.after(Event::Failed(Halt { at, why, cause, template: None, is_moved_back: false }));
+        canary = canary.after(Event::Failed(Halt { at, why, cause, template: None, is_moved_back: false, is_unwatched: false }));
     }
     // A time from a wrong clock would prevent every retry.
     if let Verdict::Halted(halt) | Verdict::Retrying(halt) = &mut canary.verdict
@@ -233,7 +233,7 @@ fn recovered(&Observation { context, recovery, .. }: &Observation<'_>) -> Found 
         None => false,
         Some(halt @ Halt { cause: Cause::Workloads, .. }) => {
             let is_still_untested = halt.is_moved_back && halt.at >= valid_since(context);
-            broken_workloads(&recovery.moved).len() < BROKEN_TO_HALT && !is_still_untested
+            broken_workloads(&recovery.moved).len() < BROKEN_TO_HALT && !is_still_untested && !halt.is_unwatched
         }
         Some(Halt { cause: Cause::DaemonSet(nodes), .. }) => match new_nodes::health(context, nodes, Scope::DaemonSets)? {
             DaemonSetHealth::Healthy(_) => true,
@@ -288,7 +288,7 @@ fn workloads_broken(&Observation { context, recovery, .. }: &Observation<'_>) ->
     let Some(at) = breaks.filter_map(|watch| watch.health.broken_at).max() else { return Ok(None) };
     let why = format!("previously healthy workloads have not recovered after their move: {}", first_of(broken, BROKEN_TO_HALT, [", "; 2]));
     let template = new_nodes::template_version(context);
-    Ok(Some(Event::Failed(Halt { at, why, cause: Cause::Workloads, template, is_moved_back: false })))
+    Ok(Some(Event::Failed(Halt { at, why, cause: Cause::Workloads, template, is_moved_back: false, is_unwatched: false })))
 }
 
 /// Returns `Doubted` if a passed canary no longer counts: it is too old, an attempt has failed, or a workload has

@@ -46,10 +46,10 @@ pub fn expectations_for(context: &PoolContext<'_>, old: &NodeClaim, since: Time)
 }
 
 /// Returns what this node can test as a canary: `Workloads` if it runs a Ready Pod of a long-running workload, and
-/// otherwise `DaemonSets`.
+/// otherwise `DaemonSets`. A node whose Pods can't be read may run one.
 pub fn scope_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Scope, Missing> {
-    let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
-    Ok(if pods.ready_workloads().is_empty() { Scope::DaemonSets } else { Scope::Workloads })
+    let has_no_workload = context.view.pods_of_claim(claim).map(|pods| pods.ready_workloads().is_empty());
+    Ok(if context.view.or_default(has_no_workload)? { Scope::DaemonSets } else { Scope::Workloads })
 }
 
 /// Returns the first expected DaemonSet that is not Ready on this Node. One without a Pod there counts only during the
@@ -93,6 +93,7 @@ pub fn daemon_set_halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: 
         cause: Cause::DaemonSet(NewNodes { since, daemon_sets: [daemon_set.to_owned()].into() }),
         template: template_version(context),
         is_moved_back: false,
+        is_unwatched: false,
     }
 }
 
@@ -110,16 +111,17 @@ pub fn run_on_due_nodes(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<b
 }
 
 /// Returns whether the expected DaemonSets are Ready on new nodes. It checks the newest first, until one is healthy in
-/// the `wanted` scope or has a failed DaemonSet.
+/// the `wanted` scope or has a failed DaemonSet. A node whose Pods exceed a size limit shows nothing.
 pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Result<DaemonSetHealth, Missing> {
     let new = created_since(context, nodes.since);
     let settled = new.iter().copied().find(|claim| is_past_settle_timeout(context, claim));
     let read = new.iter().copied().take(NODES).chain(settled).map(|claim| {
-        let unready = context.view.or_default(unready_daemon_set(context, nodes, claim.node().unwrap_or_default()))?;
-        Ok((claim, unready, scope_of(context, claim)?))
+        let unready = context.view.within_limits(unready_daemon_set(context, nodes, claim.node().unwrap_or_default()))?;
+        let Some(unready) = unready else { return Ok(None) };
+        Ok(Some((claim, unready, scope_of(context, claim)?)))
     });
     let mut health = DaemonSetHealth::NoNewNode;
-    for (claim, unready, shown) in Missing::all(read)? {
+    for (claim, unready, shown) in Missing::all(read)?.into_iter().flatten() {
         match unready {
             None if wanted <= shown => return Ok(DaemonSetHealth::Healthy(wanted)),
             None if health == DaemonSetHealth::Starting => {}

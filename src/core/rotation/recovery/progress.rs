@@ -53,7 +53,7 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     context.absent_here.get_or_init(|| recovery.absent.clone());
     keep_slots(context, &mut recovery)?;
     forget_old_counts(context, &mut recovery);
-    recovery.unwatched = recovery.moved.make_room();
+    recovery.unwatched.extend(recovery.moved.make_room());
     recovery.next_look = recovery.moved.watches.iter().map(|watch| next_look(context, watch)).fold(recovery.next_look, soonest);
     canary::advance(context, marks, transitions, &mut recovery)?;
     Ok(recovery)
@@ -112,6 +112,8 @@ fn verdicts_of_drain(context: &PoolContext<'_>, marks: &Marks, entry: &Watch) ->
     let staying = match context.view.claims.get(&entry.claim).filter(|old| !old.metadata.is_deleting()) {
         None => Some(Default::default()),
         Some(_) if marks.has_in_flight(&entry.claim) => None,
+        // The entry of a canceled rotation ends now. If its Pods can't be read, any of them may have left.
+        Some(old) if entry.ended.is_some() => Some(context.view.or_default(context.view.pods_of_claim(old))?),
         Some(old) => context.view.or_default(context.view.pods_of_claim(old).map(Some))?,
     };
     Missing::all(entry.workloads.iter().map(|moved| match staying {
@@ -127,8 +129,20 @@ fn update_watch(context: &PoolContext<'_>, watch: &Watch, verdicts: Vec<Verdict>
         let mut released = watch.counted().filter(|workload| !next.iter().flat_map(Watch::counted).any(|own| own == *workload));
         halt.is_moved_back |= released.any(|workload| verdict::is_moved_back(context, watch, workload));
     }
+    for ((workload, _), _) in watch.workloads.iter().zip(&verdicts).filter(|(_, verdict)| verdict.is_too_large) {
+        unwatch(watch, workload, recovery);
+    }
     recovery.moved.watches.extend(next);
     recovery.absent.extend(verdicts.into_iter().filter_map(|verdict| verdict.absence));
+}
+
+/// Reports a workload that has become too large to watch. It can then neither end a halt, nor let a canary pass.
+fn unwatch(watch: &Watch, workload: &Workload, recovery: &mut Recovery) {
+    recovery.unwatched.push(workload.clone());
+    recovery.canary.run.take_if(|run| run.claim == watch.claim);
+    if let Halted(halt) | Retrying(halt) = &mut recovery.canary.verdict {
+        halt.is_unwatched |= watch.counted().any(|counted| counted == workload);
+    }
 }
 
 /// Hands the workloads that are Ready elsewhere or broken over to the watch, and keeps the others in the drain's entry.
@@ -138,9 +152,12 @@ fn update_drain(context: &PoolContext<'_>, entry: Watch, mut drained: Drained, v
     let mut handed_over = vec![None; verdicts.len()];
     let mut left = Vec::new();
     for (index, verdict) in verdicts.into_iter().enumerate() {
-        let Some(Verdict { health, absence }) = verdict else { continue };
+        let Some(Verdict { health, absence, is_too_large }) = verdict else { continue };
+        let (workload, pods) = &entry.workloads[index];
+        if is_too_large {
+            unwatch(&entry, workload, recovery);
+        }
         if is_canceled || !health.is_some_and(Health::is_moving) {
-            let (workload, pods) = &entry.workloads[index];
             remember_count(context, &mut recovery.moved, workload, *pods);
             handed_over[index] = health;
             left.push(workload);

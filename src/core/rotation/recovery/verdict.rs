@@ -28,6 +28,14 @@ pub struct Verdict {
     pub health: Option<Health>,
     /// Its description if it is broken, or lacks a Pod because of the move.
     pub absence: Option<Absence>,
+    /// Whether its watch is over because its own Pods exceed a size limit. That is no recovery.
+    pub is_too_large: bool,
+}
+
+impl Verdict {
+    fn watched(health: Health, absence: Option<Absence>) -> Self {
+        Self { health: Some(health), absence, is_too_large: false }
+    }
 }
 
 /// A moved workload with its current Pods.
@@ -51,11 +59,11 @@ pub fn of(context: &PoolContext<'_>, watch: &Watch, (workload, pods): &(Workload
     let is_complete = context.view.pods_of(workload).map(|replicas| replicas.unready.is_empty() && replicas.ready_pods() >= *pods);
     let is_early = watch.health.ready_at.is_some_and(|ready_at| context.now - ready_at < context.settings().settle_timeout);
     if is_early && !watch.is_broken() && context.view.or_default(is_complete)? {
-        return Ok(Verdict { health: Some(Health { down_at: None, ..watch.health }), absence: None });
+        return Ok(Verdict::watched(Health { down_at: None, ..watch.health }, None));
     }
     match WorkloadStatus::read(context, workload) {
         Ok(Some(status)) => Ok(Move { context, watch, enough: status.enough(*pods), status }.verdict(workload)),
-        Ok(None) => Ok(Verdict::default()),
+        Ok(None) => Ok(Verdict { is_too_large: true, ..Verdict::default() }),
         Err(missing) => Ok(of_unreadable(context, watch, workload, &context.view.failure(missing)?)),
     }
 }
@@ -69,7 +77,7 @@ fn of_unreadable(context: &PoolContext<'_>, watch: &Watch, workload: &Workload, 
     let stage = if health.broken_at.is_some() { Stage::Overdue } else { Stage::Late };
     let absence =
         Absence { is_down: stage == Stage::Overdue, until: deadline(context, watch), ..Absence::new(workload, watch, stage, why) };
-    Verdict { health: Some(health), absence: (absence.is_overdue() || health.is_moving()).then_some(absence) }
+    Verdict::watched(health, (absence.is_overdue() || health.is_moving()).then_some(absence))
 }
 
 /// Returns how long a workload is watched once its node is gone.
@@ -121,7 +129,7 @@ impl Move<'_> {
         }
         if health.broken_at.is_some() {
             let why = failure.or(lack.map(|lack| lack.why)).unwrap_or_else(|| "Its new Pods must stay Ready for settleTimeout".into());
-            return Verdict { health: Some(health), absence: Some(self.describe(workload, Stage::Overdue, &why)) };
+            return Verdict::watched(health, Some(self.describe(workload, Stage::Overdue, &why)));
         }
         // Without a known scale, Pods that can't be created look like a scale-down. The last Pods stay protected.
         let may_lack_pods = !status.is_scale_known && (1..self.enough).contains(&status.replicas.existing_pods());
@@ -133,7 +141,7 @@ impl Move<'_> {
             Some(lack) if health.is_moving() => Some(self.describe(workload, Stage::Starting, &lack.why)),
             Some(_) | None => None,
         };
-        Verdict { health: Some(health), absence }
+        Verdict::watched(health, absence)
     }
 
     /// Whether it has enough Ready Pods, and the new ones have been Ready for `settleTimeout`. That time isn't required

@@ -38,10 +38,13 @@ impl PdbUse {
     }
 
     /// Returns the PDB disruptions that this node needs, or `None` if the nodes in flight or starting leave too few.
+    /// Nodes in flight whose Pods can't be read may need all of them.
     pub fn shares_if_allowed(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<Option<Shares>, Missing> {
-        let own = shares(context, claim)?;
+        // If the node's own Pods can't be read, it is held.
+        let own = context.view.or_default(shares(context, claim))?;
         if !own.0.is_empty() && self.in_flight.is_none() {
-            self.in_flight = Some(shares_in_flight(context, marks)?);
+            let Some(in_flight) = context.view.or_default(shares_in_flight(context, marks).map(Some))? else { return Ok(None) };
+            self.in_flight = Some(in_flight);
         }
         Ok(own.beside(self.in_flight.as_ref().unwrap_or(&Shares::default())).filter(|own| self.started.admit(own)))
     }
@@ -55,7 +58,7 @@ pub fn drift_limit(context: &PoolContext<'_>, at_once: usize) -> Result<usize, M
         return Ok(at_once);
     }
     next.sort_by_key(|claim| (!claim.is_leaving(), claim.drifted_at()));
-    let allow = |count: usize| allow_every_combination(context, next.iter().copied().take(count), at_once);
+    let allow = |count: usize| context.view.or_default(allow_every_combination(context, next.iter().copied().take(count), at_once));
     // If any nodes share a PDB, the first few usually do. The Pods of the others then don't need to be listed.
     let is_safe = allow(FIRST_DRIFTED)? && allow(DRIFTED.max(2 * at_once))?;
     Ok(if is_safe { at_once } else { 1 })
@@ -93,12 +96,12 @@ fn allow_every_combination<'a>(
 }
 
 /// Returns, for each PDB, how many Ready Pods this node's drain evicts and how many disruptions are allowed. It is
-/// empty for a node that can't be checked, which is either held or already draining.
+/// empty for a node that exceeds a size limit, which is either held or already draining.
 fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
-    let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
+    let pods = context.view.within_limits(context.view.pods_of_claim(claim))?.unwrap_or_default();
     let budgets = &context.view.facts.budgets;
     let mut shares = Shares::default();
-    let are_read = context.view.or_default(context.view.budgets_of(pods).map(|()| true))?;
+    let are_read = context.view.within_limits(context.view.budgets_of(pods))?.is_some();
     if !are_read || limits::exceeded_by_pdbs(pods, budgets).is_some() {
         return Ok(shares);
     }

@@ -110,15 +110,15 @@ fn roll_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, at:
 
 /// Returns the writes that revert the rollouts whose old Pods are still on the node.
 ///
-/// Without the permission for that, the rollouts continue and are stored as failed, so that they hold the node. A retry
-/// would otherwise evict the Pod of one that is stuck.
+/// Without the permission for that, or if the Pods can't be read, the rollouts continue and are stored as failed, so that
+/// they hold the node. A retry would otherwise evict the Pod of one that is stuck.
 pub fn revert_rollouts(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Planned>, Missing> {
     let Some(record) = Record::of(context, claim) else { return Ok(Vec::new()) };
     let continuing = || Ok(vec![store_as_failed(context, claim, &record.deployments)]);
     if !context.config.rollouts {
         return continuing();
     }
-    let staying = context.view.or_default(record.staying(context, claim))?;
+    let Some(staying) = context.view.or_default(record.staying(context, claim).map(Some))? else { return continuing() };
     let writes = Vec::from_iter(staying.iter().map(|pod| record.revert(context, pod)));
     if is_rejected_for_abort(context, claim, &writes)? { continuing() } else { Ok(writes) }
 }

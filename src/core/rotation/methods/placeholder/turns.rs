@@ -44,8 +44,10 @@ pub fn reason_to_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
     if context.settings().settle_timeout.is_zero() || !has_time(context, claim) {
         return Ok(None);
     }
-    let (of_drain, of_rollouts) = Missing::both(reason_for_drain(context, claim), reason_for_rollouts(context, claim))?;
-    Ok(of_drain.or(of_rollouts))
+    match Missing::both(reason_for_drain(context, claim), reason_for_rollouts(context, claim)) {
+        Ok((of_drain, of_rollouts)) => Ok(of_drain.or(of_rollouts)),
+        Err(missing) => Ok(Some(format!("its drain waits for a read that has failed: {}", context.view.failure(missing)?))),
+    }
 }
 
 /// Returns the old NodeClaims of the other rotations by placeholder, in all NodePools.
@@ -62,7 +64,7 @@ fn reason_for_rollouts(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<O
         pool.is_some_and(|pool| rolled.iter().any(|opted| template::refusal(opted.pod, pool, None).is_none()))
     };
     let reasons = others(context, claim).filter(is_in_reach).map(|other| {
-        if !context.view.or_default(drains_now(context, other))? {
+        if context.view.within_limits(drains_now(context, other))? != Some(true) {
             return Ok(None);
         }
         let Unplaced { large, small, .. } = unplaced(context, other)?;
@@ -142,7 +144,7 @@ fn is_recent(context: &PoolContext<'_>, since: Time) -> bool {
 
 /// Returns the node's Pods that still need room elsewhere, split into those larger than half the node and the rest.
 fn unplaced<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Result<Unplaced<'a>, Missing> {
-    let pods = context.view.or_default(context.view.pods_of_claim(claim))?.iter();
+    let pods = context.view.within_limits(context.view.pods_of_claim(claim))?.unwrap_or_default().iter();
     let evicted = pods.filter(|pod| is_waited_for(pod, context.now) && !is_placeholder(pod, &context.config.placeholder.namespace));
     // A StatefulSet creates the next Pod only when the old one is gone.
     let lacks_successor = |pod: &Pod| !pod.metadata.is_deleting() || Workload::of(pod).is_some_and(|of| of.kind() == "StatefulSet");

@@ -17,7 +17,7 @@ fn run(scope: Scope, since: i64) -> Run {
 }
 
 fn halt(cause: Cause) -> Halt {
-    Halt { at: minute(10), why: String::new(), cause, template: None, is_moved_back: false }
+    Halt { at: minute(10), why: String::new(), cause, template: None, is_moved_back: false, is_unwatched: false }
 }
 
 fn describe(canary: &Canary) -> String {

@@ -1,0 +1,67 @@
+//! What a pass can't read is never good news.
+
+use super::{
+    canary::{after_pass, record, stored},
+    marks::{budgets, by_karpenter, starts},
+    *,
+};
+use crate::{rotation::records::canary::Scope, view::Need};
+
+impl Fleet {
+    fn unable_to_read(mut self, need: Need) -> Self {
+        self.failing.insert(need, "HTTP 500".into());
+        self
+    }
+}
+
+fn pods_on(node: &str) -> Need {
+    Need::PodsOn(node.into())
+}
+
+#[test]
+fn broken_workloads_that_become_too_large_leave_the_watch_and_only_a_retry_ends_their_halt() {
+    let too_large = Fleet { is_over_limit: true, ..after_pass(losing(due(), &["cart", "db"]), mins(1)) };
+    assert_tells(&too_large, &["WorkloadUnwatched", "shop/cart", "no rotation can start (new-nodes-bad)"]);
+    assert_eq!(record(&too_large).watches, []);
+    assert_tells(&after_pass(too_large.clone(), mins(30)), &["no rotation can start (new-nodes-bad)"]);
+    let next_window = after_pass(too_large, days(3));
+    assert_eq!(starts(&next_window), "placeholder a");
+    assert!(stored(&next_window).verdict.halt().is_some());
+}
+
+#[test]
+fn a_canary_does_not_pass_with_a_workload_that_has_become_too_large() {
+    let gone = due().canary(json!({"run": run("old", "workloads")})).moved("web", "drains", json!({"old": drain_of("db", mins(5))}));
+    let moved = gone.host("new", |claim| claim.age(mins(7))).running("db", "node-new", |pod| pod.age(mins(4)));
+    let passes = |is_over_limit| stored(&Fleet { is_over_limit, ..moved.clone() }).verdict.covers(Scope::Workloads);
+    assert_eq!([false, true].map(passes), [true, false]);
+}
+
+#[test]
+fn a_new_node_whose_pods_cannot_be_read_ends_no_halt() {
+    let nodes = json!({"since": ago(mins(30)), "daemonSets": ["shop/agent"]});
+    let halted = due().canary(json!({"verdict": {"halted": {"at": ago(mins(10)), "why": "it fails", "cause": {"daemonSet": nodes}}}}));
+    let healthy = halted.agent("node-a", "True").host("new", |claim| claim.age(mins(20))).agent("node-new", "True");
+    assert_eq!(starts(&healthy), "placeholder a");
+    assert_eq!(starts(&healthy.unable_to_read(pods_on("node-new"))), "");
+}
+
+#[test]
+fn no_node_drifts_while_a_broken_workload_cannot_be_read() {
+    let drifting = fleet().setting("driftInWindows", json!(true)).host("a", Object::drifted).half_down();
+    let unread = drifting.unable_to_read(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))));
+    assert_eq!(budgets(&decided(&unread, &config()).steps["web"]), ["0"]);
+}
+
+#[test]
+fn drifted_nodes_whose_pdbs_are_unknown_are_replaced_one_at_a_time() {
+    let drifting = by_karpenter().proven().setting("driftInWindows", json!(true)).host("x", |claim| claim.age(days(1)).drifted());
+    assert_eq!(budgets(&only_step(&drifting)), ["3"]);
+    assert_eq!(budgets(&only_step(&drifting.unable_to_read(pods_on("node-x")))), ["1"]);
+}
+
+#[test]
+fn a_canceled_rotation_whose_node_cannot_be_read_hands_its_workloads_to_the_watch() {
+    let canceled = fleet().host("old", |claim| claim.age(days(1))).moved("web", "drains", json!({"old": drain_of("db", mins(5))}));
+    assert_eq!(record(&canceled.unready("node-x", mins(3)).unable_to_read(pods_on("node-old"))).watches.len(), 1);
+}

@@ -131,9 +131,7 @@ pub struct PoolContext<'a> {
     pub(super) out_of_time: OnceCell<Result<Excess, Missing>>,
     /// Caches what rules derive from each workload. Several look at the same ones.
     pub(super) evaluated: RefCell<BTreeMap<Workload, Evaluated>>,
-    /// Caches the workloads that have not recovered from a drain in another NodePool.
-    pub(super) absent_elsewhere: OnceCell<Result<Vec<Absence>, Missing>>,
-    /// The same for this NodePool, once `observe` has found them.
+    /// The workloads that have not recovered from a drain in this NodePool, once `observe` has found them.
     pub(super) absent_here: OnceCell<Vec<Absence>>,
 }
 
@@ -192,7 +190,6 @@ impl<'a> PoolContext<'a> {
             backlog,
             out_of_time: OnceCell::new(),
             evaluated: RefCell::default(),
-            absent_elsewhere: OnceCell::new(),
             absent_here: OnceCell::new(),
         }
     }

@@ -18,8 +18,9 @@ pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker
     let Some(node) = claim.node().filter(|_| !context.settings().settle_timeout.is_zero()) else { return Ok(Vec::new()) };
     let pods = context.view.or_default(context.view.pods_on(node))?;
     let unavailable = Missing::all(pods.ready_workloads().iter().map(|workload| availability::hold(context, workload, node)));
-    let (absent, unavailable) = Missing::both(progress::absent_in_all_pools(context), unavailable)?;
-    let hold = hold_for_worst(absent.filter(|absence| pods.ready_workloads().contains(&absence.workload)));
+    let absent = progress::absent_in_all_pools(context, |workload| pods.ready_workloads().contains(workload));
+    let (absent, unavailable) = Missing::both(absent, unavailable)?;
+    let hold = hold_for_worst(absent.iter());
     Ok(hold.into_iter().chain(unavailable.into_iter().flatten().take(1)).collect())
 }
 
@@ -29,14 +30,14 @@ pub fn holds_of_all(context: &PoolContext<'_>, claims: &[&NodeClaim]) -> Result<
     if context.settings().settle_timeout.is_zero() {
         return Ok(vec![None; claims.len()]);
     }
-    let (absent, unavailable) = Missing::both(progress::absent_in_all_pools(context), availability::holds_by_node(context))?;
+    let (absent, unavailable) = Missing::both(progress::absent_in_all_pools(context, |_| true), availability::holds_by_node(context))?;
     // Any node may run the last Ready Pods of a workload that can't be read.
-    if let Some(unread) = absent.clone().find(|absence| WorkloadStatus::read(context, &absence.workload).is_err()) {
+    if let Some(unread) = absent.iter().find(|absence| WorkloadStatus::read(context, &absence.workload).is_err()) {
         return Ok(vec![Some(Blocker::new(BlockerCode::WorkloadLate, &unread.message)); claims.len()]);
     }
     let unavailable = BTreeMap::from_iter(unavailable);
     let hold = |claim: &&NodeClaim| {
-        let served = absent.clone().filter(|absence| absence.ready_nodes.contains(claim.node().unwrap_or_default()));
+        let served = absent.iter().filter(|absence| absence.ready_nodes.contains(claim.node().unwrap_or_default()));
         hold_for_worst(served).or_else(|| unavailable.get(claim.node()?).cloned())
     };
     Ok(claims.iter().map(hold).collect())

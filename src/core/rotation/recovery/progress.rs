@@ -1,6 +1,8 @@
 //! Applies the verdicts on moved workloads to a NodePool's record and slots. A workload stays in its drain's entry until
 //! it is Ready on other nodes or broken, and is then watched, because a Pod can crash minutes later.
 
+use std::collections::BTreeSet;
+
 use chrono::SubsecRound;
 
 use super::{
@@ -59,17 +61,19 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     Ok(recovery)
 }
 
-/// Returns the workloads that lack Pods or are broken after a drain in any NodePool.
-pub fn absent_in_all_pools<'a>(context: &'a PoolContext<'_>) -> Result<impl Iterator<Item = &'a Absence> + Clone, Missing> {
-    let elsewhere = context.absent_elsewhere.get_or_init(|| {
-        let others = context.records.pools.iter().filter(|(name, _)| *name != context.name()).map(|(_, stored)| &stored.moved);
-        let drains = others.clone().flat_map(|moved| &moved.drains).filter(|(claim, _)| context.view.has_drain_begun(claim));
-        let drains = Vec::from_iter(drains.map(|(claim, drained)| drained.watch(claim)));
-        let entries = drains.iter().chain(others.flat_map(|moved| &moved.watches));
-        let verdicts = entries.flat_map(|entry| entry.workloads.iter().map(move |moved| verdict::of(context, entry, moved)));
-        Ok(Missing::all(verdicts)?.into_iter().filter_map(|verdict| verdict.absence).collect())
-    });
-    Ok(context.absent_here.get().into_iter().flatten().chain(elsewhere.as_ref().map_err(Missing::clone)?))
+/// Returns the wanted workloads that lack Pods or are broken after a drain in any NodePool. It reads no others, so that
+/// one drain doesn't depend on all watches of the cluster.
+pub fn absent_in_all_pools(context: &PoolContext<'_>, is_wanted: impl Fn(&Workload) -> bool) -> Result<Vec<Absence>, Missing> {
+    let others = context.records.pools.iter().filter(|(name, _)| *name != context.name()).map(|(_, stored)| &stored.moved);
+    let drains = others.clone().flat_map(|moved| &moved.drains).filter(|(claim, _)| context.view.has_drain_begun(claim));
+    let drains = Vec::from_iter(drains.map(|(claim, drained)| drained.watch(claim)));
+    let mut verdicts = Vec::new();
+    for entry in drains.iter().chain(others.flat_map(|moved| &moved.watches)) {
+        let wanted = entry.workloads.iter().filter(|(workload, _)| is_wanted(workload));
+        verdicts.extend(wanted.map(|moved| verdict::of(context, entry, moved)));
+    }
+    let here = context.absent_here.get().into_iter().flatten().filter(|absence| is_wanted(&absence.workload));
+    Ok(here.cloned().chain(Missing::all(verdicts)?.into_iter().filter_map(|verdict| verdict.absence)).collect())
 }
 
 /// Returns the record of moved workloads with Ready Pod counts for the replacements that Karpenter has just begun.
@@ -178,8 +182,11 @@ fn update_drain(context: &PoolContext<'_>, entry: Watch, mut drained: Drained, v
 fn keep_slots(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), Missing> {
     let deleted = |absence: &Absence| context.view.claims.get(&absence.claim)?.metadata.deletion_timestamp;
     let is_draining = |absence: &Absence| deleted(absence).is_some() && !drain::is_hanging(context, deleted(absence));
-    for absence in recovery.absent.iter().filter(|absence| !absence.is_overdue()) {
-        let mut alike = absent_in_all_pools(context)?.filter(|other| other.workload == absence.workload);
+    let lacking = recovery.absent.iter().filter(|absence| !absence.is_overdue());
+    let workloads = BTreeSet::from_iter(lacking.clone().map(|absence| &absence.workload));
+    let in_all_pools = absent_in_all_pools(context, |workload| workloads.contains(workload))?;
+    for absence in lacking {
+        let mut alike = in_all_pools.iter().filter(|other| other.workload == absence.workload);
         let is_latest = alike.all(|other| !is_draining(other) && (other.since, &other.claim) <= (absence.since, &absence.claim));
         if is_latest && !context.view.claims.contains_key(&absence.claim) {
             recovery.settling.insert(absence.claim.clone(), absence.clone());

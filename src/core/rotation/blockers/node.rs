@@ -27,7 +27,7 @@ use crate::{
     view::Missing,
 };
 
-/// The number of candidates whose Pods and PDBs are read in one round.
+/// The number of candidates whose Pods and PDBs a preview reads.
 pub const BATCH_SIZE: usize = 20;
 
 const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Services];

@@ -74,7 +74,7 @@ mod unscheduled;
 pub(in crate::rotation) use other_rotations::must_queue;
 use phase::{Phase, Rotation};
 pub(in crate::rotation) use rolling_out::revert_rollouts as restore_rollouts;
-pub(in crate::rotation) use start::start;
+pub(in crate::rotation) use start::{check_by_dry_run, start};
 
 /// Returns the next command of each of the NodePool's rotations by placeholder. Only the oldest ready one starts its
 /// drain in a pass, so that each drain is checked against those that have already started.

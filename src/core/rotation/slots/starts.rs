@@ -139,13 +139,11 @@ impl<'a> Slots<'a> {
         Ok(Ok(()))
     }
 
-    /// Reserves the slot for this node's placeholder, in place of all marks of this pass, or returns the blocker that
-    /// makes it wait. On success, it returns a warning if the drain will queue behind other drains for a PDB.
-    pub fn reserve_placeholder(&mut self, claim: &NodeClaim) -> Result<Result<Option<Notice>, Blocker>, Missing> {
+    /// Returns what this node's placeholder needs of PDBs and workloads, in place of all marks of this pass, or the blocker
+    /// that makes it wait. It adds a warning if the drain will queue behind other drains for a PDB.
+    pub fn check_placeholder(&self, claim: &NodeClaim) -> Result<Result<(Shares, Option<Notice>), Blocker>, Missing> {
         let (context, marks) = (self.context, &self.state.marks);
         if !self.fits_record_beside_placeholders(claim)? {
-            // The other nodes wait too. Their dry runs could use up the rounds, and so stop the rotations in flight.
-            self.placeholders = 0;
             return Ok(Err(own_drains_blocker()));
         }
         let mut pdbs = PdbUse::default();
@@ -154,9 +152,9 @@ impl<'a> Slots<'a> {
             return Ok(Err(own_drains_blocker()));
         }
         let queues = !can_wait && self.is_beside_placeholders() && pdbs.shares_if_allowed(context, marks, claim)?.is_none();
-        self.workload_shares = ready_replicas::shares(context, claim)?;
-        self.pdbs = pdbs;
-        Ok(Ok(queues.then(|| force_expected(context, claim))))
+        let mut shares = pdbs.started;
+        shares.extend(ready_replicas::shares(context, claim)?);
+        Ok(Ok((shares, queues.then(|| force_expected(context, claim)))))
     }
 
     /// Whether the node has time to wait for a shared PDB, that is, no urgency overrides `code`. `OtherSlots` is used
@@ -180,7 +178,7 @@ impl<'a> Slots<'a> {
         self.context.has_several() && !self.context.anchors.is_empty()
     }
 
-    /// Returns the disruptions of PDBs and workloads that this pass's starts have reserved.
+    /// Returns the disruptions of PDBs and workloads that this pass's marks have reserved.
     pub fn shares(&self) -> Shares {
         let mut shares = self.pdbs.started.clone();
         shares.extend(self.workload_shares.clone());

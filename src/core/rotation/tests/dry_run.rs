@@ -152,7 +152,7 @@ fn a_placeholder_stays_until_its_claim_can_be_deleted() {
 }
 
 #[test]
-fn a_full_record_of_moved_workloads_ends_the_search_after_the_dry_run_of_one_node() {
+fn nodes_that_wait_for_room_in_the_record_of_moved_workloads_get_no_dry_run() {
     let names = Vec::from_iter((0..75).map(|index| format!("{index:0>250}")));
     let workloads = Vec::from_iter(names.iter().map(|name| json!(["shop", "StatefulSet", name, null])));
     let counts = Vec::from_iter(workloads.iter().map(|workload| json!([workload, 1])));
@@ -166,7 +166,7 @@ fn a_full_record_of_moved_workloads_ends_the_search_after_the_dry_run_of_one_nod
 
     let config = Config { rehearse: true, ..config() };
     let (view, asked) = read(&waiting, &config);
-    assert_eq!(["b", "c", "d"].map(|name| asked.contains(&format!("dry run: delete claim {name}"))), [true, false, false], "{asked}");
+    assert!(!asked.contains("dry run"), "{asked}");
     let step = &decide(&waiting, &view, &config).steps["web"];
     assert_eq!((step.action, step.start.is_some()), (Action::AwaitSurge, false));
 }

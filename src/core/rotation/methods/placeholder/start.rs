@@ -21,6 +21,7 @@ use crate::{
 };
 
 /// Returns the command that starts a rotation by placeholder or a forceful fallback, or the blocker that prevents it.
+/// It must still pass [`check_by_dry_run`].
 pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Next, Blocker>, Missing> {
     let veto = node::veto(context, claim, Act::Drain)?;
     let why = candidate.describe(context.now);
@@ -28,7 +29,7 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
         let bound = format_duration(context.rules().derivation(claim).t_rot);
         let why = format!("{why}: less time is left than a rotation can take ({bound}), and forcefulFallback is enabled");
         let intent = Intent::Drain { claim: candidate.claim.clone(), replacement: None };
-        return check_by_dry_run(context, claim, start_fallback(context, claim, &why), intent);
+        return Ok(Ok(Next { command: start_fallback(context, claim, &why), intent }));
     }
     let surge = match replacement::plan_surge(context, claim)? {
         Ok(surge) => surge,
@@ -48,30 +49,25 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
     };
     let Some(hold) = veto else {
         attempt::add_attempt(context, claim, from, surge, &mut next);
-        return check_by_dry_run(context, claim, next, Intent::Launch);
+        return Ok(Ok(Next { command: next, intent: Intent::Launch }));
     };
     // The cordon may end the hold, as when a database operator moves its primary. No node is launched before that.
     next.effects.extend(attempt::cordon(context, claim, from));
     if !node::may_await_jobs(context, claim, &hold) {
-        return check_by_dry_run(context, claim, next, Intent::Cordon);
+        return Ok(Ok(Next { command: next, intent: Intent::Cordon }));
     }
     next.effects.push(awaiting_jobs::begin(context, claim));
-    check_by_dry_run(context, claim, next, Intent::AwaitJobs)
+    Ok(Ok(Next { command: next, intent: Intent::AwaitJobs }))
 }
 
 /// Returns `start` if a dry run of its required writes succeeds, and otherwise the blocker with the rejection.
-fn check_by_dry_run(
-    context: &PoolContext<'_>,
-    claim: &NodeClaim,
-    mut start: Command,
-    intent: Intent,
-) -> Result<Result<Next, Blocker>, Missing> {
+pub fn check_by_dry_run(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Next) -> Result<Result<Next, Blocker>, Missing> {
     // The anchor is written first, so its rejection leaves nothing to undo.
-    let needed = start.effects.iter().filter(|planned| !planned.instead().is_empty());
+    let needed = start.command.effects.iter().filter(|planned| !planned.instead().is_empty());
     let answer = dry_run::check_rotation(context, claim, needed.map(|planned| &planned.effect))?;
     Ok(answer.map(|events| {
-        start.events.extend(events);
-        Next { command: start, intent }
+        start.command.events.extend(events);
+        start
     }))
 }
 

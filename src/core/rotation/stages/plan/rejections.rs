@@ -64,5 +64,6 @@ fn rejection(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Reje
     if let Some(rejection) = node::hold(context, claim)?.and_then(|hold| rejected::to_stored(context, claim, &hold)) {
         return Ok(Some(rejection));
     }
-    Ok(placeholder::start(context, candidate, claim)?.err().and_then(|blocker| rejected::to_stored(context, claim, &blocker)))
+    let Ok(start) = placeholder::start(context, candidate, claim)? else { return Ok(None) };
+    Ok(placeholder::check_by_dry_run(context, claim, start)?.err().and_then(|blocker| rejected::to_stored(context, claim, &blocker)))
 }

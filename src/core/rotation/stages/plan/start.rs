@@ -13,9 +13,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            last_moment,
-            node::{self, BATCH_SIZE},
-            overrides,
+            last_moment, node, overrides,
             pods::{self, Drainer},
             table::{Act, BlockerCode, Check, Shown, Then, Urgency},
             volumes,
@@ -27,7 +25,7 @@ use crate::{
         slots::starts::Slots,
         stages::select::{self, Choice, Selected, Turn},
         state::PoolState,
-        step::{Action, Awaited, Command, Intent, Next, Shares, Start, Wait},
+        step::{Action, Awaited, Command, Intent, Next, Start, Wait},
     },
     schedule::findings::{Code, Finding},
     view::{Missing, Need},
@@ -110,10 +108,10 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Mark
         // No mark is added meanwhile, so a slot for the placeholder becomes free.
         Some(_) => (None, Intent::Nothing),
         None => {
-            (karpenter::start(context, marks, to_mark.iter().map(|selected| (selected.candidate, selected.claim))), Intent::Mark(marked))
+            let start = karpenter::start(context, marks, to_mark.iter().map(|selected| (selected.candidate, selected.claim)));
+            (start.map(|start| Start { shares: slots.shares(), ..start }), Intent::Mark(marked))
         }
     };
-    let start = start.map(|start| Start { shares: slots.shares(), ..start });
     let mut planning = Planning { start, intent, wants_placeholder, finding, skipped, ..Planning::default() };
     planning.forget_started();
     match &planning.start {
@@ -291,9 +289,9 @@ impl<'a> Search<'a> {
     }
 
     /// Returns whether this round has requested enough reads from the API server. The first candidates usually start,
-    /// so only they request any; after a skip, whole batches do.
+    /// so only they request any. Each that doesn't adds two more.
     fn has_asked_enough(&self) -> bool {
-        let least = if self.skipped.is_empty() { 1 } else { BATCH_SIZE };
+        let least = (2 * (self.skipped.len() + self.crowded.len())).max(1);
         self.unknown >= self.slots.free_marks().max(least) || self.dry_runs == DRY_RUNS
     }
 
@@ -317,25 +315,34 @@ impl<'a> Search<'a> {
     }
 
     /// Starts a rotation by placeholder for this candidate if it has a slot, or records the blocker.
-    fn try_placeholder(&mut self, Selected { candidate, claim }: Selected<'a>) -> Result<(), Missing> {
-        if !self.slots.admit_beside_placeholders(claim) {
-            return Ok(());
-        }
-        let started = match placeholder::start(self.context, candidate, claim)? {
-            Ok(next) => self.slots.reserve_placeholder(claim)?.map(|warning| (next, warning)),
-            Err(blocker) => Err(blocker),
-        };
-        match started {
-            Ok((Next { mut command, intent }, warning)) => {
-                if intent != Intent::AwaitJobs {
-                    command.events.extend(drain_warnings::notices(self.context, claim).into_iter().chain(warning));
-                }
-                let slots = if claim.awaits_jobs() { 0 } else { 1 };
-                self.by_placeholder = Some((Start { candidate: candidate.clone(), slots, shares: Shares::default(), command }, intent));
+    fn try_placeholder(&mut self, selected: Selected<'a>) -> Result<(), Missing> {
+        if self.slots.admit_beside_placeholders(selected.claim) {
+            match self.plan_placeholder(selected)? {
+                Ok(start) => self.by_placeholder = Some(start),
+                Err(blocker) => self.skipped.push(blocker),
             }
-            Err(blocker) => self.skipped.push(blocker),
         }
         Ok(())
+    }
+
+    /// Returns the start of this candidate's rotation by placeholder, or its blocker. The dry runs come last, because each
+    /// costs the API server as much as a write.
+    fn plan_placeholder(&self, Selected { candidate, claim }: Selected<'a>) -> Result<Result<(Start, Intent), Blocker>, Missing> {
+        let next = match placeholder::start(self.context, candidate, claim)? {
+            Ok(next) => next,
+            Err(blocker) => return Ok(Err(blocker)),
+        };
+        let (shares, warning) = match self.slots.check_placeholder(claim)? {
+            Ok(needed) => needed,
+            Err(blocker) => return Ok(Err(blocker)),
+        };
+        Ok(placeholder::check_by_dry_run(self.context, claim, next)?.map(|Next { mut command, intent }| {
+            if intent != Intent::AwaitJobs {
+                command.events.extend(drain_warnings::notices(self.context, claim).into_iter().chain(warning));
+            }
+            let slots = if claim.awaits_jobs() { 0 } else { 1 };
+            (Start { candidate: candidate.clone(), slots, shares, command }, intent)
+        }))
     }
 }
 

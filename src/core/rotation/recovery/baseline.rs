@@ -58,6 +58,15 @@ pub fn record_counts<'a>(
     Ok(store_counts(moved, Missing::all(counted)?, since, is_canary))
 }
 
+/// Returns how many bytes [`record_counts`] adds to the record for a node that starts now.
+pub fn bytes_to_record(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<usize, Missing> {
+    let mut alone = Moved::default();
+    if !context.settings().settle_timeout.is_zero() {
+        record_counts(context, &mut alone, [claim], false)?;
+    }
+    Ok(alone.bytes())
+}
+
 /// Returns the earliest time at which a replacement can have begun if this pass is the first to see it.
 pub fn earliest_unseen(context: &PoolContext<'_>) -> Time {
     later(context.now.trunc_subsecs(0), -(context.config.cadence * PASSES).min(TimeDelta::hours(1)))

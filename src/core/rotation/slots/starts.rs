@@ -11,7 +11,6 @@ use super::{
 use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     headroom::Spare,
-    pods::workload::Workload,
     rotation::{
         blockers::{
             self,
@@ -21,6 +20,7 @@ use crate::{
         },
         context::PoolContext,
         notice::Notice,
+        recovery::baseline,
         state::PoolState,
         step::Shares,
     },
@@ -124,7 +124,7 @@ impl<'a> Slots<'a> {
     /// workloads have no room.
     pub fn reserve_mark(&mut self, claim: &NodeClaim) -> Result<Result<(), Blocker>, Missing> {
         let pods = self.context.view.pods_of_claim(claim)?;
-        let bytes: usize = pods.ready_workloads().iter().map(Workload::bytes).sum();
+        let bytes = baseline::bytes_to_record(self.context, claim)?;
         let fits_record = bytes <= self.room || self.is_first_mark();
         let shares = ready_replicas::shares(self.context, claim)?;
         if !fits_record || !self.workload_shares.admit(&shares) || !self.pdbs.try_reserve(self.context, &self.state.marks, claim)? {
@@ -166,11 +166,7 @@ impl<'a> Slots<'a> {
 
     /// Whether the record of moved workloads has room for this node beside the rotations in flight.
     fn fits_record_beside_placeholders(&self, claim: &NodeClaim) -> Result<bool, Missing> {
-        if !self.is_beside_placeholders() {
-            return Ok(true);
-        }
-        let pods = self.context.view.or_default(self.context.view.pods_of_claim(claim))?;
-        Ok(pods.ready_workloads().iter().map(Workload::bytes).sum::<usize>() <= self.room)
+        Ok(!self.is_beside_placeholders() || baseline::bytes_to_record(self.context, claim)? <= self.room)
     }
 
     /// Whether the NodePool allows several placeholders and already has a rotation in flight.

@@ -385,3 +385,16 @@ fn without_a_known_scale_the_watch_lasts_while_a_pod_may_be_missing() {
     let one_of_two = fleet().serving("node-x").drained("web", 2, json!({"ended": ago(mins(20))}));
     assert_eq!((is_watched(&one_of_two), broken(&one_of_two)), (true, 0));
 }
+
+#[test]
+fn no_more_nodes_are_marked_than_the_record_has_room_for_if_their_pods_have_just_become_ready() {
+    let mut fleet = marks::by_karpenter().proven().surge("atOnce", json!(9)).budget("9");
+    for node in ["a", "b", "c", "d", "e", "f"] {
+        fleet = fleet.hashed(node, |claim| claim);
+        for index in 0..30 {
+            fleet = fleet.running(&format!("{node}{index:0>200}"), &format!("node-{node}"), |pod| pod.ready_for(mins(1)));
+        }
+    }
+    assert_eq!(marks::starts(&fleet), "a b c d");
+    assert!(record(&fleet).drains.values().all(|drained| drained.workloads.len() == 30));
+}

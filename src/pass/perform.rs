@@ -73,12 +73,7 @@ pub async fn write_history_and_apply_step(cluster: &impl Cluster, step: &Step) -
 
 /// Performs the writes that were decided for one NodePool (its step) in order, then publishes the step's Events.
 pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
-    let mut performed = Performed::default();
-    for planned in &step.before {
-        if performed.aborted.is_none() && !performed.is_futile(planned) {
-            performed = performed.then(alone(cluster, planned).await);
-        }
-    }
+    let mut performed = apply_each(cluster, &step.before, Performed::default()).await;
     let mut may_start = true;
     for writes in &step.running {
         if performed.aborted.is_none() {
@@ -88,7 +83,7 @@ pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
         }
     }
     if let Some(start) = step.start.as_ref().filter(|_| may_start && performed.aborted.is_none()) {
-        performed = performed.then(apply_in_order(cluster, &start.command.effects).await);
+        performed = apply_start(cluster, &start.command.effects, performed).await;
     }
     for planned in step.last_writes() {
         if !performed.failed() {
@@ -102,6 +97,27 @@ pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     performed
 }
 
+/// Applies writes that don't depend on each other, and adds their results to `performed`.
+async fn apply_each(cluster: &impl Cluster, writes: &[Planned], mut performed: Performed) -> Performed {
+    for planned in writes {
+        if performed.aborted.is_none() && !performed.is_futile(planned) {
+            performed = performed.then(alone(cluster, planned).await);
+        }
+    }
+    performed
+}
+
+/// Applies the writes of a start. It begins with the taints of the due nodes, and doesn't depend on them.
+async fn apply_start(cluster: &impl Cluster, writes: &[Planned], performed: Performed) -> Performed {
+    let is_taint = |planned: &&Planned| matches!(planned.effect, Effect::Node(_, NodeWrite::Taint { .. }));
+    let (taints, rest) = writes.split_at(writes.iter().take_while(is_taint).count());
+    let performed = apply_each(cluster, taints, performed).await;
+    if performed.aborted.is_some() {
+        return performed;
+    }
+    performed.then(apply_in_order(cluster, rest).await)
+}
+
 /// Applies a single write on which no other write depends. If it fails, the next pass retries it.
 pub async fn alone(cluster: &impl Cluster, planned: &Planned) -> Performed {
     apply_in_order(cluster, [planned]).await
@@ -113,9 +129,6 @@ async fn apply_in_order<'a>(cluster: &impl Cluster, effects: impl IntoIterator<I
     let mut performed = Performed::default();
     let mut instead: &[Planned] = &[];
     for planned in effects {
-        if performed.is_futile(planned) {
-            continue;
-        }
         match apply_write(cluster, planned, &mut performed).await {
             Continuation::Next => continue,
             Continuation::Stop => {}

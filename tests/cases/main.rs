@@ -16,6 +16,7 @@ mod hangs;
 mod idle;
 mod incident;
 mod laptop;
+mod large;
 mod linger;
 mod manual;
 mod manual_pass;

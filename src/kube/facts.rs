@@ -41,6 +41,8 @@ use crate::{
 const AT_ONCE: usize = 8;
 /// The initial page size for lists of tenants' objects.
 pub const SMALL_PAGE: u32 = 64;
+/// The initial page size for the Pods of a node.
+const NODE_PAGE: u32 = 256;
 /// The maximum number of volumes that one pass reads in a namespace. Each costs two requests.
 const VOLUMES: usize = 1000;
 /// The time within which a controller is expected to replace a deleted Pod.
@@ -249,7 +251,8 @@ async fn nodes_of(api: &Api, pool: &str) -> Result<BTreeMap<String, Shared<Node>
 async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread> {
     let pool = view.claims.values().find(|claim| claim.node() == Some(node)).and_then(|claim| claim.pool());
     let list = List::new("Pod", PODS).with_field_selector(format!("spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed"));
-    let list = list.limited(pool.map_or_else(|| "the Pods outside of NodePools".into(), |pool| format!("NodePool {pool}")), SMALL_PAGE);
+    // Before Kubernetes 1.34, a second page makes the API server scan the cluster's Pods in etcd.
+    let list = list.limited(pool.map_or_else(|| "the Pods outside of NodePools".into(), |pool| format!("NodePool {pool}")), NODE_PAGE);
     let compactor = Compactor::default();
     let read = |raw: &[u8]| json::direct(raw).map(|pod| compactor.compact_pod(pod));
     let listed =

@@ -17,6 +17,8 @@ use crate::{
 };
 
 pub const PAGE: u32 = 500;
+/// The page size after a response that was too large.
+const FEW: u32 = 8;
 /// The number of characters quoted from a response that is not a list.
 const QUOTED: usize = 60;
 /// Enough turns of the runtime for a request to pass through the client's tasks. Too few only cost time.
@@ -205,7 +207,9 @@ impl List {
                 Err(CallError::TooLarge(bytes)) => {
                     charge(bytes)?;
                     let alone = CallError::OverLimit(format!("a single object is larger than {} MiB", bytes >> 20));
-                    params.limit = Some(params.limit.filter(|items| *items > 1).ok_or(alone)?.div_ceil(8));
+                    let items = params.limit.filter(|items| *items > 1).ok_or(alone)?;
+                    // Each discarded page counts against the limit of the list, so there are at most two.
+                    params.limit = Some(if items > FEW { FEW } else { 1 });
                 }
                 items => return items,
             }

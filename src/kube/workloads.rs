@@ -123,14 +123,27 @@ pub fn list_of_apps_kind(kind: &'static str, namespace: &str) -> List {
     List::new(kind, format!("/apis/apps/v1/namespaces/{namespace}/{}s", kind.to_lowercase()))
 }
 
-/// Lists all controllers of one kind in a namespace, and returns their desired replicas and their `minReadySeconds`.
+/// Returns the desired replicas and the `minReadySeconds` of a namespace's workloads whose Pods have this kind of controller.
+///
+/// Kubernetes keeps ten old ReplicaSets of each Deployment, so those are only listed if the Deployments can't be.
 pub async fn scales(api: &Api, namespace: &str, controller: Controller, page: u32) -> Result<(Scales, MinReady), Unread> {
-    let list = list_of_apps_kind(controller.kind(), namespace);
+    let list_of = |kind| list_of_apps_kind(kind, namespace).limited(format!("namespace {namespace}"), page);
     let (scales, min_ready) = (RefCell::new(Scales::new()), RefCell::new(MinReady::default()));
+    let mut list = list_of(controller.kind());
+    if controller == Controller::ReplicaSet {
+        let add = |deployment: Scalable| {
+            min_ready.borrow_mut().add("Deployment", &deployment);
+            scales.borrow_mut().insert(("Deployment".into(), deployment.metadata.name.clone()), deployment.replicas());
+        };
+        let deployments = list_of("Deployment").read_if_allowed(api, |raw| json::direct(raw).map(add)).await?;
+        if !deployments.is_empty() {
+            list = list.with_label_selector("!pod-template-hash");
+        }
+    }
     let add = |object: Scalable| {
         min_ready.borrow_mut().add(controller.kind(), &object);
         object.add_to(&mut scales.borrow_mut(), controller);
     };
-    list.limited(format!("namespace {namespace}"), page).read_if_allowed(api, |raw| json::direct(raw).map(add)).await?;
+    list.read_if_allowed(api, |raw| json::direct(raw).map(add)).await?;
     Ok((scales.into_inner(), min_ready.into_inner()))
 }

@@ -41,7 +41,7 @@ fn large_pods(deployment: &str, ready: &str) -> Vec<Value> {
 
 fn replica_set() -> Value {
     let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": "cart", "uid": "1", "controller": true});
-    let metadata = json!({"name": "cart-5d", "namespace": "shop", "ownerReferences": [owner]});
+    let metadata = json!({"name": "cart-5d", "namespace": "shop", "labels": {"pod-template-hash": "5d"}, "ownerReferences": [owner]});
     json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": {"replicas": 2}})
 }
 

@@ -147,3 +147,32 @@ async fn the_name_of_a_deployment_cannot_change_a_request() {
     assert_eq!(view.facts.deployments.values().map(Option::is_some).collect::<Vec<_>>(), [false, true, false]);
     assert_eq!(fake.log().iter().filter(|line| line.contains("/deployments/")).count(), 1);
 }
+
+#[tokio::test]
+async fn the_pods_of_a_full_node_take_one_request() {
+    let pod = json!({"metadata": {}, "spec": {"nodeName": "n1"}});
+    let fake = (0..250).fold(server(), |fake, number| fake.with(&format!("/api/v1/pods/p{number}"), pod.clone()));
+    let mut view = View::default();
+    session(&fake).await.read(&mut view, &[Need::PodsOn("n1".into())].into()).await;
+    assert_eq!(view.facts.pods_on["n1"].len(), 250);
+    assert_eq!(fake.log().iter().filter(|line| line.contains("/pods?")).count(), 1);
+}
+
+#[tokio::test]
+async fn the_replica_sets_of_deployments_are_only_listed_without_the_permission_to_list_deployments() {
+    let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": "cart", "uid": "1", "controller": true});
+    let of_cart = json!({"name": "cart-5d", "labels": {"pod-template-hash": "5d"}, "ownerReferences": [owner]});
+    let fake = server()
+        .with("/apis/apps/v1/namespaces/shop/deployments/cart", json!({"metadata": {"name": "cart"}, "spec": {"replicas": 3}}))
+        .with("/apis/apps/v1/namespaces/shop/replicasets/cart-5d", json!({"metadata": of_cart, "spec": {"replicas": 2}}))
+        .with("/apis/apps/v1/namespaces/shop/replicasets/own", json!({"metadata": {"name": "own"}, "spec": {"replicas": 7}}));
+    let session = session(&fake).await;
+    let replicas = async || {
+        let mut view = View::default();
+        session.read(&mut view, &[Need::Scales("shop".into(), Controller::ReplicaSet)].into()).await;
+        Vec::from_iter(view.facts.scales.into_values().flat_map(BTreeMap::into_values))
+    };
+    assert_eq!(replicas().await, [3, 7]);
+    fake.fault("GET", refuse(403, "no"));
+    assert_eq!(replicas().await, [2, 7]);
+}

@@ -19,6 +19,7 @@ use kube::{
 };
 use secrecy::{ExposeSecret, SecretString};
 use tower::{BoxError, ServiceBuilder};
+use tower_http::decompression::DecompressionLayer;
 
 use super::{
     call::chain,
@@ -129,6 +130,7 @@ fn client_with_nodelay(config: Config) -> kube::Result<Client> {
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)
         .layer(config.extra_headers_layer()?)
+        .layer(DecompressionLayer::new().gzip(!config.disable_compression))
         .map_err(BoxError::from)
         .service(legacy::Client::builder(TokioExecutor::new()).build(connector));
     Ok(Client::new(service, config.default_namespace))

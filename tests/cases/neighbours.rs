@@ -156,3 +156,12 @@ fn a_deploy_that_hangs_holds_no_node_in_a_pass_or_in_a_forecast() {
     server.run("run --dry-run").exits(0).prints(STARTS);
     server.run("simulate --from-cluster --days 3").never_says("would be left with 1 of 3 Pods Ready");
 }
+
+#[test]
+fn limits_count_decompressed_bytes() {
+    let compressing = || Server::start(|head, _| head.contains("/pods?").then_some(Reply::Gzip));
+    let small = shop(compressing(), 1);
+    small.run("plan").prints(STARTS);
+    assert!(small.heard("accept-encoding: gzip") > 0);
+    shop(compressing(), TOO_MANY).with(large_pods("cart", "False")).run("plan").prints("more than 16 MiB of API responses");
+}

@@ -11,6 +11,7 @@ use std::{
 };
 
 use control_plane::memory::ApiServer;
+use flate2::{Compression, write::GzEncoder};
 use futures::FutureExt;
 use noderotation::clock::wall;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
@@ -24,6 +25,8 @@ pub const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/node-rotation-s
 pub enum Reply {
     /// A status with any further headers, and a body.
     Text(&'static str, String),
+    /// The body of the cluster, compressed.
+    Gzip,
     /// This beginning of an answer, and then no more.
     Stall(&'static str),
     /// These bytes, head included. Each piece comes after a pause.
@@ -166,6 +169,10 @@ impl Served {
         let (status, body) = match (self.replace)(&head, &body) {
             None => (answer.status.as_str(), body),
             Some(Reply::Text(status, body)) => (status, body),
+            Some(Reply::Gzip) => {
+                send(&format!("HTTP/1.1 200\r\ndate: {date}\r\nconnection: close\r\ncontent-encoding: gzip\r\n\r\n"))?;
+                return GzEncoder::new(stream, Compression::fast()).write_all(body.as_bytes()).ok();
+            }
             Some(Reply::Stall(beginning)) => return send(beginning).map(|()| drop(io::copy(&mut stream, &mut io::sink()))),
             Some(Reply::Raw(pieces, pause)) => return pieces.iter().inspect(|_| thread::sleep(pause)).try_for_each(|piece| send(piece)),
         };

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::{
     api::time::Time,
     effect::{Effect, Outcome},
-    rotation::notice::Notice,
+    rotation::{decide::Allowance, notice::Notice},
     view::{Need, Unread, View},
 };
 
@@ -22,6 +22,12 @@ pub trait Cluster {
     /// Reads the additional data that a decision asked for (`needs`), such as the Pods of a node, into `view.facts`. A
     /// read that fails is recorded in `facts.failed`, with the reason.
     async fn read(&self, view: &mut View, needs: &BTreeSet<Need>);
+
+    /// Returns how much of its limits the pass has left for such reads.
+    #[doc(hidden)]
+    fn allowance(&self) -> Allowance {
+        Allowance::Plenty
+    }
 
     /// Performs one write: reads its object, checks that the write still applies, and sends it. After a conflict it
     /// starts over, at most five times. Fails if the result is unknown, or if the pass must end.
@@ -63,6 +69,10 @@ pub enum Failure {
     Deadline(String),
     #[error("{0}: interrupted by a signal")]
     Interrupted(String),
+    /// The pass has read as many of tenants' objects as it may.
+    #[doc(hidden)]
+    #[error("{0}")]
+    LimitOfPass(String),
 }
 
 impl Failure {
@@ -76,6 +86,7 @@ impl From<Failure> for Unread {
     fn from(failure: Failure) -> Self {
         match failure {
             Failure::OverLimit { .. } => Self::OverLimit(failure.to_string()),
+            Failure::LimitOfPass(why) => Self::Postponed(why),
             _ => Self::Failed(failure.to_string()),
         }
     }

@@ -13,7 +13,7 @@ use crate::{
     rotation::{
         blockers::table::BlockerCode,
         context::Config,
-        decide::{Decision, ROUNDS, Schedules, decide_with, schedules},
+        decide::{Decision, Draft, Schedules, schedules},
         methods::placeholder::flight,
         records,
         report::history::digest::{Closed, Digest, digests},
@@ -107,18 +107,28 @@ pub async fn look(cluster: &impl Cluster, config: &Config) -> Result<Look, Failu
 }
 
 /// Decides the next step of each NodePool. If the decision needs more data (facts), such as the Pods of a node, reads
-/// it and decides again, for at most [`ROUNDS`] rounds.
-pub async fn decide_with_facts(cluster: &impl Cluster, mut view: View, config: &Config, schedules: &Schedules) -> Look {
+/// it and decides again.
+pub async fn decide_with_facts(cluster: &impl Cluster, view: View, config: &Config, schedules: &Schedules) -> Look {
+    decide_for(cluster, view, config, schedules, &|_| true).await
+}
+
+/// Decides like [`decide_with_facts`], but previews only the selected NodePools, and reads them first.
+pub(crate) async fn decide_for(
+    cluster: &impl Cluster,
+    mut view: View,
+    config: &Config,
+    schedules: &Schedules,
+    is_selected: &(dyn Fn(&str) -> bool + Sync),
+) -> Look {
     let records = records::read(&view);
-    let mut rounds = 0;
+    let mut draft = Draft::new(&records, &view, config, schedules, is_selected);
     loop {
         let now = cluster.now();
-        let decision = decide_with(&records, &view, now, config, schedules);
-        if decision.needs.is_empty() || rounds == ROUNDS {
-            return Look { view, decision, now };
+        draft.update(&view, now);
+        match draft.next_needs(cluster.allowance(), now) {
+            Some(needs) => cluster.read(&mut view, &needs).await,
+            None => return Look { decision: draft.finish(&view, now), view, now },
         }
-        cluster.read(&mut view, &decision.needs).await;
-        rounds += 1;
     }
 }
 
@@ -180,6 +190,9 @@ pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -
 /// Performs the writes of each NodePool's step, and records the outcomes in `report`. Returns the windows that were
 /// recorded as closed in the NodePools' histories.
 async fn apply_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concurrency: usize, report: &mut PassReport) -> Closed {
+    // If the deadline ends the writes, it should only cost starts.
+    let mut steps = Vec::from_iter(steps);
+    steps.sort_by_key(|(_, step)| step.start.is_some() && step.running.is_empty());
     let work = steps.into_iter().map(async |(pool, step)| {
         let (recorded, performed) = perform::write_history_and_apply_step(cluster, &step).await;
         (pool, step, recorded, performed)

@@ -8,6 +8,8 @@ pub mod decide;
 mod drain;
 pub mod methods;
 pub mod notice;
+#[doc(hidden)]
+pub mod postponement;
 pub mod records;
 mod recovery;
 pub mod report;

@@ -56,6 +56,11 @@ pub enum Unread {
     #[doc(hidden)]
     #[error("{0}. Scheduled passes use --rollouts, so run this pass with their permissions")]
     Forbidden(String),
+    /// The pass has used up its own bytes or time, which says nothing about the objects. For the rules, the data stays
+    /// [`Missing`], so none of them can replace it with a default.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Postponed(String),
 }
 
 /// A listed object that can't be parsed. It doesn't affect other objects.
@@ -293,9 +298,16 @@ impl View {
     pub fn scale(&self, workload: &Workload) -> Result<Option<usize>, Missing> {
         let Some(controller) = Controller::of(workload.kind()) else { return Ok(None) };
         let key = (workload.namespace().to_owned(), controller);
-        match self.within_limits(self.facts.scales.get(&key).ok_or_else(|| Missing::one(Need::Scales(key.0.clone(), controller))))? {
-            Some(scales) => Ok(scales.get(&(workload.kind().into(), workload.name().into())).copied()),
-            None => self.facts.scale.get(workload).copied().ok_or_else(|| Missing::one(Need::Scale(workload.clone()))),
+        if let Some(scales) = self.facts.scales.get(&key) {
+            return Ok(scales.get(&(workload.kind().into(), workload.name().into())).copied());
+        }
+        let list = Need::Scales(key.0, controller);
+        match self.facts.failed.get(&list) {
+            // Single workloads have their own part of the limits.
+            Some(Unread::OverLimit(_) | Unread::Postponed(_)) => {
+                self.facts.scale.get(workload).copied().ok_or_else(|| Missing::one(Need::Scale(workload.clone())))
+            }
+            Some(Unread::Failed(_) | Unread::Forbidden(_)) | None => Err(Missing::one(list)),
         }
     }
 
@@ -344,7 +356,16 @@ impl View {
 
     /// Returns the first of the `missing` items whose read has failed, with the cause. If none has, they stay missing.
     pub fn unread(&self, missing: Missing) -> Result<(&Need, &Unread), Missing> {
-        missing.0.iter().find_map(|need| self.facts.failed.get_key_value(need)).ok_or(missing)
+        let mut failed = missing.0.iter().filter_map(|need| self.facts.failed.get_key_value(need));
+        failed.find(|(_, why)| !matches!(why, Unread::Postponed(_))).ok_or(missing)
+    }
+
+    /// Returns the limit of the pass that has kept it from reading one of the `missing` items, if any has.
+    pub(crate) fn why_postponed(&self, missing: &Missing) -> Option<&str> {
+        missing.0.iter().find_map(|need| match self.facts.failed.get(need)? {
+            Unread::Postponed(why) => Some(why.as_str()),
+            Unread::OverLimit(_) | Unread::Failed(_) | Unread::Forbidden(_) => None,
+        })
     }
 
     /// Returns a message about the first of the `missing` items whose read has failed. If none has, they stay missing.
@@ -406,6 +427,11 @@ impl Missing {
     pub fn and<T>(mut self, other: Result<T, Self>) -> Self {
         self.0.extend(other.err().into_iter().flat_map(|Self(needs)| needs));
         self
+    }
+
+    /// Returns the value, or adds what it still needs to these needs. That is for work which a step can do without.
+    pub(crate) fn defer<T>(&mut self, answer: Result<T, Self>) -> Option<T> {
+        answer.map_err(|Self(needs)| self.0.extend(needs)).ok()
     }
 
     /// Returns both values, or everything that either of them still needs.

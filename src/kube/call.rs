@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::{
     clock::Clock,
-    limits::{KEPT, Ledger, PAGE_BYTES, RECEIVED},
+    limits::{Exceeded, KEPT, Ledger, PAGE_BYTES, RECEIVED, RESERVED, SPENT},
     stop::Stop,
 };
 use crate::{
@@ -26,6 +26,7 @@ use crate::{
         time::{Time, format_duration},
     },
     cluster::Failure,
+    rotation::decide::Allowance,
     view::Unread,
 };
 
@@ -105,6 +106,10 @@ pub enum CallError {
     /// The pass does not hold the Lease, or the Lease is about to expire. Nothing was sent.
     #[error("{0}")]
     NoLease(&'static str),
+    /// The lists of the pass together exceed one of [`super::limits`].
+    #[doc(hidden)]
+    #[error("{0}")]
+    LimitOfPass(String),
 }
 
 impl CallError {
@@ -126,6 +131,7 @@ impl CallError {
             Self::ClocksApart(apart) => Failure::ClocksApart(format_duration(apart)),
             Self::NoLease(why) => Failure::LeaseLost(why.into()),
             Self::OverLimit(why) => Failure::OverLimit { attempted: attempted.into(), why },
+            Self::LimitOfPass(why) => Failure::LimitOfPass(why),
             denied @ Self::Status { code: 403, .. } => Failure::Forbidden { attempted: attempted.into(), why: denied.to_string() },
             other => Failure::Call { attempted: attempted.into(), why: other.to_string() },
         }
@@ -143,12 +149,48 @@ impl From<kube::core::request::Error> for CallError {
     }
 }
 
+impl From<Exceeded> for CallError {
+    fn from(exceeded: Exceeded) -> Self {
+        match exceeded {
+            Exceeded::List(why) => Self::OverLimit(why),
+            Exceeded::Pass(why) => Self::LimitOfPass(why),
+        }
+    }
+}
+
 impl Api {
     /// Fails once two thirds of the deadline have passed. Reads of tenants' objects, such as Pods, then stop, to leave
     /// time for writes.
     pub fn has_time_for_tenants(&self) -> Result<(), Unread> {
-        let is_late = Instant::now() >= self.deadline - self.terms.deadline / 3;
-        if is_late { Err(Unread::Failed("skipped, because the pass has used two thirds of --deadline".into())) } else { Ok(()) }
+        if self.time_used() >= 1.0 { Err(Unread::Postponed(self.describe_time_limit())) } else { Ok(()) }
+    }
+
+    /// Returns the fraction that has passed of the time for reading tenants' objects.
+    fn time_used(&self) -> f64 {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        self.terms.deadline.saturating_sub(left).div_duration_f64(self.time_limit())
+    }
+
+    fn time_limit(&self) -> Duration {
+        self.terms.deadline / 3 * 2
+    }
+
+    fn describe_time_limit(&self) -> String {
+        format!("the limit of {:.0?} for reading was reached", self.time_limit())
+    }
+
+    /// Returns how much is left of the tightest limit on reading tenants' objects.
+    pub(super) fn allowance(&self) -> Allowance {
+        let limits = [
+            (self.time_used(), self.describe_time_limit()),
+            (self.received.used(), self.received.describe()),
+            (self.kept.used(), self.kept.describe()),
+        ];
+        match limits.into_iter().max_by(|(one, _), (other, _)| one.total_cmp(other)) {
+            Some((SPENT.., limit)) => Allowance::Spent(limit),
+            Some((RESERVED.., _)) => Allowance::Reserve,
+            Some(_) | None => Allowance::Plenty,
+        }
     }
 
     /// Creates the API access for a pass that starts now and does not hold the Lease yet.

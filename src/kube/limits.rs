@@ -17,6 +17,18 @@ pub const RECEIVED: Limit = Limit { of: "API responses", list: 16 * MIB, pass: 3
 /// The limits on the memory of retained objects, as estimated by [`estimate_memory`].
 pub const KEPT: Limit = Limit { of: "retained object data", list: 4 * MIB, pass: 64 * MIB };
 
+/// From this fraction on, a limit of the pass is reserved for one search.
+pub const RESERVED: f64 = 0.8;
+/// From this fraction on, too little of a limit is left for a search.
+pub const SPENT: f64 = 0.98;
+
+/// The limit that a read has exceeded, with a message. Only that of a list says anything about its objects.
+#[derive(Debug)]
+pub enum Exceeded {
+    List(String),
+    Pass(String),
+}
+
 /// A limit in bytes for one list and for a whole pass. `of` describes what is counted.
 pub struct Limit {
     of: &'static str,
@@ -37,17 +49,31 @@ impl Ledger {
 
     /// Adds `bytes` to the usage of `owner` and to the list's total `of_list`, and fails if either exceeds its limit.
     /// An owner may use no more than what remains free, so there is always room for the others.
-    pub fn charge(&self, owner: &str, of_list: &mut usize, bytes: usize) -> Result<(), String> {
+    pub fn charge(&self, owner: &str, of_list: &mut usize, bytes: usize) -> Result<(), Exceeded> {
         let Limit { of, list, pass } = self.limit;
         let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
         let free = pass.saturating_sub(used.values().sum());
         let own = used.entry(owner.into()).or_default();
-        if *own > free {
-            return Err(format!("a pass is limited to {} MiB of {of}, and the part available to {owner} is used up", pass / MIB));
+        if *own > free || free == 0 {
+            return Err(Exceeded::Pass(format!("the limit is {} MiB of {of}, and the part available to {owner} is used up", pass / MIB)));
         }
         *own += bytes.min(list);
         *of_list += bytes;
-        if *of_list > list { Err(format!("more than {} MiB of {of}: look for very large objects in {owner}", list / MIB)) } else { Ok(()) }
+        if *of_list > list {
+            return Err(Exceeded::List(format!("more than {} MiB of {of}: look for very large objects in {owner}", list / MIB)));
+        }
+        Ok(())
+    }
+
+    /// Returns the fraction of its limit that the pass has used.
+    pub fn used(&self) -> f64 {
+        let used: usize = self.used.lock().unwrap_or_else(PoisonError::into_inner).values().sum();
+        used as f64 / self.limit.pass as f64
+    }
+
+    /// Says that the pass has reached this limit.
+    pub fn describe(&self) -> String {
+        format!("the limit of {} MiB of {} was reached", self.limit.pass / MIB, self.limit.of)
     }
 }
 

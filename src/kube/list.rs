@@ -162,7 +162,7 @@ impl List {
                 match parse(&raw) {
                     Ok(item) => {
                         if let Some((namespace, bytes)) = weigh(&item) {
-                            api.kept.charge(&format!("namespace {namespace}"), &mut kept, bytes).map_err(CallError::OverLimit)?;
+                            api.kept.charge(&format!("namespace {namespace}"), &mut kept, bytes)?;
                         }
                         listed.items.push(item);
                     }
@@ -190,8 +190,7 @@ impl List {
     /// response is too large.
     async fn page(&self, api: &Api, params: &mut ListParams, received: &mut usize) -> Result<Vec<Bytes>, CallError> {
         let resource = Resource::new(self.path.as_str());
-        let mut charge =
-            |bytes| self.owner.iter().try_for_each(|owner| api.received.charge(owner, received, bytes)).map_err(CallError::OverLimit);
+        let mut charge = |bytes| self.owner.iter().try_for_each(|owner| api.received.charge(owner, received, bytes));
         let page_bytes = if self.owner.is_some() { PAGE_BYTES } else { ANSWER_BYTES };
         // An owner that has exhausted its limit gets no further request.
         charge(0)?;

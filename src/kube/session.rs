@@ -27,7 +27,7 @@ use crate::{
     api::{keys::FREEZES_SEEN, query::QueryResult, time::Time},
     cluster::{Cluster, Failure},
     effect::{Effect, Outcome},
-    rotation::notice::Notice,
+    rotation::{decide::Allowance, notice::Notice},
     view::{Need, View},
 };
 
@@ -189,6 +189,10 @@ impl Cluster for Session {
         let results = join_all(queries.map(async |query| (query.clone(), self.query(query).await)));
         let (results, ()) = futures::join!(results, facts::read(&self.api, &self.pass, view, needs));
         view.facts.queries.extend(results);
+    }
+
+    fn allowance(&self) -> Allowance {
+        self.api.allowance()
     }
 
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure> {

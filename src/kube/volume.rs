@@ -42,7 +42,7 @@ async fn read_spec(api: &Api, namespace: &str, collection: &str, name: &str) -> 
     if !name.starts_with(char::is_alphanumeric) || !name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter)) {
         return Ok(Value::Null);
     }
-    let charge = |bytes| api.received.charge(&format!("namespace {namespace}"), &mut 0, bytes).map_err(CallError::OverLimit);
+    let charge = |bytes| api.received.charge(&format!("namespace {namespace}"), &mut 0, bytes);
     charge(0)?;
     let body = api.read(get(collection, name)).await?;
     charge(body.len())?;

@@ -54,7 +54,11 @@ pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Vec<(Workload, L
     let selector = first.label().map(|(key, _)| format!("{key} in ({})", Vec::from_iter(values).join(",")));
     let together = list_and_tally(api, batch, selector, format!("namespace {}", first.namespace()), page).await;
     let each = stream::iter(together).map(async |(workload, found)| {
-        let own = if matches!(found, ListedPods::Some(_, Unread::OverLimit(_))) { read_alone(api, &workload, page).await } else { None };
+        let own = if matches!(found, ListedPods::Some(_, Unread::OverLimit(_) | Unread::Postponed(_))) {
+            read_alone(api, &workload, page).await
+        } else {
+            None
+        };
         own.unwrap_or((workload, found))
     });
     each.buffered(AT_ONCE).collect().await

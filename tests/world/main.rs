@@ -9,6 +9,7 @@ mod breakpoint;
 mod broken;
 mod canary;
 mod crashes;
+mod cut_off;
 mod defects;
 mod failing_pods;
 mod faulty_cluster;

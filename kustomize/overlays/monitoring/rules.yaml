@@ -235,3 +235,12 @@ groups:
           summary: "{{ $value }} workloads have not recovered after a drain in NodePool {{ $labels.nodepool }}"
           description: "Most of their Pods are Ready. The Event WorkloadNotBack shows an affected Pod and why it is not Ready."
           runbook_url: docs/runbook.md#noderotationworkloadnotback
+      # The gauge already includes the wait.
+      - alert: NoderotationPostponed
+        expr: max_over_time(noderotation_postponed_seconds[5m]) >= 900
+        labels:
+          severity: warning
+        annotations:
+          summary: "Rotations in NodePool {{ $labels.nodepool }} have been postponed for {{ $value | humanizeDuration }}"
+          description: "Each pass reaches one of its limits before it has checked this NodePool. The log of a pass names the limit."
+          runbook_url: docs/runbook.md#noderotationpostponed

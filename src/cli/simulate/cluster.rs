@@ -147,7 +147,7 @@ impl FleetReader<'_> {
     fn leave_out(&mut self, list: &str, why: &Unread) -> Result<(), CommandError> {
         match why {
             Unread::OverLimit(why) => self.objects.left_out.push(format!("{list}: {why}")),
-            Unread::Failed(why) | Unread::Forbidden(why) => return Err(fail(ExitCode::NotConnected, why)),
+            Unread::Failed(why) | Unread::Forbidden(why) | Unread::Postponed(why) => return Err(fail(ExitCode::NotConnected, why)),
         }
         Ok(())
     }

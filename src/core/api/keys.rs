@@ -41,6 +41,8 @@ keys! {
     REJECTIONS = "noderotation.io/rejections", "NodePool", "JSON", "Due NodeClaims for which the API server rejects a dry run, with the first errors, for `status`, `plan` and `nodes`. At most 16 KiB.";
     #[doc(hidden)]
     ALERTED_AT = "noderotation.io/alerted-at", "NodePool", "RFC 3339", "When a previously healthy workload first went down in this window. The gate `time-to-act` counts from here.";
+    #[doc(hidden)]
+    POSTPONED_SINCE = "noderotation.io/postponed-since", "NodePool", "RFC 3339", "Since when every pass has reached one of its limits before it was done with this NodePool.";
     NO_NODE_AT = "noderotation.io/no-node-at", "NodePool", "RFC 3339", "When an attempt last failed without any new node. The next success removes it.";
     LAST_ROTATION_AT = "noderotation.io/last-rotation-at", "NodePool", "RFC 3339", "When the last rotation succeeded. `cooldownAfter` counts from here.";
     COOLDOWNS = "noderotation.io/cooldowns", "NodePool", "JSON", "With `maxSurge`: the start of the cooldown for each slot.";

@@ -18,20 +18,30 @@ pub use crate::rotation::context::Schedules;
 use crate::{
     api::{karpenter::NodeClaim, time::Time},
     rotation::{
-        context::{Config, PoolContext},
+        context::{Config, LookAhead, PoolContext},
+        postponement,
         records::{self, Records},
         slots::cluster,
         stages::{
             admit::admit,
             observe::observe,
-            plan::{plan, waits},
-            sweep,
+            plan::{
+                Plan, plan,
+                waits::{self, Waits},
+            },
+            standstill, sweep,
         },
-        step::{Planned, Step},
+        step::{Action, Planned, Step},
     },
     schedule::window::Schedule,
     view::{Missing, Need, View},
 };
+
+mod queue;
+
+#[doc(hidden)]
+pub use queue::Allowance;
+use queue::{Place, Queue};
 
 /// Everything that a pass has decided for the cluster.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -51,77 +61,153 @@ pub fn schedules(view: &View, now: Time) -> Schedules {
     view.policies.values().map(|policy| (policy.name.clone(), Arc::new(Schedule::from_settings(&policy.settings, now)))).collect()
 }
 
-/// The maximum number of rounds in which a pass reads missing facts and decides again.
+/// The maximum number of rounds in which a pass reads a NodePool's missing facts and decides it again.
 pub const ROUNDS: usize = 24;
 
-/// Decides the next step of every NodePool. One that needs data which the View lacks gets an error instead.
+/// Decides the next step of every NodePool. One whose rotations need data which the View lacks gets an error instead, and
+/// one whose search does starts only nodes that it has checked.
 pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
     decide_with(&records::read(view), view, now, config, schedules)
 }
 
 /// Decides the next step of every NodePool like [`decide`], but reuses the stored state already parsed into `records`.
 pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
-    let in_flight = cluster::in_flight(view, records, config);
-    let claims = claims_by_pool(view);
-    let mut decision = Decision::default();
-    let context_of = |name: &str| {
-        let claims = claims.get(name).map_or(&[][..], Vec::as_slice);
-        PoolContext::new((view, now, config), (&view.pools[name], claims), records, schedules, in_flight)
-    };
-    let mut steps = BTreeMap::new();
-    for name in view.pools.keys() {
-        let step = || {
-            let context = context_of(name);
-            let (state, waits) = (observe(&context)?, waits::search(&context, context_of)?);
-            Missing::both(sweep::revert_orphaned_rollouts(&context), plan(context, state, waits))
-        };
-        // A panic in one NodePool must not stop the others.
-        match catch_unwind(AssertUnwindSafe(step)) {
-            Ok(Ok((restores, step))) => {
-                decision.sweep.extend(restores);
-                steps.insert(name.clone(), step);
-            }
-            Ok(Err(missing)) => decision.request_facts(view, name, missing),
-            Err(panic) => decision.report_bug(name, panic.as_ref()),
-        }
-    }
-    admit(&mut steps, view, now, config, in_flight);
-    decision.steps = steps.into_iter().map(|(name, (step, _))| (name, step)).collect();
-    for pool in view.unreadable.iter().filter(|broken| broken.kind == "NodePool") {
-        let error = format!("NodePool {}: {}", pool.name, pool.why);
-        decision.errors.insert(pool.name.clone(), error);
-    }
-    decision.sweep.extend(sweep::sweep(view, records, now));
-    decision
+    let mut draft = Draft::new(records, view, config, schedules, &|_| true);
+    draft.update(view, now);
+    draft.finish(view, now)
 }
 
-fn claims_by_pool(view: &View) -> BTreeMap<&str, Vec<&NodeClaim>> {
-    let mut claims: BTreeMap<&str, Vec<&NodeClaim>> = BTreeMap::new();
+/// A decision whose facts are still being read, for a few NodePools at a time.
+#[doc(hidden)]
+pub struct Draft<'a> {
+    records: &'a Records,
+    config: &'a Config,
+    schedules: &'a Schedules,
+    /// Whether a command shows this NodePool. The others get no preview.
+    is_selected: &'a (dyn Fn(&str) -> bool + Sync),
+    in_flight: usize,
+    /// The plan of each NodePool with the writes that it adds to the sweep, or its error.
+    plans: BTreeMap<String, Result<(Vec<Planned>, Plan), String>>,
+    queue: Queue,
+    /// The NodePools whose facts were requested last.
+    outdated: Vec<String>,
+}
+
+impl<'a> Draft<'a> {
+    #[doc(hidden)]
+    pub fn new(
+        records: &'a Records,
+        view: &View,
+        config: &'a Config,
+        schedules: &'a Schedules,
+        is_selected: &'a (dyn Fn(&str) -> bool + Sync),
+    ) -> Self {
+        let in_flight = cluster::in_flight(view, records, config);
+        let outdated = view.pools.keys().cloned().collect();
+        Self { records, config, schedules, is_selected, in_flight, plans: BTreeMap::new(), queue: Queue::default(), outdated }
+    }
+
+    /// Decides the NodePools whose facts have just been read, or at first all of them.
+    #[doc(hidden)]
+    pub fn update(&mut self, view: &View, now: Time) {
+        let claims = claims_by_pool(view);
+        for name in std::mem::take(&mut self.outdated) {
+            // A panic in one NodePool must not stop the others.
+            let plan = catch_unwind(AssertUnwindSafe(|| self.plan_pool(view, now, &claims, &name)));
+            let bug = |panic: Box<dyn Any + Send>| format!("this is a bug in noderotation, please report it: {}", panic_message(&*panic));
+            self.plans.insert(name, plan.map_err(bug).flatten());
+        }
+    }
+
+    /// Returns the facts to read before the next update, or `None` if the decision can be finished.
+    #[doc(hidden)]
+    pub fn next_needs(&mut self, allowance: Allowance, now: Time) -> Option<BTreeSet<Need>> {
+        let (pools, needs) = self.queue.next_round(allowance, postponement::pass_number(now, self.config.cadence))?;
+        self.outdated = pools;
+        Some(needs)
+    }
+
+    /// Applies the limits of the whole cluster to the plans, and adds the sweep.
+    #[doc(hidden)]
+    pub fn finish(self, view: &View, now: Time) -> Decision {
+        let mut decision = Decision { needs: self.queue.needs(), ..Decision::default() };
+        let mut steps = BTreeMap::new();
+        for (name, plan) in self.plans {
+            match plan {
+                Ok((restores, Plan { mut step, intent, deferred })) => {
+                    let limit = self.queue.limit_of(&name).or_else(|| view.why_postponed(&deferred).map(str::to_owned));
+                    report_limit(&mut step, limit);
+                    decision.sweep.extend(restores);
+                    steps.insert(name, (step, intent));
+                }
+                Err(error) => drop(decision.errors.insert(name, error)),
+            }
+        }
+        admit(&mut steps, view, now, self.config, self.in_flight);
+        decision.steps = steps.into_iter().map(|(name, (step, _))| (name, step)).collect();
+        for pool in view.unreadable.iter().filter(|broken| broken.kind == "NodePool") {
+            let error = format!("NodePool {}: {}", pool.name, pool.why);
+            decision.errors.insert(pool.name.clone(), error);
+        }
+        decision.sweep.extend(sweep::sweep(view, self.records, now));
+        decision
+    }
+
+    /// Plans the step of one NodePool, and queues the reads that it still needs.
+    fn plan_pool(&mut self, view: &View, now: Time, claims: &ClaimsByPool<'_>, name: &str) -> Result<(Vec<Planned>, Plan), String> {
+        let is_selected = (self.is_selected)(name);
+        let config = if is_selected { self.config } else { &Config { look_ahead: LookAhead::Nowhere, ..self.config.clone() } };
+        let context_of = |name: &str| {
+            let claims = claims.get(name).map_or(&[][..], Vec::as_slice);
+            PoolContext::new((view, now, config), (&view.pools[name], claims), self.records, self.schedules, self.in_flight)
+        };
+        let context = context_of(name);
+        let place = Place::of(&context, is_selected);
+        let planned = observe(&context).and_then(|state| {
+            let waits = waits::search(&context, context_of).unwrap_or_else(Waits::unfinished);
+            Missing::both(sweep::revert_orphaned_rollouts(&context), plan(context, state, waits))
+        });
+        match planned {
+            Ok((restores, plan)) => {
+                self.queue.add(view, name, place.for_search(), &plan.deferred);
+                Ok((restores, plan))
+            }
+            Err(missing) => {
+                self.queue.add(view, name, place, &missing);
+                let limit = view.why_postponed(&missing).ok_or_else(|| describe_missing(view, &missing))?;
+                Ok((Vec::new(), standstill::plan(context_of(name), limit)))
+            }
+        }
+    }
+}
+
+/// Notes in a step which limit has ended its reads. If that has postponed a start, its description says so.
+fn report_limit(step: &mut Step, limit: Option<String>) {
+    let Some(limit) = limit else { return };
+    if step.assessment.postponed_for.is_some() {
+        let postponed = format!("the search for a node to replace is postponed: {limit}");
+        step.detail = if step.action == Action::Idle { postponed } else { format!("{}; {postponed}", step.detail) };
+    }
+    step.assessment.limit_reached = Some(limit);
+}
+
+type ClaimsByPool<'a> = BTreeMap<&'a str, Vec<&'a NodeClaim>>;
+
+fn claims_by_pool(view: &View) -> ClaimsByPool<'_> {
+    let mut claims = ClaimsByPool::new();
     for claim in view.claims.values() {
         claims.entry(claim.pool().unwrap_or_default()).or_default().push(claim);
     }
     claims
 }
 
-impl Decision {
-    /// Records an error for a NodePool that needs data which the View lacks, and requests each read that has not failed
-    /// yet.
-    fn request_facts(&mut self, view: &View, pool: &str, Missing(missing): Missing) {
-        let failed = &view.facts.failed;
-        let why = |need: &Need| match failed.get(need) {
-            Some(why) => format!("{need}: {why}"),
-            None => format!("{need}: still not read after {ROUNDS} rounds of API requests"),
-        };
-        let error = missing.iter().map(why).collect::<Vec<_>>().join("; ");
-        self.errors.insert(pool.into(), error);
-        self.needs.extend(missing.into_iter().filter(|need| !failed.contains_key(need)));
-    }
-
-    /// Records a panic as the NodePool's error.
-    fn report_bug(&mut self, pool: &str, panic: &(dyn Any + Send)) {
-        let error = format!("this is a bug in noderotation, please report it: {}", panic_message(panic));
-        self.errors.insert(pool.into(), error);
-    }
+/// Returns the error of a NodePool that needs data which the View lacks.
+fn describe_missing(view: &View, Missing(missing): &Missing) -> String {
+    let why = |need: &Need| match view.facts.failed.get(need) {
+        Some(why) => format!("{need}: {why}"),
+        None => format!("{need}: still not read after {ROUNDS} rounds of API requests"),
+    };
+    missing.iter().map(why).collect::<Vec<_>>().join("; ")
 }
 
 /// Returns the text of a panic's payload.

@@ -4,4 +4,5 @@ pub mod admit;
 pub mod observe;
 pub mod plan;
 mod select;
+pub mod standstill;
 pub mod sweep;

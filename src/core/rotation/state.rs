@@ -21,6 +21,7 @@ use crate::{
         step::{Awaited, Bookkeeping, InFlight, Wait},
     },
     schedule::{findings::Finding, window::Occurrence},
+    view::Missing,
 };
 
 /// What the stage `observe` has found out about a NodePool.
@@ -51,6 +52,8 @@ pub struct PoolState {
     pub recovery: Recovery,
     /// The capacity shortages; empty unless the NodePool has several slots.
     pub shortages: Vec<Shortage>,
+    /// What must still be read to find `pace_limit`.
+    pub deferred: Missing,
 }
 
 /// A kind of node that isn't being launched, usually for lack of capacity.

@@ -43,6 +43,7 @@ mod operator_controls;
 mod pause;
 mod pending;
 mod phases;
+mod postponed;
 mod preferences;
 mod recovery;
 mod repairs;

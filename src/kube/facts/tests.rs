@@ -5,6 +5,7 @@ use super::*;
 use crate::{
     cluster::Cluster,
     kube::tests::{server, session},
+    rotation::decide::Allowance,
 };
 
 #[tokio::test]
@@ -74,7 +75,7 @@ async fn large_pods_are_read_in_smaller_pages_until_a_limit_fails_their_node_alo
     assert_eq!(view.facts.pods_on["large"].len(), 5);
     let reason = |unread| match unread {
         Unread::OverLimit(why) => why.split_once("): ").unwrap().1.to_owned(),
-        Unread::Failed(why) | Unread::Forbidden(why) => panic!("{why}"),
+        Unread::Failed(why) | Unread::Forbidden(why) | Unread::Postponed(why) => panic!("{why}"),
     };
     let reasons: Vec<String> = view.facts.failed.into_values().map(reason).collect();
     let expected = [
@@ -117,6 +118,8 @@ async fn tenants_use_up_neither_the_requests_nor_the_time_of_a_pass() {
     session.read(&mut view, &[volume("shop", VOLUMES), volume("other", 0)].into()).await;
     tokio::time::advance(std::time::Duration::from_secs(34)).await;
     session.read(&mut view, &[Need::Node("n1".into()), Need::PodsOn("n1".into())].into()).await;
+    assert!(matches!(view.facts.failed[&Need::PodsOn("n1".into())], Unread::Postponed(_)));
+    assert!(matches!(session.allowance(), Allowance::Spent(_)));
     assert_eq!(view.facts.failed.into_keys().collect::<Vec<_>>(), [Need::PodsOn("n1".into()), volume("shop", VOLUMES)]);
 }
 
@@ -175,4 +178,19 @@ async fn the_replica_sets_of_deployments_are_only_listed_without_the_permission_
     assert_eq!(replicas().await, [3, 7]);
     fake.fault("GET", refuse(403, "no"));
     assert_eq!(replicas().await, [2, 7]);
+}
+
+#[tokio::test]
+async fn the_bytes_of_a_pass_end_in_a_reserve_and_then_postpone_reads_without_blaming_their_objects() {
+    let session = session(&server()).await;
+    let receive = |mebibytes: std::ops::Range<usize>| {
+        mebibytes.for_each(|owner| session.api.received.charge(&owner.to_string(), &mut 0, 1 << 20).unwrap());
+        session.allowance()
+    };
+    assert_eq!([receive(0..300), receive(300..310)], [Allowance::Plenty, Allowance::Reserve]);
+    assert_eq!(receive(310..384), Allowance::Spent("the limit of 384 MiB of API responses was reached".into()));
+    let need = Need::PodsOf(serde_json::from_value(json!(["shop", "StatefulSet", "db", [1, ""]])).unwrap());
+    let mut view = View::default();
+    session.read(&mut view, &[need.clone()].into()).await;
+    assert!(matches!(view.facts.failed[&need], Unread::Postponed(_)));
 }

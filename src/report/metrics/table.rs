@@ -75,6 +75,9 @@ pub const METRICS: &[Metric] = &[
     gauge("noderotation_needs_repair", "1 while the NodePool is blocked by a problem that a user must fix.", |pool| {
         flag(pool.gates.iter().any(Blocker::needs_repair))
     }),
+    gauge("noderotation_postponed_seconds", "How long the limits of a pass have postponed the NodePool; 0 if they don't.", |pool| {
+        seconds(pool.postponed_for)
+    }),
     gauge("noderotation_suspended", "1 while the NodePool's policy is suspended, so no rotation starts.", |pool| {
         flag(pool.gates.iter().any(|gate| gate.code == BlockerCode::Suspended))
     }),

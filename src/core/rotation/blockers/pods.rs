@@ -62,7 +62,7 @@ pub(super) fn hold_for_unreadable_fact(context: &PoolContext<'_>, claim: &NodeCl
     let (need, unread) = context.view.unread(missing)?;
     let code = match unread {
         Unread::OverLimit(_) | Unread::Forbidden(_) => BlockerCode::OverLimit,
-        Unread::Failed(_) => BlockerCode::Unreadable,
+        Unread::Failed(_) | Unread::Postponed(_) => BlockerCode::Unreadable,
     };
     Ok(unchecked_node_hold(context, claim, code, &format!("{need}: {unread}")))
 }

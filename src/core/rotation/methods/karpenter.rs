@@ -18,5 +18,5 @@ mod outcome;
 pub mod phase;
 mod prelaunch;
 
-pub use follow::{Followed, follow};
+pub use follow::{Followed, follow, withdraw};
 pub use mark::start;

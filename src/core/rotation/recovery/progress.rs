@@ -61,6 +61,28 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     Ok(recovery)
 }
 
+/// Returns the recovery state from the workloads that the pass has read. The others stay as they are, and so does a halt.
+/// Storing these verdicts lets recovered workloads leave the record, so that the next pass has less to read.
+pub fn observe_partly(context: &PoolContext<'_>) -> Recovery {
+    let mut recovery = Recovery { canary: canary::stored(context), moved: Moved::clone(&context.stored.moved), ..Recovery::default() };
+    let verdicts = |entry: &Watch| {
+        let verdict = |moved| verdict::of(context, entry, moved).unwrap_or_else(|_| verdict::unchanged(entry, &moved.0));
+        Vec::from_iter(entry.workloads.iter().map(verdict))
+    };
+    for watch in std::mem::take(&mut recovery.moved.watches) {
+        let watch = with_end(context, context.marks, watch);
+        update_watch(context, &watch, verdicts(&watch), &mut recovery);
+    }
+    for (claim, drained) in Vec::from_iter(recovery.moved.drains.extract_if(.., |claim, _| context.view.has_drain_begun(claim))) {
+        let entry = with_end(context, context.marks, drained.watch(&claim));
+        let verdicts = verdicts(&entry).into_iter().map(Some).collect();
+        update_drain(context, entry, drained, verdicts, &mut recovery);
+    }
+    recovery.unwatched.extend(recovery.moved.make_room());
+    recovery.moved.canary = recovery.canary.clone();
+    recovery
+}
+
 /// Returns the wanted workloads that lack Pods or are broken after a drain in any NodePool. It reads no others, so that
 /// one drain doesn't depend on all watches of the cluster.
 pub fn absent_in_all_pools(context: &PoolContext<'_>, is_wanted: impl Fn(&Workload) -> bool) -> Result<Vec<Absence>, Missing> {

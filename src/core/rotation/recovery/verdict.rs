@@ -68,6 +68,13 @@ pub fn of(context: &PoolContext<'_>, watch: &Watch, (workload, pods): &(Workload
     }
 }
 
+/// Returns the verdict on a workload that the pass has not read: it neither recovers nor breaks.
+pub fn unchanged(watch: &Watch, workload: &Workload) -> Verdict {
+    let is_down = watch.health.ready_at.is_none();
+    let absence = Absence { is_down, ..Absence::new(workload, watch, Stage::Overdue, "it was broken when its Pods were last read") };
+    Verdict::watched(watch.health, watch.is_broken().then_some(absence))
+}
+
 /// Returns the verdict on a workload whose Pods can't be read. Unless it was last seen Ready, it counts as lacking them.
 fn of_unreadable(context: &PoolContext<'_>, watch: &Watch, workload: &Workload, why: &str) -> Verdict {
     let mut health = watch.health;

@@ -75,6 +75,8 @@ pub fn build(
         down_by_force,
         down_for_now,
         is_mark_ignored: state.marks.ignored_at.is_some(),
+        limit_reached: None,
+        postponed_for: None,
         drift,
         drift_stalled: 0,
         drifted: 0,

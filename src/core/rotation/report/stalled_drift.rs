@@ -57,7 +57,8 @@ pub struct Stalled {
 }
 
 /// Counts the NodePool's drifted and stalled nodes, and plans the write of its progress and the `DriftStalled` Events.
-pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Missing> {
+/// What is needed to explain a stall is added to `deferred`.
+pub fn watch(context: &PoolContext<'_>, state: &PoolState, deferred: &mut Missing) -> Stalled {
     let staying = context.claims.iter().filter(|claim| context.policy.is_some() && !claim.metadata.is_deleting());
     let mut drifted: Vec<(Time, &NodeClaim)> = staying.filter_map(|claim| Some((claim.drifted_at()?, *claim))).collect();
     drifted.sort_by_key(|(since, _)| *since);
@@ -68,7 +69,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
     let to = progress.and_then(|progress| serde_json::to_string(&progress).ok());
     next.bookkeeping.writes.extend(Planned::note(context.pool, keys::DRIFT_PROGRESS, to));
     if drifted.is_empty() {
-        return Ok(next);
+        return next;
     }
 
     let moved_at = progress.and_then(|progress| progress.moved_at);
@@ -78,8 +79,8 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
     };
     next.nodes = stayed_through(2);
     let stalled = &drifted[..stayed_through(1)];
-    let causes = Missing::all(stalled.iter().take(NAMED).map(|(_, claim)| explain_stall(context, state, claim)))?;
-    for ((since, claim), StallCause { detail: cause, gate }) in stalled.iter().zip(causes) {
+    let causes = Missing::all(stalled.iter().take(NAMED).map(|(_, claim)| explain_stall(context, state, claim)));
+    for ((since, claim), StallCause { detail: cause, gate }) in stalled.iter().zip(deferred.defer(causes).unwrap_or_default()) {
         if next.nodes == 0 && is_on_its_way(context, claim) {
             continue;
         }
@@ -92,7 +93,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
         );
         next.bookkeeping.events.push(Notice { explains: gate, ..context.notice(Reason::DriftStalled, message).on(name) });
     }
-    Ok(next)
+    next
 }
 
 impl DriftProgress {

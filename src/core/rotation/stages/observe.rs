@@ -19,8 +19,7 @@ use crate::{
 
 /// Builds the state of a NodePool: its rotations, findings, recovering workloads, shortages and blockers.
 pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
-    let governed = context.policy.zip(context.census.as_ref());
-    if governed.is_some_and(|(_, census)| !census.triggered.is_empty()) {
+    if context.census.as_ref().is_some_and(|census| !census.triggered.is_empty()) {
         // The census looks at the Nodes if they are known.
         context.view.nodes_of_pool(context.name())?;
     }
@@ -29,17 +28,24 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
         context.view.or_default(context.view.nodes_of_pool(context.name()).map(drop))?;
     }
     let (marks, transitions) = phase::advance(context)?;
-    let drift_watch = drift::endless::watch(context);
-    let mut state = PoolState { anchored: flight::anchored(context), marks, transitions, drift_watch, ..PoolState::default() };
-    if let Some((policy, census)) = governed {
-        let population = Population::Claims { claims: context.claims, census, size: context.size };
-        state.findings = context.rules().findings(policy, &context.derivation, population, &context.view.all_pools());
-        state.pace_limit = pace::correct_findings(context, policy, population, &mut state.findings)?;
+    let mut state = PoolState { marks, transitions, ..from_lists(context) };
+    if context.policy.is_some() {
         state.recovery = progress::observe(context, &state.marks, &state.transitions)?;
         state.shortages = shortage::find(context)?;
+    }
+    pool::collect(context, state)
+}
+
+/// Builds the part of a NodePool's state that needs no facts.
+pub fn from_lists(context: &PoolContext<'_>) -> PoolState {
+    let mut state = PoolState { anchored: flight::anchored(context), drift_watch: drift::endless::watch(context), ..PoolState::default() };
+    if let Some((policy, census)) = context.policy.zip(context.census.as_ref()) {
+        let population = Population::Claims { claims: context.claims, census, size: context.size };
+        state.findings = context.rules().findings(policy, &context.derivation, population, &context.view.all_pools());
+        state.pace_limit = state.deferred.defer(pace::correct_findings(context, policy, population, &mut state.findings)).flatten();
         state.window = context.window();
         state.next_window = context.schedule.next_start(context.now);
         state.next_change = census.next_change;
     }
-    pool::collect(context, state)
+    state
 }

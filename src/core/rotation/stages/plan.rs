@@ -15,11 +15,12 @@ use crate::{
             placeholder::{self, awaiting_jobs},
         },
         notice::Notice,
+        postponement,
         records::moved::Moved,
         recovery::{self, bookkeeping::Occasion},
         report::{assessment, events, history, missed_windows, one_off_window, override_events, preview, restart, stalled_drift},
         slots::{
-            cluster,
+            cluster::{self, DriftBudget},
             count::{self, Method},
             surge,
         },
@@ -37,16 +38,24 @@ pub mod waits;
 use start::Planning;
 use waits::Waits;
 
-/// Returns the step of one NodePool: all its writes in order, its Events, and the report about it. The intent is that of
-/// its start.
-pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<(Step, Intent), Missing> {
+/// The step of one NodePool: all its writes in order, its Events, and the report about it.
+pub struct Plan {
+    pub step: Step,
+    /// What its start does.
+    pub intent: Intent,
+    /// What the search for new work and the reports still need. The step is safe without it.
+    pub deferred: Missing,
+}
+
+/// Plans the step of one NodePool. The error has what its rotations in flight and its safeguards still need.
+pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<Plan, Missing> {
     let running = placeholder::next_commands(&context, &state, waits.queue());
     let taints = taints::plan(&context, &state);
     let followed = karpenter::follow(&context, &state, taints.as_ref().is_ok_and(|taints| taints.is_any_left));
     let (running, (followed, taints)) = Missing::both(running, Missing::both(followed, taints))?;
     let (mut running, intents): (Vec<_>, Vec<_>) = running.into_iter().map(|next| (next.command, next.intent)).unzip();
     let Followed { marks, flights, bookkeeping: of_marks, prelaunch } = followed;
-    let mut planning = search_if_room(&context, &state, &marks, &running, waits.finished)?;
+    let mut planning = search_if_room(&context, &state, &marks, &running, waits.finished).unwrap_or_else(Planning::unfinished);
     let (guard, for_drift) =
         Missing::both(drift::guard::protect_held_nodes(&context, &state), count::free_slots(&context, &state, Method::Drift))?;
     let moved = Moved { protected: guard.protected, awaiting_jobs: awaiting_jobs::names(&context), ..state.recovery.moved.clone() };
@@ -54,18 +63,15 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
     let of_recovery = recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref());
     let mut moved = changed.unwrap_or_else(|| context.stored.moved.clone());
     prepare_drains(&context, &state, &mut moved, &mut running, &intents, &mut planning)?;
-    let preview = preview::build(&context)?;
-    let settlement = missed_windows::plan_write(&context, &state)?;
-    // Karpenter only counts a rotation by placeholder once its node is draining.
-    let by_placeholder = placeholder::surging(&context).max(usize::from(planning.wants_placeholder));
-    let for_drift =
-        if guard.closes_budget || releases_drifted_node(&context, &running) { 0 } else { for_drift.saturating_sub(by_placeholder) };
-    let started = planning.start.as_ref().map_or(0, |start| start.slots);
-    let for_drift = cluster::drift_budget(&context, &state.marks, for_drift, started);
+    let mut deferred = Missing(&state.deferred.0 | &planning.unread.0);
+    let preview = deferred.defer(preview::build(&context)).unwrap_or_default();
+    let settlement = deferred.defer(missed_windows::plan_write(&context, &state)).flatten();
+    let for_drift = drift_budget(&context, &state, &running, &planning, if guard.closes_budget { 0 } else { for_drift });
     let is_moving = may_pods_move(&context, &state, &running, for_drift.opened);
     let taint_writes = if is_moving { taints.while_moving } else { taint_with_start(taints, &mut planning) };
     let budget = drift::plan_budget(&context, &state, for_drift);
-    let stalled = stalled_drift::watch(&context, &state)?;
+    let stalled = stalled_drift::watch(&context, &state, &mut deferred);
+    let postponed_for = planning.is_postponed(&context).then(|| postponement::continued(&context));
 
     // A pass can be killed between two writes, so each must be safe without the later ones.
     // No other write depends on the count of missed windows.
@@ -81,17 +87,19 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
     // Each of these writes its own annotation, so their order doesn't matter.
     bookkeeping.append(state.drift_watch.bookkeeping.clone());
     bookkeeping.append(stalled.bookkeeping);
-    bookkeeping.writes.extend(rejections::update(&context, &planning)?);
+    bookkeeping.writes.extend(rejections::update(&context, &planning, &mut deferred));
+    bookkeeping.writes.extend(postponement::store(&context, postponed_for));
     bookkeeping.append(restart::progress(&context));
     bookkeeping.append(one_off_window::bookkeeping(&context));
 
-    if guard.closes_budget {
-        // No object of the NodePool changes when a Pod becomes available.
+    if guard.closes_budget || planning.is_incomplete() {
+        // No object of the NodePool changes when a Pod becomes available, or a pass has less to read.
         bookkeeping.wait = bookkeeping.wait.and(Wait::until(context.horizon()));
     }
     bookkeeping.wait = bookkeeping.wait.and(wait_for_slot(&context, &state, &planning));
 
-    let error = planning.skipped.iter().find(|blocker| blocker.fails_pass()).map(|blocker| blocker.detail.clone());
+    let error = planning.error().or_else(|| context.view.failure(deferred.clone()).ok());
+    let opening = if planning.is_incomplete() { None } else { budget.opening };
     planning.add_preview(preview.skipped);
     planning.skipped.extend(context.anchored().filter_map(|claim| node::hold_of_repeated_wait(&context, claim)));
     let command = merge_commands(&context, &running, &mut planning);
@@ -108,19 +116,28 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
     assessment.findings.extend(planning.finding);
     let step = Step {
         history,
-        assessment: Assessment { drift_stalled: stalled.nodes, drifted: stalled.drifted, held, ..assessment }.into(),
+        assessment: Assessment { drift_stalled: stalled.nodes, drifted: stalled.drifted, held, postponed_for, ..assessment }.into(),
         before: bookkeeping.writes,
         running: running.into_iter().map(|command| command.effects).collect(),
         start: planning.start,
         after: prelaunch,
-        opening: budget.opening,
+        opening,
         action: command.action,
         detail: command.detail,
         events,
         wait: Wait::and(command.wait, bookkeeping.wait),
         error: command.error.or(error),
     };
-    Ok((step, planning.intent))
+    Ok(Plan { step, intent: planning.intent, deferred })
+}
+
+/// Returns how many of these slots the rotations of this step leave to the NodePool disruption budget for drift.
+fn drift_budget(context: &PoolContext<'_>, state: &PoolState, running: &[Command], planning: &Planning, slots: usize) -> DriftBudget {
+    // Karpenter only counts a rotation by placeholder once its node is draining.
+    let by_placeholder = placeholder::surging(context).max(usize::from(planning.wants_placeholder));
+    let slots = if releases_drifted_node(context, running) { 0 } else { slots.saturating_sub(by_placeholder) };
+    let started = planning.start.as_ref().map_or(0, |start| start.slots);
+    cluster::drift_budget(context, &state.marks, slots, started)
 }
 
 /// Puts the taints before a start that lets Pods move, so that `admit` drops both together. Without such a start, it
@@ -165,7 +182,7 @@ fn pool_events(context: &PoolContext<'_>, state: &PoolState, planning: &Planning
 }
 
 /// Extends the commands that let Pods move in this pass: each first records the workloads of its nodes. One that lets
-/// drains start also reports the safeguards that are overridden.
+/// drains start also reports the safeguards that are overridden. A start that lacks facts for this is dropped.
 fn prepare_drains(
     context: &PoolContext<'_>,
     state: &PoolState,
@@ -174,12 +191,9 @@ fn prepare_drains(
     intents: &[Intent],
     planning: &mut Planning,
 ) -> Result<(), Missing> {
-    let in_flight =
-        running.iter_mut().zip(intents).zip(context.anchors).map(|((command, intent), anchor)| (command, intent, &anchor.claim));
-    let start = planning.start.as_mut().map(|Start { command, candidate, .. }| (command, &planning.intent, &candidate.claim));
-    for (command, intent, claim) in in_flight.chain(start) {
+    let mut prepare = |command: &mut Command, intent: &Intent, claim: &String| {
         let occasion = match intent {
-            Intent::Nothing => continue,
+            Intent::Nothing => return Ok(()),
             Intent::AwaitJobs => Occasion::WaitForJobs,
             Intent::Cordon | Intent::Launch | Intent::RollOut => Occasion::Preparation,
             Intent::Drain { .. } | Intent::Mark(_) => Occasion::Drain,
@@ -190,7 +204,15 @@ fn prepare_drains(
             let events = Missing::all(claims.iter().map(|claim| override_events::for_node(context, state, claim)))?;
             command.events.extend(events.into_iter().flatten());
         }
-        recovery::bookkeeping::record_before(occasion, context, &state.recovery, moved, &claims, command)?;
+        recovery::bookkeeping::record_before(occasion, context, &state.recovery, moved, &claims, command)
+    };
+    for ((command, intent), anchor) in running.iter_mut().zip(intents).zip(context.anchors) {
+        prepare(command, intent, &anchor.claim)?;
+    }
+    if let Some(Start { command, candidate, .. }) = &mut planning.start
+        && let Err(unread) = prepare(command, &planning.intent, &candidate.claim)
+    {
+        *planning = Planning::unfinished(unread);
     }
     Ok(())
 }
@@ -207,7 +229,7 @@ fn search_if_room(
     if running.iter().any(outdates_search) {
         return Ok(Planning::without_start(context));
     }
-    if finished_wait.wants_placeholder {
+    if finished_wait.wants_placeholder || !finished_wait.unread.0.is_empty() {
         return Ok(finished_wait);
     }
     if !running.is_empty() && !has_room_for_start(context, state, running) {

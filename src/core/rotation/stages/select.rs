@@ -25,15 +25,12 @@
 //! | is empty, and its mark has failed | Placeholder | Karpenter 1.5.0 to 1.6.1 skip empty nodes |
 //! | | Karpenter | |
 
-use chrono::TimeDelta;
-
 use crate::{
     api::{
         failed_attempt::{FailedAttempt, FailureKind},
         karpenter::{DRIFTED, NodeClaim},
         keys,
         state::{Due, State, retry_count},
-        time::Time,
     },
     candidates::Candidate,
     pods::{fit, template},
@@ -48,7 +45,7 @@ use crate::{
         },
         context::PoolContext,
         methods::placeholder,
-        rollouts,
+        postponement, rollouts,
         slots::starts::Slots,
         state::PoolState,
     },
@@ -59,6 +56,8 @@ use crate::{
 const URGENT: usize = 4 * BATCH_SIZE;
 /// The maximum number of candidates that one pass considers.
 pub const IN_A_PASS: usize = URGENT + BATCH_SIZE;
+/// The number of urgent candidates, and of others, in a narrowed search.
+const FEW: usize = 3;
 
 /// A candidate together with its NodeClaim.
 #[derive(Clone, Copy)]
@@ -106,17 +105,22 @@ pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Se
     if state.recovery.overdue().next().is_some() {
         queue.sort_by_cached_key(|candidate| candidate.due != Due::Asked && !is_broken(candidate));
     }
-    in_this_pass(&queue, context.now, context.config.cadence).copied().filter_map(select).collect()
+    let pass = postponement::pass_number(context.now, context.config.cadence);
+    let considered = if postponement::is_narrowed(context) {
+        in_this_pass(&queue, FEW, FEW, pass / postponement::CYCLE)
+    } else {
+        in_this_pass(&queue, URGENT, BATCH_SIZE, pass)
+    };
+    considered.copied().filter_map(select).collect()
 }
 
 /// Returns the most urgent candidates, and a different batch of the rest in each pass, so that held nodes can't hide a
 /// free one forever. A batch is spread over the whole queue, because nodes of one age have the same workloads and would
 /// wait for one PDB.
-fn in_this_pass<T>(queue: &[T], now: Time, cadence: TimeDelta) -> impl Iterator<Item = &T> {
-    let batches = queue.len().saturating_sub(URGENT).div_ceil(BATCH_SIZE).max(1);
-    let pass = usize::try_from(now.timestamp() / cadence.num_seconds().max(60)).unwrap_or_default();
-    let batch = queue.iter().skip(URGENT + pass % batches).step_by(batches);
-    queue.iter().take(URGENT).chain(batch)
+fn in_this_pass<T>(queue: &[T], urgent: usize, batch_size: usize, turn: usize) -> impl Iterator<Item = &T> {
+    let batches = queue.len().saturating_sub(urgent).div_ceil(batch_size).max(1);
+    let batch = queue.iter().skip(urgent + turn % batches).step_by(batches);
+    queue.iter().take(urgent).chain(batch)
 }
 
 /// Returns how many failures count against a candidate in the order. Nodes that keep failing are moved back, because

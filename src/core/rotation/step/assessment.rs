@@ -79,6 +79,12 @@ pub struct Assessment {
     /// The Nodes that run only unready Pods of broken workloads. They are replaced first.
     #[doc(hidden)]
     pub broken_nodes: Vec<String>,
+    /// The limit that has kept the pass or command from reading all that it wanted about this NodePool.
+    #[doc(hidden)]
+    pub limit_reached: Option<String>,
+    /// For how long such limits have postponed the NodePool; `None` if this pass doesn't postpone it.
+    #[doc(hidden)]
+    pub postponed_for: Option<TimeDelta>,
     pub drift: Drift,
     /// The number of drifted NodeClaims that have outlasted two windows in which no other one was replaced.
     pub drift_stalled: usize,

@@ -83,6 +83,14 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState, has_tainted_nodes: b
     Ok(Followed { marks, flights, bookkeeping, prelaunch: creations })
 }
 
+/// Returns the recorded rotations by Karpenter, and the writes that remove the marks on which it has not acted yet.
+pub fn withdraw(context: &PoolContext<'_>, why: &str) -> (Vec<InFlight>, Vec<Planned>) {
+    let in_flight = context.marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() && !context.is_anchored(name));
+    let flights = in_flight.filter_map(|(name, mark)| Some(InFlight { waiting_for: why.into(), ..flight_of(context.claim(name)?, mark) }));
+    let waiting = context.claims.iter().filter(|claim| claim.is_marked() && !claim.is_leaving());
+    (flights.collect(), waiting.map(|claim| unmark_with_event(context, claim, None, why).0).collect())
+}
+
 /// Returns when the record of marks next needs attention: at the last time for a mark, at the retry of ignored marks,
 /// or for an awaited Event.
 fn wait(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Wait {
@@ -127,17 +135,7 @@ fn track_rotation(
 ) -> Result<(InFlight, Bookkeeping), Missing> {
     let name = &claim.metadata.name;
     let mut bookkeeping = Bookkeeping { wait: Wait::until(context.horizon()), ..Bookkeeping::default() };
-    let mut flight = InFlight {
-        claim: name.clone(),
-        node: claim.node().map(str::to_owned),
-        state: State::Pending,
-        since: Some(mark.since()),
-        begun: mark.phase.attempt().map(|attempt| attempt.begun),
-        by: if mark.is_by_placeholder() { ReplacementMethod::Placeholder } else { ReplacementMethod::Karpenter },
-        due: Some(mark.due),
-        next: Action::AwaitKarpenter,
-        ..InFlight::default()
-    };
+    let mut flight = flight_of(claim, mark);
     flight.waiting_for = match &mark.phase {
         Phase::Draining { attempt, .. } => {
             // A drain caused by expiration has no replacement and ignores windows, so its Pods keep their protection.
@@ -145,7 +143,6 @@ fn track_rotation(
                 bookkeeping.writes = drain::unprotect(context, claim)?;
             }
             let watched = drain::watch(context, claim)?;
-            flight.state = State::Draining;
             flight.drain = watched.drain;
             bookkeeping.events = watched.events;
             bookkeeping.wait = watched.wait;
@@ -174,6 +171,21 @@ fn track_rotation(
         }
     };
     Ok((flight, bookkeeping))
+}
+
+/// Returns what the record says about one rotation by Karpenter.
+fn flight_of(claim: &NodeClaim, mark: &Mark) -> InFlight {
+    InFlight {
+        claim: claim.metadata.name.clone(),
+        node: claim.node().map(str::to_owned),
+        state: if mark.phase.deleted().is_some() { State::Draining } else { State::Pending },
+        since: Some(mark.since()),
+        begun: mark.phase.attempt().map(|attempt| attempt.begun),
+        by: if mark.is_by_placeholder() { ReplacementMethod::Placeholder } else { ReplacementMethod::Karpenter },
+        due: Some(mark.due),
+        next: Action::AwaitKarpenter,
+        ..InFlight::default()
+    }
 }
 
 /// Returns why a mark that is still waiting for Karpenter must be removed; `None` if it can stay.

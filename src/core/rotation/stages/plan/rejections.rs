@@ -21,8 +21,9 @@ use crate::{
 /// The number of stored rejections whose dry runs one pass repeats.
 const RECHECKED: usize = 3;
 
-/// Returns the write that updates the NodePool's annotation with the rejected dry runs; `None` if it is unchanged.
-pub fn update(context: &PoolContext<'_>, planning: &Planning) -> Result<Option<Planned>, Missing> {
+/// Returns the write that updates the NodePool's annotation with the rejected dry runs; `None` if it is unchanged. What
+/// is needed to check stored ones again is added to `deferred`.
+pub fn update(context: &PoolContext<'_>, planning: &Planning, deferred: &mut Missing) -> Option<Planned> {
     let mut rejections = Rejections::read(&context.pool.metadata);
     let is_starting = |name: &str| planning.start.as_ref().is_some_and(|start| start.candidate.claim == name);
     let is_waiting = |name: &str| context.is_due(name) && !context.view.has_drain_begun(name) && !context.is_in_flight(name);
@@ -32,16 +33,15 @@ pub fn update(context: &PoolContext<'_>, planning: &Planning) -> Result<Option<P
         let found =
             skipped.filter_map(|(claim, blocker)| Some((claim.metadata.name.clone(), rejected::to_stored(context, claim, blocker)?)));
         let found = Rejections(found.collect());
-        // Rotations get the limited rounds of requests first.
-        if context.anchors.is_empty() && planning.start.is_none() {
-            recheck(context, &mut rejections, &found)?;
+        if !planning.is_incomplete() {
+            deferred.defer(recheck(context, &mut rejections, &found));
         }
         rejections.0.extend(found.0);
     }
     let from = context.pool.metadata.annotation(keys::REJECTIONS).map(str::to_owned);
     let to = rejections.into_annotation();
     let write = (from != to).then_some(PoolWrite::Note { key: keys::REJECTIONS, from, to });
-    Ok(write.map(|write| context.dispensable(Effect::Pool(context.name().into(), write)).gone_is_fine()))
+    write.map(|write| context.dispensable(Effect::Pool(context.name().into(), write)).gone_is_fine())
 }
 
 /// Repeats the dry runs of a few stored rejections that this pass has not `found` again, and updates or removes them.

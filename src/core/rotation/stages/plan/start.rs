@@ -21,6 +21,7 @@ use crate::{
         context::PoolContext,
         methods::{karpenter, placeholder},
         notice::Notice,
+        postponement,
         report::drain_warnings,
         slots::starts::Slots,
         stages::select::{self, Choice, Selected, Turn},
@@ -50,9 +51,33 @@ pub struct Planning {
     pub finding: Option<Finding>,
     /// The blockers of the candidates that were skipped.
     pub skipped: Vec<Blocker>,
+    /// What the search must still read. Until then, only nodes that it has fully checked can start.
+    pub unread: Missing,
+    /// Whether the search has left out most candidates to stay within the limits of a pass.
+    is_narrowed: bool,
 }
 
 impl Planning {
+    /// Returns the result of a search that can't start anything before these facts are read.
+    pub fn unfinished(unread: Missing) -> Self {
+        Self { unread, ..Self::default() }
+    }
+
+    /// Whether a candidate that the search has not checked might have started.
+    pub fn is_incomplete(&self) -> bool {
+        self.is_narrowed || !self.unread.0.is_empty()
+    }
+
+    /// Whether nothing starts because of a limit of the pass, as opposed to a failed request.
+    pub fn is_postponed(&self, context: &PoolContext<'_>) -> bool {
+        self.start.is_none() && self.is_incomplete() && context.view.unread(self.unread.clone()).is_err()
+    }
+
+    /// Returns the cause of the first skip that makes the pass fail.
+    pub fn error(&self) -> Option<String> {
+        self.skipped.iter().find(|blocker| blocker.fails_pass()).map(|blocker| blocker.detail.clone())
+    }
+
     /// Returns an empty result, for when rotations by placeholder leave no room for a start. No mark is added while a
     /// placeholder launches a node, because Karpenter would count on the same node.
     pub fn without_start(context: &PoolContext<'_>) -> Self {
@@ -95,9 +120,8 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Mark
         return Ok(closed);
     }
     let mut search = Search::new(context, state)?;
-    search.try_free_nodes()?;
-    let finding = search.try_crowded_nodes()?;
-    search.try_held_nodes()?;
+    let mut unread = Missing::default();
+    let finding = unread.defer(search.try_all_nodes()).flatten();
     let Search { by_placeholder, to_mark, skipped, slots, .. } = search;
     let wants_placeholder = by_placeholder.is_some();
     let marked = to_mark.iter().map(|selected| selected.candidate.claim.clone()).collect();
@@ -112,7 +136,8 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Mark
             (start.map(|start| Start { shares: slots.shares(), ..start }), Intent::Mark(marked))
         }
     };
-    let mut planning = Planning { start, intent, wants_placeholder, finding, skipped, ..Planning::default() };
+    let is_narrowed = postponement::is_narrowed(context);
+    let mut planning = Planning { start, intent, wants_placeholder, finding, skipped, unread, is_narrowed, ..Planning::default() };
     planning.forget_started();
     match &planning.start {
         Some(Start { command, .. }) => {
@@ -177,6 +202,8 @@ struct Search<'a> {
     unknown: usize,
     /// How many of those are waiting for a dry run.
     dry_runs: usize,
+    /// The number of candidates whose facts a limit of the pass has cut off.
+    postponed: usize,
 }
 
 impl<'a> Search<'a> {
@@ -194,7 +221,17 @@ impl<'a> Search<'a> {
             missing: Missing::default(),
             unknown: 0,
             dry_runs: 0,
+            postponed: 0,
         })
+    }
+
+    /// Tries the free, the crowded and the held nodes, each once all before them are known. Returns the finding about the
+    /// crowded ones.
+    fn try_all_nodes(&mut self) -> Result<Option<Finding>, Missing> {
+        self.try_free_nodes()?;
+        let finding = self.try_crowded_nodes()?;
+        self.try_held_nodes()?;
+        Ok(finding)
     }
 
     /// Tries to start each candidate in order. It sets aside held nodes, and nodes with rollouts that placeholders lack
@@ -279,19 +316,23 @@ impl<'a> Search<'a> {
             if self.by_placeholder.is_some() || self.has_asked_enough() {
                 break;
             }
-            if let Err(Missing(needs)) = turn(self, selected) {
+            let Err(missing) = turn(self, selected) else { continue };
+            // One namespace may have used up its part of a limit. That must not hide the nodes without its Pods.
+            if self.context.view.why_postponed(&missing).is_some() {
+                self.postponed += 1;
+            } else {
                 self.unknown += 1;
-                self.dry_runs += usize::from(needs.iter().any(|need| matches!(need, Need::Rehearsal(_))));
-                self.missing.0.extend(needs);
             }
+            self.dry_runs += usize::from(missing.0.iter().any(|need| matches!(need, Need::Rehearsal(_))));
+            self.missing.0.extend(missing.0);
         }
-        if self.unknown == 0 { Ok(()) } else { Err(std::mem::take(&mut self.missing)) }
+        if self.missing.0.is_empty() { Ok(()) } else { Err(std::mem::take(&mut self.missing)) }
     }
 
     /// Returns whether this round has requested enough reads from the API server. The first candidates usually start,
     /// so only they request any. Each that doesn't adds two more.
     fn has_asked_enough(&self) -> bool {
-        let least = (2 * (self.skipped.len() + self.crowded.len())).max(1);
+        let least = (2 * (self.skipped.len() + self.crowded.len() + self.postponed)).max(1);
         self.unknown >= self.slots.free_marks().max(least) || self.dry_runs == DRY_RUNS
     }
 

@@ -28,11 +28,17 @@ pub struct Waits {
 }
 
 impl Waits {
+    /// Returns the result of a search that lacks these facts: each wait keeps its slot.
+    pub fn unfinished(unread: Missing) -> Self {
+        Self { finished: Planning::unfinished(unread), rival: None }
+    }
+
     pub fn queue(&self) -> Queue<'_> {
         let Planning { start, skipped, command, .. } = &self.finished;
         let delay = match skipped.first() {
             _ if start.is_some() => None,
             Some(blocker) => Some(blocker.detail.as_str()),
+            None if self.finished.is_incomplete() => Some("its start has not been checked yet"),
             None if command.action == Action::Gated => Some(command.detail.as_str()),
             None => Some("another node is replaced first"),
         };
@@ -89,5 +95,6 @@ fn search_among(mut context: PoolContext<'_>, candidates: Vec<Candidate>) -> Res
         Some(census) if !candidates.is_empty() => census.candidates = candidates,
         Some(_) | None => return Ok(Planning::default()),
     }
-    context.view.or_default(observe(&context).and_then(|state| start::search(&context, &state, &context.stored.marks)))
+    let planning = observe(&context).and_then(|state| start::search(&context, &state, &context.stored.marks));
+    context.view.or_default(planning.and_then(|planning| if planning.unread.0.is_empty() { Ok(planning) } else { Err(planning.unread) }))
 }

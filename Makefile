@@ -73,6 +73,10 @@ bench-cluster: ## Measure passes over 100, 1,000 and 5,000 NodeClaims with 50,00
 	@tests/tools/build
 	@cargo bench --workspace --profile shipped --bench cost
 
+.PHONY: bench-large
+bench-large: ## Measure passes and commands on a mock of up to 5,000 nodes and 150,000 Pods; CASES=30x50 selects some
+	@cargo bench --workspace --profile shipped --bench cost -- large $(CASES)
+
 .PHONY: compare
 compare: ## Measure README's comparison: replace an ordinary cluster's nodes in four ways, RUNS=3 times each; WAY=by_drift is one column
 	@tests/tools/build

@@ -1,12 +1,13 @@
 //! Measures passes on a real API server, as whole processes: time, CPU time, peak memory, requests and bytes. Each is
 //! compared with a client that only fetches the same lists. `make bench-cluster` runs it at three sizes, `make bench`
-//! at one.
+//! at one. With the argument `large`, it measures larger clusters on a mock instead.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a benchmark ends where something unexpected happens")]
 
 use std::{env, path::Path, process::ExitCode};
 
 mod fleet;
+mod large;
 mod objects;
 mod process;
 mod raw;
@@ -52,6 +53,7 @@ fn main() -> ExitCode {
     match arguments.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
         ["list", kubeconfig] => raw::list(Path::new(kubeconfig)),
         ["measure", program, rest @ ..] => return process::measure(program, rest),
+        ["large", cases @ ..] => large::bench(cases),
         typed => return scenario::bench(&Flags::read(typed)),
     }
     ExitCode::SUCCESS

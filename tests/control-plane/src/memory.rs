@@ -379,8 +379,9 @@ impl<M: Models> Store<M> {
             let rest = of.strip_prefix(prefix).and_then(|rest| rest.rsplit_once('/')).map(|(collection, _)| collection);
             rest.and_then(|rest| rest.strip_suffix(plural)).is_some_and(|between| between == "/" || between.starts_with("/namespaces/"))
         };
-        let stored = self.objects.iter().filter(|(path, _)| is_within(path)).map(|(_, object)| object.clone());
-        let mut all: Vec<Value> = self.models.list(path).unwrap_or_default().into_iter().chain(stored).collect();
+        let stored = self.objects.iter().filter(|(path, _)| is_within(path)).map(|(_, object)| object);
+        let modelled = self.models.list(path).unwrap_or_default();
+        let mut all: Vec<&Value> = modelled.iter().chain(stored).collect();
         all.retain(|object| {
             let label = |key: &str| object["metadata"]["labels"].get(key).cloned();
             selects(&labels, label) && selects(&fields, |key| object.pointer(&format!("/{}", key.replace('.', "/"))).cloned())

@@ -38,6 +38,8 @@ mod plan;
 #[cfg(feature = "cluster")]
 mod pool_filter;
 #[cfg(feature = "cluster")]
+mod preview;
+#[cfg(feature = "cluster")]
 mod relative_time;
 #[cfg(feature = "cluster")]
 mod rotate;

@@ -23,6 +23,7 @@ use crate::{
     view::Need,
 };
 
+mod limits;
 mod predictions;
 
 /// What a reader takes from a text.

@@ -2,6 +2,7 @@
 //! handling.
 
 use std::{
+    collections::BTreeSet,
     path::PathBuf,
     sync::{Arc, OnceLock},
     time::Duration,
@@ -14,6 +15,7 @@ use super::{
     ExitCode,
     exit::{CommandError, fail, wants_json},
     pool_filter::PoolFilterArgs,
+    preview,
     screen::has_color,
     setup::SetupArgs,
     value_parsers,
@@ -28,12 +30,9 @@ use crate::{
         session::{Session, SessionSettings},
         stop::{Signal, Stop},
     },
-    pass::{Look, decide_with_facts},
+    pass::Look,
     report::log::{self, LogFormat},
-    rotation::{
-        context::{Config, LookAhead},
-        decide::schedules,
-    },
+    rotation::context::{Config, LookAhead},
 };
 
 /// The time limit of each session of an interactive command.
@@ -183,8 +182,8 @@ impl Connection {
         preflight.map_err(|error| self.preflight_error(&error))?;
         let view = view?;
         let config = adjust(Config { look_ahead: LookAhead::OnlyPace, ..self.config(&session).await });
-        let schedules = schedules(&view, session.now());
-        let look = decide_with_facts(&session, view, &config, &schedules).await;
+        let selected = BTreeSet::from_iter(view.pools.keys().filter(|pool| filter.has(&view, pool)).cloned());
+        let look = preview::decide(&session, view, &config, |pool| selected.contains(pool)).await;
         Ok((filter.select(look)?, session.lease().await, config))
     }
 

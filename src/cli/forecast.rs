@@ -10,18 +10,21 @@ use crate::{
     api::{karpenter::NodeClaim, keys, time::Time},
     cluster::Cluster,
     pass::Look,
+    pods::workload::{Replicas, Workload},
     rotation::{
         context::Config,
         decide::{ROUNDS, schedules},
         report::estimate::{Basis, Forecast, Holds},
     },
-    view::Need,
+    view::{Need, View},
 };
 
 pub mod describe;
 
 /// The number of nodes whose Pods are read in one session. A session has the request limits of a pass.
 const BATCH: usize = 32;
+/// The number of nodes whose Pods are kept in memory at a time.
+const IN_MEMORY: usize = 2000;
 
 /// Forecasts by NodePool name.
 pub type Forecasts = BTreeMap<String, Forecast>;
@@ -53,29 +56,68 @@ pub async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config,
     };
     let wanted: Vec<(String, String)> = pools.iter().flat_map(wanted).collect();
     let mut holds = known_holds(Basis { view, now: *now, config, schedules: &schedules });
-    for batch in wanted.chunks(BATCH) {
-        let session = connection.unchecked_session();
-        for _ in 0..ROUNDS {
-            let basis = Basis { view, now: *now, config, schedules: &schedules };
-            let mut needs = BTreeSet::new();
-            for of_pool in batch.chunk_by(|(one, _), (other, _)| one == other) {
-                let claims: Vec<String> = of_pool.iter().map(|(_, claim)| claim.clone()).collect();
-                needs.extend(basis.add_holds(&of_pool[0].0, &claims, &mut holds));
+    for group in wanted.chunks(IN_MEMORY) {
+        let mut counted = if wanted.len() > BATCH { count_replicas(connection, view, group).await } else { BTreeMap::new() };
+        for batch in group.chunks(BATCH) {
+            let session = connection.unchecked_session();
+            for _ in 0..ROUNDS {
+                let basis = Basis { view, now: *now, config, schedules: &schedules };
+                let mut needs = BTreeSet::new();
+                for of_pool in batch.chunk_by(|(one, _), (other, _)| one == other) {
+                    let claims: Vec<String> = of_pool.iter().map(|(_, claim)| claim.clone()).collect();
+                    needs.extend(basis.add_holds(&of_pool[0].0, &claims, &mut holds));
+                }
+                if needs.is_empty() {
+                    break;
+                }
+                read_unless_counted(&session, view, needs, &mut counted).await;
             }
-            if needs.is_empty() {
-                break;
+            // The next batch's limit on volumes starts at zero.
+            if wanted.len() > BATCH {
+                view.facts.volumes.clear();
             }
-            session.read(view, &needs).await;
         }
-        // Drop each batch's facts, so that thousands of nodes fit into memory and the next batch's limits start at
-        // zero.
-        if wanted.len() > BATCH {
+        if wanted.len() > IN_MEMORY {
             view.facts.pods_on.clear();
             view.facts.nodes.clear();
-            view.facts.volumes.clear();
         }
     }
     compute(look, config, &holds)
+}
+
+/// Reads the Pods on the nodes of these NodeClaims, and returns the replicas of each workload on all nodes that were read.
+async fn count_replicas(connection: &Connection, view: &mut View, claims: &[(String, String)]) -> BTreeMap<Workload, Replicas> {
+    for batch in claims.chunks(BATCH) {
+        let nodes = batch.iter().filter_map(|(_, claim)| view.claims.get(claim)?.node());
+        let needs = nodes.filter(|node| view.pods_on(node).is_err()).map(|node| Need::PodsOn(node.into())).collect();
+        connection.unchecked_session().read(view, &needs).await;
+    }
+    let mut counted: BTreeMap<Workload, Replicas> = BTreeMap::new();
+    for pod in view.facts.pods_on.values().flat_map(|pods| pods.iter()) {
+        if let Some(workload) = Workload::of(pod) {
+            counted.entry(workload).or_default().add(pod);
+        }
+    }
+    counted
+}
+
+/// Reads what is needed. A workload whose desired Pods were all counted as Ready needs no list of its own, which would
+/// transfer each Pod a second time.
+async fn read_unless_counted(cluster: &impl Cluster, view: &mut View, needs: BTreeSet<Need>, counted: &mut BTreeMap<Workload, Replicas>) {
+    let (of_workloads, others): (BTreeSet<_>, _) = needs.into_iter().partition(|need| matches!(need, Need::PodsOf(_)));
+    cluster.read(view, &others).await;
+    let mut lists = BTreeSet::new();
+    for need in of_workloads {
+        if let Need::PodsOf(workload) = &need
+            && let Some(replicas) = counted.remove(workload)
+            && view.scale(workload) == Ok(Some(replicas.ready_pods()))
+        {
+            view.facts.pods_of.insert(workload.clone(), replicas);
+        } else {
+            lists.insert(need);
+        }
+    }
+    cluster.read(view, &lists).await;
 }
 
 /// Returns the holds of the nodes whose Pods have been read already. That costs no request.

@@ -8,6 +8,7 @@ use super::{
     connection::{ClusterAccessArgs, Connection},
     exit::{CommandError, print},
     forecast::{self, Depth, describe::missed_passes_warning},
+    preview,
     screen::{Screen, to_json_or_yaml},
     slow_drains, value_parsers,
 };
@@ -18,8 +19,6 @@ use crate::{
         fleet::fleet,
         lease::{Record, freezes::freeze_all},
     },
-    pass::decide_with_facts,
-    rotation::decide::schedules,
     view::View,
 };
 
@@ -115,8 +114,7 @@ async fn nodes(args: &NodesArgs, connection: &Connection) -> Result<ExitCode, Co
         return Ok(print(&history.render(args.output, Screen::stdout(!args.no_headers))));
     }
     let config = connection.config(&session).await;
-    let schedules = schedules(&view, session.now());
-    let mut look = decide_with_facts(&session, view, &config, &schedules).await;
+    let mut look = preview::decide(&session, view, &config, |pool| filter.has_pool(Some(pool))).await;
     look.decision.steps.retain(|pool, _| filter.has_pool(Some(pool)));
     let depth = |_: &str| filter.claim.as_deref().map_or(Depth::All, Depth::Only);
     let mut forecasts = forecast::read(connection, &mut look, &config, depth).await;

@@ -38,14 +38,18 @@ impl PoolFilterArgs {
         if let Some(policy) = &self.policy {
             ensure_exists(view, "RotationPolicy", policy, &view.policies)?;
         }
-        let is_selected = |name: &String| match self {
+        decision.steps.retain(|name, _| self.has(view, name));
+        decision.errors.retain(|name, _| self.has(view, name));
+        Ok(look)
+    }
+
+    /// Returns whether this NodePool is selected.
+    pub(super) fn has(&self, view: &View, name: &str) -> bool {
+        match self {
             Self { pool: Some(pool), .. } => pool == name,
             Self { policy: Some(policy), .. } => is_governed_by(view, name, policy),
             _ => true,
-        };
-        decision.steps.retain(|name, _| is_selected(name));
-        decision.errors.retain(|name, _| is_selected(name));
-        Ok(look)
+        }
     }
 }
 

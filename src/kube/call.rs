@@ -165,6 +165,11 @@ impl Api {
         if self.time_used() >= 1.0 { Err(Unread::Postponed(self.describe_time_limit())) } else { Ok(()) }
     }
 
+    /// Whether this process has taken the Lease, as opposed to a command that only reads.
+    pub(super) fn is_of_pass(&self) -> bool {
+        self.writable_until.is_some()
+    }
+
     /// Returns the fraction that has passed of the time for reading tenants' objects.
     fn time_used(&self) -> f64 {
         let left = self.deadline.saturating_duration_since(Instant::now());

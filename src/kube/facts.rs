@@ -37,8 +37,10 @@ use crate::{
     view::{Answer, Facts, NO_POOL, Need, PodEvent, Unread, View},
 };
 
-/// How many facts are read concurrently.
+/// How many facts a pass reads concurrently.
 const AT_ONCE: usize = 8;
+/// The same for a command. A laptop is farther from the API server, and has memory for more responses.
+const AT_ONCE_IN_COMMANDS: usize = 24;
 /// The initial page size for lists of tenants' objects.
 pub const SMALL_PAGE: u32 = 64;
 /// The initial page size for the Pods of a node.
@@ -62,7 +64,7 @@ pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>
         let allowed = check_read_limits(api, need, &mut volumes);
         async move { (need, if let Err(why) = allowed { Err(why) } else { read_fact(api, pass, need, known).await }) }
     });
-    let answers: Vec<_> = answers.buffer_unordered(AT_ONCE).collect().await;
+    let answers: Vec<_> = answers.buffer_unordered(at_once(api)).collect().await;
     for (need, answer) in answers {
         match answer {
             Ok(store) => store(&mut view.facts),
@@ -72,6 +74,10 @@ pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>
     let wanted = Vec::from_iter(needs.iter().filter_map(|need| if let Need::PodsOf(workload) = need { Some(workload) } else { None }));
     read_workloads(api, &mut view.facts, &wanted).await;
     read_again_if_lacking(api, view, wanted).await;
+}
+
+fn at_once(api: &Api) -> usize {
+    if api.is_of_pass() { AT_ONCE } else { AT_ONCE_IN_COMMANDS }
 }
 
 /// Lists the Pods of workloads that are missing one again after a second, at most once per pass. Otherwise the moment
@@ -99,7 +105,7 @@ fn lacks_a_pod(view: &View, workload: &Workload) -> bool {
 /// Lists the Pods of each workload, in concurrent batches.
 async fn pods_of(api: &Api, wanted: &[&Workload]) -> Vec<(Workload, ListedPods)> {
     let batches = workloads::batches(wanted.iter().copied());
-    stream::iter(batches).map(async |batch| workloads::read(api, &batch, SMALL_PAGE).await).buffer_unordered(AT_ONCE).concat().await
+    stream::iter(batches).map(async |batch| workloads::read(api, &batch, SMALL_PAGE).await).buffer_unordered(at_once(api)).concat().await
 }
 
 /// Lists the Pods of the workloads into `facts`. If a list fails, stores the partial result and the reason.

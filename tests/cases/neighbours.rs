@@ -165,3 +165,15 @@ fn limits_count_decompressed_bytes() {
     assert!(small.heard("accept-encoding: gzip") > 0);
     shop(compressing(), TOO_MANY).with(large_pods("cart", "False")).run("plan").prints("more than 16 MiB of API responses");
 }
+
+/// `nodes` counts the Pods that it has read on many nodes, instead of listing each workload's again.
+#[test]
+fn among_many_nodes_only_incomplete_workloads_are_listed() {
+    let created = parse_annotation(IN_A_WINDOW).unwrap() - TimeDelta::days(1);
+    for (on, ready, is_held) in [("ip-web-2", "True", false), ("elsewhere", "False", true)] {
+        let server = shop(Server::healthy(), 2).with((1..40).flat_map(|number| node(&format!("web-{number}"), created)));
+        let server = server.with([pod("cart", 1, on, ready)]);
+        assert_eq!(server.run("nodes").exits(0).stdout.contains("Pod cart-001 is on Node"), is_held);
+        assert_eq!(server.heard("/namespaces/shop/pods") > 0, is_held);
+    }
+}

@@ -11,13 +11,15 @@ use crate::{
     cli::{
         calendar::Calendar,
         connection::Lease,
+        preview,
         screen::{Styled, Tone, counted},
     },
+    pass::Look,
     rotation::{
         blockers::blocker::Blocker,
         report::estimate::{Fate, Forecast, Held, LastResort, Node, Obstacle},
     },
-    view::{Unread, View},
+    view::Unread,
 };
 
 /// Passes are overdue after this many cadences. A single skipped or hanging pass is harmless, as the next one catches
@@ -172,10 +174,12 @@ pub fn count_unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) ->
     nodes.filter(|node| matches!(node.fate, Fate::Replaced(_)) && !node.is_checked).count()
 }
 
-/// Returns a warning if a request has failed, because the objects that it would have listed may hold a node.
-pub fn incomplete_warning(view: &View) -> Option<String> {
-    let (need, why) = view.facts.failed.iter().find(|(_, why)| matches!(why, Unread::Failed(_)))?;
-    Some(format!("This answer is incomplete, because {need} can't be read: {why}."))
+/// Returns a warning if a request has failed or was left out, because the objects that it would have listed may hold a node.
+pub fn incomplete_warning(look: &Look) -> Option<String> {
+    match look.view.facts.failed.iter().find(|(_, why)| matches!(why, Unread::Failed(_))) {
+        Some((need, why)) => Some(format!("This answer is incomplete, because {need} can't be read: {why}.")),
+        None => preview::describe_unchecked(look),
+    }
 }
 
 /// Returns a warning if no pass has ever run or passes are overdue, because the forecast relies on them.

@@ -91,7 +91,7 @@ impl NodeList {
         let unreadable = view.unreadable.iter().filter(|broken| broken.kind == "NodeClaim" && filter.claim.is_none());
         let unreadable = unreadable.filter(|broken| filter.has_pool(broken.pool.as_deref()));
         let errors = unreadable.map(|broken| (format!("NodeClaim {}", broken.name), broken.why.clone())).collect();
-        let incomplete = describe::incomplete_warning(view);
+        let incomplete = describe::incomplete_warning(look);
         Self { now: calendar.now, nodes, replaced: Vec::new(), errors, calendar, without_passes: None, incomplete, filter: filter.clone() }
     }
 }

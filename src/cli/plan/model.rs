@@ -201,7 +201,7 @@ impl Plan {
             errors: decision.errors.clone().into_iter().chain(unreadable).collect(),
             calendar: calendar(look),
             without_passes: None,
-            incomplete: incomplete_warning(view),
+            incomplete: incomplete_warning(look),
         }
     }
 }

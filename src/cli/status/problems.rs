@@ -15,6 +15,7 @@ use crate::{
     },
     cli::{
         forecast::{self, Forecasts, describe},
+        preview,
         screen::Styled,
     },
     pass::Look,
@@ -150,9 +151,9 @@ pub fn outages_after_forced_drains(look: &Look) -> impl Iterator<Item = Note> {
 }
 
 /// Returns notes on what needs no action yet, but is not fine either: moved workloads without a Ready Pod, and drains
-/// that will be forced in the open or the next window.
+/// that will be forced in the open or the next window. What the command has not checked comes first.
 pub fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
-    let mut notes = Vec::new();
+    let mut notes = Vec::from_iter(preview::describe_unchecked(look).map(|message| Note::new("", "NotChecked", message)));
     for (pool, Step { assessment, .. }) in &look.decision.steps {
         let stop = |message| format!("{message}. To stop further rotations: `noderotation freeze {pool}`");
         notes.extend(assessment.down_for_now.iter().map(|message| Note::new(pool, "NoReadyPod", stop(message))));

@@ -1,8 +1,6 @@
 //! Taints the nodes that the open window will replace, so that evicted Pods don't move from one of them to the next. The
 //! taint outweighs soft spreading and would put all Pods of a deploy on one node, so it only lasts while Pods may move.
 
-use std::collections::BTreeSet;
-
 use crate::{
     api::{keys, meta::Meta, quantity::Resources},
     candidates::Candidate,
@@ -24,17 +22,36 @@ const TAINTS_IN_A_PASS: usize = 100;
 
 /// The planned changes to the taints of a NodePool's due nodes.
 #[derive(Default)]
-pub struct Taints {
-    /// The writes for a pass in which Pods may move.
-    pub while_moving: Vec<Planned>,
-    /// The writes for any other pass, which remove all taints.
-    pub at_rest: Vec<Planned>,
+pub struct Taints<'a> {
+    /// The Nodes that need the taint while Pods may move, and lack it.
+    missing: Vec<&'a str>,
+    /// The Nodes that have the taint, and don't need it even then.
+    stale: Vec<&'a str>,
+    /// All Nodes that have the taint.
+    tainted: Vec<&'a str>,
     /// Whether a Node may have the taint, before or after the writes.
     pub is_any_left: bool,
 }
 
-/// Plans the writes that taint the due nodes of the open window, and that remove taints which are no longer needed.
-pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Missing> {
+impl Taints<'_> {
+    /// Returns the writes for a pass in which Pods may move.
+    pub fn while_moving(&self, context: &PoolContext<'_>) -> Vec<Planned> {
+        let added = self.missing.iter().map(|node| write(context, node, true));
+        added.chain(self.stale.iter().map(|node| write(context, node, false))).take(TAINTS_IN_A_PASS).collect()
+    }
+
+    /// Returns the writes for any other pass, which remove all taints.
+    pub fn at_rest(&self, context: &PoolContext<'_>) -> Vec<Planned> {
+        self.tainted.iter().map(|node| write(context, node, false)).take(TAINTS_IN_A_PASS).collect()
+    }
+}
+
+fn write(context: &PoolContext<'_>, node: &str, is_due: bool) -> Planned {
+    context.dispensable(Effect::Node(node.into(), NodeWrite::Taint { is_due })).gone_is_fine()
+}
+
+/// Finds the due nodes of the open window that lack the taint, and the taints which are no longer needed.
+pub fn plan<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Result<Taints<'a>, Missing> {
     let may_need_some = may_need_some(context);
     if !may_need_some && !may_have_some(context) {
         return Ok(Taints::default());
@@ -47,16 +64,14 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Miss
 
     let are_wanted = are_wanted(context, state);
     let next = if are_wanted && may_need_some { next_in_window(context) } else { &[] };
-    let write = |node: &str, is_due| context.dispensable(Effect::Node(node.into(), NodeWrite::Taint { is_due })).gone_is_fine();
     let may_add = next.first().is_some_and(|candidate| fits_beside_drains(context, candidate));
     let missing = next.iter().filter(|candidate| may_add && !has_taint(&candidate.node) && !may_be_replacement(context, candidate));
     let stale = tainted.iter().filter(|(claim, _)| !are_wanted || !context.is_due(claim)).map(|(_, node)| node);
-    let added = missing.map(|candidate| write(&candidate.node, true));
     let unclaimed = unclaimed(context);
-    let all = tainted.iter().map(|(_, node)| node).chain(&unclaimed);
     Ok(Taints {
-        while_moving: added.chain(stale.chain(&unclaimed).map(|node| write(node, false))).take(TAINTS_IN_A_PASS).collect(),
-        at_rest: all.map(|node| write(node, false)).take(TAINTS_IN_A_PASS).collect(),
+        missing: missing.map(|candidate| candidate.node.as_str()).collect(),
+        stale: stale.chain(&unclaimed).copied().collect(),
+        tainted: tainted.iter().map(|(_, node)| node).chain(&unclaimed).copied().collect(),
         is_any_left: !next.is_empty() || !tainted.is_empty() || !unclaimed.is_empty(),
     })
 }
@@ -93,9 +108,8 @@ fn are_wanted(context: &PoolContext<'_>, state: &PoolState) -> bool {
 /// Returns the NodePool's tainted Nodes that have no NodeClaim. A Node stays if a user removes its NodeClaim's
 /// finalizer.
 fn unclaimed<'a>(context: &PoolContext<'a>) -> Vec<&'a str> {
-    let claimed: BTreeSet<&str> = context.claims.iter().filter_map(|claim| claim.node()).collect();
     let nodes = context.view.marked.values().map(|node| &node.metadata);
-    let staying = nodes.filter(|node| !claimed.contains(node.name.as_str()) && !node.is_deleting());
+    let staying = nodes.filter(|node| !context.records.nodes.contains_key(&node.name) && !node.is_deleting());
     staying.filter(|node| is_tainted_in(context, node)).map(|node| node.name.as_str()).collect()
 }
 

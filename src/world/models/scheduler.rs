@@ -43,17 +43,19 @@ impl World {
         let pod = self.pods.get(&id)?;
         let is_sibling = |other: &&u32| self.pods.get(other).is_some_and(|other| other.owner == pod.owner && other.phase != Phase::Ending);
         let siblings = |host: &Host| if pod.origin.spreads { host.pods.iter().filter(is_sibling).count() } else { 0 };
-        // Without a spread, the first host of each NodePool is its best.
-        let compared = if pod.origin.spreads { usize::MAX } else { 1 };
-        let fitting =
-            |pool: &usize| self.hosts.open(*pool, pod.origin.request.cpu).filter(|(_, host)| self.is_room(host, pod)).take(compared);
-        let best = pod
-            .origin
-            .pools
-            .iter()
-            .flat_map(fitting)
-            .min_by_key(|(id, host)| (host.avoided, siblings(host), Reverse(host.free().cpu), *id));
-        best.map(|(id, _)| id)
+        let mut best = None;
+        for pool in &pod.origin.pools {
+            for (id, host) in self.hosts.open(*pool, pod.origin.request.cpu).filter(|(_, host)| self.is_room(host, pod)) {
+                let siblings = siblings(host);
+                let rank = (host.avoided, siblings, Reverse(host.free().cpu), id);
+                best = Some(best.map_or(rank, |best| rank.min(best)));
+                // Apart from the spread, a NodePool's hosts come in this order, so no later one is better.
+                if siblings == 0 {
+                    break;
+                }
+            }
+        }
+        best.map(|(.., id)| id)
     }
 
     /// Whether the Pod `id` could be scheduled on `host` now.

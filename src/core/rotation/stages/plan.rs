@@ -68,7 +68,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
     let settlement = deferred.defer(missed_windows::plan_write(&context, &state)).flatten();
     let for_drift = drift_budget(&context, &state, &running, &planning, if guard.closes_budget { 0 } else { for_drift });
     let is_moving = may_pods_move(&context, &state, &running, for_drift.opened);
-    let taint_writes = if is_moving { taints.while_moving } else { taint_with_start(taints, &mut planning) };
+    let taint_writes = if is_moving { taints.while_moving(&context) } else { taint_with_start(&context, &taints, &mut planning) };
     let budget = drift::plan_budget(&context, &state, for_drift);
     let stalled = stalled_drift::watch(&context, &state, &mut deferred);
     let postponed_for = planning.is_postponed(&context).then(|| postponement::continued(&context));
@@ -142,13 +142,13 @@ fn drift_budget(context: &PoolContext<'_>, state: &PoolState, running: &[Command
 
 /// Puts the taints before a start that lets Pods move, so that `admit` drops both together. Without such a start, it
 /// returns the writes that remove all taints.
-fn taint_with_start(taints: taints::Taints, planning: &mut Planning) -> Vec<Planned> {
+fn taint_with_start(context: &PoolContext<'_>, taints: &taints::Taints<'_>, planning: &mut Planning) -> Vec<Planned> {
     match &mut planning.start {
         Some(start) if !matches!(planning.intent, Intent::AwaitJobs | Intent::Cordon) => {
-            start.command.effects.splice(..0, taints.while_moving);
+            start.command.effects.splice(..0, taints.while_moving(context));
             Vec::new()
         }
-        Some(_) | None => taints.at_rest,
+        Some(_) | None => taints.at_rest(context),
     }
 }
 

@@ -176,7 +176,8 @@ fn at_least_one(text: &str) -> Result<NonZeroUsize, &'static str> {
 pub fn run(args: RunArgs) -> ExitCode {
     if args.dry_run {
         return args.access.run(async |connection| {
-            let connection = connection.with_implicit_rollouts(args.are_rollouts_implicit());
+            let mut connection = connection.with_implicit_rollouts(args.are_rollouts_implicit());
+            connection.terms.deadline = args.deadline;
             plan::print_dry_run(&connection, |recorded| args.config_over(Setup::of(&recorded))).await
         });
     }

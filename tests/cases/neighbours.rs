@@ -122,9 +122,7 @@ fn without_the_permission_to_list_deployments_the_pods_stand_in() {
 fn a_workload_that_is_itself_too_large_is_judged_by_the_part_that_was_read() {
     let with = |ready| shop(Server::healthy(), TOO_MANY + 1).with(large_pods("cart", ready));
     with("True").run("run --dry-run").exits(0).prints(STARTS);
-    let unready = with("False");
-    unready.run("run --dry-run").exits(0).never_says(STARTS);
-    unready.run("status").prints("only 0 Pods of Deployment shop/cart");
+    with("False").run("run --dry-run").exits(0).never_says(STARTS).prints("only 0 Pods of Deployment shop/cart");
 }
 
 #[test]

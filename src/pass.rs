@@ -16,7 +16,10 @@ use crate::{
         decide::{Decision, Draft, Schedules, schedules},
         methods::placeholder::flight,
         records,
-        report::history::digest::{Closed, Digest, digests},
+        report::{
+            history::digest::{Closed, Digest, digests},
+            problems,
+        },
         step::{Assessment, Drift, Step},
     },
     view::View,
@@ -154,7 +157,12 @@ pub async fn pass_over(cluster: &impl Cluster, concurrency: usize, look: Result<
 
 /// Applies a decision: cleans up leftovers (the sweep), takes each NodePool's step, and updates the policies' status.
 pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -> PassReport {
-    let Look { view, decision, now } = look;
+    let Look { view, mut decision, now } = look;
+    for (name, pool) in &view.pools {
+        if let Some(step) = decision.steps.get_mut(name) {
+            step.assessment.problems = problems::reasons(pool, step, now);
+        }
+    }
     let mut report = PassReport { had_view: true, ..PassReport::default() };
     for unreadable in &view.unreadable {
         tracing::error!(kind = unreadable.kind, name = unreadable.name, error = unreadable.why, "failed to parse an object");
@@ -217,6 +225,7 @@ async fn apply_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, conc
         let mut assessment = *step.assessment;
         if performed.conditions.iter().any(|refusal| refusal.is(Reason::DriftNotHeld)) {
             assessment.drift = Drift::NotHeld;
+            assessment.problems.insert(Reason::DriftNotHeld.about().name);
         }
         if let Some(anchors) = &performed.anchors {
             let seen = |anchor: &Anchor| assessment.in_flight.iter().find(|seen| seen.claim == anchor.claim).cloned();
@@ -281,7 +290,13 @@ impl PoolOutcome {
         let totals = Totals::of(pool).unwrap_or_default();
         // Only a NodePool that a policy has governed at some time has counters to export.
         let governed = pool.annotation(keys::TOTALS).is_some();
-        let assessment = Assessment { pool: pool.name.clone(), governed, unjudged: true, ..Assessment::default() };
+        let assessment = Assessment {
+            pool: pool.name.clone(),
+            governed,
+            unjudged: true,
+            problems: [problems::UNJUDGED].into(),
+            ..Assessment::default()
+        };
         Self { assessment, totals, failed: true }
     }
 }

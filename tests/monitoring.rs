@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use noderotation::{cli::setup::DEFAULT_PLACEHOLDER_IMAGE, report::metrics::METRICS};
+use noderotation::{cli::setup::DEFAULT_PLACEHOLDER_IMAGE, report::metrics::METRICS, rotation::report::problems};
 use serde_json::{Value, json};
 
 fn read(path: &str) -> String {
@@ -54,6 +54,23 @@ fn every_alert_says_how_bad_what_and_what_to_do() {
         assert!(read("docs/runbook.md").contains(&format!("\n### {name}\n")), "docs/runbook.md lacks {name}");
         assert!(read(&format!("docs/runbook/{name}.md")).contains(&format!("(../runbook.md#{})", name.to_lowercase())));
     }
+}
+
+#[test]
+fn each_reason_of_status_has_exactly_one_alert() {
+    let (page, alerts) = (read("docs/monitoring.md"), alerts());
+    let rule = |name: &str| alerts.iter().find(|alert| alert["alert"] == name).unwrap_or_else(|| panic!("there is no alert {name}"));
+    let for_the_rest = rule("NoderotationActionNeeded");
+    let mut listed = Vec::new();
+    for row in page.lines().skip_while(|line| !line.starts_with("| Reasons")).skip(2).take_while(|line| line.starts_with('|')) {
+        let cells = Vec::from_iter(row.split('|').map(str::trim));
+        for reason in cells[1].split('`').skip(1).step_by(2) {
+            assert_eq!(for_the_rest["expr"].to_string().contains(reason), rule(cells[2]) == for_the_rest, "{reason}");
+            listed.push(reason);
+        }
+    }
+    assert_eq!(listed.len(), problems::REASONS.len());
+    assert_eq!(BTreeSet::from_iter(listed), problems::REASONS.into());
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, str::FromStr};
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::metrics::reserved_labels;
+use super::metrics::{make_room_for, reserved_labels};
 
 /// All characters but the unreserved ones of RFC 3986.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -39,6 +39,11 @@ impl FromStr for Grouping {
 /// Returns the value of the grouping label `cluster`, if it is set.
 pub fn cluster(labels: &[Grouping]) -> Option<&str> {
     labels.iter().find(|label| label.name == "cluster").map(|label| label.value.as_str())
+}
+
+/// Returns rendered metrics whose labels don't conflict with these.
+pub(crate) fn without_conflicts(labels: &[Grouping], text: String) -> String {
+    labels.iter().fold(text, |text, label| make_room_for(&label.name, text))
 }
 
 /// Encodes the grouping labels as the URL path that follows `/metrics/job/NAME`. Fails if a label is given twice.

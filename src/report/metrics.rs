@@ -26,6 +26,7 @@ mod table;
 pub use table::METRICS;
 
 pub const POOL_LABEL: &str = "nodepool";
+const REASON_LABEL: &str = "reason";
 
 #[derive(Debug, Clone, Copy)]
 pub struct Metric {
@@ -38,6 +39,7 @@ pub struct Metric {
 /// The function that reads a metric's values. It also decides the type.
 #[derive(Debug, Clone, Copy)]
 pub enum Source {
+    /// A gauge per NodePool or, with the label `reason`, per problem of a NodePool.
     PoolGauge(fn(&Assessment) -> f64),
     /// Counters per NodePool, by the values of the second label, if there is one.
     PoolCounters(fn(&Totals) -> Vec<(&'static str, u64)>),
@@ -101,6 +103,14 @@ impl Metric {
             family.set_field_type(kind);
             family.mut_metric().push(series);
         };
+        if let (Source::PoolGauge(read), [POOL_LABEL, REASON_LABEL]) = (self.source, self.labels) {
+            // A failed pass only replaces the metrics that it pushes, so without this series the last problem would stay.
+            add(&[], gauge(0.0));
+            for seen in pools.iter().map(|pool| &pool.assessment) {
+                seen.problems.iter().for_each(|reason| add(&[&seen.pool, reason], gauge(read(seen))));
+            }
+            return family;
+        }
         for PoolOutcome { assessment: seen, totals, .. } in pools.iter().filter(|pool| pool.assessment.governed) {
             match self.source {
                 Source::PoolGauge(read) if !seen.unjudged => add(&[&seen.pool], gauge(read(seen))),
@@ -116,15 +126,16 @@ impl Metric {
     }
 }
 
-/// Returns the label names that a grouping label must not use: `job`, `le`, and the labels of [`METRICS`].
+/// Returns the label names that a grouping label must not use: `job`, `le`, and the labels of [`METRICS`] except `reason`.
 pub fn reserved_labels() -> Vec<&'static str> {
     let mut names: Vec<&str> = METRICS.iter().flat_map(|metric| metric.labels.iter().copied()).chain(["job", "le"]).collect();
+    names.retain(|name| *name != REASON_LABEL);
     names.sort_unstable();
     names.dedup();
     names
 }
 
-/// Renders the metrics of a pass in Prometheus' text format. NodePools that no policy governs have no series.
+/// Renders the metrics of a pass in Prometheus' text format. NodePools that no policy governs only have series for problems.
 pub fn text(pass: &PassFacts, pools: &[&PoolOutcome]) -> String {
     let encoded = |metric: &Metric| {
         // The encoder refuses only a family without series. It has no untyped metrics.
@@ -132,6 +143,12 @@ pub fn text(pass: &PassFacts, pools: &[&PoolOutcome]) -> String {
         if metric.kind() == Kind::Untyped { text.replace(" gauge\n", " untyped\n") } else { text }
     };
     METRICS.iter().filter(|metric| pass.extent != Extent::NoView || metric.name.starts_with("noderotation_pass_")).map(encoded).collect()
+}
+
+/// Renames the label `reason` in rendered metrics if a grouping label has this name, as Prometheus does in a conflict.
+#[cfg(feature = "cluster")]
+pub(super) fn make_room_for(grouping_label: &str, text: String) -> String {
+    if grouping_label == REASON_LABEL { text.replace(",reason=\"", ",exported_reason=\"") } else { text }
 }
 
 type Series = (MetricType, proto::Metric);

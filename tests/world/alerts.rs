@@ -31,7 +31,7 @@ fn noisy_month() -> Scenario {
 
 /// Returns the value of each series in each minute. The simulation skips passes that would push the same again.
 fn series(pushed: &[(Time, Vec<PoolOutcome>)]) -> Vec<Value> {
-    let mut series: BTreeMap<String, String> = BTreeMap::new();
+    let mut series: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for minute in 0..=MONTH.num_minutes() {
         let now = later(begin(), TimeDelta::minutes(minute));
         let (_, pools) = &pushed[pushed.partition_point(|(at, _)| *at <= now) - 1];
@@ -43,17 +43,20 @@ fn series(pushed: &[(Time, Vec<PoolOutcome>)]) -> Vec<Value> {
             if name.contains("_timestamp") && value > 0.0 {
                 value -= begin().timestamp() as f64;
             }
-            series.entry(name.into()).or_insert_with(|| "_ ".repeat(minute as usize)).push_str(&format!("{value} "));
+            let values = series.entry(name.into()).or_default();
+            values.resize(minute as usize, "_".into());
+            values.push(value.to_string());
         }
     }
-    series.into_iter().map(|(series, values)| json!({"series": series, "values": values.trim_end()})).collect()
+    series.into_iter().map(|(series, values)| json!({"series": series, "values": values.join(" ")})).collect()
 }
 
+/// Checks which of the critical alerts fire, and whether `NoderotationActionNeeded` does.
 #[track_caller]
-fn assert_critical_alerts(scenario: &Scenario, expected: &[&str]) {
+fn assert_alerts(scenario: &Scenario, expected: &[&str]) {
     let mut rules: Value = serde_yaml_ng::from_str(include_str!("../../kustomize/overlays/monitoring/rules.yaml")).unwrap();
     let shipped = rules["groups"][0]["rules"].as_array_mut().unwrap();
-    shipped.retain(|rule| rule["labels"]["severity"] == "critical");
+    shipped.retain(|rule| rule["labels"]["severity"] == "critical" || rule["alert"] == "NoderotationActionNeeded");
     // `series` itself adds a successful pass for each minute, and this rule would read a day of them 43,200 times.
     shipped.retain(|rule| rule["alert"] != "NoderotationNoSuccessfulPass");
     let told = play(scenario, None, None);
@@ -75,7 +78,7 @@ fn assert_critical_alerts(scenario: &Scenario, expected: &[&str]) {
 #[test]
 #[ignore = "make verify"]
 fn a_noisy_healthy_month_wakes_nobody() {
-    assert_critical_alerts(&noisy_month(), &[]);
+    assert_alerts(&noisy_month(), &[]);
 }
 
 #[test]
@@ -83,5 +86,5 @@ fn a_noisy_healthy_month_wakes_nobody() {
 fn an_ami_on_which_the_kubelet_evicts_pods_wakes_someone() {
     let period = later(begin(), TimeDelta::days(10))..later(begin(), TimeDelta::days(15));
     let pod_fault = Some(PodFault { period, symptom: Symptom::Evicted { up: 180 }, nodes: FaultyNodes::New, workloads: "" });
-    assert_critical_alerts(&Scenario { pod_fault, ..noisy_month() }, &["NoderotationWorkloadNotBack"]);
+    assert_alerts(&Scenario { pod_fault, ..noisy_month() }, &["NoderotationWorkloadNotBack"]);
 }

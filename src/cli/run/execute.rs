@@ -29,7 +29,7 @@ use crate::{
     },
     pass::{self, Look, PassReport, Stage},
     report::{
-        log,
+        grouping, log,
         metrics::{Extent, PassFacts, text},
         push::{Gateway, write},
     },
@@ -270,7 +270,7 @@ async fn report(args: &RunArgs, gateway: Option<&Gateway>, result: &PassResult, 
         tracing::warn!("the metrics were not written: {}", chain(&error));
     }
     if let Some(gateway) = gateway
-        && let Err(error) = gateway.push(result.extent, text).await
+        && let Err(error) = gateway.push(result.extent, grouping::without_conflicts(&args.reporting.grouping, text)).await
     {
         tracing::warn!("the metrics were not pushed: {}", chain(&error));
     }

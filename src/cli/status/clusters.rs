@@ -5,7 +5,7 @@ use std::{cmp::Reverse, time::Duration};
 use futures::future::join_all;
 use serde::Serialize;
 
-use super::{model::Status, problems::FROZEN, summary};
+use super::{model::Status, summary};
 use crate::{
     cli::{
         ExitCode,
@@ -14,6 +14,7 @@ use crate::{
         screen::{Format, Screen, Styled, Tone, counted, or_dash, to_json_or_yaml},
     },
     kube::{call::chain, connect::contexts, stop::Stop},
+    rotation::report::problems::FROZEN,
 };
 
 /// The time limit for one cluster, unless `--request-timeout` is set. Its exec plugin has a separate limit.

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use chrono::TimeDelta;
 use serde::Serialize;
 
 use crate::{
     api::{
         keys,
-        time::{Time, later, to_annotation},
+        time::{Time, to_annotation},
     },
     cli::{
         calendar::{Calendar, is_indefinite},
@@ -18,10 +17,8 @@ use crate::{
     },
     kube::lease::{Record, freezes::Freeze},
     pass::Look,
+    rotation::report::problems::is_long_freeze,
 };
-
-/// A freeze that ends further in the future than this needs action, because no user will wait for its end.
-const LONG_FREEZE: TimeDelta = TimeDelta::days(365);
 
 /// The freeze that applies to one NodePool.
 #[derive(Serialize)]
@@ -47,7 +44,7 @@ pub fn collect(Look { view, decision, .. }: &Look, lease: &Record, now: Time) ->
 impl FrozenPool {
     /// Whether the freeze is active, and lasts for more than a year.
     pub fn is_long(&self, now: Time) -> bool {
-        self.freeze.removed_at.is_none() && self.freeze.until > later(now, LONG_FREEZE)
+        self.freeze.removed_at.is_none() && is_long_freeze(self.freeze.until, now)
     }
 
     /// Returns the end of a sentence that says how long the NodePool is frozen, and why.

@@ -214,9 +214,6 @@ impl Status {
         // Without the Lease, the flags of the passes are unknown.
         let label = if lease.is_ok() { label_without_effect(view, config) } else { None };
         let notes = problems::requests(look, forecasts).into_iter().chain(notes.map(Note::from_notice)).chain(label).collect();
-        let outages = [Reason::NewNodesBad, Reason::WorkloadNotBack].into_iter();
-        let outages = outages.flat_map(|reason| steps.values().flat_map(Step::events).filter(move |notice| notice.is(reason)));
-        let not_back = outages.map(Note::from_notice).chain(problems::outages_after_forced_drains(look)).collect();
         let mut failed = Vec::new();
         for (name, step) in steps {
             let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));
@@ -232,6 +229,9 @@ impl Status {
         let governed = steps.iter().filter(|(_, step)| step.assessment.governed);
         let outcomes = governed.map(|(name, step)| PoolTotals::new(view, name, &step.assessment)).collect();
         let freezes = freezes::collect(look, &lease.clone().ok().flatten().unwrap_or_default(), now);
+        let needs_you = problems::find_all(look, forecasts, &freezes);
+        let with_reason = |reason: Reason| needs_you.iter().filter(move |note| note.reason == reason.about().name).cloned();
+        let not_back = [Reason::NewNodesBad, Reason::WorkloadNotBack, Reason::DrainForced].into_iter().flat_map(with_reason).collect();
         let (history, rollouts) = history::collect(look, forecasts);
         Self {
             now,
@@ -241,7 +241,7 @@ impl Status {
             failed,
             held,
             notes,
-            needs_you: problems::find_all(look, forecasts, &freezes),
+            needs_you,
             warnings: problems::risks(look, forecasts),
             freezes,
             outcomes,

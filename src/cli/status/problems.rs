@@ -1,4 +1,4 @@
-//! Finds the problems that persist until a user acts, which `status` lists first.
+//! Lists the problems that persist until a user acts: those that a pass knows, and those that take a forecast or more reads.
 
 use std::collections::BTreeSet;
 
@@ -21,44 +21,25 @@ use crate::{
     pass::Look,
     policy::resolve::governing,
     rotation::{
-        blockers::{blocker::Blocker, table::BlockerCode},
+        blockers::table::BlockerCode,
         notice::Notice,
-        report::estimate::{Fate, Node},
+        report::{
+            estimate::{Fate, Node},
+            problems::{self, DRAIN_HANGS, EXPIRING, FROZEN, Problem, REASONS, UNGOVERNED, UNJUDGED},
+        },
         step::{Assessment, Drain, Step},
     },
-    schedule::findings::Code,
 };
 
-/// The Event reasons that need action, the most serious first.
-const PROBLEM_REASONS: [Reason; 16] = [
-    Reason::NewNodesBad,
-    Reason::WorkloadNotBack,
-    Reason::DrainStuck,
-    Reason::DrainBlocked,
-    Reason::NodeTooOld,
-    Reason::NodeNeedsRepair,
-    Reason::NodeHeld,
-    Reason::NodeUnjudged,
-    Reason::PodFitsNoNewNode,
-    Reason::NoLaunches,
-    Reason::CapacityShortage,
-    Reason::QueryFailed,
-    Reason::MarkIgnored,
-    Reason::DriftNotHeld,
-    Reason::EndlessDrift,
-    Reason::DriftStalled,
-];
 /// The maximum number of NodePools that a sentence lists.
 const NAMED: usize = 5;
 /// An expiration within this time needs action. `plan` shows later ones.
 const SOON: TimeDelta = TimeDelta::days(1);
-/// The reason of the note about a freeze that no user will wait for.
-pub const FROZEN: &str = "Frozen";
 /// The reason of the warning about a forced drain, which `NodeHeld` may announce as well.
 pub const FORCED_SOON: &str = "ForcedSoon";
 
 /// A message about a NodePool, or about the whole cluster if `pool` is empty.
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Note {
     pub pool: String,
     pub reason: &'static str,
@@ -102,52 +83,32 @@ impl Note {
 
 /// Returns all NodePool problems that need action, the most serious first.
 pub fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> Vec<Note> {
-    let steps = &look.decision.steps;
-    let events = |reason: &Reason| {
-        let notices = steps.values().flat_map(Step::events).filter(|notice| notice.is(*reason));
-        Vec::from_iter(notices.map(|notice| Note::with_estimate(notice, forecasts, look.now)))
-    };
-    let (root_causes, rest) = PROBLEM_REASONS.split_at(1);
-    let (outages, others) = rest.split_at(3);
-    let mut needs: Vec<Note> = root_causes.iter().flat_map(events).chain(outages_after_forced_drains(look)).collect();
-    needs.extend(outages.iter().flat_map(events));
-    needs.extend(steps.values().flat_map(|step| unreported_stuck_drains(look, &step.assessment, forecasts)));
-    needs.extend(long_freezes(look, freezes));
-    let mut add = |pool: &String, reason, message| needs.push(Note::new(pool, reason, message));
+    let mut needs = long_freezes(look, freezes);
+    needs.extend(missing_policy_message(look).map(|message| Note::new("", UNGOVERNED, message)));
     for (pool, error) in &look.decision.errors {
-        add(pool, "Unjudged", format!("the NodePool can't be evaluated: {error}"));
+        needs.push(Note::new(pool, UNJUDGED, format!("the NodePool can't be evaluated: {error}")));
     }
-    for (pool, step) in steps.iter().filter(|(_, step)| step.assessment.governed) {
-        step.error.iter().for_each(|error| add(pool, "Unjudged", format!("passes are failing: {error}")));
-        let is_listed_below = |gate: &Blocker| gate.event.as_ref().is_some_and(|event| others.iter().any(|reason| event.is(*reason)));
-        let repairs = || step.events().filter(|event| event.is(Reason::NodeNeedsRepair));
-        let is_listed_by_node = |gate: &Blocker| repairs().any(|event| event.explains == Some(gate.code));
-        let broken = step.assessment.gates.iter().filter(|gate| gate.needs_repair() && !is_listed_below(gate) && !is_listed_by_node(gate));
-        broken.for_each(|gate| add(pool, "Gate", format!("rotations are blocked: {}", gate.detail)));
-        let unguarded = step.assessment.findings.iter().filter(|finding| finding.code == Code::DriftBudgetMissing);
-        unguarded
-            .for_each(|finding| add(pool, finding.code.name(), format!("the disruption budget for drift is missing: {}", finding.message)));
-        let is_suspended = step.assessment.gates.iter().any(|gate| gate.code == BlockerCode::Suspended);
-        let expires_soon = |node: &&Node| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
-        let expiring = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
-        describe::summarize_problems(expiring, forecast::calendar(look))
-            .into_iter()
-            .for_each(|Styled(sentence, _)| add(pool, "Expiring", sentence));
+    for (pool, step) in &look.decision.steps {
+        needs.extend(problems::of_step(&look.view.pools[pool], step, look.now).into_iter().map(|problem| match problem {
+            Problem::Event(notice) => Note::with_estimate(notice, forecasts, look.now),
+            Problem::Other(reason, message) => Note::new(pool, reason, message),
+        }));
+        needs.extend(unreported_stuck_drains(look, &step.assessment, forecasts));
+        if step.assessment.governed {
+            needs.extend(expirations(look, &step.assessment, forecasts));
+        }
     }
-    needs.extend(others.iter().flat_map(events));
-    needs.extend(missing_policy_message(look).map(|message| Note::new("", "Ungoverned", message)));
+    needs.sort_by_key(|note| REASONS.iter().position(|reason| *reason == note.reason));
     needs
 }
 
-/// Returns a note for each workload that is down after a forced drain. No Event reports these before `settleTimeout`,
-/// but their PodDisruptionBudget says that they must not be down at all.
-pub fn outages_after_forced_drains(look: &Look) -> impl Iterator<Item = Note> {
-    look.decision.steps.iter().flat_map(|(pool, step)| {
-        step.assessment
-            .down_by_force
-            .iter()
-            .map(|message| Note::new(pool, Reason::DrainForced.about().name, format!("Karpenter forced a drain, and {message}")))
-    })
+/// Returns notes on the nodes that expire soon, or at any time under a suspended policy.
+fn expirations(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
+    let is_suspended = seen.gates.iter().any(|gate| gate.code == BlockerCode::Suspended);
+    let expires_soon = |node: &&Node| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
+    let expiring = forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
+    let sentences = describe::summarize_problems(expiring, forecast::calendar(look));
+    sentences.into_iter().map(|Styled(sentence, _)| Note::new(&seen.pool, EXPIRING, sentence)).collect()
 }
 
 /// Returns notes on what needs no action yet, but is not fine either: moved workloads without a Ready Pod, and drains
@@ -181,7 +142,7 @@ fn unreported_stuck_drains(look: &Look, seen: &Assessment, forecasts: &Forecasts
         let why = node.hangs_on()?;
         let deleted = to_annotation(look.view.claims.get(&node.claim)?.metadata.deletion_timestamp?);
         let message = format!("NodeClaim {} has been draining since {deleted}, and is blocked: {why}", node.claim);
-        Some(Note::new(&seen.pool, "DrainHangs", message))
+        Some(Note::new(&seen.pool, DRAIN_HANGS, message))
     };
     forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(|node| !is_reported(node)).filter_map(note).collect()
 }

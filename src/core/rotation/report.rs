@@ -11,6 +11,8 @@ pub(super) mod one_off_window;
 pub(super) mod override_events;
 pub(super) mod pace;
 pub(super) mod preview;
+#[doc(hidden)]
+pub mod problems;
 mod repairs;
 pub(super) mod restart;
 pub(super) mod stalled_drift;

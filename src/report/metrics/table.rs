@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 
-use super::{Assessment, Extent, Metric, POOL_LABEL, Source, Stage};
+use super::{Assessment, Extent, Metric, POOL_LABEL, REASON_LABEL, Source, Stage};
 use crate::{
     api::{state::Due, time::Time},
     candidates::Bucket,
@@ -17,13 +17,21 @@ const POOL: &[&str] = &[POOL_LABEL];
 
 /// All metrics, in the order of the docs' table.
 pub const METRICS: &[Metric] = &[
+    Metric {
+        name: "noderotation_problem",
+        labels: &[POOL_LABEL, REASON_LABEL],
+        help: "1 for each reason why the NodePool needs action. One series without labels is always 0.",
+        source: Source::PoolGauge(|_| 1.0),
+    },
     gauge("noderotation_candidates", "NodeClaims that are eligible for rotation now.", |pool| bucket(pool, Bucket::Eligible)),
     gauge("noderotation_in_backoff", "NodeClaims past their age threshold that are in backoff after a failed attempt.", |pool| {
         bucket(pool, Bucket::InBackoff)
     }),
-    gauge("noderotation_held", "Due NodeClaims whose nodes can't be drained now. 0 while no window is open.", |pool| {
-        bucket(pool, Bucket::Held)
-    }),
+    gauge(
+        "noderotation_held",
+        "Due NodeClaims whose nodes can't be drained now. 0 while a gate, such as a closed window or a halt, keeps passes from checking them.",
+        |pool| bucket(pool, Bucket::Held),
+    ),
     gauge("noderotation_workloads_not_back", "Workloads that are broken after a drain, and have not recovered yet.", |pool| {
         count(pool.not_back)
     }),
@@ -50,7 +58,6 @@ pub const METRICS: &[Metric] = &[
         "Drifted NodeClaims that have waited for two windows in which no drifted node was replaced.",
         |pool| count(pool.drift_stalled),
     ),
-    // These are separate metrics, because a label for the reason would reserve its name against `--grouping`.
     gauge("noderotation_due_by_age", "NodeClaims that are due because of their age.", |pool| due(pool, Due::Age)),
     gauge("noderotation_due_by_blackout", "NodeClaims that are due ahead of a blackout.", |pool| due(pool, Due::Blackout)),
     gauge("noderotation_due_by_request", "NodeClaims that are due because a user requested their rotation.", |pool| due(pool, Due::Asked)),
@@ -64,6 +71,11 @@ pub const METRICS: &[Metric] = &[
     gauge("noderotation_window_active", "1 while a maintenance window of the NodePool's policy is open.", |pool| {
         flag(pool.window.is_some())
     }),
+    gauge(
+        "noderotation_next_window_timestamp",
+        "Start time of the next maintenance window, in Unix seconds; 0 if there is none.",
+        |pool| unix_seconds(pool.next_window),
+    ),
     gauge(
         "noderotation_policy_conflict",
         "1 while several policies match the NodePool with equal specificity, so no rotation starts.",

@@ -1440,3 +1440,46 @@ tests:
         description: They still have their old AMI or template, and no other drifted node is being replaced. The Event DriftStalled reports the cause.
         runbook_url: docs/runbook.md#noderotationdriftstalled
   - {eval_time: 46m, alertname: NoderotationDriftStalled, exp_alerts: []}
+- name: 'NoderotationPostponed: for 14 minutes, and later for 20'
+  interval: 1m
+  input_series: [{series: 'noderotation_postponed_seconds{nodepool="web"}', values: 0+60x14 0+60x20 0x19}]
+  alert_rule_test:
+  - {eval_time: 14m, alertname: NoderotationPostponed, exp_alerts: []}
+  - {eval_time: 29m, alertname: NoderotationPostponed, exp_alerts: []}
+  - eval_time: 30m
+    alertname: NoderotationPostponed
+    exp_alerts:
+    - exp_labels: {nodepool: web, severity: warning}
+      exp_annotations:
+        summary: Rotations in NodePool web have been postponed for 15m 0s
+        description: Each pass reaches one of its limits before it has checked this NodePool. The log of a pass names the limit.
+        runbook_url: docs/runbook.md#noderotationpostponed
+  - {eval_time: 42m, alertname: NoderotationPostponed, exp_alerts: []}
+- name: 'NoderotationActionNeeded: a missing budget for 2 hours, a freeze for 25, and a freeze with a break'
+  interval: 1m
+  input_series:
+  - {series: 'noderotation_problem{nodepool="web",reason="DriftBudgetMissing"}', values: 1x120 stale}
+  - {series: 'noderotation_problem{nodepool="web",reason="NodeHeld"}', values: 1x120 stale}
+  - {series: 'noderotation_problem{nodepool="web",reason="Frozen"}', values: 1x1500 stale}
+  - {series: 'noderotation_problem{nodepool="db",reason="Frozen"}', values: 1x600 stale _x99 1x800}
+  alert_rule_test:
+  - {eval_time: 59m, alertname: NoderotationActionNeeded, exp_alerts: []}
+  - eval_time: 61m
+    alertname: NoderotationActionNeeded
+    exp_alerts:
+    - exp_labels: {nodepool: web, reason: DriftBudgetMissing, severity: warning}
+      exp_annotations:
+        summary: "NodePool web needs action: DriftBudgetMissing"
+        description: "To see the problem and its remedy, run: noderotation status web"
+        runbook_url: docs/runbook.md#noderotationactionneeded
+  - {eval_time: 127m, alertname: NoderotationActionNeeded, exp_alerts: []}
+  - {eval_time: 23h40m, alertname: NoderotationActionNeeded, exp_alerts: []}
+  - eval_time: 24h1m
+    alertname: NoderotationActionNeeded
+    exp_alerts:
+    - exp_labels: {nodepool: web, reason: Frozen, severity: warning}
+      exp_annotations:
+        summary: "NodePool web needs action: Frozen"
+        description: "To see the problem and its remedy, run: noderotation status web"
+        runbook_url: docs/runbook.md#noderotationactionneeded
+  - {eval_time: 25h7m, alertname: NoderotationActionNeeded, exp_alerts: []}

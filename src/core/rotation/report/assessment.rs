@@ -28,6 +28,7 @@ pub fn build(
 ) -> Assessment {
     let with_gate = |flight: &InFlight| InFlight { gate: gate_of(&context, &state, flight), ..flight.clone() };
     let (anchored, marked) = (Vec::from_iter(state.anchored.iter().map(with_gate)), Vec::from_iter(marked.iter().map(with_gate)));
+    let problems = super::problems::undescribed(&context);
     let mut census = context.census.take().unwrap_or_default();
     reclassify_skipped(&mut census, skipped);
     let describe = |(flight, command): (InFlight, &Command)| InFlight {
@@ -77,6 +78,7 @@ pub fn build(
         is_mark_ignored: state.marks.ignored_at.is_some(),
         limit_reached: None,
         postponed_for: None,
+        problems,
         drift,
         drift_stalled: 0,
         drifted: 0,

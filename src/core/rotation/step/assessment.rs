@@ -1,6 +1,6 @@
 //! Defines the report about a NodePool for `plan`, `status` and metrics. No rule reads it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 use serde::Serialize;
@@ -85,6 +85,9 @@ pub struct Assessment {
     /// For how long such limits have postponed the NodePool; `None` if this pass doesn't postpone it.
     #[doc(hidden)]
     pub postponed_for: Option<TimeDelta>,
+    /// The reasons of its lasting problems. They are only complete in the report of a pass.
+    #[doc(hidden)]
+    pub problems: BTreeSet<&'static str>,
     pub drift: Drift,
     /// The number of drifted NodeClaims that have outlasted two windows in which no other one was replaced.
     pub drift_stalled: usize,

@@ -242,3 +242,26 @@ spec:
             summary: "{{ $value }} workloads have not recovered after a drain in NodePool {{ $labels.nodepool }}"
             description: "Most of their Pods are Ready. The Event WorkloadNotBack shows an affected Pod and why it is not Ready."
             runbook_url: docs/runbook.md#noderotationworkloadnotback
+        # The gauge already includes the wait.
+        - alert: NoderotationPostponed
+          expr: max_over_time(noderotation_postponed_seconds[5m]) >= 900
+          labels:
+            severity: warning
+          annotations:
+            summary: "Rotations in NodePool {{ $labels.nodepool }} have been postponed for {{ $value | humanizeDuration }}"
+            description: "Each pass reaches one of its limits before it has checked this NodePool. The log of a pass names the limit."
+            runbook_url: docs/runbook.md#noderotationpostponed
+        # The other reasons have their own alerts. A freeze must first have lasted for 23 hours, which are 138 steps of 10
+        # minutes.
+        - alert: NoderotationActionNeeded
+          expr: |-
+            max_over_time(noderotation_problem{reason=~"CapacityShortage|DrainHangs|DriftBudgetMissing|NoLaunches|Ungoverned"}[5m])
+            or max_over_time(noderotation_problem{reason="Frozen"}[5m])
+              and count_over_time(max_over_time(noderotation_problem{reason="Frozen"}[10m])[23h:10m]) >= 138
+          for: 1h
+          labels:
+            severity: warning
+          annotations:
+            summary: "NodePool {{ $labels.nodepool }} needs action: {{ $labels.reason }}"
+            description: "To see the problem and its remedy, run: noderotation status {{ $labels.nodepool }}"
+            runbook_url: docs/runbook.md#noderotationactionneeded

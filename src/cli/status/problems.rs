@@ -116,8 +116,9 @@ fn expirations(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Not
 pub fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     let mut notes = Vec::from_iter(preview::describe_unchecked(look).map(|message| Note::new("", "NotChecked", message)));
     for (pool, Step { assessment, .. }) in &look.decision.steps {
-        let stop = |message| format!("{message}. To stop further rotations: `noderotation freeze {pool}`");
-        notes.extend(assessment.down_for_now.iter().map(|message| Note::new(pool, "NoReadyPod", stop(message))));
+        let is_frozen = assessment.gates.iter().any(|gate| gate.code == BlockerCode::Frozen);
+        let advice = if is_frozen { String::new() } else { format!(". To stop further rotations: `noderotation freeze {pool}`") };
+        notes.extend(assessment.down_for_now.iter().map(|message| Note::new(pool, "NoReadyPod", format!("{message}{advice}"))));
         let horizon = later(assessment.next_window.unwrap_or(look.now), SOON);
         let is_forced_soon = |node: &&Node| describe::is_forced(node) && node.fate.start().is_some_and(|start| start < horizon);
         for node in forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(is_forced_soon) {

@@ -103,6 +103,8 @@ pub struct Absence {
     pub stage: Stage,
     /// When it has recovered or is broken at the latest.
     pub until: Option<Time>,
+    /// When it has recovered if its Pods stay Ready. It is set only for a broken workload that has enough of them again.
+    pub recovers_at: Option<Time>,
     /// Whether it lacks at least half of its Pods.
     pub is_down: bool,
     /// A message that names the workload, one Pod, its node and why it is not Ready.
@@ -133,6 +135,7 @@ impl Absence {
             since: *since,
             stage,
             until: None,
+            recovers_at: None,
             is_down: false,
             message: format!("{workload} has not recovered from {drain}: {why}"),
             ready_nodes: BTreeSet::new(),

@@ -11,6 +11,7 @@ use crate::{api::keys, effect::Kind, rotation::step::Action};
 mod check;
 pub mod fleet;
 
+mod advice;
 mod availability;
 mod blockers;
 mod broken;

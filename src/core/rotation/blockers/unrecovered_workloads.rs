@@ -45,11 +45,14 @@ pub fn holds_of_all(context: &PoolContext<'_>, claims: &[&NodeClaim]) -> Result<
 
 /// Returns the hold for a node that runs Ready Pods of these workloads, if one is late or broken.
 fn hold_for_worst<'a>(absent: impl Iterator<Item = &'a Absence>) -> Option<Blocker> {
-    let worst = absent.max_by_key(|absence| absence.stage)?;
+    let worst = absent.max_by_key(|absence| (absence.stage, absence.recovers_at.is_none()))?;
     match worst.stage {
         Stage::Starting => None,
         Stage::Late => Some(Blocker::new(BlockerCode::WorkloadLate, &worst.message)),
-        Stage::Overdue => Some(Blocker::new(BlockerCode::WorkloadNotBack, &worst.message)),
+        Stage::Overdue => {
+            let remedy = worst.recovers_at.is_some().then(|| "The hold ends by itself if they stay Ready".into());
+            Some(Blocker { remedy, ..Blocker::new(BlockerCode::WorkloadNotBack, &worst.message) })
+        }
     }
 }
 

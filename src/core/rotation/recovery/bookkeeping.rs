@@ -11,7 +11,7 @@ use crate::{
         context::PoolContext,
         notice::Notice,
         records::{
-            canary::{Halt, Scope, Verdict},
+            canary::{Cause, Halt, Scope, Verdict},
             moved::Moved,
             watch::Watch,
         },
@@ -38,9 +38,7 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
         bookkeeping.wait = Wait::until(next.max(context.horizon()));
     }
     for absence in recovery.overdue().take(MAX_REPORTED) {
-        let holds =
-            if absence.ready_nodes.is_empty() { "" } else { " Nodes that run its Ready Pods are held until they are about to expire." };
-        let message = format!("{}. {}{holds}", absence.message, describe_next_step(context, recovery, absence));
+        let message = describe_broken(context, recovery, absence);
         bookkeeping.events.push(context.notice(Reason::WorkloadNotBack, message).on(absence.workload.to_string()));
     }
     bookkeeping.events.extend(recovery.canary.verdict.halt().map(|halt| halt_event(context, recovery, halt)));
@@ -48,10 +46,22 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
     bookkeeping
 }
 
+/// Describes a broken workload, with advice unless it is already recovering.
+fn describe_broken(context: &PoolContext<'_>, recovery: &Recovery, absence: &Absence) -> String {
+    if absence.recovers_at.is_some() {
+        return format!("{}.", absence.message);
+    }
+    let holds = if absence.ready_nodes.is_empty() { "" } else { " Nodes that run its Ready Pods are held until they are about to expire." };
+    format!("{}. {}{holds}", absence.message, describe_next_step(context, recovery, absence))
+}
+
 /// Returns what a user can do about a broken workload: stop rotations, or replace its node once they are stopped.
 fn describe_next_step(context: &PoolContext<'_>, recovery: &Recovery, absence: &Absence) -> String {
     if recovery.canary.verdict.halt().is_some() || context.freeze() != Stamp::Absent {
         let node = absence.unready_nodes.first().map_or("NODE", String::as_str);
+        if context.claim_on(node).is_some_and(|claim| context.rules().is_asked_for(claim)) {
+            return format!("The replacement of Node {node} has been requested.");
+        }
         return format!("If the AMI is bad, pin a good one, and run `noderotation rotate {node}`.");
     }
     if let Some(end) = time_to_act::end(context, recovery) {
@@ -68,6 +78,13 @@ fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> No
         let when = if context.freeze() == Stamp::Absent { "" } else { " after the freeze" };
         let message =
             format!("The template or AMI has changed, so one node tests it as a canary{when}. The NodePool halted because {}.", halt.why);
+        return context.notice(Reason::NewNodesBad, message);
+    }
+    let recovered_at = recovery.overdue().map(|absence| absence.recovers_at).collect::<Option<Vec<_>>>();
+    if let Some(end) = recovered_at.into_iter().flatten().max()
+        && matches!(halt, Halt { cause: Cause::Workloads, is_moved_back: false, is_unwatched: false, .. })
+    {
+        let message = format!("The NodePool is halted, and its workloads are recovering until {}.", to_annotation(end));
         return context.notice(Reason::NewNodesBad, message);
     }
     let consequence = match recovery.canary.verdict {

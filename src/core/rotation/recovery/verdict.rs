@@ -5,7 +5,7 @@ use chrono::{SubsecRound, TimeDelta};
 
 use super::workload_status::WorkloadStatus;
 use crate::{
-    api::time::{Time, later},
+    api::time::{Time, later, to_annotation},
     pods::workload::{Unready, Workload},
     rotation::{
         context::PoolContext,
@@ -134,6 +134,9 @@ impl Move<'_> {
         if is_long_ago(context, health.ready_at) {
             health = Health { broken_at: None, is_cleared: false, ..health };
         }
+        if health.broken_at.is_some() && failure.is_none() && self.has_enough_elsewhere() {
+            return Verdict::watched(health, Some(self.describe_recovery(workload, health.ready_at.unwrap_or(now))));
+        }
         if health.broken_at.is_some() {
             let why = failure.or(lack.map(|lack| lack.why)).unwrap_or_else(|| "Its new Pods must stay Ready for settleTimeout".into());
             return Verdict::watched(health, Some(self.describe(workload, Stage::Overdue, &why)));
@@ -229,6 +232,14 @@ impl Move<'_> {
 
     fn lacks_half(&self) -> bool {
         self.status.ready() * 2 <= self.enough
+    }
+
+    /// Describes a broken workload that has enough Ready Pods again, and has shown no failure since `ready_at`.
+    fn describe_recovery(&self, workload: &Workload, ready_at: Time) -> Absence {
+        let end = later(self.new_ready_times().fold(ready_at, Time::max), self.context.settings().settle_timeout);
+        let message =
+            format!("{workload} is recovering until {}: {} of {} Pods are Ready", to_annotation(end), self.status.ready(), self.enough);
+        Absence { recovers_at: Some(end), message, ..self.describe(workload, Stage::Overdue, "") }
     }
 
     fn describe(&self, workload: &Workload, stage: Stage, why: &str) -> Absence {

@@ -262,7 +262,7 @@ fn after_a_good_retry_only_a_later_break_halts_the_pool_again() {
 }
 
 /// The Pods of both workloads of a halt have been Ready for ten minutes on this node.
-fn running_again(node: &str, age: TimeDelta) -> Fleet {
+pub fn running_again(node: &str, age: TimeDelta) -> Fleet {
     let halted = halted(due().host("new", |claim| claim.age(mins(29))));
     let pods = Vec::from_iter(halted.objects.keys().filter(|(kind, _)| *kind == Kind::Pod).map(|(_, name)| name.clone()));
     pods.iter().fold(halted, |fleet, pod| fleet.change(Kind::Pod, pod, |pod| pod.on(node).age(age).ready_for(mins(10))))
@@ -276,7 +276,7 @@ fn a_halt_lasts_for_its_window_if_the_pods_were_only_moved_back_to_old_nodes() {
     assert!(!is_halted(&running_again("node-new", mins(11))), "they were recreated on a new node");
     assert!(!is_halted(&running_again("node-a", mins(15))), "they have started where they were");
     let not_yet = running_again("node-a", mins(11)).when(now() - mins(1));
-    assert_tells(&not_yet, &["until the failing Pods recover"]);
+    assert_tells(&not_yet, &["are recovering until"]);
 }
 
 #[test]

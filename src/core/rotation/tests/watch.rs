@@ -170,7 +170,7 @@ fn a_pod_that_loses_its_readiness_with_a_deleted_node_breaks_nothing() {
 #[test]
 fn a_broken_workload_holds_its_nodes_until_it_has_been_ready_for_settle_timeout() {
     let restarted = after_pass(watched().crashed("db"), mins(1)).last_pod("db", |pod| pod.ready_for(-mins(11)));
-    assert_tells(&restarted, &["web: idle:", "6 of 6 Pods are Ready. Its new Pods must stay Ready for settleTimeout"]);
+    assert_tells(&restarted, &["web: idle:", "is recovering until 2026-12-02T03:21:00Z: 6 of 6 Pods are Ready", "The hold ends by itself"]);
     assert_eq!([mins(9), mins(10)].map(|span| starts(&after_pass(restarted.clone(), span))), ["", "placeholder a"]);
 }
 

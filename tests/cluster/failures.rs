@@ -152,3 +152,16 @@ async fn backoff_holds(passes: &Passes, late: &control_plane::Pool, claim: &str)
     let waited = parse_annotation(&started).unwrap() - parse_annotation(&failed).unwrap();
     assert!(waited.num_seconds() >= 30, "{failed} to {started}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_startup_taint_that_stays_is_the_stored_cause() {
+    let passes = Passes::start(Options::default()).await;
+    let web = pool("web").spec("disruption", json!({"consolidateAfter": "Never", "budgets": [{"nodes": "0"}]}));
+    fill(&passes.plane, &web, 1, 5).await;
+    passes.install(&web.node_spec("startupTaints", json!([{"key": "example.com/agent", "effect": "NoSchedule"}]))).await;
+    passes.apply(&[hasty("web", "60s", "1h")]).await;
+    passes.until_totals(&[("web", json!({"failure": 1}))]).await;
+    let status = passes.says("status web").await;
+    assert!(status.contains("StartupTaintsExist") && status.contains("example.com/agent"), "{status}");
+}

@@ -307,7 +307,7 @@ fn claim_waits(claim: &NodeClaim, pods: &[Pod], now: Time) -> Vec<String> {
 }
 
 /// Formats a NodeClaim's condition with its status, time, reason and message.
-fn describe_condition(claim: &NodeClaim, condition: &Condition) -> String {
+pub(crate) fn describe_condition(claim: &NodeClaim, condition: &Condition) -> String {
     let since = condition.last_transition_time.map(|since| format!(" since {}", to_annotation(since))).unwrap_or_default();
     let state = format!("NodeClaim {}: {} is {}{since}", claim.metadata.name, condition.kind, condition.status);
     let message = if condition.message == condition.reason { "" } else { condition.message.as_str() };

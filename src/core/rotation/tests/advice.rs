@@ -4,6 +4,10 @@ use super::{
     canary::{halted, running_again},
     *,
 };
+use crate::{
+    api::last_failure::LastFailure,
+    effect::{Effect, PoolWrite},
+};
 
 #[track_caller]
 fn assert_says(fleet: &Fleet, said: &[&str], not_said: &[&str]) {
@@ -25,4 +29,41 @@ fn workloads_that_are_ready_again_are_recovering_and_get_no_advice() {
 fn a_request_is_not_advised_again() {
     let requested = halted(due()).host("bad", |claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
     assert_says(&requested, &["The replacement of Node node-bad has been requested."], &["pin a good one"]);
+}
+
+fn unscheduled(since: TimeDelta) -> Fleet {
+    fleet().awaiting(since).placeholder("a", |pod| pod.age(since))
+}
+
+#[test]
+fn a_replacement_that_is_never_initialized_is_described_by_its_condition() {
+    let conditions = json!([
+        {"type": "Ready", "status": "Unknown", "reason": "ReconcilingDependents"},
+        {"type": "Initialized", "status": "Unknown", "reason": "StartupTaintsExist", "message": "StartupTaint cni still exists"},
+        {"type": "Launched", "status": "True"},
+        {"type": "Registered", "status": "True"},
+    ]);
+    let tainted = |since| {
+        let fleet = launches::launched(unscheduled(since), "new", |claim| claim.status("conditions", conditions.clone()));
+        fleet.change(Kind::NodeClaim, "new", |claim| claim.age(since - secs(10)))
+    };
+    let cause = "NodeClaim new: Initialized is Unknown: StartupTaintsExist: StartupTaint cni still exists";
+    assert_says(&tainted(mins(3)), &["Karpenter is launching"], &[cause]);
+    assert_says(&tainted(mins(9)), &["SurgeUnschedulable", cause], &[]);
+    assert!(stored_failure(&tainted(mins(16))).ends_with(cause));
+}
+
+#[test]
+fn a_failure_repeats_what_the_wait_had_found() {
+    let refused = unscheduled(mins(16)).event("karpenter", "FailedScheduling", "no instance type has enough resources");
+    assert!(stored_failure(&refused).ends_with("karpenter: no instance type has enough resources"));
+    assert!(stored_failure(&unscheduled(mins(16))).contains("Check that Karpenter is running"));
+}
+
+fn stored_failure(fleet: &Fleet) -> String {
+    let record = only_step(fleet).writes().find_map(|planned| match &planned.effect {
+        Effect::Pool(_, PoolWrite::NoteFailure { record, .. }) => serde_json::from_str::<LastFailure>(record).ok(),
+        _ => None,
+    });
+    record.unwrap().why
 }

@@ -185,7 +185,10 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     let is_unusable = matches!(replacement, Replacement::Misfit(_) | Replacement::AwaitingDaemonSets(..));
     let missing = match replacement {
         _ if is_rolling_out => "its rollouts had started, but its drain had not".into(),
-        _ if let Some(message) = unscheduled::unregistered_node_message(context, claim) => message,
+        Replacement::Awaited(_) if let Some(observed) = unscheduled::describe_late_node(context, claim) => observed,
+        Replacement::Awaited(why) if let (Some(pod), PlaceholderState::Unbound) = (pod, &state) => {
+            context.view.or_default(unscheduled::warning(context, claim, pod))?.unwrap_or(why)
+        }
         Replacement::Misfit(why) | Replacement::Awaited(why) => why,
         Replacement::AwaitingDaemonSets(_, hold) => hold.detail,
         Replacement::Ready(host) => match node::veto(context, claim, Act::Drain)? {

@@ -5,9 +5,10 @@ use chrono::TimeDelta;
 use super::{launches, ready, replacement::attempt_start};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, pod::Pod, time::format_duration},
+    pods::eviction,
     rotation::{
         context::PoolContext,
-        step::Command,
+        step::{Action, Command},
         surge::{affinity, startup::unlisted_taint},
     },
     view::{FAILED_SCHEDULING, Missing, NOMINATED, PodEvent},
@@ -32,7 +33,7 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
         // Karpenter's own message is about the next node, which may exceed the limits.
         return Ok(next.waiting_on(unlisted));
     }
-    if let Some(text) = unregistered_node_message(context, claim) {
+    if let Some(text) = describe_late_node(context, claim) {
         return Ok(next.waiting_on(context.notice_on(
             claim,
             Reason::SurgeUnschedulable,
@@ -76,15 +77,36 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
     Ok(next.waiting_on(context.notice_on(claim, reason, message.trim_end().to_owned())))
 }
 
+/// Describes a NodeClaim of this attempt that is not initialized within half of `readyTimeout`, by its first condition
+/// that isn't true. No Event of the placeholder reports that.
+pub(super) fn describe_late_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
+    let describe = |new_claim: &NodeClaim| {
+        let lacking = ["Launched", "Registered", "Initialized"].into_iter().find(|kind| !new_claim.is(kind))?;
+        let condition = new_claim.status.conditions.iter().find(|condition| condition.kind == lacking)?;
+        Some(eviction::describe_condition(new_claim, condition))
+    };
+    unregistered_node_message(context, claim).or_else(|| early_launches(context, claim).find_map(describe))
+}
+
 /// Returns a message about an instance of this attempt that has not joined the cluster within half of `readyTimeout`.
 /// Karpenter reports nothing about it.
 pub fn unregistered_node_message(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
-    let patience = context.settings().ready_timeout / 2;
-    let is_late = |new_claim: &&NodeClaim| new_claim.metadata.creation_timestamp.is_some_and(|created| context.now - created > patience);
-    let mut launched =
-        launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).filter(|new_claim| new_claim.is("Launched"));
-    let name = &launched.find(|new_claim| !new_claim.is("Registered") && new_claim.node().is_none() && is_late(new_claim))?.metadata.name;
+    let mut launched = early_launches(context, claim).filter(|new_claim| new_claim.is("Launched"));
+    let name = &launched.find(|new_claim| !new_claim.is("Registered") && new_claim.node().is_none())?.metadata.name;
     Some(format!("NodeClaim {name} was launched, but its Node has not registered. Check the instance's boot log, IAM role and network"))
+}
+
+/// Returns the NodeClaims of this attempt that are older than half of `readyTimeout`.
+fn early_launches<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> impl Iterator<Item = &'a NodeClaim> {
+    let patience = context.settings().ready_timeout / 2;
+    launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata))
+        .filter(move |new_claim| new_claim.metadata.creation_timestamp.is_some_and(|created| context.now - created > patience))
+}
+
+/// Returns the warning that [`wait`] gives about this placeholder, if any. A rollback deletes its evidence.
+pub(super) fn warning(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<String>, Missing> {
+    let mut events = wait(context, claim, placeholder, Command::new(Action::AwaitSurge, ""))?.events;
+    Ok(events.pop().map(|event| event.message.trim_end_matches('.').to_owned()))
 }
 
 /// Returns whether the cloud has no capacity for this placeholder. In a shortage Karpenter's latest Event changes every

@@ -1,6 +1,6 @@
 //! A drain that never ends, and the commands of an operator meanwhile.
 
-use control_plane::{Options, Pool};
+use control_plane::{Options, Pool, has_condition};
 use serde_json::{Value, json};
 
 use crate::{
@@ -87,4 +87,27 @@ async fn status_tells_of_the_stuck_drain(passes: &Passes, claim: &str, node: &st
     let table = passes.operator("status held -o wide").await;
     assert_eq!(table.code, Some(0), "{}", table.log);
     assert!(table.stdout.lines().any(|line| line.contains(claim) && line.contains("draining, stuck")), "{}", table.stdout);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn while_karpenter_is_down_the_advised_command_moves_the_pods() {
+    let passes = Passes::start(Options::default()).await;
+    let plane = &passes.plane;
+    let workload = fill(plane, &pool("web"), 1, 1).await;
+    let claim = passes.only_claim("web").await;
+    let node = passes.node(&claim).await;
+    passes.apply(&[once("web").with("surge.drainEstimate", "5s")]).await;
+    passes.until("there is a placeholder", async || !passes.placeholders().await.is_empty()).await;
+    let is_initialized = async || passes.newcomer("web", &claim).await.is_some_and(|new| has_condition(&new, "Initialized"));
+    passes.wait_for("the replacement is initialized", is_initialized).await;
+    plane.stop_karpenter();
+
+    passes.until("the drain is blocked", async || !passes.told("DrainBlocked", &claim).await.is_empty()).await;
+    let status = passes.says("status").await;
+    assert!(status.contains("check that Karpenter is running") && !status.contains("Fix the"), "{status}");
+    passes.kubectl(status.split('`').find_map(|quoted| quoted.strip_prefix("kubectl ")).unwrap()).await;
+    assert!(!plane.pods_by_node(&workload).await.unwrap().contains_key(&node));
+    plane.start_karpenter().unwrap();
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
 }

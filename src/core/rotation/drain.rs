@@ -70,15 +70,34 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
 
 /// Returns the sentences that say when Karpenter forces a blocked drain, and how to unblock it.
 pub(crate) fn describe_outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
-    let forced = match claim.metadata.deletion_timestamp.zip(claim.spec.grace()).map(|(since, grace)| later(since, grace)) {
+    let forced = match forced_at(claim) {
         Some(end) if context.now < end => format!("Karpenter will force the drain at {}.", to_annotation(end)),
         Some(_) => "Its terminationGracePeriod has passed: check Karpenter's logs.".into(),
         None => "Karpenter will never force the drain, because terminationGracePeriod is not set.".into(),
     };
-    match remedy::for_drain(context, claim) {
+    match remedy::for_drain(context, claim).or_else(|| remedy_without_hold(context, claim)) {
         Some(remedy) => format!("{forced} {remedy}."),
         None => forced,
     }
+}
+
+fn forced_at(claim: &NodeClaim) -> Option<Time> {
+    Some(later(claim.metadata.deletion_timestamp?, claim.spec.grace()?))
+}
+
+/// Returns the advice for a drain whose Pods could all be evicted, but aren't. If Karpenter is down, and returns after the
+/// grace period, it deletes them despite their PDBs.
+fn remedy_without_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
+    let pods = remaining(context, claim).ok()?.pods;
+    if pods.is_empty() || pods.iter().any(|pod| !pod.held_by.is_empty()) {
+        return None;
+    }
+    let when = if forced_at(claim).is_some_and(|end| context.now < end) { " before that time" } else { "" };
+    Some(format!(
+        "Nothing holds these Pods, so check that Karpenter is running. If it isn't, run `kubectl drain {} --ignore-daemonsets \
+         --delete-emptydir-data`{when}",
+        claim.node()?
+    ))
 }
 
 /// Returns a sentence for an Event that says whether other nodes wait for the stuck drain of this NodeClaim.

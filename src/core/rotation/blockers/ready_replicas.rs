@@ -143,7 +143,8 @@ fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &W
         (None, None) => None,
     };
     let blocker = |(code, missing): (BlockerCode, &MissingPods<'_>)| {
-        Blocker::new(code, format!("{workload} would be left with {left} of {} Pods Ready. {}", status.wanted, missing.example.describe()))
+        let detail = format!("{workload} would be left with {left} of {} Pods Ready. {}", status.wanted, missing.example.describe());
+        Blocker { remedy: missing.example.remedy(), ..Blocker::new(code, detail) }
     };
     lasting.into_iter().chain(brief).map(blocker).collect()
 }
@@ -210,6 +211,12 @@ fn departure_cause(context: &PoolContext<'_>, node: &str, own: &str) -> Option<M
 }
 
 impl ExamplePod<'_> {
+    /// Returns the advice for a Pod that counts as missing although nothing is wrong with it.
+    fn remedy(&self) -> Option<String> {
+        let Self::OnDepartingNode(_, node) = self else { return None };
+        Some(format!("The drain of Node {node} must finish first"))
+    }
+
     /// Describes the Pod and why it counts as missing, for a message.
     fn describe(&self) -> String {
         match self {

@@ -67,3 +67,18 @@ fn stored_failure(fleet: &Fleet) -> String {
     });
     record.unwrap().why
 }
+
+#[test]
+fn a_drain_that_nothing_holds_points_to_karpenter() {
+    let deleted = fleet().mirrored("a", mins(12)).claim("a", |claim| claim.state("draining").deleting(mins(12)));
+    assert_says(&deleted, &["DrainBlocked", "check that Karpenter is running", "`kubectl drain node-a ", "before that time"], &[]);
+    for held in [deleted.clone().budgeted(), deleted.change(Kind::Pod, "app-a", |pod| pod.deleting(-hours(1)))] {
+        assert_says(&held, &["DrainBlocked"], &["kubectl drain"]);
+    }
+}
+
+#[test]
+fn a_ready_pod_on_a_node_whose_drain_hangs_needs_no_fix() {
+    let beside = due().serving("node-a").host("b", |claim| claim.deleting(hours(1))).serving("node-b");
+    assert_says(&beside, &["NodeHeld", "The drain of Node node-b must finish first."], &["Fix the unavailable Pod"]);
+}

@@ -93,15 +93,15 @@ fn a_drain_over_its_estimate_names_what_blocks() {
 
 #[test]
 fn a_drain_over_its_bound_is_stuck() {
-    assert_snapshot!(action(&drains(mins(64))), @"await-drain: NodeClaim a has been draining for 1h4m (expected 10m): Pod shop/app-a: waiting for eviction. Its terminationGracePeriod has passed: check Karpenter's logs.");
+    assert_snapshot!(action(&drains(mins(64))), @"await-drain: NodeClaim a has been draining for 1h4m (expected 10m): Pod shop/app-a: waiting for eviction. Its terminationGracePeriod has passed: check Karpenter's logs. Nothing holds these Pods, so check that Karpenter is running. If it isn't, run `kubectl drain node-a --ignore-daemonsets --delete-emptydir-data`.");
     assert_snapshot!(check(&drains(mins(64) + secs(1))), @"
     asks nodes of web
     asks pods on node-a
     asks budgets in shop
-    web: await-drain: NodeClaim a has been draining for 1h4m1s (expected 10m): Pod shop/app-a: waiting for eviction. Its terminationGracePeriod has passed: check Karpenter's logs.
+    web: await-drain: NodeClaim a has been draining for 1h4m1s (expected 10m): Pod shop/app-a: waiting for eviction. Its terminationGracePeriod has passed: check Karpenter's logs. Nothing holds these Pods, so check that Karpenter is running. If it isn't, run `kubectl drain node-a --ignore-daemonsets --delete-emptydir-data`.
       mirror draining of a on web now
       ! Warning DrainBlocked on NodePool web (a: Pod shop/app-a: waiting for eviction): [the words of the action]
-      ! Warning DrainStuck on NodePool web (a: Pod shop/app-a: waiting for eviction): NodeClaim a has been draining for 1h4m1s, longer than its limit of 1h4m: Pod shop/app-a: waiting for eviction. It keeps its rotation slot, unless other nodes would expire. noderotation does not force drains. Its terminationGracePeriod has passed: check Karpenter's logs.
+      ! Warning DrainStuck on NodePool web (a: Pod shop/app-a: waiting for eviction): NodeClaim a has been draining for 1h4m1s, longer than its limit of 1h4m: Pod shop/app-a: waiting for eviction. It keeps its rotation slot, unless other nodes would expire. noderotation does not force drains. Its terminationGracePeriod has passed: check Karpenter's logs. Nothing holds these Pods, so check that Karpenter is running. If it isn't, run `kubectl drain node-a --ignore-daemonsets --delete-emptydir-data`.
       wakes 2026-12-02T03:01:00Z
     ");
 }

@@ -13,8 +13,9 @@ use crate::{
     },
     pods::{
         budgets::{STARTING, awaits_a_successor, exhausted_at, in_namespace_of},
-        eviction::{self, HeldPod},
+        eviction::{self, Cause, HeldPod},
         fit, is_pass, is_placeholder, limits, pod_name, template,
+        workload::{Unready, Workload, is_serving},
     },
     rotation::{context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
     view::{Missing, Unread},
@@ -78,10 +79,19 @@ fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer)
         return Ok(None);
     }
     let code = if held.iter().all(HeldPod::ends_by_itself) { BlockerCode::Work } else { BlockerCode::Protection };
-    Ok(Some(Blocker {
-        remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)),
-        ..Blocker::new(code, eviction::describe(&held))
-    }))
+    let mut detail = eviction::describe(&held);
+    detail.extend(context.view.or_default(unready_replica(context, &held))?.map(|unready| format!(". {unready}")));
+    Ok(Some(Blocker { remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)), ..Blocker::new(code, detail) }))
+}
+
+/// Returns an unready Pod that has used up the PDB of a Ready one. `ready_replicas` reads the same Pods, unless it is off.
+fn unready_replica<'a>(context: &PoolContext<'a>, held: &[HeldPod<'_>]) -> Result<Option<&'a Unready>, Missing> {
+    if context.settings().settle_timeout.is_zero() {
+        return Ok(None);
+    }
+    let awaits_replica = |held: &&HeldPod<'_>| is_serving(held.pod) && held.holds.iter().any(|hold| hold.cause == Cause::BudgetUsedUp);
+    let Some(workload) = held.iter().filter(awaits_replica).find_map(|held| Workload::of(held.pod)) else { return Ok(None) };
+    Ok(context.view.pods_of(&workload)?.unready.iter().min())
 }
 
 /// The Pods that would block a node's drain.

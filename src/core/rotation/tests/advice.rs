@@ -82,3 +82,10 @@ fn a_ready_pod_on_a_node_whose_drain_hangs_needs_no_fix() {
     let beside = due().serving("node-a").host("b", |claim| claim.deleting(hours(1))).serving("node-b");
     assert_says(&beside, &["NodeHeld", "The drain of Node node-b must finish first."], &["Fix the unavailable Pod"]);
 }
+
+#[test]
+fn a_used_up_pdb_is_reported_with_the_failing_pod() {
+    let mut failing = due().serving("node-a").mostly_elsewhere().unready("node-bad", mins(7)).allowing(0);
+    failing.budgets[0]["status"]["expectedPods"] = json!(10);
+    assert_tells(&failing, &["allows no disruption", "is on Node node-bad"]);
+}

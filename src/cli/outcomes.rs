@@ -1,5 +1,7 @@
 //! Summarizes the outcomes of a maintenance window in one sentence, for `status` and the webhook message.
 
+use std::collections::BTreeSet;
+
 use crate::{
     api::{
         history::{Nodes, Tally, Yield},
@@ -34,10 +36,18 @@ pub fn summarize(pools: &[PoolOutcomes<'_>]) -> Option<String> {
         part(|pool| pool.tally.expired.count, "node expired", "nodes expired"),
         part(|pool| pool.tally.unseen.count, "node probably expired while no pass ran", "nodes probably expired while no pass ran"),
         part(|pool| pool.held, "node held", "nodes held"),
+        part(|pool| pool.tally.halted.into(), "NodePool halted", "NodePools halted"),
+        describe_broken(pools),
         describe_overrides(pools),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     (!parts.is_empty()).then(|| parts.join(", "))
+}
+
+/// Returns a phrase that names the first few workloads that were broken after their move, if any were.
+fn describe_broken(pools: &[PoolOutcomes<'_>]) -> Option<String> {
+    let broken = BTreeSet::from_iter(pools.iter().flat_map(|pool| &pool.tally.broken));
+    (!broken.is_empty()).then(|| format!("workloads were broken after their move ({})", first_of(broken, NAMED, [", "; 2])))
 }
 
 /// Returns a phrase that lists the NodeClaims for which a safeguard was overridden, each NodePool's latest first.

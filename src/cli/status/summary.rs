@@ -234,12 +234,15 @@ fn describe_history(status: &Status) -> Vec<Styled> {
     lines
 }
 
-/// Returns a line with `lead` and the NodePools' outcomes, highlighted if a node expired. Returns `None` if nothing
+/// Returns a line with `lead` and the NodePools' outcomes, highlighted after any harm. Returns `None` if nothing
 /// happened.
 fn describe_outcomes(lead: &str, pools: &[PoolOutcomes<'_>], calendar: Calendar) -> Option<Styled> {
     let message = outcomes::summarize(pools)?;
     Some(match pools.iter().flat_map(|of| outcomes::expired_nodes(of.tally)).filter_map(|nodes| nodes.last).max() {
         Some(at) => Styled(format!("{lead}: {message}. The last expiration was on {}.", calendar.date_time(at)), Tone::Bad),
+        None if pools.iter().any(|of| of.tally.halted || !of.tally.broken.is_empty()) => {
+            Styled(format!("{lead}: {message}."), Tone::Warning)
+        }
         None => Styled::plain(format!("{lead}: {message}.")),
     })
 }

@@ -15,6 +15,9 @@ pub const MOST_BYTES: usize = 32 * 1024;
 pub const KEPT: usize = 7;
 /// How many NodeClaims a list names. The rest are only counted.
 const NAMED: usize = 10;
+/// How many broken workloads a window names, and how many characters of each.
+const BROKEN_NAMED: usize = 5;
+const WORKLOAD_CHARS: usize = 100;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -127,6 +130,14 @@ pub struct Tally {
     /// The most recent overrides of safeguards.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub yielded: Vec<Yield>,
+    /// Whether the NodePool was halted.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub halted: bool,
+    /// The first few workloads that were broken after their move.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub broken: Vec<String>,
 }
 
 /// A safeguard that was overridden for a NodeClaim.
@@ -166,6 +177,10 @@ pub struct Rollout {
     pub ended_at: Option<Time>,
     /// How many nodes were left at its end, because the request was withdrawn or repeated.
     pub left: u32,
+    /// How many nodes from before a drift have not drifted. If there are more later, the change was withdrawn.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unaffected: Option<u32>,
 }
 
 /// A period in which no pass ran.
@@ -176,6 +191,15 @@ pub struct Gap {
 }
 
 impl Tally {
+    /// Records a broken workload, unless it or enough others are listed. An escape would make the history unreadable.
+    pub(crate) fn add_broken(&mut self, workload: &str) {
+        let is_plain = |letter: &char| letter.is_ascii_alphanumeric() || " /.-".contains(*letter);
+        let name = String::from_iter(workload.chars().filter(is_plain).take(WORKLOAD_CHARS));
+        if self.broken.len() < BROKEN_NAMED && !self.broken.contains(&name) {
+            self.broken.push(name);
+        }
+    }
+
     /// Records an overridden safeguard, unless it is already listed. Only the most recent ones are kept.
     pub fn add_yield(&mut self, new: Yield) {
         if !self.yielded.contains(&new) {

@@ -68,6 +68,7 @@ pub fn update<'a>(
     notices.filter_map(overrides::parse_override_event).for_each(|new| history.current.add_yield(new));
     history.held = held_claims(context, &history, skipped);
     rollouts::follow(context, &mut history);
+    record_harm(state, &mut history);
     let closed = close_windows(context, state, &mut history);
     keep_last(&mut history.windows);
     keep_last(&mut history.rollouts);
@@ -79,6 +80,15 @@ pub fn update<'a>(
     }
     let write = (before.as_ref() != Some(&history)).then(|| write(context, &history, expired, forced)).flatten();
     Ok(Some(Box::new(Entry { history, closed, write, events })))
+}
+
+/// Adds a halt and the broken workloads to the current period. Those from an earlier one count again once a window opens.
+fn record_harm(PoolState { recovery, window, .. }: &PoolState, history: &mut History) {
+    let is_current = |at: Time| window.is_some() || history.since < at;
+    history.current.halted |= recovery.canary.verdict.halt().is_some_and(|halt| is_current(halt.at));
+    for watch in recovery.moved.watches.iter().filter(|watch| watch.health.broken_at.is_some_and(is_current)) {
+        watch.workloads.iter().for_each(|(workload, _)| history.current.add_broken(&workload.to_string()));
+    }
 }
 
 /// Returns the names of the held NodeClaims. Passes read Pods only while a rotation can start, so a name stays until its

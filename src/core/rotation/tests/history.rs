@@ -93,6 +93,25 @@ fn rollouts_have_a_beginning_a_size_and_an_end() {
 }
 
 #[test]
+fn a_withdrawn_ami_ends_its_rollout_and_the_way_back_is_another() {
+    let old = |claim: Object| claim.age(days(1));
+    let drifted = ["a", "b", "c"].into_iter().fold(fleet(), |fleet, name| fleet.host(name, |claim| old(claim).drifted_since(hours(1))));
+    let one_replaced = after(after(drifted.host("arm", old)).without(Kind::NodeClaim, "a").host("new", |claim| claim));
+    let pinned = one_replaced.host("b", old).host("c", old).host("new", |claim| claim.drifted_since(secs(1)));
+    let rollouts = history(&after(after(pinned))).rollouts;
+    assert_eq!(Vec::from_iter(rollouts.iter().map(|one| (one.nodes, one.ended_at, one.left))), [(3, Some(now()), 2), (1, None, 0)]);
+}
+
+#[test]
+fn a_window_names_its_halt_and_its_broken_workloads() {
+    let morning = history(&later(&later(&after(canary::halted(fleet())), hours(4)), hours(5)));
+    let tally = &morning.windows[0].tally;
+    assert!(tally.halted);
+    assert_eq!(tally.broken, ["StatefulSet shop/one", "StatefulSet shop/two"]);
+    assert_eq!(morning.current, Default::default());
+}
+
+#[test]
 fn each_day_is_a_window_if_they_never_close() {
     let always = json!([{"timezone": "Asia/Tokyo", "days": ["Mon-Sun"], "start": "00:00", "end": "24:00"}]);
     let windows = history(&later(&after(fleet().setting("maintenanceWindows", always)), days(30))).windows;
@@ -121,6 +140,7 @@ fn it_is_bounded_however_many_nodes_end_and_however_long_their_names_are() {
         for nodes in [&mut tally.replaced, &mut tally.failed, &mut tally.aborted, &mut tally.expired, &mut tally.unseen] {
             (0..5000).for_each(|number| nodes.add(&name(number), now()));
         }
+        (0..5000).for_each(|number| tally.add_broken(&format!("{number}\"{}", name(0))));
         let window = Window { opens_at: now(), closes_at: now(), once: true, tally: tally.clone(), held: 5000 };
         full.windows = vec![window; 7];
         let text = full.into_annotation();

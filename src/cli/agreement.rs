@@ -73,6 +73,7 @@ fn read_sentences(text: &str) -> BTreeSet<Answer> {
     for line in text.lines().filter(|line| ["node-a ", "NodeClaim a ", "drain of a "].iter().any(|name| line.contains(name))) {
         let says = |phrases: &[&str]| phrases.iter().any(|phrase| line.contains(phrase));
         answers.extend(DATED.iter().filter_map(|phrase| Some(Answer::on(line.split_once(phrase)?.1))));
+        answers.extend(says(&[&format!("replaced by {TODAY}")]).then(|| Answer::on(TODAY)));
         answers.extend(says(&UNDATED).then_some(Answer::NoDate));
         answers.extend(line.contains("at the last moment").then_some(Answer::NotToday));
         if says(&STOPPED) {
@@ -95,7 +96,7 @@ fn read_table(text: &str) -> Answer {
         Some("now") => Answer::InProgress,
         Some("at") => Answer::Any,
         Some("expires" | "unknown" | "never") => Answer::NoDate,
-        _ => Answer::on(cell),
+        _ => Answer::on(cell.trim_start_matches("by ")),
     }
 }
 

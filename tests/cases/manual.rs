@@ -115,10 +115,39 @@ fn the_screens_of_the_night_of_a_bad_ami_are_true() {
     check(RUNBOOK, "replacing", &server, "status", 5);
 }
 
-#[test]
-fn a_moved_workload_without_a_ready_pod_is_a_warning_before_it_is_broken() {
+/// The only Pod of `cart` has been starting for two minutes, since the last drain.
+fn settling() -> Server {
     let server = night().with([pod("cart", "ip-web-2", json!({"phase": "Pending", "startTime": at("01:28")}))]);
     let drain = json!({"since": at("01:04"), "ended": at("01:28"), "workloads": [[["shop", "Deployment", "cart", [1, ""]], 1]]});
     annotate(&server, &format!("{POOLS}/web"), &[("moved-workloads", &json!({"drains": {"web-0": drain}}).to_string())]);
-    server.run("status --exit-code").exits(0).prints("Warning: web: Deployment shop/cart").never_says("No action needed");
+    server
+}
+
+#[test]
+fn a_moved_workload_without_a_ready_pod_is_a_warning_before_it_is_broken() {
+    let (server, warning) = (settling(), "Warning: web: Deployment shop/cart");
+    server.run("status --exit-code").exits(0).prints(warning).prints("noderotation freeze").never_says("No action needed");
+    annotate(&server, &format!("{POOLS}/web"), &[("freeze", &at("04:00"))]);
+    server.run("status").prints(warning).never_says("noderotation freeze");
+}
+
+#[test]
+fn the_starts_of_a_settling_nodepool_are_upper_bounds() {
+    let server = settling();
+    server.run("plan").prints("the first by 01:48");
+    server.run("nodes ip-web-1").prints("by Fri 25 Dec").never_says("about 01:48");
+    server.run("nodes -o json").never_says("\"gate\"");
+    night().run("nodes").prints("about 01:30");
+}
+
+#[test]
+fn the_morning_after_names_the_halt_and_the_broken_workloads() {
+    let server = night();
+    let broken = ["Deployment shop/cart", "Deployment shop/search"];
+    let window = json!({"opensAt": at("00:00"), "closesAt": at("01:00"), "held": 0, "halted": true, "broken": broken});
+    let history = json!({"policy": "/0", "since": at("01:00"), "windows": [window]});
+    annotate(&server, &format!("{POOLS}/web"), &[("history", &history.to_string())]);
+    server
+        .run("status")
+        .prints("1 NodePool halted (web), workloads were broken after their move (Deployment shop/cart, Deployment shop/search)");
 }

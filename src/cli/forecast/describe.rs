@@ -36,6 +36,7 @@ pub fn replacement_time(node: &Node, calendar: Calendar) -> Styled {
     match node.fate {
         Fate::Leaving if node.hangs_on().is_some() => Styled("its drain is blocked".into(), Tone::Bad),
         Fate::Leaving => Styled("now".into(), Tone::Good),
+        Fate::Replaced(at) if node.awaits_settling() => Styled::plain(format!("by {}", calendar.date_time(at))),
         Fate::Replaced(at) => Styled::plain(format!("{}, about {}", calendar.day(at), calendar.time_of_day(at))),
         Fate::LastChance(at) if is_forced(node) => Styled(format!("{}, by force", calendar.day(at)), Tone::Warning),
         Fate::LastChance(at) => Styled(format!("{} at the latest", calendar.day(at)), Tone::Warning),
@@ -55,6 +56,7 @@ pub fn outlook(node: &Node, now: Time) -> String {
         Fate::Leaving => "is being replaced".into(),
         Fate::LastChance(at) if is_forced(node) => format!("will be replaced by force {}", when(at)),
         Fate::LastChance(at) if !is_requested && now < at => format!("will be replaced at the latest {}", when(at)),
+        Fate::Replaced(at) if node.awaits_settling() => format!("will be replaced by {}", to_annotation(at)),
         Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced {}", when(at)),
         Fate::Drifts => "has drifted, so Karpenter replaces it at any hour".into(),
         Fate::Expires(at) => format!("will expire on {}", to_annotation(at)),
@@ -67,10 +69,15 @@ pub fn is_forced(node: &Node) -> bool {
     matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::Forced(_), .. })))
 }
 
+/// Returns the node's obstacle, unless that is the routine wait after each drain.
+pub fn shown_obstacle(node: &Node) -> Option<&Obstacle> {
+    if node.awaits_settling() { None } else { node.obstacle.as_ref() }
+}
+
 /// Returns a phrase that says what blocks a node's replacement, or else why the node is or isn't due.
 pub fn explain(node: &Node, calendar: Calendar) -> String {
     let reason = node.due.map(|(due, _)| if due == Due::Blackout { "before a blackout".into() } else { due.to_string() });
-    match (&node.obstacle, node.fate, reason) {
+    match (shown_obstacle(node), node.fate, reason) {
         (Some(obstacle), ..) => describe_obstacle(obstacle, calendar),
         (None, Fate::Drifts, _) => "drifted, and no policy restricts drift".into(),
         (None, Fate::Leaving, reason) => reason.unwrap_or("being deleted".into()),

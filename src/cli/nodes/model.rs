@@ -144,7 +144,7 @@ impl NodeRow {
             at: node.fate.at().map(|at| at.trunc_subsecs(0)),
             deadline: node.deadline,
             reason: node.due.map(|(due, _)| due),
-            obstacle: node.obstacle.as_ref().map(|obstacle| match obstacle {
+            obstacle: describe::shown_obstacle(&node).map(|obstacle| match obstacle {
                 Obstacle::NoPolicy => "no-policy",
                 Obstacle::Protected => "protected",
                 Obstacle::Held(_) => "held",

@@ -82,7 +82,11 @@ impl Outlook {
         match staying.first() {
             _ if going.is_empty() && !gates.is_empty() => {}
             Some(first) => {
-                let why = if first.obstacle.is_some() { describe::explain(first, calendar) } else { "the window is too short".into() };
+                let why = if describe::shown_obstacle(first).is_some() {
+                    describe::explain(first, calendar)
+                } else {
+                    "the window is too short".into()
+                };
                 self.obstacles
                     .push(format!("In NodePool {pool}, {} will not be replaced: {why}.", counted(staying.len(), "due node", "due nodes")));
             }

@@ -136,6 +136,8 @@ fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
         let count = days.filter(|at| calendar.day(*at) == calendar.day(first)).count();
         let when = if first <= calendar.now {
             "starting now".into()
+        } else if nodes.iter().any(Node::awaits_settling) {
+            format!("on {}, the first by {}", calendar.day(first), calendar.time_of_day(first))
         } else {
             format!("on {} from {}", calendar.day(first), calendar.time_of_day(first))
         };

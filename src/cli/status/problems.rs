@@ -71,7 +71,7 @@ impl Note {
         let mut note = Self::from_notice(notice);
         let mut nodes = forecasts.get(&notice.pool).into_iter().flat_map(|forecast| &forecast.nodes);
         if let Some((why, advice)) = notice.around_outlook.as_deref()
-            && let Some(node) = nodes.find(|node| node.claim == notice.subject && node.obstacle.is_some())
+            && let Some(node) = nodes.find(|node| node.claim == notice.subject && describe::shown_obstacle(node).is_some())
         {
             let lead =
                 if matches!(node.due, Some((Due::Asked, _))) { "A user has requested it, and it" } else { "Unless that changes, it" };

@@ -148,6 +148,12 @@ impl Node {
         matches!((self.fate, &self.obstacle), (Fate::Replaced(_), Some(Obstacle::Gate(gate))) if gate.code == BlockerCode::NewNodesBad)
     }
 
+    /// Whether it starts as soon as moved workloads are Ready, so that its time is only an upper bound.
+    #[doc(hidden)]
+    pub fn awaits_settling(&self) -> bool {
+        matches!((self.fate, &self.obstacle), (Fate::Replaced(_), Some(Obstacle::Gate(gate))) if gate.code == BlockerCode::Settling)
+    }
+
     /// Returns a sort key: nodes that are being replaced come first, then the others by time, and those without a time
     /// last.
     pub fn order(&self) -> impl Ord + use<> {
@@ -249,8 +255,20 @@ fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -
     }
     name_gates_of_flights(assessment, &mut nodes);
     retry::name_canary(context, assessment, from, &mut nodes);
+    name_settling(context, assessment, &mut nodes);
     nodes.sort_by_key(Node::order);
     Forecast { nodes, rotation: derivation.t_rot_est }
+}
+
+/// Sets the obstacle of each due node that waits for the workloads of the last drain, in an open window.
+fn name_settling(context: &PoolContext<'_>, assessment: &Assessment, nodes: &mut [Node]) {
+    let gate = assessment.gates.iter().find(|gate| gate.code == BlockerCode::Settling);
+    let Some((gate, window)) = gate.zip(context.window()) else { return };
+    for node in nodes {
+        if matches!(node.fate, Fate::Replaced(_)) && node.due.is_some_and(|(_, from)| from < window.end) {
+            node.obstacle.get_or_insert_with(|| Obstacle::Gate(gate.clone()));
+        }
+    }
 }
 
 /// Sets the obstacle of each node whose rotation is in flight and stopped by a gate, even if that gate opens in time.

@@ -216,3 +216,16 @@ fn ambiguous_yaml_is_refused_with_its_place() {
     assert_eq!(fed(CHECK, utf16(POLICY)), check(POLICY));
     fed(CHECK, &utf16(POLICY)[2..]).exits(2).logs("the file is not UTF-8 text: save it as UTF-8");
 }
+
+#[test]
+fn without_pods_no_outages_are_counted() {
+    let page = tempfile::NamedTempFile::new().unwrap();
+    for command in ["simulate", "init --window 'daily 01:00-05:00'"] {
+        fed(&format!("{command} --from 2026-12-01 --nodes 3 -f - --html {}", page.path().display()), pool(""))
+            .exits(0)
+            .never_says("Outages inside");
+        let page = std::fs::read_to_string(&page).unwrap();
+        assert!(page.contains("Your workloads and PDBs were not used") && page.contains("kubectl get"), "{command}");
+        assert!(!page.contains("No outages"), "{command}");
+    }
+}

@@ -12,6 +12,9 @@ use crate::{
     },
 };
 
+const WITHOUT_PODS: &str = "Outages and forced drains are unknown. To include your workloads and PDBs, use the cluster itself, or \
+                            the `kubectl get` command in `noderotation simulate --help`.";
+
 pub struct Comparison {
     /// The heading of each column of figures.
     pub columns: Vec<&'static str>,
@@ -37,21 +40,22 @@ pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: 
     let sum = |name, figure: fn(&Fate) -> usize| row(name, &|fates| fates.iter().map(figure).sum());
     let most = |name, figure: fn(&Fate) -> u32| row(name, &|fates| fates.iter().map(figure).max().unwrap_or_default() as usize);
     let forced = Some(sum("Drains ended by force", |fate| fate.forced)).filter(|row| row.figures.iter().any(|drains| *drains > 0));
+    let has_pods = !forecast.lacks_pods();
     let rows = [
         Some(sum("Expirations", |fate| fate.expired)),
         Some(sum("Drains", |fate| fate.ended)),
         forced,
         Some(sum("Pods moved outside windows", |fate| fate.moved.outside)),
-        Some(sum("Outages inside windows", |fate| fate.gaps.inside)),
-        Some(sum("Outages outside windows", |fate| fate.gaps.outside)),
+        has_pods.then(|| sum("Outages inside windows", |fate| fate.gaps.inside)),
+        has_pods.then(|| sum("Outages outside windows", |fate| fate.gaps.outside)),
     ];
     let further_rows = vec![
         sum("Pods moved inside windows", |fate| fate.moved.inside),
         most("Most Pods down, inside windows", |fate| fate.most_down.inside),
         most("Most Pods down, outside windows", |fate| fate.most_down.outside.max(fate.most_down.before)),
     ];
-    let notes =
-        [Some("An outage is a time in which a workload has no Ready Pod.".into()), late_moves_note(forecast), oldest_node_note(forecast)];
+    let about_outages = if has_pods { "An outage is a time in which a workload has no Ready Pod." } else { WITHOUT_PODS };
+    let notes = [Some(about_outages.into()), late_moves_note(forecast), oldest_node_note(forecast)];
     // The NodePool disruption budget of `replaceDrifted` keeps Karpenter from replacing any node.
     let drift = forecast
         .drift

@@ -207,7 +207,7 @@ impl<'a> Plot<'a> {
         let columns = markers.chunk_by(|one, other| one.x == other.x);
         let outages = columns.map(|column| (column[0].x, column.iter().map(|marker| marker.outages).sum()));
         let outages = outages.filter(|(_, count)| *count > 0).collect();
-        Panel { name, summary: summary(&drains, most_at_once(timeline)), markers, outages }
+        Panel { name, summary: summary(forecast, &drains, most_at_once(timeline)), markers, outages }
     }
 
     /// Groups the drains that would overlap, and returns a marker for each group. In a long forecast, several days
@@ -236,7 +236,8 @@ impl<'a> Plot<'a> {
     fn marker(&self, x: f64, y: f64, drains: &[&DrainBar<'_>]) -> Marker {
         let line = |drain: &&DrainBar<'_>| {
             let workloads = counted(drain.outages, "workload", "workloads");
-            format!("{}, {}: {workloads} down", drain.claim, calendar(self.forecast).date_time(drain.at))
+            let down = if self.forecast.lacks_pods() { String::new() } else { format!(": {workloads} down") };
+            format!("{}, {}{down}", drain.claim, calendar(self.forecast).date_time(drain.at))
         };
         Marker {
             x: round(x),
@@ -281,10 +282,11 @@ fn most_at_once(timeline: &[Entry]) -> usize {
 }
 
 /// Returns a panel's summary line, which counts its drains and outages.
-fn summary(drains: &[DrainBar<'_>], most_at_once: usize) -> String {
+fn summary(forecast: &Forecast, drains: &[DrainBar<'_>], most_at_once: usize) -> String {
     let Some(worst) = drains.iter().map(|drain| drain.outages).max() else { return "No drains.".into() };
     let outside = drains.iter().filter(|drain| !drain.is_in_window).count();
     let outages = match drains.iter().map(|drain| drain.outages).sum() {
+        _ if forecast.lacks_pods() => "Outages are unknown".to_owned(),
         0 => "No outages".to_owned(),
         all => format!("{}, up to {worst} per drain", counted(all, "outage", "outages")),
     };

@@ -102,7 +102,7 @@ fn the_page_is_one_file_without_network_and_escapes_its_values() {
     assert!(!page.contains("http:") && !page.contains("https:"));
     assert!(page.contains("&#60;script&#62;alert(1)&#60;/script&#62;&#38;&#34;"));
     assert!(page.contains("spec.limits allow 60") && page.contains(concat!("noderotation ", env!("CARGO_PKG_VERSION"))));
-    assert!(page.contains("With noderotation: 1 drain, 0 outside windows, up to 1 at once. No outages."), "{page}");
+    assert!(page.contains("With noderotation: 1 drain, 0 outside windows, up to 1 at once. Outages are unknown."), "{page}");
 }
 
 #[test]

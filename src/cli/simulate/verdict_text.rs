@@ -15,6 +15,9 @@ use crate::{
 /// Returns the answer to the report's question, and the number of outages that remain.
 pub fn verdict(forecast: &Forecast) -> Styled {
     let Styled(answer, tone) = about_nodes(forecast);
+    if forecast.lacks_pods() {
+        return Styled(format!("{answer} Your workloads and PDBs were not used, because the input has no Pods."), tone.max(Tone::Warning));
+    }
     match forecast.sum(|pool| pool.with.gaps.all()) {
         0 => Styled(answer, tone),
         outages => Styled(format!("{answer} Drains still cause {}.", counted(outages, "outage", "outages")), tone.max(Tone::Warning)),

@@ -181,6 +181,11 @@ pub struct Fate {
 }
 
 impl Forecast {
+    /// Whether the input has no Pods. The outages are then those of generated workloads, and say nothing about the user's.
+    pub(crate) fn lacks_pods(&self) -> bool {
+        self.assumed.iter().any(|assumption| assumption.starts_with(super::objects::NO_PODS))
+    }
+
     /// Combines the NodePools' forecasts, each with its events with and without noderotation, into one forecast.
     pub fn of(scenario: &Scenario, pools: Vec<(PoolForecast, Vec<Entry>, Vec<Entry>)>) -> Self {
         let (mut forecasts, mut timeline, mut timeline_without) = (Vec::new(), Vec::new(), Vec::new());

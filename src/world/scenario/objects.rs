@@ -36,6 +36,9 @@ mod workloads;
 use nodes::is_rotation_state;
 use workloads::assumption_about;
 
+/// The beginning of the assumption about an input without Pods.
+pub(super) const NO_PODS: &str = "the input has no Pods";
+
 /// The objects that were read from a cluster or from files.
 #[derive(Debug, Clone, Default)]
 pub struct Objects {
@@ -109,7 +112,7 @@ impl Objects {
         }
         let given = if self.pods.is_empty() {
             let count = numbers.pods_per_node;
-            assumed.push(format!("the input has no Pods: assuming {count} per node (--pods-per-node)"));
+            assumed.push(format!("{NO_PODS}: assuming {count} per node (--pods-per-node)"));
             pools.iter_mut().for_each(|pool| self.make_up_pods(pool, numbers));
             Given::default()
         } else {

@@ -246,6 +246,11 @@ fn limits_diagnostic(
     let remedy = headroom::remedy(pool, pools);
     let (severity, code, message) = match (headroom::full(pool, nodes), headroom::overflow(pool, pools)) {
         (_, Some(_)) if checked.policy.settings.by != ReplacementMethod::Placeholder => return None,
+        (Some(short), None) if checked.policy.settings.by == ReplacementMethod::Karpenter => (
+            Severity::Warning,
+            "InsufficientHeadroom",
+            format!("the limits leave no room for another node, so Karpenter replaces one at a time, and exceeds them ({short}). {remedy}"),
+        ),
         (Some(short), _) => (
             Severity::Warning,
             "InsufficientHeadroom",

@@ -137,12 +137,14 @@ fn exceptions(pool: &PoolForecast) -> impl Iterator<Item = PoolException> {
     pool.verdict.exceptions.iter().map(|(kind, message)| PoolException { pool: pool.name.clone(), kind: *kind, message: message.clone() })
 }
 
-/// Returns the optional budget changes for the NodePools that consolidate outside the windows.
+/// Returns the optional changes for the NodePools that consolidate outside the windows, or are at their limits.
 fn optional_changes(scenario: &Scenario, forecast: &Forecast) -> Vec<PoolChange> {
     let rules = scenario.rules();
     let consolidating = rules.iter().zip(&forecast.pools).filter(|(_, pool)| pool.consolidates);
+    let all = Vec::from_iter(scenario.pools.iter().map(|spec| &*spec.pool));
     consolidating
         .filter_map(|(rule, _)| changes::restrict_consolidation(&rule.pool.pool, &rule.policy?.settings, &rule.schedule, scenario.from))
+        .chain(scenario.pools.iter().filter_map(|spec| changes::raise_limits(&spec.pool, spec.size(), &all)))
         .collect()
 }
 

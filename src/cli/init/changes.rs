@@ -1,19 +1,21 @@
-//! Computes the changes to labels and disruption budgets that a NodePool needs for its policy.
+//! Computes the changes to labels, disruption budgets and limits that a NodePool needs for its policy.
 //!
 //! No change removes or loosens a budget unless its `loosens` field says so.
 
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::policies::LABEL;
+use super::{choice::average_node, policies::LABEL};
 use crate::{
     api::{
         budget::{self, Nodes, Obstacle},
         karpenter::{DRIFTED, NodePool},
         keys,
+        quantity::Quantity,
         safe_text::one_line,
         time::Time,
     },
+    headroom::{self, Shortfall},
     policy::{
         ReplacementMethod, Settings,
         drift::{BUILT_IN_LABEL, is_built_in, is_forbidden},
@@ -56,6 +58,7 @@ pub enum Purpose {
     BlockDrift,
     HandOverBudgets,
     ScheduleConsolidation,
+    RaiseLimits,
 }
 
 impl PoolChange {
@@ -187,6 +190,23 @@ pub fn restrict_consolidation(pool: &NodePool, settings: &Settings, schedule: &S
         addition: Some(addition),
         ..PoolChange::new(pool, Purpose::ScheduleConsolidation, budgets_yaml(&all), merge_patch(&json!(all)), cost.into())
     })
+}
+
+/// Returns an optional change that gives a full NodePool room for one more node of its average size. Returns `None` if its
+/// Pods overflow to another NodePool, because they would take that room.
+pub fn raise_limits(pool: &NodePool, nodes: usize, pools: &[&NodePool]) -> Option<PoolChange> {
+    if headroom::full(pool, nodes).is_none() || headroom::overflow(pool, pools).is_some() {
+        return None;
+    }
+    let raised = |Shortfall { resource, requested, remaining, limit }| {
+        let amount = Quantity::units(limit.saturating_sub(remaining).saturating_add(requested).value()).canonical(&resource);
+        (resource, amount)
+    };
+    let limits = Value::from_iter(headroom::headroom(pool, &average_node(pool, nodes)?, nodes).ok()?.into_iter().map(raised));
+    let lines: String = limits.as_object()?.iter().map(|(resource, amount)| format!("\n    {}: {amount}", one_line(resource))).collect();
+    let manifest = format!("spec:\n  limits:{lines}");
+    let cost = "Then run `init` again, which can choose placeholders. The change causes no drift, but Pending Pods can take the room.";
+    Some(PoolChange::new(pool, Purpose::RaiseLimits, manifest, json!({"spec": {"limits": limits}}), cost.into()))
 }
 
 /// Renders budget entries as the `spec.disruption.budgets` section of a manifest.

@@ -121,7 +121,7 @@ fn why_no_placeholder(pool: &NodePool, nodes: usize, settings: &Settings, pools:
 }
 
 /// Returns the resources of the average node, or `None` if the NodePool's status has no usage.
-fn average_node(pool: &NodePool, nodes: usize) -> Option<Resources> {
+pub fn average_node(pool: &NodePool, nodes: usize) -> Option<Resources> {
     let mut node = Resources::from_raw(&pool.status.resources).ok().filter(|used| !used.0.is_empty())?;
     let nodes = i128::try_from(nodes.max(1)).ok()?;
     node.0.values_mut().for_each(|used| used.0 /= nodes);

@@ -20,3 +20,11 @@ fn without_its_usage_it_is_said_to_be_assumed_full() {
     let policies = policies_for("2400", json!({"status": null}));
     assert!(policies.contains("by: Karpenter") && policies.contains("is assumed to be full"), "{policies}");
 }
+
+#[test]
+fn a_higher_limit_is_offered_only_without_a_fallback() {
+    let full = pool("main", 6, 3, &json!({"spec": {"weight": 100, "limits": {"cpu": "48"}}}));
+    let offered = |objects: &[Value]| init(objects, NIGHTS).offers.iter().find_map(|offer| offer.patch["spec"].get("limits").cloned());
+    assert_eq!(offered(&full), Some(json!({"cpu": "56"})));
+    assert_eq!(offered(&[full, pool("fallback", 0, 3, &json!({"spec": {"weight": 10}}))].concat()), None);
+}

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::program::{Ended, POLICY, fed, noderotation};
 
 const TEMPLATE_DRIFT: &str = "After a change of spec.template, Karpenter replaces every node of the NodePool, at any hour.";
-const AUTO_MODE: &str = "nodeClassRef: {group: eks.amazonaws.com}";
+const AUTO_MODE: &str = "nodeClassRef: {group: eks.amazonaws.com, kind: NodeClass, name: default}";
 
 /// A NodePool whose template has these fields in line 5, and the policy.
 fn pool(fields: &str) -> String {
@@ -235,4 +235,15 @@ fn limits_without_room_stop_only_placeholders() {
     let full = pool("").replacen("spec:\n", "status: {resources: {cpu: 8, nodes: 1}}\nspec:\n  limits: {cpu: 8}\n", 1);
     check(&full).prints("so no rotation starts");
     check(&format!("{full}  surge: {{by: Karpenter}}\n")).prints("Karpenter replaces one at a time").never_says("no rotation starts");
+}
+
+#[test]
+fn what_the_api_server_rejects_is_not_ready_to_apply() {
+    let with = |fields: &str| check(&pool("").replace("  template", &format!("  disruption: {{{fields}}}\n  template")));
+    with("consolidateAfter: 0s, consolidationPolicy: WhenUnderutilized").exits(1).prints("such as WhenEmptyOrUnderutilized");
+    with("consolidateAfter: 1d").exits(1).prints("spec.disruption.consolidateAfter: \"1d\": must be Never, or whole hours");
+    check(&pool("nodeClassRef: {group: karpenter.k8s.aws, name: default}")).exits(1).prints("nodeClassRef.kind");
+    for span in ["0s", "Never", "1h30m"] {
+        with(&format!("consolidateAfter: {span}, consolidationPolicy: Balanced")).exits(0);
+    }
 }

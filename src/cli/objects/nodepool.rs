@@ -47,6 +47,14 @@ const SCHEDULE: Kind<String> = kind(
      If Karpenter can't parse a schedule, it allows no disruption",
     |value| string_if(value, |schedule| Cron::parse(schedule).is_some()),
 );
+const CONSOLIDATE_AFTER: Kind<String> = kind("must be Never, or whole hours, minutes and seconds such as 24h or 0s", |value| {
+    string_if(value, |span| span == "Never" || parse_karpenter_duration(span).is_some())
+});
+/// Only the name from `v1beta1` is an error, because Karpenter adds policies.
+const CONSOLIDATION_POLICY: Kind<String> = kind("must be a policy of karpenter.sh/v1, such as WhenEmptyOrUnderutilized", |value| {
+    string_if(value, |policy| policy != "WhenUnderutilized")
+});
+const NOT_EMPTY: Kind<String> = kind("must be a string that isn't empty", |value| string_if(value, |text| !text.is_empty()));
 
 /// The fields that noderotation reads, by the path of their parent.
 const KNOWN_FIELDS: [(&str, &[&str]); 6] = [
@@ -73,7 +81,8 @@ pub fn problems(pool: &Value) -> Vec<Problem> {
             spec.rule("weight", "", "is not allowed together with spec.replicas: remove it", !(is_static && has_weight));
             spec.object("disruption", "", |disruption| {
                 disruption.objects("budgets", [""; 2], 0..=ENTRIES, "must be a list of objects such as {nodes: 10%}", check_budget);
-                disruption.allow(&["consolidateAfter", "consolidationPolicy"]);
+                disruption.value("consolidateAfter", "", &CONSOLIDATE_AFTER);
+                disruption.value("consolidationPolicy", "", &CONSOLIDATION_POLICY);
             });
         });
     })
@@ -122,9 +131,10 @@ fn check_template(template: &mut Reader<'_>) {
             });
         }
         spec.object("nodeClassRef", "", |class| {
-            class.require(&["group"]);
+            class.require(&["group", "kind", "name"]);
             class.value("group", "", &GROUP);
-            class.allow(&["kind", "name"]);
+            class.value("kind", "", &NOT_EMPTY);
+            class.value("name", "", &NOT_EMPTY);
         });
     });
 }

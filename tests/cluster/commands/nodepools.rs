@@ -66,7 +66,7 @@ fn told(folder: &Path, arguments: &str) -> Value {
 
 /// Whether a refusal is about a field that no answer depends on.
 fn is_unread(refusal: &str) -> bool {
-    let unread = ["nodeClassRef.kind", "nodeClassRef.name", "nodeClassRef: Required", "requirements: Required"];
+    let unread = ["nodeClassRef: Required", "requirements: Required"];
     unread.iter().any(|field| refusal.contains(field))
 }
 

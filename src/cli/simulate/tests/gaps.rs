@@ -30,6 +30,7 @@ fn each_workload_with_an_outage_is_listed_with_the_remedy_that_fits_it() {
     assert!(cost.ends_with("Outages: 3 (0 outside the windows) instead of 3 (3 outside the windows)."), "{cost}");
     assert!(steps.contains("by a rollout") && steps.contains("add a replica to 1 workload, and add a PDB"), "{steps}");
     let outputs = [summary(&forecast), text::wide(&report, PIPE), html::page(&report, None)];
+    assert!(outputs[2].find("StatefulSet shop/db") < outputs[2].find("<svg"), "they stand beside their count");
     assert_eq!(outputs.map(|output| output.contains("StatefulSet shop/db")), [false, true, true]);
 }
 

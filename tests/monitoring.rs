@@ -133,11 +133,24 @@ fn every_series_that_is_asked_for_is_one_of_ours() {
     assert_eq!(unused, ["noderotation_pass_timestamp_seconds"], "neither an alert nor the dashboard shows them");
 }
 
+/// The panels of a dashboard, also those in collapsed rows.
+fn panels(dashboard: &Value) -> impl Iterator<Item = &Value> {
+    dashboard["panels"].as_array().unwrap().iter().flat_map(|panel| panel["panels"].as_array().into_iter().flatten().chain([panel]))
+}
+
+/// Grafana merges values that are between the same thresholds.
+#[test]
+fn timelines_draw_0_and_1_differently() {
+    let dashboard: Value = read(DASHBOARD).parse().unwrap();
+    let timelines = panels(&dashboard).filter(|panel| panel["type"] == "state-timeline");
+    assert_eq!(Vec::from_iter(timelines.map(|panel| &panel["fieldConfig"]["defaults"]["thresholds"]["steps"][1]["value"])), [1; 3]);
+}
+
 #[test]
 fn each_alert_has_its_panel_and_each_panel_knows_the_cluster() {
     let dashboard: Value = read(DASHBOARD).parse().unwrap();
     let words = |text: &'_ str| Vec::from_iter(text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').map(str::to_owned));
-    let targets = dashboard["panels"].as_array().unwrap().iter().flat_map(|panel| panel["targets"].as_array().into_iter().flatten());
+    let targets = panels(&dashboard).flat_map(|panel| panel["targets"].as_array().into_iter().flatten());
     let mut shown = BTreeSet::new();
     for target in targets {
         let [query, legend] = ["expr", "legendFormat"].map(|field| target[field].as_str().unwrap());

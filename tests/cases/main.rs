@@ -8,6 +8,7 @@ mod answers;
 mod bodies;
 mod clocks;
 mod clusters;
+mod dashboard;
 mod drift;
 mod dumps;
 mod files;

@@ -1,7 +1,7 @@
 //! The screens in README and in the runbook are what the commands print.
 
 use chrono::TimeDelta;
-use noderotation::api::time::parse_annotation;
+use noderotation::api::time::{parse_annotation, to_annotation};
 use serde_json::{Value, json};
 
 use crate::{
@@ -19,7 +19,7 @@ fn at(time: &str) -> String {
     format!("2026-12-25T{time}:00Z")
 }
 
-fn annotate(server: &Server, path: &str, annotations: &[(&str, &str)]) {
+pub fn annotate(server: &Server, path: &str, annotations: &[(&str, &str)]) {
     let annotations = Value::from_iter(annotations.iter().map(|(key, value)| (format!("noderotation.io/{key}"), *value)));
     change(server, path, json!({"metadata": {"annotations": annotations}}));
 }
@@ -61,7 +61,7 @@ fn draining(server: Server, since: &str) -> Server {
     server
 }
 
-fn halted(server: Server) -> Server {
+pub fn halted(server: Server) -> Server {
     with_broken(server, &["cart", "search"])
 }
 
@@ -71,16 +71,22 @@ fn with_broken(server: Server, apps: &[&str]) -> Server {
         "phase": "Running", "conditions": [{"type": "Ready", "status": "False"}],
         "containerStatuses": [{"name": "app", "image": "", "imageID": "", "ready": false, "restartCount": 5, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}],
     });
+    let now = server.cluster.store(|store| store.now).unwrap();
+    let ago = |minutes| to_annotation(now - TimeDelta::minutes(minutes));
     let watch = |app| {
         let workloads = json!([[["shop", "Deployment", app, [1, ""]], 1]]);
-        json!({"claim": "web-0", "since": at("01:00"), "workloads": workloads, "health": {"brokenAt": at("01:15")}})
+        json!({"claim": "web-0", "since": ago(30), "workloads": workloads, "health": {"brokenAt": ago(15)}})
     };
     annotate(
         &server,
         &format!("{POOLS}/web"),
         &[("moved-workloads", &json!({"watches": Vec::from_iter(apps.iter().map(watch))}).to_string())],
     );
-    server.with(apps.iter().map(|app| pod(app, "ip-web-2", crashing.clone())))
+    server.with(apps.iter().map(|app| {
+        let mut pod = pod(app, "ip-web-2", crashing.clone());
+        pod["metadata"]["creationTimestamp"] = ago(25).into();
+        pod
+    }))
 }
 
 /// Compares the block after the comment `name` with the first `lines` of a command's screen.

@@ -136,6 +136,7 @@ async fn dashboard(passes: &Passes, prometheus: &Prometheus) {
     let panels = dashboard["panels"].as_array().unwrap();
     let mut queries: Vec<(&str, String)> = panels
         .iter()
+        .flat_map(|panel| panel["panels"].as_array().into_iter().flatten().chain([panel]))
         .flat_map(|panel| panel["targets"].as_array().into_iter().flatten().map(move |target| (&panel["title"], &target["expr"])))
         .map(|(title, expression)| {
             (title.as_str().unwrap(), expression.as_str().unwrap().replace("$nodepool", ".*").replace("$cluster", ".*"))

@@ -21,7 +21,7 @@ use crate::{
     scenario::Scenario,
 };
 
-/// The seeds for which the ceilings hold.
+/// The ceilings hold for the seeds below this one. `make verify` always plays them.
 const FIXED_SEEDS: u64 = 2000;
 
 /// The most expirations in the worlds of each theme. Raise one only with a reason.
@@ -43,6 +43,7 @@ fn most_cases(exception: Exception) -> usize {
 
 #[derive(Default)]
 struct Sums {
+    worlds: u64,
     rotations: u64,
     writes: u64,
     /// The command that repeats each objection.
@@ -57,10 +58,11 @@ fn judge_names() -> impl Iterator<Item = &'static str> {
 }
 
 impl Sums {
-    fn add(&mut self, scenario: &Scenario, told: Told) {
+    fn add(&mut self, scenario: &Scenario, told: &Told) {
+        self.worlds += 1;
         self.rotations += told.rotations;
         self.writes += told.writes;
-        told.exceptions.into_iter().for_each(|exception| *self.exceptions.entry(exception).or_default() += 1);
+        told.exceptions.iter().for_each(|exception| *self.exceptions.entry(*exception).or_default() += 1);
         if let Some(theme) = Theme::of(scenario) {
             self.prices.entry(theme).or_default().insert(scenario.seed, told.price);
         }
@@ -123,6 +125,7 @@ fn invariants_hold_in_every_world() {
     let only = std::env::var("NODEROTATION_THEMES").ok();
     let started = Instant::now();
     let (next, sums) = (AtomicU64::new(first), Mutex::new(Sums::default()));
+    let of_fixed_seeds = Mutex::new(Sums::default());
     let work = || {
         for seed in repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < first + seeds) {
             let scenario = Scenario::of(seed);
@@ -130,21 +133,26 @@ fn invariants_hold_in_every_world() {
                 continue;
             }
             let told = play(&scenario, None, None);
-            sums.lock().unwrap().add(&scenario, told);
+            if seed < FIXED_SEEDS {
+                of_fixed_seeds.lock().unwrap().add(&scenario, &told);
+            }
+            let mut sums = sums.lock().unwrap();
+            sums.add(&scenario, &told);
+            if sums.worlds % 50 == 0 {
+                println!("soak: at seed {} of {seeds}, {} objections, {:.0?}", seed - first + 1, sums.failing.len(), started.elapsed());
+            }
         }
     };
     thread::scope(|scope| (0..thread::available_parallelism().unwrap().get()).for_each(|_| drop(scope.spawn(work))));
     let sums = sums.into_inner().unwrap();
-    let Sums { rotations, writes, failing, .. } = &sums;
-    println!("{seeds} worlds from seed {first} on, {rotations} rotations, {writes} writes, {:.0?}", started.elapsed());
+    let Sums { worlds, rotations, writes, failing, .. } = &sums;
+    println!("{worlds} worlds from seed {first} on, {rotations} rotations, {writes} writes, {:.0?}", started.elapsed());
     sums.print();
     assert!(*rotations > seeds, "{rotations} rotations only");
     let count = |name| format!("{name} {}", failing.iter().filter(|line| line.contains(&format!("# {name}"))).count());
     let broken = Vec::from_iter(judge_names().map(count));
     assert!(failing.is_empty(), "{}\nSeeds of {seeds} that break each judge: {}", failing.join("\n"), broken.join(", "));
-    if first + seeds <= FIXED_SEEDS {
-        sums.assert_below_ceilings();
-    }
+    of_fixed_seeds.into_inner().unwrap().assert_below_ceilings();
 }
 
 /// A drain ends while it gives up its turn, and two writes of that are lost.

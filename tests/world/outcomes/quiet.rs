@@ -28,18 +28,18 @@ fn harms(history: &History, pool: &str) -> Vec<Case> {
     let mut before = Gauges::default();
     for pass in &history.passes {
         let (now, gauges) = (history.read_by(pass).now, pass.gauges_of(pool));
-        let mut add = |harm: &str| {
-            let exception = was_really_down(history, pass.read).then_some(Exception::ReallyDown);
+        let mut add = |harm: &str, is_excused: fn(&[&Service]) -> bool| {
+            let exception = is_excused(&really_down(history, pass.read)).then_some(Exception::ReallyDown);
             cases.push(Case { words: format!("{now}: NodePool {pool} {harm}"), exception });
         };
         if gauges.is_halted && !before.is_halted {
-            add("is halted");
+            add("is halted", excuses_halt);
         }
         if gauges.has_workloads_down && !before.has_workloads_down {
-            add("raises the critical alert");
+            add("raises the critical alert", if gauges.is_halted { excuses_halt } else { excuses_alert });
         }
         if held_since.take_if(|since| now - *since >= longest_hold(history)).is_some() {
-            add("has held nodes for too long");
+            add("has held nodes for too long", |down| !down.is_empty());
         }
         held_since = if gauges.has_held_nodes { held_since.or(Some(now)) } else { None };
         before = gauges;
@@ -47,12 +47,23 @@ fn harms(history: &History, pool: &str) -> Vec<Case> {
     cases
 }
 
-/// Whether a workload has lacked half of its Pods for most of some 20 minutes in the hour before this moment, or one Pod
-/// for nearly all of them.
-fn was_really_down(history: &History, moment: usize) -> bool {
+fn excuses_halt(down: &[&Service]) -> bool {
+    down.len() >= 2
+}
+
+fn excuses_alert(down: &[&Service]) -> bool {
+    down.iter().any(|service| lacks_half(service))
+}
+
+fn lacks_half(service: &Service) -> bool {
+    service.serving().count() * 2 <= service.wanted
+}
+
+/// Returns the workloads that have lacked half of their Pods for most of some 20 minutes in the hour before this moment,
+/// or one Pod for nearly all of them.
+fn really_down(history: &History, moment: usize) -> Vec<&Service> {
     let now = history.moments[moment].cluster.now;
     let recent = &history.moments[history.moments.partition_point(|other| now - other.cluster.now > TimeDelta::hours(1))..=moment];
-    let lacks_half = |service: &Service| service.serving().count() * 2 <= service.wanted;
     let lacks_one = |service: &Service| service.serving().count() < service.wanted;
     let is_down_from = |first: usize, index: usize| {
         let span = recent[first..].windows(2).take_while(|pair| pair[0].cluster.now - recent[first].cluster.now < TimeDelta::minutes(20));
@@ -62,5 +73,6 @@ fn was_really_down(history: &History, moment: usize) -> bool {
         };
         minutes(lacks_half) >= 15 || minutes(lacks_one) >= 19
     };
-    (0..recent[0].cluster.services.len()).any(|index| (0..recent.len()).any(|first| is_down_from(first, index)))
+    let down = (0..recent[0].cluster.services.len()).filter(|index| (0..recent.len()).any(|first| is_down_from(first, *index)));
+    down.map(|index| &history.moments[moment].cluster.services[index]).collect()
 }

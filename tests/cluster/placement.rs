@@ -436,7 +436,7 @@ fn is_for_placeholder(claim: &Version) -> bool {
 /// The number of NodeClaims that Karpenter launched by a race of its own, after the last moved Pod had its Node.
 ///
 /// `Provisioner.Schedule` lists the Pods of a draining Node, and later the Pods that they must avoid. If a Pod moves in
-/// between, it has to avoid its own successor, and gets another node.
+/// between, it has to avoid its own successor, and gets another node. That excuses one launch.
 fn launched_for_evicted_pod(history: &History, pool: &str, successor: &Version) -> usize {
     let spec = &successor.object["spec"];
     if spec["affinity"]["podAntiAffinity"].is_null() && spec["topologySpreadConstraints"].is_null() {
@@ -444,5 +444,5 @@ fn launched_for_evicted_pod(history: &History, pool: &str, successor: &Version) 
     }
     let created = history.claims(pool).into_iter().filter_map(|claim| history.named("NodeClaim", claim).next());
     let late = created.filter(|claim| claim.revision > successor.revision);
-    late.filter(|claim| !is_for_placeholder(claim)).count()
+    late.filter(|claim| !is_for_placeholder(claim)).count().min(1)
 }

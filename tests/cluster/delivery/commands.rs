@@ -10,12 +10,13 @@ use std::{
 const PROGRAMS: [&str; 9] = ["helm ", "kubectl ", "noderotation ", "make ", "cargo ", "skopeo ", "sed ", "curl ", ".ci/"];
 
 /// Commands that no test runs. `docs/compatibility.md` has the reasons.
-pub const BY_NOBODY: [&str; 7] = [
+pub const BY_NOBODY: [&str; 8] = [
     "cargo install --locked --path noderotation",
     "docker buildx create --name noderotation --driver docker-container",
     "docker buildx build --builder noderotation --push --platform linux/amd64,linux/arm64 --tag YOUR/REPOSITORY/noderotation:0.1.0 noderotation",
     "make bench",
     "make bench-cluster",
+    "make bench-large",
     "make compare",
     "make advisories",
 ];

@@ -187,6 +187,7 @@ fn every_link_that_was_printed_leads_to_its_answer() {
         "docs/runbook.md#refused-writes",
         "docs/uninstall.md#with-flux-or-argo-cd",
         "docs/workloads.md",
+        "docs/workloads.md#pods-that-start-slowly",
     ];
     for link in printed {
         assert!(leads_somewhere(Path::new("README.md"), link), "{link}");

@@ -234,7 +234,7 @@ spec:
                     description: 'Must be false. Default: false.'
                     type: boolean
                     x-kubernetes-validations:
-                    - message: 'must be false: pre-pulling container images is not supported'
+                    - message: 'must be false: pre-pull with a DaemonSet instead (docs/workloads.md#pods-that-start-slowly)'
                       rule: self == false
                 type: object
               replaceDrifted:

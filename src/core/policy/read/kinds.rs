@@ -14,7 +14,7 @@ pub const BOOLEAN: Kind<bool> =
 pub const NEVER: Kind<bool> = Kind {
     rule: Some(ValidationRule {
         cel: "self == false",
-        message: "must be false: pre-pulling container images is not supported",
+        message: "must be false: pre-pull with a DaemonSet instead (docs/workloads.md#pods-that-start-slowly)",
         holds: |enabled| !enabled,
     }),
     ..BOOLEAN

@@ -182,7 +182,7 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
         "spec.surge.matchNodeRequirements.preferred: \"zone\": must be a list of label keys, such as [topology.kubernetes.io/zone]".into(),
         "spec.surge.forcefulFallback.enabled: \"yes\": must be true or false".into(),
         format!("spec.surge.readytimeout: \"5m\": no such field: valid fields are {surge}"),
-        "spec.prePull.enabled: true: must be false: pre-pulling container images is not supported".into(),
+        "spec.prePull.enabled: true: must be false: pre-pull with a DaemonSet instead (docs/workloads.md#pods-that-start-slowly)".into(),
         format!("spec.pause: true: no such field: valid fields are {fields}"),
     ];
     assert_eq!(problems(&policy), expected);

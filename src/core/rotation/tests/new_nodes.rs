@@ -44,6 +44,20 @@ fn the_drain_waits_for_the_daemon_sets_of_the_new_node_and_the_failure_stops_the
     assert_eq!(starts(&halted(due(), mins(40))), "");
 }
 
+/// The manual's recipe for a container image whose pull takes 25 minutes.
+#[test]
+fn a_daemon_set_can_pre_pull_if_the_timeouts_cover_the_pull() {
+    let raised = |fleet: Fleet| fleet.surge("readyTimeout", json!("40m")).surge("settleTimeout", json!("30m"));
+    let pulling = check(&raised(failing(mins(27))));
+    assert!(pulling.contains("web: await-surge") && !pulling.contains("NewNodesBad"), "{pulling}");
+    assert_tells(&raised(surged(mins(28)).agent("node-a", "True").agent("node-b", "True")), &[DRAINS]);
+
+    // A node that Karpenter has launched for other Pods pulls too.
+    let beside_canary = running(due()).host("x", |claim| claim.age(mins(25))).agent("node-x", "False");
+    let is_halted = |fleet: Fleet| stored(&fleet).verdict.halt().is_some();
+    assert_eq!([beside_canary.clone(), raised(beside_canary)].map(is_halted), [true, false]);
+}
+
 #[test]
 fn a_daemon_set_that_was_already_failing_on_an_existing_host_makes_the_placeholder_request_a_whole_node() {
     let with_host = |age| failing(mins(2)).change(Kind::NodeClaim, "b", |claim| claim.age(age));

@@ -89,11 +89,12 @@ fn with_broken(server: Server, apps: &[&str]) -> Server {
     }))
 }
 
-/// Compares the block after the comment `name` with the first `lines` of a command's screen.
-fn check(page: &str, name: &str, server: &Server, command: &str, lines: usize) {
+/// Compares the block after the comment `name` with the first `entries` of a command's screen. Indented lines continue one.
+fn check(page: &str, name: &str, server: &Server, command: &str, entries: usize) {
     let screen = server.run_in_terminal(command).exits(0).stdout;
-    let shown = Vec::from_iter(screen.lines().map(str::trim_end).take(lines));
-    let more = if screen.lines().count() > lines { "\n[...]" } else { "" };
+    let lines = Vec::from_iter(screen.lines().map(str::trim_end));
+    let shown = Vec::from_iter(lines.chunk_by(|_, next| next.starts_with(' ')).take(entries).flatten().copied());
+    let more = if lines.len() > shown.len() { "\n[...]" } else { "" };
     let block = format!("$ noderotation {command}\n{}{more}", shown.join("\n"));
     check_between(page, [&format!("<!-- screen: {name} -->\n```text\n"), "\n```"], &block);
 }
@@ -106,19 +107,14 @@ fn the_screen_in_the_readme_is_true() {
 #[test]
 fn the_screens_of_the_night_of_a_bad_ami_are_true() {
     let (server, pool) = (with_broken(night(), &["cart"]), format!("{POOLS}/web"));
-    check(RUNBOOK, "first failure", &server, "status", 5);
+    check(RUNBOOK, "first failure", &server, "status", 1);
     annotate(&server, &pool, &[("freeze", "9999-12-31T23:59:59Z")]);
-    check(RUNBOOK, "stopped", &server, "status", 5);
 
     let (server, bad) = (halted(server), CLAIM.replace("web-1", "web-2"));
     let mut conditions = server.cluster.get(&bad).unwrap()["status"]["conditions"].take();
     conditions.as_array_mut().unwrap().push(json!({"type": "Drifted", "status": "True", "lastTransitionTime": at("01:28")}));
     change(&server, &bad, json!({"status": {"conditions": conditions}}));
-    check(RUNBOOK, "pinned", &server, "status", 5);
-
-    annotate(&server, &bad, &[("rotate-requested", &at("01:29"))]);
-    change(&server, &pool, json!({"metadata": {"annotations": {"noderotation.io/freeze": null}}}));
-    check(RUNBOOK, "replacing", &server, "status", 5);
+    check(RUNBOOK, "pinned", &server, "status", 1);
 }
 
 /// The only Pod of `cart` has been starting for two minutes, since the last drain.

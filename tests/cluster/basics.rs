@@ -220,14 +220,16 @@ async fn check_durable(passes: &Passes, gateway: &mut Pushgateway, numbers: &[(S
     assert_eq!(check_metrics(&gateway.metrics().await.unwrap()), numbers);
 }
 
-/// If no policy matches a pool any more, its series are gone after the next pass. Those of other pools stay.
+/// If no policy matches a pool any more, its only series reports the budget that still blocks its drift. Those of other
+/// pools stay.
 async fn check_ungoverned(passes: &Passes, gateway: &Pushgateway) {
     passes.kubectl("label nodepool api rotate-").await;
     passes.good_pass().await;
     let text = gateway.metrics().await.unwrap();
     let group = |line: &&str| !line.contains("where=");
     let text: String = text.lines().filter(group).map(|line| format!("{line}\n")).collect();
-    assert!(!text.contains("nodepool=\"api\""), "{text}");
+    assert_eq!(text.matches("nodepool=\"api\"").count(), 1, "{text}");
+    assert_eq!(sample(&text, "noderotation_problem", &[("nodepool", "api"), ("reason", "Ungoverned")]), Some(1.0));
     assert_eq!(sample(&text, "noderotation_completed_total", &[("nodepool", "web"), ("outcome", "success")]), Some(3.0));
     assert_eq!(passes.status("api").await["matchedNodePools"], 0);
 }

@@ -331,7 +331,7 @@ impl RotationStatus {
             State::None | State::Pending => {
                 flight.since.zip(settings).map(|(since, settings)| later(since.min(now), settings.ready_timeout))
             }
-            State::Draining => claim.and_then(|claim| Some(later(claim.metadata.deletion_timestamp?, claim.spec.grace()?))),
+            State::Draining => claim.and_then(|claim| claim.forced_at()),
             State::Failed | State::Expired => None,
         };
         let anchor = view.pools.get(&seen.pool).and_then(|pool| Anchor::of(&pool.metadata, &flight.claim));

@@ -334,6 +334,12 @@ impl NodeClaim {
     pub fn deadline(&self) -> Option<Time> {
         Some(later(self.metadata.creation_timestamp?, self.spec.expire_after()?))
     }
+
+    /// Returns when Karpenter forces the drain of a deleted NodeClaim to end, or `None` without a grace period.
+    #[doc(hidden)]
+    pub fn forced_at(&self) -> Option<Time> {
+        Some(later(self.metadata.deletion_timestamp?, self.spec.grace()?))
+    }
 }
 
 impl NodeClaimSpec {

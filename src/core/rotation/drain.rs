@@ -70,7 +70,7 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
 
 /// Returns the sentences that say when Karpenter forces a blocked drain, and how to unblock it.
 pub(crate) fn describe_outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
-    let forced = match forced_at(claim) {
+    let forced = match claim.forced_at() {
         Some(end) if context.now < end => format!("Karpenter will force the drain at {}.", to_annotation(end)),
         Some(_) => "Its terminationGracePeriod has passed: check Karpenter's logs.".into(),
         None => "Karpenter will never force the drain, because terminationGracePeriod is not set.".into(),
@@ -81,10 +81,6 @@ pub(crate) fn describe_outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> 
     }
 }
 
-fn forced_at(claim: &NodeClaim) -> Option<Time> {
-    Some(later(claim.metadata.deletion_timestamp?, claim.spec.grace()?))
-}
-
 /// Returns the advice for a drain whose Pods could all be evicted, but aren't. If Karpenter is down, and returns after the
 /// grace period, it deletes them despite their PDBs.
 fn remedy_without_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
@@ -92,7 +88,7 @@ fn remedy_without_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<S
     if pods.is_empty() || pods.iter().any(|pod| !pod.held_by.is_empty()) {
         return None;
     }
-    let when = if forced_at(claim).is_some_and(|end| context.now < end) { " before that time" } else { "" };
+    let when = if claim.forced_at().is_some_and(|end| context.now < end) { " before that time" } else { "" };
     Some(format!(
         "Nothing holds these Pods, so check that Karpenter is running. If it isn't, run `kubectl drain {} --ignore-daemonsets \
          --delete-emptydir-data`{when}",

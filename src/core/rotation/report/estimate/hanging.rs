@@ -66,7 +66,7 @@ fn may_have_overridden_a_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> b
 /// Returns when a stuck drain first frees its slot, because its grace period ends or other nodes would otherwise
 /// expire. Returns `None` if neither will happen.
 pub fn first_release(context: &PoolContext<'_>) -> Option<Time> {
-    let forced = drain::in_slots(context).filter_map(|claim| Some(later(claim.metadata.deletion_timestamp?, claim.spec.grace()?)));
+    let forced = drain::in_slots(context).filter_map(NodeClaim::forced_at);
     forced.filter(|end| *end > context.now).chain(first_backlog(context)).min()
 }
 

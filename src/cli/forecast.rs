@@ -61,12 +61,7 @@ pub async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config,
         for batch in group.chunks(BATCH) {
             let session = connection.unchecked_session();
             for _ in 0..ROUNDS {
-                let basis = Basis { view, now: *now, config, schedules: &schedules };
-                let mut needs = BTreeSet::new();
-                for of_pool in batch.chunk_by(|(one, _), (other, _)| one == other) {
-                    let claims: Vec<String> = of_pool.iter().map(|(_, claim)| claim.clone()).collect();
-                    needs.extend(basis.add_holds(&of_pool[0].0, &claims, &mut holds));
-                }
+                let needs = add_batch_holds(Basis { view, now: *now, config, schedules: &schedules }, batch, &mut holds);
                 if needs.is_empty() {
                     break;
                 }
@@ -83,6 +78,16 @@ pub async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config,
         }
     }
     compute(look, config, &holds)
+}
+
+/// Adds the holds of these NodeClaims, each given with its NodePool, and returns what is still to be read for them.
+fn add_batch_holds(basis: Basis<'_>, batch: &[(String, String)], holds: &mut Holds) -> BTreeSet<Need> {
+    let mut needs = BTreeSet::new();
+    for of_pool in batch.chunk_by(|(one, _), (other, _)| one == other) {
+        let claims: Vec<String> = of_pool.iter().map(|(_, claim)| claim.clone()).collect();
+        needs.extend(basis.add_holds(&of_pool[0].0, &claims, holds));
+    }
+    needs
 }
 
 /// Reads the Pods on the nodes of these NodeClaims, and returns the replicas of each workload on all nodes that were read.

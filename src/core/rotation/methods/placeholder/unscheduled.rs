@@ -90,7 +90,7 @@ pub(super) fn describe_late_node(context: &PoolContext<'_>, claim: &NodeClaim) -
 
 /// Returns a message about an instance of this attempt that has not joined the cluster within half of `readyTimeout`.
 /// Karpenter reports nothing about it.
-pub fn unregistered_node_message(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
+fn unregistered_node_message(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
     let mut launched = early_launches(context, claim).filter(|new_claim| new_claim.is("Launched"));
     let name = &launched.find(|new_claim| !new_claim.is("Registered") && new_claim.node().is_none())?.metadata.name;
     Some(format!("NodeClaim {name} was launched, but its Node has not registered. Check the instance's boot log, IAM role and network"))

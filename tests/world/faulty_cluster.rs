@@ -140,6 +140,8 @@ impl FaultyCluster {
 
     /// Lets the models act until then. The history gets each change.
     pub fn advance(&self, until: Time) {
+        // Karpenter only launches a node for a pending Pod after the scheduler has failed to place it.
+        self.world.borrow_mut().schedule();
         loop {
             let next = self.next_due().map_or(until, |due| due.min(until));
             self.world.borrow_mut().advance(next);

@@ -148,7 +148,7 @@ fn invariants_hold_in_every_world() {
     let Sums { worlds, rotations, writes, failing, .. } = &sums;
     println!("{worlds} worlds from seed {first} on, {rotations} rotations, {writes} writes, {:.0?}", started.elapsed());
     sums.print();
-    assert!(*rotations > seeds, "{rotations} rotations only");
+    assert!(rotations > worlds, "{rotations} rotations only");
     let count = |name| format!("{name} {}", failing.iter().filter(|line| line.contains(&format!("# {name}"))).count());
     let broken = Vec::from_iter(judge_names().map(count));
     assert!(failing.is_empty(), "{}\nSeeds of {seeds} that break each judge: {}", failing.join("\n"), broken.join(", "));

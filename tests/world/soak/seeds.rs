@@ -138,6 +138,9 @@ fn invariants_hold_in_every_world() {
             }
             let mut sums = sums.lock().unwrap();
             sums.add(&scenario, &told);
+            if let Some(wrong) = told.wrong.first() {
+                println!("soak: seed {seed} fails: {wrong}");
+            }
             if sums.worlds % 50 == 0 {
                 println!("soak: at seed {} of {seeds}, {} objections, {:.0?}", seed - first + 1, sums.failing.len(), started.elapsed());
             }

@@ -86,9 +86,7 @@ impl Operator for World {
             for _ in wanted..replicas {
                 self.add_replica(index, &template);
             }
-            if replicas > wanted {
-                resume_rollout(self, index);
-            }
+            resume_rollout(self, index);
         }
         self.ask_karpenter();
         self.note_change();
@@ -176,7 +174,8 @@ fn member(first: &Pod, ordinal: u32) -> Pod {
     pod
 }
 
-/// Creates the Pods that a rollout still lacks. The quota that blocked them has room if a Deployment can scale up.
+/// Creates the Pods that a rollout still lacks, and ends surplus ones. A quota that blocked it has room once the
+/// Deployment has scaled.
 fn resume_rollout(world: &mut World, index: usize) {
     let Workload { name: Some(name), moved_at: Some(moved_at), .. } = world.workloads[index].clone() else { return };
     let target = Target { kind: Kind::Deployment, namespace: name.namespace().into(), name: name.name().into() };

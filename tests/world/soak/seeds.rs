@@ -164,6 +164,13 @@ fn a_success_counts_once_whichever_writes_are_lost() {
     assert_eq!(play(&Scenario::of(407), None, None).wrong, [""; 0]);
 }
 
+/// A Deployment scales down during a deploy, and loses the new Pods that weren't Ready yet.
+#[test]
+#[ignore = "make verify"]
+fn a_deploy_that_is_scaled_down_ends_and_holds_no_node() {
+    assert_eq!(play(&Scenario::of(482), None, None).wrong, [""; 0]);
+}
+
 /// During a blocked rollout, its Deployment scales up, its NodePool is replaced, or a write is rejected. And a deleted
 /// NodeClaim can't be written.
 #[test]

@@ -26,7 +26,7 @@ BUILT := $(or $(CARGO_TARGET_DIR),target)/debug
 
 # Soak, fuzz and kill begin at this seed, if it is set. Each day has a million of its own.
 ifeq ($(FIRST_SEED),today)
-override FIRST_SEED := $(shell date -u +%Y%m%d)000000
+export override FIRST_SEED := $(shell date -u +%Y%m%d)000000
 endif
 TELL_SEED = $(if $(FIRST_SEED),echo "$@: to play the same again: make $@ FIRST_SEED=$(FIRST_SEED)")
 

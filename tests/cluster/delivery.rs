@@ -14,6 +14,7 @@ mod guides;
 mod helm;
 pub mod kustomizations;
 mod migration;
+mod nightly;
 mod page;
 mod permissions;
 mod removal;

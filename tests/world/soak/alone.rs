@@ -120,7 +120,7 @@ fn passes_do_no_more_harm_than_karpenter_alone() {
         assert!(harm(ours) * alone.replaced <= harm(alone) * ours.replaced, "{ours:?}, but {alone:?} without passes");
     }
     // Karpenter alone does far more harm, so that would hide a regression. 200 worlds have 25 and 68. If taints
-    // last through the cooldowns, they have 89 co-locations.
+    // last through the cooldowns, they have 87 co-locations.
     assert!(ours.outages as u64 <= 4 + seeds / 8, "{ours:?}");
     assert!(ours.gathered as u64 <= 5 + seeds * 3 / 8, "{ours:?}");
 }

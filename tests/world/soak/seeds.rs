@@ -171,12 +171,12 @@ fn a_deploy_that_is_scaled_down_ends_and_holds_no_node() {
     assert_eq!(play(&Scenario::of(482), None, None).wrong, [""; 0]);
 }
 
-/// During a blocked rollout, its Deployment scales up, its NodePool is replaced, or a write is rejected. And a deleted
-/// NodeClaim can't be written.
+/// During a blocked rollout, its Deployment scales up, its NodePool is replaced, a write is rejected, or passes overlap.
+/// And a deleted NodeClaim can't be written.
 #[test]
 #[ignore = "make verify"]
 fn invariants_hold_if_a_rotation_is_interrupted() {
-    for seed in [399, 515, 1063, 855] {
+    for seed in [399, 515, 1063, 1231, 855] {
         assert_eq!(play(&Scenario::of(seed), None, None).wrong, [""; 0], "seed {seed}");
     }
 }

@@ -39,12 +39,13 @@ pub fn abandon_impossible_rollouts(
     let claim = rotation.claim;
     let mut next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
     let mut rest = record.clone();
-    let mut abandoned = abandoned_in_this_attempt(context, rotation).map(|earlier| earlier.deployments).unwrap_or_default();
+    let mut abandoned = rolling_out::abandoned_in_this_attempt(context, rotation).map(|earlier| earlier.deployments).unwrap_or_default();
+    let mut reverts = Vec::new();
     for (opted, progress) in staying.iter().zip(rolling_out::progress_of_all(context, rotation, record, staying)?) {
         let RolloutProgress::Impossible(abandonment, why) = progress else { continue };
         // A reverted template needs no write, and the admission policy rejects one after an opt-out.
         if abandonment == Abandonment::QuotaFull {
-            next.effects.push(record.revert(context, opted));
+            reverts.push(record.revert(context, opted));
         }
         rest.deployments.remove(&opted.name());
         abandoned.insert(opted.name(), abandonment);
@@ -58,7 +59,9 @@ pub fn abandon_impossible_rollouts(
         // The drain starts in the next pass, which must not find the attempt timed out.
         rest.since = now;
     }
+    // The reasons are stored first: a pass that finds only the reverted template would start the rollout again.
     next.effects.push(attempt::annotate(context, claim, keys::ROLLOUTS_ABANDONED, &Abandoned { at: now, deployments: abandoned }));
+    next.effects.extend(reverts);
     next.effects.push(rolling_out::store_record(context, claim, &rest));
     Ok(Some(
         next.waiting(format!("some rollouts from NodeClaim {} are not possible, so the drain will evict those Pods", claim.metadata.name)),
@@ -104,16 +107,11 @@ fn cancel_if(
     ends_attempt: impl Fn(&Blocker) -> bool,
 ) -> Result<Option<Command>, Missing> {
     let claim = rotation.claim;
-    if abandoned_in_this_attempt(context, rotation).is_none() {
+    if rolling_out::abandoned_in_this_attempt(context, rotation).is_none() {
         return Ok(None);
     }
     let Some(hold) = node::veto(context, claim, Act::Drain)?.filter(ends_attempt) else { return Ok(None) };
     let mut next = cancel(context, claim, Cancellation::HeldWithoutRollout(&hold));
     next.effects.splice(..0, launches::unused(context, claim)?.into_iter().map(|unused| launches::delete_unused(context, claim, unused)));
     Ok(Some(next))
-}
-
-/// Returns the rollouts that the present attempt has given up as impossible, as stored on the NodeClaim.
-fn abandoned_in_this_attempt(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Option<Abandoned> {
-    Abandoned::read(context, rotation.claim).filter(|abandoned| abandoned.at >= rotation.started)
 }

@@ -23,7 +23,7 @@ use crate::{
         context::PoolContext,
         rollouts::{
             self, OptedIn, Record,
-            best_effort::{self, Abandonment, Deploy},
+            best_effort::{self, Abandoned, Abandonment, Deploy},
         },
         step::{Action, Command, Intent, Next, OnLanded, Planned, Wait},
         surge::{self, pod::placeholders_of},
@@ -167,14 +167,26 @@ fn progress(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record,
     let Some(deployment) = pod.deployment(context)? else { return Ok(RolloutProgress::Awaited) };
     let is_timed_out = context.now - record.since > context.settings().ready_timeout;
     let may_abandon = rollouts::may_abandon(rotation.claim, pod);
-    if may_abandon && is_reverted(deployment, record) && (record.tries >= TRIES || is_timed_out) {
-        return Ok(impossible(Abandonment::Reverted));
+    if may_abandon && is_reverted(deployment, record) {
+        let abandoned = abandoned_in_this_attempt(context, rotation);
+        if abandoned.is_some_and(|stored| stored.deployments.get(&pod.name()) == Some(&Abandonment::QuotaFull)) {
+            // The pass that reverted it was interrupted before it updated the record.
+            return Ok(impossible(Abandonment::QuotaFull));
+        }
+        if record.tries >= TRIES || is_timed_out {
+            return Ok(impossible(Abandonment::Reverted));
+        }
     }
     if may_abandon && let Some(error) = best_effort::quota_error(context, pod, deployment, record.since)? {
         return Ok(RolloutProgress::Impossible(Abandonment::QuotaFull, format!("{} ({error})", Abandonment::QuotaFull.describe())));
     }
     let deploy = best_effort::classify_deploy(context, pod, deployment, rotation.started)?;
     Ok(if deployment.is_rolling_out() && deploy == Deploy::Progressing { RolloutProgress::OwnerDeploys } else { RolloutProgress::Awaited })
+}
+
+/// Returns the rollouts that the present attempt has given up as impossible, as stored on the NodeClaim.
+pub fn abandoned_in_this_attempt(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Option<Abandoned> {
+    Abandoned::read(context, rotation.claim).filter(|abandoned| abandoned.at >= rotation.started)
 }
 
 /// Returns whether the Deployment's template lacks this attempt's annotation while no rollout is in progress.

@@ -1,7 +1,7 @@
 //! A rollout by Namespace label is best effort: if it can't happen, the Pod is evicted as it would be without the label.
 
 use super::*;
-use crate::rotation::step::Step;
+use crate::rotation::step::{Planned, Step};
 
 const ABANDONED: &str = "Normal RolloutAbandoned on Deployment a";
 const RESTORES: &str = "revert the rollout";
@@ -28,7 +28,12 @@ fn step_with_rejected_write(fleet: Fleet) -> Step {
 /// Returns the cluster after the writes of this pass on the NodeClaim `a`.
 fn after_pass(fleet: Fleet) -> Fleet {
     let step = only_step(&fleet);
-    step.effects().filter(|planned| matches!(&planned.effect, Effect::Claim(name, _) if name == "a")).fold(fleet, |fleet, planned| {
+    after_writes(fleet, step.effects())
+}
+
+/// Returns the cluster after those of the writes that change the NodeClaim `a`.
+fn after_writes<'a>(fleet: Fleet, writes: impl Iterator<Item = &'a Planned>) -> Fleet {
+    writes.filter(|planned| matches!(&planned.effect, Effect::Claim(name, _) if name == "a")).fold(fleet, |fleet, planned| {
         let claim = Fresh::NodeClaim(typed(&fleet.get(Kind::NodeClaim, "a")));
         match apply(&planned.effect, Some(&claim), "pass") {
             Verdict::Patch(patch) => fleet.patch(Kind::NodeClaim, "a", patch.to_value()),
@@ -130,6 +135,23 @@ fn a_quota_that_stays_full_is_followed_by_the_drain_in_the_same_attempt() {
         assert_evicted_quietly(&after_pass(blocked(since)).when(now() + mins(1)));
     }
     assert_tells(&pod_rejected(rolling(mins(16)), mins(16), FULL_QUOTA), &["web: rollback:", "RolloutFailed"]);
+}
+
+#[test]
+fn a_rollout_is_not_started_again_if_the_pass_that_abandons_it_is_interrupted() {
+    let blocked = pod_rejected(rolling_by_label(mins(5)), mins(5), FULL_QUOTA);
+    let step = only_step(&blocked);
+    let before_revert = || step.effects().take_while(|planned| matches!(planned.effect, Effect::Claim(..)));
+    assert_tells(&after_writes(blocked, before_revert()), &[RESTORES, ABANDONED]);
+
+    let reverted = after_writes(without_pdb(recorded_after(Fleet::opting_in_by_label, mins(5))), before_revert());
+    assert_silent_about(&reverted, &["start a rollout"]);
+    assert_tells(&reverted, &[ABANDONED, "a full ResourceQuota"]);
+    assert_evicted_quietly(&after_pass(reverted));
+
+    // The quota has made room before the revert, and the new Pod doesn't start.
+    let unready = after_writes(without_pdb(rolling_by_label(mins(5))), before_revert());
+    assert_silent_about(&after_pass(unready), &[ABANDONED, "delete claim"]);
 }
 
 #[test]

@@ -46,8 +46,8 @@ pub struct Told {
     pub rotations: u64,
     pub writes: u64,
     pub notices: Vec<Notice>,
-    /// One for each case that the judges of outcomes let pass.
-    pub exceptions: Vec<Exception>,
+    /// Each case that the judges of outcomes let pass, with its description.
+    pub exceptions: Vec<(Exception, String)>,
     pub price: Price,
     harm: Harm,
     /// What each pass has pushed, with its time.
@@ -85,7 +85,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     let is_healthy = scenario.is_healthy && scenario.pod_fault.is_none();
     let cases = outcomes::cases(&cluster.history.borrow(), is_healthy);
     ledger.wrong.extend(cases.iter().filter(|case| case.exception.is_none()).map(|case| case.words.clone()));
-    let exceptions = cases.iter().filter_map(|case| case.exception).collect();
+    let exceptions = cases.into_iter().filter_map(|case| Some((case.exception?, case.words))).collect();
     let count = |event| cluster.world.borrow().history.iter().filter(|entry| entry.event == event).count();
     let price =
         Price { expired: count(Event::Expired), launched: count(Event::Launched), at_the_end: cluster.world.borrow().view.claims.len() };

@@ -24,6 +24,9 @@ use crate::{
 /// The ceilings hold for the seeds below this one. `make verify` always plays them.
 const FIXED_SEEDS: u64 = 2000;
 
+/// How many cases are printed of an exception that exceeds its ceiling.
+const LISTED_CASES: usize = 30;
+
 /// The most expirations in the worlds of each theme. Raise one only with a reason.
 const MOST_EXPIRATIONS: [(Theme, usize); 5] =
     [(Theme::Calm, 4), (Theme::Busy, 3), (Theme::Stuck, 57), (Theme::FailingPods, 102), (Theme::Jobs, 170)];
@@ -48,7 +51,8 @@ struct Sums {
     writes: u64,
     /// The command that repeats each objection.
     failing: Vec<String>,
-    exceptions: BTreeMap<Exception, usize>,
+    /// The command that repeats each excused case.
+    exceptions: BTreeMap<Exception, Vec<String>>,
     /// Of the worlds with a theme, by seed.
     prices: BTreeMap<Theme, BTreeMap<u64, Price>>,
 }
@@ -62,14 +66,17 @@ impl Sums {
         self.worlds += 1;
         self.rotations += told.rotations;
         self.writes += told.writes;
-        told.exceptions.iter().for_each(|exception| *self.exceptions.entry(*exception).or_default() += 1);
+        let command = |words: &String| format!("make soak SEED={}    # {words}", scenario.seed);
+        for (exception, words) in &told.exceptions {
+            self.exceptions.entry(*exception).or_default().push(command(words));
+        }
         if let Some(theme) = Theme::of(scenario) {
             self.prices.entry(theme).or_default().insert(scenario.seed, told.price);
         }
         // Later objections of the ledger, or of the same judge, may follow from the first.
         let of_judges = judge_names().filter_map(|name| told.wrong.iter().find(|wrong| wrong.starts_with(name)));
         let firsts = BTreeSet::from_iter(told.wrong.first().into_iter().chain(of_judges));
-        self.failing.extend(firsts.into_iter().map(|wrong| format!("make soak SEED={}    # {wrong}", scenario.seed)));
+        self.failing.extend(firsts.into_iter().map(command));
     }
 
     fn assert_below_ceilings(&self) {
@@ -78,7 +85,7 @@ impl Sums {
             assert!(expired <= most, "{theme:?} has {expired} expirations");
         }
         for (exception, cases) in &self.exceptions {
-            assert!(*cases <= most_cases(*exception), "{exception:?} excuses {cases} cases");
+            assert!(cases.len() <= most_cases(*exception), "{exception:?} excuses {} cases", cases.len());
         }
     }
 
@@ -94,7 +101,12 @@ impl Sums {
                 sum(|price| price.expired)
             );
         }
-        self.exceptions.iter().for_each(|(exception, count)| println!("Exception {exception:?}: {count}"));
+        for (exception, cases) in &self.exceptions {
+            println!("Exception {exception:?}: {}", cases.len());
+            if cases.len() > most_cases(*exception) {
+                cases.iter().take(LISTED_CASES).for_each(|case| println!("  {case}"));
+            }
+        }
     }
 }
 

@@ -39,7 +39,8 @@ fn most_cases(exception: Exception) -> usize {
         Exception::LastChance | Exception::SettleTimeoutZero => 370,
         Exception::Retry | Exception::MergedByScheduler | Exception::MergedByKarpenter => 170,
         Exception::IllAfterwards | Exception::IllAndOutOfTime | Exception::ReallyDown | Exception::DriftBesideMissingPods => 55,
-        Exception::AskedFor | Exception::OnlyUnreadyPods => 25,
+        Exception::OnlyUnreadyPods => 30,
+        Exception::AskedFor => 25,
         Exception::KarpentersDrift | Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }

@@ -86,7 +86,8 @@ impl Sums {
             assert!(expired <= most, "{theme:?} has {expired} expirations");
         }
         for (exception, cases) in &self.exceptions {
-            assert!(cases.len() <= most_cases(*exception), "{exception:?} excuses {} cases", cases.len());
+            let listed = cases[..cases.len().min(LISTED_CASES)].join("\n");
+            assert!(cases.len() <= most_cases(*exception), "{exception:?} excuses {} cases, such as:\n{listed}", cases.len());
         }
     }
 
@@ -104,9 +105,6 @@ impl Sums {
         }
         for (exception, cases) in &self.exceptions {
             println!("Exception {exception:?}: {}", cases.len());
-            if cases.len() > most_cases(*exception) {
-                cases.iter().take(LISTED_CASES).for_each(|case| println!("  {case}"));
-            }
         }
     }
 }

@@ -168,7 +168,6 @@ licences: $(CARGO_DENY)
 
 .PHONY: semver
 semver: $(CARGO_SEMVER_CHECKS) ## Check that both crates still export what the released commit did
-	@$(call install,jq:jq)
 	@CARGO_SEMVER_CHECKS=$(CARGO_SEMVER_CHECKS) tests/tools/semver
 
 .PHONY: advisories

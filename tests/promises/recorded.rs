@@ -29,6 +29,10 @@ pub const WATCHES: &str = "dd0a42e2";
 /// It has a halt, and two NodePools with a rollout in progress. One of those attempts has rejected a host.
 pub const VERDICTS: &str = "0c5f381a";
 
+/// It has a tainted replacement during a rollout, a postponed NodePool with two of its nodes, and a window with a halt and
+/// broken workloads.
+pub const POSTPONED: &str = "0cffe563";
+
 pub fn file(name: &str) -> String {
     std::fs::read_to_string(format!("tests/promises/{name}")).unwrap()
 }

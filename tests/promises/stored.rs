@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 use noderotation::clock::wall;
 use serde_json::{Value, json};
 
-use crate::recorded::{CANARY, LATER, LEASE, PARALLEL, Recorded, VERDICTS, VERSIONS, WATCHES, file, pool};
+use crate::recorded::{CANARY, LATER, LEASE, PARALLEL, POSTPONED, Recorded, VERDICTS, VERSIONS, WATCHES, file, pool};
 
 /// The object of this pool in a list.
 fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
@@ -155,8 +155,47 @@ fn rollouts_in_progress_a_rejected_host_and_a_halt_are_taken_up() {
 }
 
 #[test]
+fn a_postponement_and_a_window_with_a_halt_are_taken_up() {
+    let cluster = Recorded::now(POSTPONED);
+    let window = || serde_json::from_str::<Value>(&cluster.annotation(&pool("halted"), "history").unwrap()).unwrap()["current"].take();
+    let before = window();
+    assert_eq!((&before["halted"], before["broken"].as_array().unwrap().len()), (&json!(true), 2));
+    let status: Value = serde_json::from_str(&cluster.ok("status --rollouts -o json").stdout).unwrap();
+    assert!(status["needsYou"].to_string().contains("NewNodesBad"), "{status:#}");
+    for _ in 0..2 {
+        let pass = cluster.ok("run --rollouts --metrics-file -").prints("noderotation_new_nodes_bad{nodepool=\"halted\"} 1");
+        assert!(!reports_unreadable(&pass.log), "{}", pass.log);
+        assert_eq!((window(), cluster.in_flight("halted")), (before.clone(), None));
+        // Its two nodes are within the limits of a pass.
+        assert_eq!(cluster.annotation(&pool("postponed"), "postponed-since"), None, "{}", pass.log);
+    }
+}
+
+#[test]
+fn a_rollout_toward_a_tainted_replacement_goes_on_to_its_end() {
+    let cluster = Recorded::now(POSTPONED);
+    let claim = cluster.in_flight("rolling").unwrap();
+    let replacement = || {
+        let is_it = |node: &&Value| node["kind"] == "Node" && node["metadata"]["name"].as_str().unwrap().contains("rolling-8hgzs");
+        cluster.server().store(|store| store.objects.values().find(is_it).unwrap().to_string())
+    };
+    assert!(replacement().contains("noderotation.io/due"));
+    cluster.ok("run --rollouts");
+    assert!(!cluster.drains("rolling"));
+
+    let is_old_pod = |pod: &Value| pod["metadata"]["name"] == "rolling-64d87965b8-gk5bh";
+    cluster.server().store(|store| store.objects.retain(|_, object| !is_old_pod(object)));
+    let log = cluster.ok("run --rollouts").log;
+    assert!(cluster.drains("rolling") && !replacement().contains("noderotation.io/due"), "{log}");
+
+    cluster.server().store(|store| store.objects.remove(&claim));
+    cluster.ok("run --rollouts");
+    assert!(!replacement().contains("noderotation.io/"));
+}
+
+#[test]
 fn each_pushed_series_goes_on_and_counters_keep_their_values() {
-    for version in VERSIONS.into_iter().chain([LATER, PARALLEL, CANARY, WATCHES, VERDICTS]) {
+    for version in VERSIONS.into_iter().chain([LATER, PARALLEL, CANARY, WATCHES, VERDICTS, POSTPONED]) {
         let now = Recorded::now(version).ok("run --rollouts --metrics-file -").stdout;
         for line in file(&format!("stored/{version}.prom")).lines().filter(|line| !line.contains("HELP") && !line.contains("version=")) {
             let is_durable = line.starts_with("# TYPE") || line.contains("_total{") || line.starts_with("noderotation_duration_");

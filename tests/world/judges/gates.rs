@@ -3,7 +3,7 @@
 use super::{
     Ruling,
     history::{History, StartKind},
-    snapshot::{Origin, Pool},
+    snapshot::{Origin, Pool, Snapshot},
 };
 use chrono::TimeDelta;
 use noderotation::{
@@ -27,7 +27,7 @@ fn passes_start_nothing(history: &History) -> Ruling {
             let Some(pool) = read.pool(&start.pool) else { continue };
             let gate = || closed_gate(history, pool, read.now);
             let closed = match start.kind {
-                StartKind::Anchor => gate().or(failure_pause(pool, &start.name, read.now)).or(cooldown(pool, read.now)),
+                StartKind::Anchor => gate().or(failure_pause(pool, &start.name, read.now)).or(cooldown(read, pool, &start.name)),
                 StartKind::Mark | StartKind::Prelaunch(_) => gate().or(failure_pause(pool, &start.name, read.now)),
                 StartKind::Taint => gate(),
                 // A rotation in flight goes on.
@@ -97,10 +97,16 @@ fn failure_pause(pool: &Pool, claim: &str, at: Time) -> Option<&'static str> {
     is_paused(pool, keys::LAST_FAILURE_AT, pool.settings()?.failure_pause, at).then_some("failure-pause")
 }
 
-fn cooldown(pool: &Pool, at: Time) -> Option<&'static str> {
+/// The cooldown doesn't apply to a repair: a requested node that runs an unready Pod.
+fn cooldown(read: &Snapshot, pool: &Pool, claim: &str) -> Option<&'static str> {
+    let requested = pool.claim(claim).filter(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_some());
+    let mut unready = read.services.iter().flat_map(|service| &service.pods).filter(|pod| pod.is_starting);
+    if requested.is_some_and(|claim| unready.any(|pod| pod.node() == claim.node())) {
+        return None;
+    }
     // Several slots have a cooldown each, which the judge of rotations in flight counts.
     (pool.max_surge() == 1).then_some(())?;
-    is_paused(pool, keys::LAST_ROTATION_AT, pool.settings()?.cooldown_after, at).then_some("cooldown")
+    is_paused(pool, keys::LAST_ROTATION_AT, pool.settings()?.cooldown_after, read.now).then_some("cooldown")
 }
 
 fn is_paused(pool: &Pool, key: &str, length: TimeDelta, at: Time) -> bool {

@@ -34,12 +34,19 @@ pub enum Theme {
     FailingPods,
     /// Most nodes keep getting new protected Jobs.
     Jobs,
+    /// One night of a larger cluster with nodes of three sizes. `mixed` builds it.
+    Mixed,
 }
 
 impl Theme {
+    pub fn is_mixed(seed: u64) -> bool {
+        seed % 32 == 30
+    }
+
     pub fn of(scenario: &Scenario) -> Option<Self> {
         match scenario.seed % 16 {
             _ if scenario.calm => Some(Self::Calm),
+            _ if Self::is_mixed(scenario.seed) => Some(Self::Mixed),
             2 => Some(Self::Busy),
             6 => Some(Self::Jobs),
             10 => Some(Self::Stuck),
@@ -82,7 +89,7 @@ pub fn add_to_some(scenario: &mut Scenario) {
             let period = begin()..later(begin(), scenario.length * 2);
             scenario.pod_fault = Some(PodFault { period, symptom: Symptom::NeverReady, nodes: FaultyNodes::Any, workloads: FRAGILE });
         }
-        Theme::Calm | Theme::Jobs | Theme::FailingPods => {
+        Theme::Calm | Theme::Jobs | Theme::Mixed | Theme::FailingPods => {
             let up = rng.random_range(60..=540);
             let crashes = [Symptom::Crash { up }, Symptom::CrashLoop { up, down: 300 }, Symptom::CrashLoop { up, down: 20 }];
             scenario.pod_fault = Some(PodFault {

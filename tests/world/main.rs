@@ -24,6 +24,7 @@ mod jobs;
 mod judges;
 mod ledger;
 mod marks;
+mod mixed;
 mod node_history;
 mod noise;
 mod operator;

@@ -1,6 +1,9 @@
 //! The runbook's way out of a bad AMI, with the default timeouts, at whichever minute the operator reacts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use chrono::TimeDelta;
 use noderotation::{
@@ -12,69 +15,72 @@ use noderotation::{
     },
     effect::Kind,
     pods::{is_ready, node_of},
+    world::models::World,
 };
 use serde_json::json;
 
-use crate::{canary::with_single_workloads, marks::night::Night, operator::Operator, scenario::begin};
+use crate::{canary::with_single_workloads, marks::night::Night, mixed::minute, operator::Operator};
 
 const NODES: usize = 8;
+/// For how many minutes after the pin the operator watches the NodePool `web`.
+const ATTENTION: i64 = 90;
+const INDEFINITELY: &str = "2099-01-01T00:00:00Z";
 
-#[derive(Debug, Clone, Copy)]
-struct Reaction {
-    /// The minutes from the arrival of the bad AMI until the freeze and the pin.
-    after: i64,
-    aborts: bool,
-    slots: u32,
-    rollouts: bool,
+/// An operator who follows the runbook.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Runbook {
+    /// From the arrival of the bad AMI until the freeze and the pin.
+    pub bad: Range<Time>,
+    pub aborts: bool,
 }
 
-/// The bad AMI arrives at minute 0, when the window's canary has its node.
-fn minute(count: i64) -> Time {
-    later(begin(), TimeDelta::minutes(122 + count))
-}
-
-impl Reaction {
-    fn night(self) -> Night {
-        Night::new(NODES, &json!({"surge": {"maxSurge": self.slots}}), |scenario| {
-            with_single_workloads(scenario);
-            for placed in &mut scenario.pools[0].placed {
-                placed.workload.moves_by = self.rollouts.then_some(keys::BY_ROLLOUT);
-            }
-            scenario.config.rollouts = self.rollouts;
-            scenario.policy["maintenanceWindows"][0]["end"] = json!("06:00");
-            scenario.model.bad_image = Some(minute(0)..minute(self.after));
-            // A pin makes only the bad nodes drift, and the drift budget keeps Karpenter from replacing them.
-            scenario.model.compares_hashes = false;
-        })
+impl Runbook {
+    /// The bad AMI arrives when the window's canary has its node, and is pinned so many minutes later.
+    fn after(minutes: i64, aborts: bool) -> Self {
+        Self { bad: minute(2)..minute(2 + minutes), aborts }
     }
 
-    fn is_bad(self, claim: &NodeClaim) -> bool {
-        (minute(0)..minute(self.after)).contains(&claim.metadata.creation_timestamp.unwrap())
+    /// Returns the times at which the operator looks.
+    pub fn minutes(&self) -> impl Iterator<Item = Time> {
+        (0..ATTENTION).map(|count| later(self.bad.end, TimeDelta::minutes(count)))
     }
 
-    /// Does what is due so many minutes after the freeze.
-    fn follow_runbook(self, night: &Night, elapsed: i64) {
-        if elapsed == 0 {
-            night.note(keys::FREEZE, Some("2099-01-01T00:00:00Z"));
-        }
-        if elapsed == 0 && self.aborts {
-            let claims = Vec::from_iter(Anchor::all(&night.pool().view.pools["web"].metadata).into_iter().map(|anchor| anchor.claim));
-            night.note(keys::ABORT, Some(&claims.join(",")));
-        }
-        if elapsed == 1 {
-            let drifted = json!({"type": DRIFTED, "status": "True", "lastTransitionTime": minute(self.after + 1)});
-            for claim in night.pool().view.claims.values_mut().filter(|claim| self.is_bad(claim)) {
-                claim.status.conditions.push(serde_json::from_value(drifted.clone()).unwrap());
+    fn is_bad(&self, claim: &NodeClaim) -> bool {
+        self.bad.contains(&claim.metadata.creation_timestamp.unwrap())
+    }
+
+    /// Takes the steps that are due in this minute.
+    pub fn follow(&self, world: &mut World) {
+        match (world.now - self.bad.end).num_minutes() {
+            ..0 => {}
+            0 => self.stop_and_pin(world),
+            1 => self.drift_bad_nodes(world),
+            2.. => {
+                self.request_nodes_with_failing_pods(world);
+                world.annotate(Kind::NodePool, "web", keys::FREEZE, None);
             }
         }
-        if elapsed >= 2 {
-            self.request_nodes_with_failing_pods(night);
-            night.note(keys::FREEZE, None);
-        }
     }
 
-    fn request_nodes_with_failing_pods(self, night: &Night) {
-        let mut world = night.pool();
+    fn stop_and_pin(&self, world: &mut World) {
+        world.annotate(Kind::NodePool, "web", keys::FREEZE, Some(INDEFINITELY));
+        let claims = Vec::from_iter(Anchor::all(&world.view.pools["web"].metadata).into_iter().map(|anchor| anchor.claim));
+        if self.aborts && !claims.is_empty() {
+            world.annotate(Kind::NodePool, "web", keys::ABORT, Some(&claims.join(",")));
+        }
+        // The Pods that have failed stay unready.
+        world.set_pod_fault(None);
+    }
+
+    fn drift_bad_nodes(&self, world: &mut World) {
+        let drifted = json!({"type": DRIFTED, "status": "True", "lastTransitionTime": world.now});
+        for claim in world.view.claims.values_mut().filter(|claim| self.is_bad(claim)) {
+            claim.status.conditions.push(serde_json::from_value(drifted.clone()).unwrap());
+        }
+        world.note_change();
+    }
+
+    fn request_nodes_with_failing_pods(&self, world: &mut World) {
         let pods = world.workloads.iter().flat_map(|workload| &workload.pods).map(|id| &world.pods[id].object);
         let failing = BTreeSet::from_iter(pods.filter(|pod| !is_ready(pod)).filter_map(|pod| node_of(pod)));
         let bad = world.view.claims.values().filter(|claim| self.is_bad(claim) && claim.node().is_some_and(|node| failing.contains(node)));
@@ -85,27 +91,42 @@ impl Reaction {
         }
     }
 
-    /// Plays the night until 90 minutes after the freeze, and returns what went wrong.
-    fn play(self) -> Vec<String> {
-        let night = self.night();
+    /// Returns a night of equal nodes, each of which one single replica fills.
+    fn uniform_night(&self, slots: u32, rollouts: bool) -> Night {
+        Night::new(NODES, &json!({"surge": {"maxSurge": slots}}), |scenario| {
+            with_single_workloads(scenario);
+            for placed in &mut scenario.pools[0].placed {
+                placed.workload.moves_by = rollouts.then_some(keys::BY_ROLLOUT);
+            }
+            scenario.config.rollouts = rollouts;
+            scenario.policy["maintenanceWindows"][0]["end"] = json!("06:00");
+            scenario.model.bad_image = Some(self.bad.clone());
+            // A pin makes only the bad nodes drift, and the drift budget keeps Karpenter from replacing them.
+            scenario.model.compares_hashes = false;
+        })
+    }
+
+    /// Plays the night for as long as the operator watches, and returns what went wrong.
+    fn play(&self, night: &Night) -> Vec<String> {
         let mut wrong = Vec::new();
-        for count in -2..self.after + 90 {
-            night.pool().advance(minute(count));
-            self.follow_runbook(&night, count - self.after);
-            let before = moves(&night);
+        let end = later(self.bad.end, TimeDelta::minutes(ATTENTION));
+        for now in (0..).map(minute).take_while(|now| *now < end) {
+            night.pool().advance(now);
+            self.follow(&mut night.pool());
+            let before = moves(night);
             night.pass();
-            for (what, replacement) in moves(&night).iter().filter(|(what, _)| !before.contains_key(*what)) {
-                if count >= self.after && self.is_bad(&night.pool().view.claims[replacement]) {
-                    wrong.push(format!("{self:?}: at minute {count}, {what} began toward {replacement}"));
+            for (what, replacement) in moves(night).iter().filter(|(what, _)| !before.contains_key(*what)) {
+                if now >= self.bad.end && self.is_bad(&night.pool().view.claims[replacement]) {
+                    wrong.push(format!("at {now}, {what} began toward {replacement}"));
                 }
             }
         }
         // Other nodes are still being replaced.
-        night.note(keys::FREEZE, Some("2099-01-01T00:00:00Z"));
-        night.pool().advance(minute(self.after + 95));
+        night.note(keys::FREEZE, Some(INDEFINITELY));
+        night.pool().advance(later(end, TimeDelta::minutes(10)));
         let world = night.pool();
         let down = world.workloads.iter().filter(|workload| workload.ready == 0).filter_map(|workload| workload.name.as_ref());
-        wrong.extend(down.map(|workload| format!("{self:?}: {workload} is still down")));
+        wrong.extend(down.map(|workload| format!("{workload} is still down")));
         wrong
     }
 }
@@ -125,7 +146,10 @@ fn no_pod_moves_toward_a_withdrawn_ami_and_all_workloads_come_back() {
     let mut wrong = Vec::new();
     for after in (0..=60).step_by(control_plane::one_in(13)) {
         for (slots, rollouts) in [(1, false), (1, true), (3, false), (3, true)] {
-            wrong.extend([false, true].into_iter().flat_map(|aborts| Reaction { after, aborts, slots, rollouts }.play()));
+            for runbook in [false, true].map(|aborts| Runbook::after(after, aborts)) {
+                let found = runbook.play(&runbook.uniform_night(slots, rollouts));
+                wrong.extend(found.iter().map(|what| format!("{runbook:?}, {slots} slots, rollouts {rollouts}: {what}")));
+            }
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

@@ -4,10 +4,13 @@ use std::{cell::RefCell, collections::BTreeMap, sync::Arc};
 
 use crate::{
     admission::{LIMITS, LimitRange},
-    hazards,
+    failing_pods::Theme,
+    hazards, mixed,
     noise::Noise,
     refused::Refusal,
-    rollout_troubles, ways,
+    rollout_troubles,
+    runbook::Runbook,
+    ways,
 };
 use chrono::TimeDelta;
 use noderotation::{
@@ -114,6 +117,10 @@ pub enum Meddling {
     Spoil(Kind, usize, &'static str, &'static str),
     Restart,
     ChangeTemplate,
+    /// Changes the template of only the NodePool of this index.
+    NewAmiIn(usize),
+    /// Takes the steps that are due now.
+    Follow(Runbook),
     /// Stops the kubelet of the Node of this index.
     Lose(usize),
     /// Lets the drain of the claim of this index hang, until the trouble is over.
@@ -201,6 +208,10 @@ impl Scenario {
 
     /// The scenario of a seed.
     pub fn of(seed: u64) -> Self {
+        if Theme::is_mixed(seed) {
+            let (situation, slots) = mixed::NIGHTS[usize::try_from(seed / 32 % 6).unwrap()];
+            return mixed::night(seed, situation, slots);
+        }
         hazards::add(Self::without_hazards(seed))
     }
 

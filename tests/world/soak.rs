@@ -1,6 +1,7 @@
 //! Plays one simulated cluster with its faults and its operator, and lets all judges read its history.
 
 mod alone;
+mod scorecard;
 mod seeds;
 
 use std::ops::Deref;
@@ -35,6 +36,7 @@ use noderotation::{
         run::tick,
     },
 };
+use scorecard::Score;
 use serde_json::json;
 
 /// The result of a simulated cluster.
@@ -50,6 +52,7 @@ pub struct Told {
     pub exceptions: Vec<(Exception, String)>,
     pub price: Price,
     harm: Harm,
+    score: Score,
     /// What each pass has pushed, with its time.
     pub pushed: Vec<(Time, Vec<PoolOutcome>)>,
 }
@@ -90,6 +93,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     let price =
         Price { expired: count(Event::Expired), launched: count(Event::Launched), at_the_end: cluster.world.borrow().view.claims.len() };
     let harm = Harm::of(&cluster.history.borrow(), &cluster.world.borrow());
+    let score = Score::of(&cluster.history.borrow(), &cluster.world.borrow(), &notices);
     if !ledger.wrong.is_empty() {
         ledger.log.extend(history(&cluster.world.borrow()));
     }
@@ -105,6 +109,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
         exceptions,
         price,
         harm,
+        score,
         pushed: cluster.pushed.into_inner(),
     }
 }
@@ -274,6 +279,8 @@ impl Player<'_> {
             }
             Meddling::Heal(pod) => self.cluster.world.borrow_mut().set_ready(pod, true),
             Meddling::RefusePods(ref workload) => self.cluster.world.borrow_mut().refuse_pods_of(workload),
+            Meddling::NewAmiIn(pool) => self.cluster.world.borrow_mut().change_template(pool),
+            Meddling::Follow(ref runbook) => runbook.follow(&mut self.cluster.world.borrow_mut()),
             Meddling::ReplacePool => self.cluster.history.borrow_mut().wipe(),
             _ => {}
         }

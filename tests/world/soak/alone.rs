@@ -28,7 +28,6 @@ use crate::{
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Harm {
     replaced: usize,
-    /// How often a workload has lost its last Ready Pod.
     outages: usize,
     /// The nodes on which Karpenter has ended protected Pods.
     forced: usize,
@@ -36,14 +35,19 @@ pub struct Harm {
     gathered: usize,
 }
 
+/// Returns how often a workload has lost its last Ready Pod.
+pub fn outages(history: &History) -> usize {
+    let is_up = |service: &Service| service.serving().next().is_some();
+    let changes = history.moments.windows(2).flat_map(|pair| pair[0].cluster.services.iter().zip(&pair[1].cluster.services));
+    changes.filter(|(before, after)| is_up(before) && !is_up(after)).count()
+}
+
 impl Harm {
     pub fn of(history: &History, world: &World) -> Self {
         let count = |event| world.history.iter().filter(|entry| entry.event == event).count();
-        let is_up = |service: &Service| service.serving().next().is_some();
-        let changes = history.moments.windows(2).flat_map(|pair| pair[0].cluster.services.iter().zip(&pair[1].cluster.services));
         Self {
             replaced: count(Event::Draining) + count(Event::Expired),
-            outages: changes.filter(|(before, after)| is_up(before) && !is_up(after)).count(),
+            outages: outages(history),
             forced: count(Event::Forced),
             gathered: (0..history.moments[0].cluster.services.len()).map(|index| times_gathered(history, index)).sum(),
         }

@@ -28,8 +28,8 @@ const FIXED_SEEDS: u64 = 2000;
 const LISTED_CASES: usize = 30;
 
 /// The most expirations in the worlds of each theme. Raise one only with a reason.
-const MOST_EXPIRATIONS: [(Theme, usize); 5] =
-    [(Theme::Calm, 4), (Theme::Busy, 3), (Theme::Stuck, 57), (Theme::FailingPods, 102), (Theme::Jobs, 170)];
+const MOST_EXPIRATIONS: [(Theme, usize); 6] =
+    [(Theme::Calm, 4), (Theme::Busy, 3), (Theme::Stuck, 57), (Theme::FailingPods, 102), (Theme::Jobs, 170), (Theme::Mixed, 0)];
 
 /// Returns the most cases of an exception in all worlds.
 fn most_cases(exception: Exception) -> usize {

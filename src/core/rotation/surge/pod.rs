@@ -141,6 +141,12 @@ pub fn keep_apart(placeholder: &mut Pod) {
     };
     affinity.pod_anti_affinity =
         Some(PodAntiAffinity { required_during_scheduling_ignored_during_execution: Some(vec![others]), ..PodAntiAffinity::default() });
+    avoid_marked_nodes(placeholder);
+}
+
+/// Keeps a placeholder off the nodes that are reserved for a rotation, or tainted as due.
+pub(in crate::rotation) fn avoid_marked_nodes(placeholder: &mut Pod) {
+    let Some(affinity) = placeholder.spec.as_mut().and_then(|spec| spec.affinity.as_mut()) else { return };
     let required = affinity.node_affinity.iter_mut().flat_map(|of_node| &mut of_node.required_during_scheduling_ignored_during_execution);
     for term in required.flat_map(|required| &mut required.node_selector_terms) {
         let is_unmarked = NodeSelectorRequirement { key: keys::MARKED.into(), operator: "DoesNotExist".into(), values: None };

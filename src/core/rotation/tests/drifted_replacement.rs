@@ -1,7 +1,10 @@
-//! Pods don't move to a replacement that has drifted.
+//! Pods don't move to a replacement whose AMI may have been withdrawn.
 
 use super::{rollouts::rolling, *};
-use crate::rotation::surge::pod::placeholder_name;
+use crate::{
+    effect::{Effect, PlaceholderWrite},
+    rotation::surge::pod::placeholder_name,
+};
 
 const CANCELED: &str = "its replacement, NodeClaim b, has drifted";
 
@@ -46,10 +49,60 @@ fn it_drains_if_a_retry_would_be_too_late() {
     }
 }
 
+fn whole(fleet: Fleet) -> Fleet {
+    fleet.change(Kind::Pod, &placeholder_name("a"), |pod| pod.note(keys::RESERVATION, keys::WHOLE_NODE))
+}
+
+/// The placeholder is on an older node that drifted 12 minutes ago, and runs a healthy Pod.
+fn on_host_in_use() -> Fleet {
+    let host = |claim: Object| claim.age(hours(1)).drifted_since(mins(12));
+    surged(mins(5)).change(Kind::NodeClaim, "b", host).pod("healthy", "node-b", |pod| pod)
+}
+
+/// Adds the unready Pod that a rotation in another NodePool has moved there so long ago.
+fn with_moved_pod(fleet: Fleet, since: TimeDelta, age: TimeDelta) -> Fleet {
+    fleet.other_pool("other", mins(20)).unready("node-b", age).drained("other", 1, json!({"since": ago(since), "ended": ago(age)}))
+}
+
 #[test]
-fn an_older_host_that_has_drifted_is_rejected() {
-    let fleet = on_older_host(surged(mins(5)));
-    assert_tells(&fleet, &["has drifted, so the placeholder is recreated with the size of a whole node"]);
-    let whole = fleet.change(Kind::Pod, &placeholder_name("a"), |pod| pod.note(keys::RESERVATION, keys::WHOLE_NODE));
-    assert_tells(&whole, &["has drifted", "cordon node-b"]);
+fn an_older_host_that_has_drifted_counts_as_also_due() {
+    for fleet in [on_host_in_use(), on_host_in_use().setting("replaceDrifted", json!(true))] {
+        assert_tells(&fleet, &["so the placeholder is recreated with the size of a whole node"]);
+    }
+}
+
+#[test]
+fn the_next_placeholder_avoids_the_tainted_nodes_unless_no_node_can_be_launched() {
+    let avoids_them = |fleet: &Fleet| {
+        let step = only_step(fleet);
+        let create = step.effects().find(|planned| matches!(planned.effect, Effect::Placeholder(PlaceholderWrite::Create { .. })));
+        format!("{:?}", create.unwrap().effect).contains(keys::MARKED)
+    };
+    assert!(avoids_them(&on_host_in_use()));
+    assert!(!avoids_them(&on_host_in_use().old_claim(|claim| claim.note(keys::SHORTAGE, "true"))));
+}
+
+#[test]
+fn a_larger_host_with_healthy_workloads_is_not_cordoned_for_its_drift() {
+    let unwatched = on_host_in_use().unready("node-b", hours(1));
+    let slow = with_moved_pod(on_host_in_use(), mins(8), mins(5));
+    for fleet in [on_host_in_use(), on_host_in_use().setting("replaceDrifted", json!(true)), unwatched, slow].map(whole) {
+        let told = check(&fleet);
+        assert!(told.contains("web: drain:") && !told.contains("cordon node-b"), "{told}");
+    }
+}
+
+#[test]
+fn a_larger_host_whose_ami_may_be_withdrawn_is_cordoned() {
+    let for_placeholder = json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}]);
+    let of_earlier_attempt = |claim: Object| claim.age(mins(14)).spec("requirements", for_placeholder);
+    for (fleet, why) in [
+        (on_older_host(surged(mins(5))).agent("node-b", "True"), "is empty"),
+        (on_host_in_use().change(Kind::Pod, "healthy", |pod| pod.deleting(secs(-20))), "is empty"),
+        (with_moved_pod(on_host_in_use(), mins(14), mins(5)), "runs a failing Pod of StatefulSet shop/db"),
+        (with_moved_pod(on_host_in_use(), mins(11), mins(11)), "runs a failing Pod of StatefulSet shop/db"),
+        (on_host_in_use().surge("maxSurge", json!(2)).change(Kind::NodeClaim, "b", of_earlier_attempt), "was launched for this attempt"),
+    ] {
+        assert_tells(&whole(fleet), &[&format!("has drifted, and {why}"), "cordon node-b"]);
+    }
 }

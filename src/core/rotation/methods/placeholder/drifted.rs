@@ -1,5 +1,7 @@
 //! Keeps Pods off a replacement that has drifted. Its AMI may have been withdrawn because Pods fail on it.
 
+use std::collections::BTreeSet;
+
 use super::{
     ending::{Cancellation, cancel, required_write},
     launches,
@@ -7,11 +9,14 @@ use super::{
     ready, rolling_out,
 };
 use crate::{
-    api::{karpenter::NodeClaim, keys},
+    api::{karpenter::NodeClaim, keys, pod::Pod},
     effect::{ClaimWrite, Effect},
+    pods::{is_ready, workload::Workload},
     rotation::{
         blockers::{last_moment, urgency},
         context::PoolContext,
+        recovery::progress,
+        state::{Absence, Stage},
         step::Command,
     },
     view::Missing,
@@ -25,9 +30,45 @@ fn find<'a>(context: &PoolContext<'a>, rotation: &Rotation<'_>) -> Result<Option
     Ok((!is_out_of_time).then_some(host))
 }
 
-/// Whether the placeholder is on a drifted node that is older than the attempt, and should move on.
-pub fn is_older_host(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
-    Ok(find(context, rotation)?.is_some_and(|host| !ready::came_after(host, rotation.started)))
+/// Returns the NodeClaim of the replacement if it has drifted, and is older than the attempt.
+pub fn older_host<'a>(context: &PoolContext<'a>, rotation: &Rotation<'_>) -> Result<Option<&'a NodeClaim>, Missing> {
+    Ok(find(context, rotation)?.filter(|host| !ready::came_after(host, rotation.started)))
+}
+
+/// Returns why no Pod should move to such an older host; `None` if its workloads give no reason to doubt its AMI. Drift
+/// alone is none, because every old node has drifted after a healthy new AMI.
+pub fn reason_to_reject(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<String>, Missing> {
+    let Some(host) = older_host(context, rotation)? else { return Ok(None) };
+    let describe = |what: &str| Ok(Some(format!("the placeholder's node has drifted, and {what}")));
+    if launches::is_new(context, rotation.claim, host) {
+        return describe("was launched for this attempt");
+    }
+    let pods = match context.view.pods_of_claim(host) {
+        Ok(pods) => pods,
+        // No drain begins toward a node whose Pods can't be read.
+        Err(missing) => return context.view.failure(missing).map(|_| None),
+    };
+    let (name, namespace) = (&rotation.claim.metadata.name, &context.config.placeholder.namespace);
+    if pods.iter().all(|pod| pod.metadata.is_deleting() || ready::is_disposable(pod, name, namespace)) {
+        return describe("is empty");
+    }
+    match failing_workload(context, host, pods)? {
+        Some(workload) => describe(&format!("runs a failing Pod of {workload}")),
+        None => Ok(None),
+    }
+}
+
+/// Returns a watched workload that has a failing Pod among these Pods of a drifted node. A Pod that is only late counts if
+/// its rotation began before the node drifted, as when an AMI is withdrawn. Otherwise it probably starts slowly.
+fn failing_workload(context: &PoolContext<'_>, host: &NodeClaim, pods: &[Pod]) -> Result<Option<Workload>, Missing> {
+    let unready = BTreeSet::from_iter(pods.iter().filter(|pod| !is_ready(pod)).filter_map(Workload::of));
+    let is_failing = |absence: &Absence| match absence.stage {
+        Stage::Starting => false,
+        Stage::Late => Some(absence.since) < host.drifted_at(),
+        Stage::Overdue => true,
+    };
+    let absent = progress::absent_in_all_pools(context, |workload| unready.contains(workload))?;
+    Ok(absent.into_iter().find(is_failing).map(|absence| absence.workload))
 }
 
 /// Returns the command that cancels an attempt whose own node has drifted, or whose replacement did so during the

@@ -34,7 +34,7 @@ use crate::{
         step::{Action, Command, Next, OnLanded, Planned, Wait},
         surge::{
             self, dry_run, labels,
-            pod::{PlaceholderState, placeholder_name, placeholder_of},
+            pod::{PlaceholderState, avoid_marked_nodes, placeholder_name, placeholder_of},
             request::Reservation,
             size::{self, Sizing},
         },
@@ -81,16 +81,16 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
     if let Some(node) = state.node()
         && let Some(again) = reason_to_recreate(context, rotation, size, node, host)?
     {
-        return add_placeholder(context, claim, Some(again), next).map(Next::from);
+        return add_placeholder(context, rotation, Some(again), next).map(Next::from);
     }
     let command = match state {
         PlaceholderState::Missing => match node::veto(context, claim, Act::Drain)? {
             Some(hold) => Ok(await_end_of_hold(context, claim, &hold, next)),
-            None => add_placeholder(context, claim, None, next),
+            None => add_placeholder(context, rotation, None, next),
         },
         // A placeholder that was evicted, preempted or rejected by a kubelet is recreated.
         PlaceholderState::Terminal { why } => {
-            add_placeholder(context, claim, Some((format!("its placeholder terminated ({why})"), size)), next)
+            add_placeholder(context, rotation, Some((format!("its placeholder terminated ({why})"), size)), next)
         }
         PlaceholderState::Terminating => Ok(next.waiting(format!("the previous placeholder {pod_name} is terminating"))),
         PlaceholderState::Unbound => match pod {
@@ -115,8 +115,8 @@ fn await_replacement(
     next: Command,
 ) -> Result<Next, Missing> {
     let claim = rotation.claim;
-    if drifted::is_older_host(context, rotation)?
-        && let Some(again) = reject_host(context, rotation, size, "the placeholder's node has drifted", &next)?
+    if let Some(why) = drifted::reason_to_reject(context, rotation)?
+        && let Some(again) = reject_host(context, rotation, size, &why, &next)?
     {
         return Ok(again.into());
     }
@@ -170,7 +170,8 @@ fn reject_host(
     let mut next = next.clone();
     if size == Reservation::WholeNode {
         let host = rotation.replacement.as_ref().and_then(|node| context.claim_on(node));
-        let is_older = host.is_some_and(|host| !launches::is_new(context, claim, host)) || drifted::is_older_host(context, rotation)?;
+        let is_older =
+            host.is_some_and(|host| !launches::is_new(context, claim, host)) || drifted::older_host(context, rotation)?.is_some();
         let Some(node) = host.and_then(NodeClaim::node).filter(|_| is_older && launches::is_possible(context, claim)) else {
             return Ok(None);
         };
@@ -178,7 +179,7 @@ fn reject_host(
     } else if !whole_node_fits(context, claim, size)? {
         return Ok(None);
     }
-    add_placeholder(context, claim, Some((why.into(), Reservation::WholeNode)), next).map(Some)
+    add_placeholder(context, rotation, Some((why.into(), Reservation::WholeNode)), next).map(Some)
 }
 
 /// Returns whether this Node is older than the attempt, and its DaemonSets have had time to start.
@@ -284,6 +285,8 @@ fn reason_to_recreate(
     // of the size of a whole node fits on no node that is in use.
     let objection = if is_due {
         Some(format!("the placeholder's node {node} is also due for replacement"))
+    } else if drifted::older_host(context, rotation)?.is_some() {
+        Some(format!("the placeholder's node {node} has drifted"))
     } else {
         let of_spread = placement::objection_of_spread(context, claim, node)?;
         of_spread.or(context.view.or_default(placement::objection_of_preferences(context, claim, node))?)
@@ -310,19 +313,24 @@ fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Mi
 /// within the same attempt and its timeout.
 fn add_placeholder(
     context: &PoolContext<'_>,
-    claim: &NodeClaim,
+    rotation: &Rotation<'_>,
     again: Option<(String, Reservation)>,
     mut next: Command,
 ) -> Result<Command, Missing> {
+    let claim = rotation.claim;
     let name = &claim.metadata.name;
     let reservation = again.as_ref().map_or_else(|| size::reservation(context), |(_, reservation)| *reservation);
-    let surge = match size::surge_with_size(reservation, context, claim)? {
+    let mut surge = match size::surge_with_size(reservation, context, claim)? {
         Sizing::Done(surge) => surge,
         Sizing::Failed(error) => {
             next.error = Some(error.clone());
             return Ok(next.waiting(error));
         }
     };
+    // After a new AMI, the next larger node is due too. With several slots, every placeholder avoids those.
+    if !context.has_several() && launches::is_possible(context, claim) && drifted::older_host(context, rotation)?.is_some() {
+        avoid_marked_nodes(&mut surge.pod);
+    }
     if again.is_some() {
         next.effects.push(surge::delete(context, &placeholder_name(name), name));
     }
@@ -351,7 +359,7 @@ fn await_node(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod, nex
     match context.view.or_default(launches::find_useless(context, claim, pod))? {
         None if is_crowded_out(context, claim, pod)? => {
             let why = "no node can fit both the placeholder and the DaemonSet Pods that are Pending on the old node".into();
-            add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next)
+            add_placeholder(context, rotation, Some((why, Reservation::WholeNode)), next)
         }
         None => unscheduled::wait(context, claim, pod, next),
         Some(UselessLaunches::TooSmall(node)) => {
@@ -360,7 +368,7 @@ fn await_node(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod, nex
                 return rollback(context, rotation, RollbackCause::UselessLaunches(why));
             }
             // The useless nodes count toward the limits, so they are deleted now.
-            add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next)
+            add_placeholder(context, rotation, Some((why, Reservation::WholeNode)), next)
         }
         Some(UselessLaunches::TooMany(count)) => rollback(
             context,

@@ -61,11 +61,14 @@ pub fn came_after(claim: &NodeClaim, started_at: Time) -> bool {
 /// `pods` are those on its Node, and `namespace` is that of the placeholders. A NodeClaim without a Node is kept,
 /// because other Pods may be waiting for it.
 pub fn reapable(claim: &NodeClaim, started_at: Time, rotation: &str, pods: &[Pod], namespace: &str) -> bool {
-    let is_own_placeholder = |pod: &Pod| is_placeholder(pod, namespace) && claim_of(pod) == Some(rotation);
-    let is_disposable =
-        |pod: &Pod| is_own_placeholder(pod) || is_pass(pod, namespace) || is_daemonset(pod) || is_mirror(pod) || is_completed(pod);
     let is_new = claim.metadata.name != rotation && !claim.metadata.is_deleting() && came_after(claim, started_at);
-    is_new && claim.node().is_some() && pods.iter().all(is_disposable)
+    is_new && claim.node().is_some() && pods.iter().all(|pod| is_disposable(pod, rotation, namespace))
+}
+
+/// Returns whether a node with only such Pods is empty for `rotation`.
+pub(super) fn is_disposable(pod: &Pod, rotation: &str, namespace: &str) -> bool {
+    let is_own_placeholder = is_placeholder(pod, namespace) && claim_of(pod) == Some(rotation);
+    is_own_placeholder || is_pass(pod, namespace) || is_daemonset(pod) || is_mirror(pod) || is_completed(pod)
 }
 
 #[cfg(test)]

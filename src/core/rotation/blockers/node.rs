@@ -116,6 +116,9 @@ fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Ac
 
 /// Whether the node is urgent enough to override this hold now.
 pub fn is_overridden(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Result<bool, Missing> {
+    if hold.code == BlockerCode::WorkloadMoving && hold.until > Some(context.now) {
+        return Ok(false);
+    }
     Ok(overrides::reason_for(context, claim, hold.code)?.is_some())
 }
 

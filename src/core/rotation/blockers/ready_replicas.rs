@@ -5,7 +5,10 @@
 
 use super::{blocker::Blocker, pods::hold_for_unreadable_fact, table::BlockerCode};
 use crate::{
-    api::karpenter::NodeClaim,
+    api::{
+        karpenter::NodeClaim,
+        time::{Time, later},
+    },
     pods::workload::{Unready, Workload},
     rotation::{
         context::PoolContext,
@@ -144,9 +147,24 @@ fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &W
     };
     let blocker = |(code, missing): (BlockerCode, &MissingPods<'_>)| {
         let detail = format!("{workload} would be left with {left} of {} Pods Ready. {}", status.wanted, missing.example.describe());
-        Blocker { remedy: missing.example.remedy(), ..Blocker::new(code, detail) }
+        let until = if missing.cause == MissingCause::OwnDrain { end_of_wait_for_request(context, claim, workload) } else { None };
+        Blocker { until, remedy: missing.example.remedy(), ..Blocker::new(code, detail) }
     };
     lasting.into_iter().chain(brief).map(blocker).collect()
+}
+
+/// Returns until when even a request for this node waits for the Pods that other rotations move: `settleTimeout` after
+/// the last step of the latest one. It is `None` if the workload was unhealthy before them, or is broken by now.
+fn end_of_wait_for_request(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload) -> Option<Time> {
+    let drains = context.records.pools.values().flat_map(|stored| &stored.moved.drains);
+    let moving = drains.filter(|(name, drained)| **name != claim.metadata.name && drained.whole_before().any(|own| own == workload));
+    let last_steps = moving.map(|(name, drained)| match context.view.claims.get(name) {
+        Some(old) => old.metadata.deletion_timestamp.unwrap_or(drained.since),
+        None => drained.ended.unwrap_or(context.now),
+    });
+    // A time from a wrong clock would prolong the wait.
+    let latest = last_steps.filter(|time| *time <= context.horizon()).max()?;
+    Some(later(latest, context.settings().settle_timeout))
 }
 
 /// Counts a workload's Ready Pods on this node and on others, and classifies its missing Pods by cause.

@@ -230,6 +230,7 @@ blockers! {
         To(&[Requested, Backlog], GoesLast), ByItself, Some(Workloads), SEE_NOT_BACK;
     NotAvailable, "A moved Pod has not been Ready for `minReadySeconds` yet", Quiet, [Start, Retry, KeepMark, OpenDrift, Drain],
         To(&[Requested, Backlog], Lifted), Soon, Some(Workloads), NOTHING;
+    // While the moved Pods are healthy, a request only overrides this from the hold's `until` on.
     WorkloadMoving, "Our own drains move other Pods of a small workload", Quiet, [Start, Retry, KeepMark, Drain],
         To(&[Requested], Lifted), Soon, Some(Services), NOTHING;
     WorkloadStarting, "Other Pods of a small workload are starting", Quiet, [Start, Retry, KeepMark, Drain],

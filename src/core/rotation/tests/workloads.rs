@@ -235,3 +235,51 @@ fn the_last_pod_of_a_healthy_workload_is_not_drained_beside_a_hanging_drain_even
     let hanging = due().old_claim(|claim| claim.age(LAST_MOMENT)).host("x", |claim| claim.deleting(mins(30)));
     assert_tells(&hanging.serving("node-a").serving("node-x"), &["web: idle:", "this one is left to expire"]);
 }
+
+/// The node `a` is requested, and has one Pod of `db`. A drain in another NodePool has moved the other one.
+fn requested_after_drain(entry: Value) -> Fleet {
+    let requested = due().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
+    requested.other_pool("other", mins(20)).serving("node-a").wanting(2).drained("other", 2, entry)
+}
+
+fn is_started(fleet: &Fleet) -> bool {
+    decided(fleet, &config()).steps["web"].action == Action::Start
+}
+
+#[test]
+fn a_request_waits_for_a_healthy_pod_that_our_drain_has_just_moved() {
+    let fleet = requested_after_drain(just_gone());
+    assert!(!is_started(&fleet.clone().unready("node-other", mins(1))));
+    assert!(is_started(&fleet.serving("node-other")));
+}
+
+#[test]
+fn that_wait_ends_within_settle_timeout_if_the_pod_is_never_created_or_keeps_being_recreated() {
+    let gone_for = |minutes| requested_after_drain(json!({"ended": ago(mins(minutes))}));
+    assert_eq!([9, 10].map(|minutes| is_started(&gone_for(minutes))), [false, true]);
+    assert_eq!([9, 10].map(|minutes| is_started(&gone_for(minutes).unready("node-other", mins(1)))), [false, true]);
+}
+
+#[test]
+fn that_wait_ends_within_settle_timeout_beside_a_drain_that_hangs() {
+    let draining_for = |minutes| {
+        let in_other = |object: Object| object.label(keys::NODEPOOL_LABEL, "other");
+        let fleet = requested_after_drain(json!({})).host("old", |claim| in_other(claim).state("draining").deleting(mins(minutes)));
+        is_started(&fleet.change(Kind::NodePool, "other", |pool| pool.note(keys::ACTIVE_ROTATION, "old")).serving("node-old"))
+    };
+    assert_eq!([9, 10].map(draining_for), [false, true]);
+}
+
+#[test]
+fn a_request_does_not_wait_for_a_workload_that_was_unhealthy_before_the_drain_or_is_broken() {
+    let unhealthy = merged(just_gone(), &json!({"ill": [["shop", "StatefulSet", "db", [1, ""]]]}));
+    for entry in [unhealthy, merged(overdue(), &just_gone())] {
+        assert!(is_started(&requested_after_drain(entry).unready("node-other", mins(1))));
+    }
+}
+
+#[test]
+fn a_request_does_not_wait_for_a_pod_that_no_rotation_has_moved() {
+    let requested = due().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
+    assert!(is_started(&requested.serving("node-a").unready("node-x", mins(1))));
+}

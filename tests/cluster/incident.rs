@@ -69,7 +69,7 @@ async fn an_emergency_stop_is_understood_and_its_abort_command_works() {
 }
 
 /// Runs the command of the runbook's section on a bad AMI that has this verb, as it is printed.
-fn follow_runbook(passes: &Passes, verb: &str, node: &str) {
+pub fn follow_runbook(passes: &Passes, verb: &str, node: &str) {
     let runbook = std::fs::read_to_string("docs/runbook.md").unwrap();
     let (_, section) = runbook.split_once("### NoderotationWorkloadNotBack").unwrap();
     let command = section.lines().find(|line| line.starts_with(&format!("noderotation {verb} "))).unwrap();
@@ -77,7 +77,7 @@ fn follow_runbook(passes: &Passes, verb: &str, node: &str) {
     bash(&passes.plane, tempfile::tempdir().unwrap().path(), &command).succeeded();
 }
 
-async fn pin_good_ami(passes: &Passes) {
+pub async fn pin_good_ami(passes: &Passes) {
     passes.kubectl("delete mutatingadmissionpolicy bad-image").await;
     passes.wait_for("new Pods are good", async || !are_new_pods_spoilt(passes).await).await;
     let pinned = json!({"spec": {"template": {"metadata": {"labels": {"ami": "good"}}}}});
@@ -87,11 +87,11 @@ async fn pin_good_ami(passes: &Passes) {
         .await;
 }
 
-async fn pods_that_are_ready(passes: &Passes, is_ready: bool) -> Vec<Value> {
+pub async fn pods_that_are_ready(passes: &Passes, is_ready: bool) -> Vec<Value> {
     passes.items("/api/v1/namespaces/default/pods").await.into_iter().filter(|pod| has_condition(pod, "Ready") == is_ready).collect()
 }
 
-async fn request_bad_nodes_and_resume(passes: &Passes) {
+pub async fn request_bad_nodes_and_resume(passes: &Passes) {
     for pod in pods_that_are_ready(passes, false).await {
         follow_runbook(passes, "rotate", pod["spec"]["nodeName"].as_str().unwrap());
     }

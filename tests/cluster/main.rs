@@ -36,6 +36,7 @@ mod kill;
 mod marks;
 mod matrix;
 mod metrics;
+mod mixed;
 mod no_harm;
 mod noise;
 #[allow(dead_code, reason = "shared with the embedded world's own tests")]

@@ -1,0 +1,99 @@
+//! Safeguards beside nodes of other sizes, and beside healthy workloads, on real Karpenter.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use control_plane::{Options, Pool, SLOW_START_ANNOTATION, Workload, has_condition};
+use noderotation::api::keys;
+use serde_json::{Value, json};
+
+use crate::{
+    chronicle::{Chronicle, History},
+    incident::{follow_runbook, pin_good_ami, pods_that_are_ready, request_bad_nodes_and_resume},
+    passes::Passes,
+    policy::{With, by_placeholder},
+    pools::{name, pool},
+    recovery::spoil_new_pods_if,
+};
+
+/// Returns a NodePool of nodes with 4 or 16 CPUs, in which Karpenter replaces no drifted node.
+fn of_two_sizes() -> Pool {
+    let requirements = json!([
+        {"key": keys::INSTANCE_TYPE_LABEL, "operator": "In", "values": ["c-4x-amd64-linux", "c-16x-amd64-linux"]},
+        {"key": keys::CAPACITY_TYPE_LABEL, "operator": "In", "values": ["on-demand"]},
+        {"key": keys::ZONE_LABEL, "operator": "In", "values": ["test-zone-a"]},
+    ]);
+    pool("web").node_spec("requirements", requirements).budget("0")
+}
+
+fn single(name: &str, cpu: &str) -> Workload {
+    Workload::new(name, "web").cpu(cpu).without_budget()
+}
+
+fn cordoned_nodes(history: &History) -> BTreeSet<&str> {
+    history.of("Node").filter(|node| node.object["spec"]["unschedulable"] == true).map(|node| node.name()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_healthy_new_ami_cordons_only_the_node_that_is_replaced() {
+    let passes = Passes::quick().await;
+    passes.launch(&of_two_sizes(), &single("small", "3")).await;
+    let oldest = passes.node(&passes.only_claim("web").await).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    passes.deploy(&single("large", "9").replicas(4)).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.kubectl(r#"patch nodepool web --type=merge --patch={"spec":{"template":{"metadata":{"labels":{"ami":"new"}}}}}"#).await;
+    passes.wait_for("all have drifted", async || passes.claims("web").await.iter().all(|claim| has_condition(claim, "Drifted"))).await;
+    passes.apply(&[by_placeholder("web").with("replaceDrifted", true).with("surge.cooldownAfter", "1h")]).await;
+
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    assert_eq!(cordoned_nodes(&chronicle.history().await), [oldest.as_str()].into());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_repair_does_not_move_to_a_larger_node_with_the_withdrawn_ami() {
+    let passes = Passes::quick().await;
+    passes.launch(&of_two_sizes(), &single("small", "3")).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    passes.deploy(&single("large", "9")).await;
+    // Otherwise the small Pod would move to the large node.
+    let node_of = async |app: &str| passes.plane.pods_of(&single(app, "1")).await.unwrap().remove(0).spec.unwrap().node_name.unwrap();
+    passes.kubectl(&format!("cordon {}", node_of("large").await)).await;
+    spoil_new_pods_if(&passes, "request.namespace == 'default'").await;
+    passes.restart(by_placeholder("web").with("surge.settleTimeout", "10s")).await;
+    passes.until("the NodePool halts", async || passes.count("NewNodesBad").await > 0).await;
+    let (bad_small, bad_large) = (node_of("small").await, node_of("large").await);
+
+    follow_runbook(&passes, "freeze", "");
+    pin_good_ami(&passes).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    follow_runbook(&passes, "rotate", &bad_small);
+    follow_runbook(&passes, "unfreeze", "");
+    passes.until("the small workload is back", async || !pods_that_are_ready(&passes, true).await.is_empty()).await;
+    assert_ne!(node_of("small").await, bad_large);
+    assert!(cordoned_nodes(&chronicle.history().await).contains(bad_large.as_str()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_repair_of_two_nodes_keeps_a_replica_of_a_slow_workload_that_runs_on_both() {
+    let passes = Passes::start(Options { pod_ready_delay: Duration::from_secs(1), ..Options::default() }).await;
+    passes.install(&pool("web").budget("0")).await;
+    passes.launch_singles("web", 2).await;
+    let shop = single("shop", "2").replicas(2).pod_annotation(SLOW_START_ANNOTATION, "25");
+    passes.deploy(&shop).await;
+    spoil_new_pods_if(&passes, "object.metadata.?labels.?app.orValue('') in ['probe', 'web-0', 'web-1']").await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.restart(by_placeholder("web").with("surge.settleTimeout", "45s")).await;
+    passes.until("the NodePool halts", async || passes.count("NewNodesBad").await > 0).await;
+    let nodes = |pods: Vec<Value>| BTreeSet::from_iter(pods.iter().map(|pod| pod["spec"]["nodeName"].to_string()));
+    assert_eq!(nodes(pods_that_are_ready(&passes, true).await), nodes(pods_that_are_ready(&passes, false).await));
+    let bad = BTreeSet::from_iter(passes.claims("web").await.iter().map(name));
+
+    follow_runbook(&passes, "freeze", "");
+    pin_good_ami(&passes).await;
+    request_bad_nodes_and_resume(&passes).await;
+    passes.until("both bad nodes are gone", async || passes.claims("web").await.iter().all(|claim| !bad.contains(&name(claim)))).await;
+    assert_eq!(chronicle.history().await.ready_min("shop"), 1);
+}

@@ -38,6 +38,8 @@ pub enum Exception {
     MergedByKarpenter,
     /// The node could not wait for a host of its own: it was at its last moment, or at its last attempt.
     NoTimeForAnotherHost,
+    /// The placeholder of a whole node fitted on a larger one, which a pass doesn't cordon for that.
+    LargerHost,
     /// The node was at its last moment, so the canary, a halt or an incident could not hold it.
     OutOfTime,
     /// No later window was in time for the node.

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use noderotation::api::{karpenter::NodeClaim, quantity::Resources};
+
 use super::{
     Case, Exception,
     drains::{By, Drain},
@@ -25,6 +27,7 @@ pub fn no_host_of_our_choice_gathers_a_service(history: &History, drains: &[Drai
                 (Exception::MergedByKarpenter, drain.by != By::Pass),
                 (Exception::MergedByScheduler, drain.host() != Some(node)),
                 (Exception::NoTimeForAnotherHost, drain.is_out_of_time(history) || drain.has_no_time_to_fail_again(history)),
+                (Exception::LargerHost, is_larger(drain, node)),
                 (Exception::SettleTimeoutZero, drain.is_unguarded()),
             ]);
             cases.push(Case {
@@ -34,6 +37,11 @@ pub fn no_host_of_our_choice_gathers_a_service(history: &History, drains: &[Drai
         }
     }
     cases
+}
+
+fn is_larger(drain: &Drain<'_>, host: &str) -> bool {
+    let cpu = |claim: &NodeClaim| Resources::from_raw(&claim.status.allocatable).unwrap().get("cpu");
+    drain.pool.claims().any(|claim| claim.node() == Some(host) && cpu(claim) > cpu(drain.claim))
 }
 
 fn nodes(service: &Service) -> BTreeSet<&str> {

@@ -92,6 +92,12 @@ pub fn required_terms(pod: &Pod) -> &[NodeSelectorTerm] {
     required.map(|required| required.node_selector_terms.as_slice()).unwrap_or_default()
 }
 
+/// Returns the Node that the Pod's required affinity names by `matchFields`, as that of a DaemonSet's Pod does.
+pub fn pinned_node(pod: &Pod) -> Option<&str> {
+    let name = required_terms(pod).first()?.match_fields.as_ref()?.first()?;
+    name.values.as_ref()?.first().map(String::as_str)
+}
+
 /// Whether the Pod uses a PersistentVolumeClaim.
 pub fn has_volume(pod: &Pod) -> bool {
     volume_claims(pod).next().is_some()

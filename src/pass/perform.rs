@@ -4,7 +4,8 @@
 use crate::{
     api::{anchors::Anchor, keys, totals::Totals},
     cluster::{Cluster, Failure},
-    effect::{Effect, Fresh, NodeWrite, Outcome},
+    effect::{Effect, Fresh, NodeWrite, Outcome, PlaceholderWrite},
+    pods::pinned_node,
     rotation::{
         notice::Notice,
         step::{OnLanded, OnRefused, Planned, Step},
@@ -160,7 +161,7 @@ async fn apply_write(cluster: &impl Cluster, planned: &Planned, performed: &mut 
         Ok(outcome) => outcome,
         Err(failure) if failure.is_of_one_request() => {
             performed.errors.push(failure.to_string());
-            return Continuation::Stop;
+            return performed.record_miss(planned, &failure.to_string());
         }
         Err(failure) => {
             performed.aborted = Some(failure);
@@ -183,7 +184,7 @@ async fn apply_write(cluster: &impl Cluster, planned: &Planned, performed: &mut 
         }
         Outcome::Raced(why) => {
             tracing::debug!("{}: not written: {why}", planned.effect);
-            Continuation::Stop
+            performed.record_miss(planned, &why)
         }
         Outcome::Refused { status, words: message } => performed.record_rejection(planned, status, &message),
     }
@@ -219,6 +220,18 @@ impl Performed {
                 self.counted = counted.map(str::to_owned);
             }
             self.anchors = Some(Anchor::all(&pool.metadata));
+        }
+    }
+
+    /// Returns how to continue after a write that was neither stored nor rejected. Only the smaller placeholder is skipped
+    /// then, with its Event: the rollouts after it have a limited number of tries.
+    fn record_miss(&mut self, planned: &Planned, why: &str) -> Continuation {
+        match (&planned.effect, &planned.on_refused) {
+            (Effect::Placeholder(PlaceholderWrite::Create { pod, .. }), OnRefused::GoOn(event)) if pinned_node(pod).is_some() => {
+                self.conditions.push(Notice { message: format!("{}: {why}", event.message), ..event.clone() });
+                Continuation::Next
+            }
+            _ => Continuation::Stop,
         }
     }
 

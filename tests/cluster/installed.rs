@@ -39,7 +39,7 @@ fn single(name: &str, pool: &str, cpu: &str) -> Workload {
 }
 
 /// Runs the workload as a StatefulSet, which can't move by a rollout.
-async fn deploy_stateful(passes: &Passes, workload: &Workload) {
+pub async fn deploy_stateful(passes: &Passes, workload: &Workload) {
     let mut set = workload.objects().remove(0);
     set["kind"] = json!("StatefulSet");
     passes.apply(&[set]).await;

@@ -181,12 +181,15 @@ fn a_rollout_toward_a_tainted_replacement_goes_on_to_its_end() {
     };
     assert!(replacement().contains("noderotation.io/due"));
     cluster.ok("run --rollouts");
-    assert!(!cluster.drains("rolling"));
+    let placeholder =
+        cluster.server().store(|store| store.objects.iter().find(|(path, _)| path.contains("noderotation-surge")).unwrap().1.to_string());
+    assert!(placeholder.contains("matchFields") && placeholder.contains(r#""matchLabels":{"app":"rolling"}"#), "{placeholder}");
+    assert!(!cluster.drains("rolling") && !replacement().contains("noderotation.io/due"));
 
     let is_old_pod = |pod: &Value| pod["metadata"]["name"] == "rolling-64d87965b8-gk5bh";
     cluster.server().store(|store| store.objects.retain(|_, object| !is_old_pod(object)));
     let log = cluster.ok("run --rollouts").log;
-    assert!(cluster.drains("rolling") && !replacement().contains("noderotation.io/due"), "{log}");
+    assert!(cluster.drains("rolling"), "{log}");
 
     cluster.server().store(|store| store.objects.remove(&claim));
     cluster.ok("run --rollouts");

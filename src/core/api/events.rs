@@ -39,9 +39,18 @@ macro_rules! reasons {
             kind: Kind::$kind,
             lasting: Lasting::$lasting,
             meaning: $meaning,
-        }),*];
+        },)* SURGE_UNRESERVED];
     };
 }
+
+/// A reason without a variant, because [`Reason`] is exported and can gain none.
+pub(crate) const SURGE_UNRESERVED: About = About {
+    name: "SurgeUnreserved",
+    on: "NodePool",
+    kind: Kind::Warning,
+    lasting: Lasting::Condition,
+    meaning: "During rollouts, the smaller placeholder can't be created or scheduled, so other Pods may fill the replacement node. The rotation continues.",
+};
 
 reasons! {
     RotationStarted, "NodePool", Normal, Transition, "A rotation started.";

@@ -14,10 +14,9 @@ pub enum NodeWrite {
     Protect { claim: String },
     /// Protects it, and cordons it unless it is cordoned.
     Cordon { claim: String },
-    /// Removes the annotations, the cordon and the protection that this owner set, and the taint of a replacement.
+    /// Removes the annotations, the cordon and the protection that this owner set.
     Restore { owner: Owner },
-    /// Adds or removes the `due` taint. A label goes with it, because metadata-only lists show no taints. A replacement
-    /// gets none: its annotation shows it, and passes prefer Nodes with the label.
+    /// Adds or removes the `due` taint. A label goes with it, because metadata-only lists show no taints.
     Taint { is_due: bool },
 }
 
@@ -104,8 +103,7 @@ fn cordon(node: &Node, claim: &str) -> Patch {
 /// Returns the patch that adds (`is_due`) or removes noderotation's `PreferNoSchedule` taint and its labels.
 fn taint(node: &Node, is_due: bool) -> Verdict {
     let meta = &node.metadata;
-    let needs_label = is_due && !is_replacement(meta);
-    if has_taint(node) == is_due && is_tainted(meta) == needs_label {
+    if has_taint(node) == is_due && is_tainted(meta) == is_due {
         return Verdict::Already;
     }
     let mut taints = taints_of_others(node);
@@ -115,17 +113,11 @@ fn taint(node: &Node, is_due: bool) -> Verdict {
         effect: "PreferNoSchedule".into(),
         time_added: None,
     }));
-    let patch = Patch::of(meta).label(keys::DUE, needs_label.then_some(TRUE)).taints(taints);
+    let patch = Patch::of(meta).label(keys::DUE, is_due.then_some(TRUE)).taints(taints);
     if meta.label(keys::MARKED) == Some(TRUE) {
         return patch.into();
     }
-    patch.label(keys::MARKED, needs_label.then_some(ONLY_TAINTED)).into()
-}
-
-/// Whether the Node is reserved for the rotation of a NodeClaim other than its own. Karpenter makes a NodeClaim the owner
-/// of its Node (`pkg/controllers/nodeclaim/lifecycle/registration.go`).
-fn is_replacement(node: &Meta) -> bool {
-    node.annotation(keys::SURGE_FOR).is_some_and(|claim| node.owner_references.iter().all(|owner| owner.name != claim))
+    patch.label(keys::MARKED, is_due.then_some(ONLY_TAINTED)).into()
 }
 
 fn has_taint(node: &Node) -> bool {
@@ -160,6 +152,7 @@ fn restore(node: &Node, owner: &Owner) -> Verdict {
     if meta.annotation(keys::CORDONED) == Some(TRUE) && node.spec.unschedulable {
         patch = patch.cordon(false);
     }
+    // Earlier versions gave a replacement the taint without its label.
     if has_taint(node) && !is_tainted(meta) {
         patch = patch.taints(taints_of_others(node));
     }

@@ -129,6 +129,14 @@ pub fn repels(pod: &Pod, other: &Pod) -> bool {
     anti_affinity(pod).iter().any(|term| term.topology_key == keys::HOSTNAME_LABEL && selects(term, pod, other))
 }
 
+/// Whether a preferred affinity of `pod` draws `other` to its node.
+pub fn attracts(pod: &Pod, other: &Pod) -> bool {
+    let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_affinity.as_ref());
+    let preferred =
+        affinity.into_iter().flat_map(|affinity| affinity.preferred_during_scheduling_ignored_during_execution.iter().flatten());
+    preferred.map(|weighted| &weighted.pod_affinity_term).any(|term| term.topology_key == keys::HOSTNAME_LABEL && selects(term, pod, other))
+}
+
 /// Returns the terms of the Pod's required anti-affinity.
 pub fn anti_affinity(pod: &Pod) -> &[PodAffinityTerm] {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_anti_affinity.as_ref());

@@ -2,7 +2,7 @@
 
 use crate::{
     api::{
-        events::{Kind, Lasting, Reason},
+        events::{About, Kind, Lasting, Reason},
         meta::Meta,
     },
     rotation::blockers::table::BlockerCode,
@@ -76,7 +76,11 @@ pub struct Notice {
 
 impl Notice {
     pub fn new(reason: Reason, regarding: Regarding, pool: &str, message: String) -> Self {
-        let about = reason.about();
+        Self::from_table(reason.about(), regarding, pool, message)
+    }
+
+    /// Builds an Event with a reason from [`crate::api::events::REASONS`].
+    pub(crate) fn from_table(about: &About, regarding: Regarding, pool: &str, message: String) -> Self {
         Self::from_parts(about.name, about.kind, about.lasting, regarding, pool, message)
     }
 

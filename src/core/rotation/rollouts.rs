@@ -72,6 +72,12 @@ impl Record {
         opted_in::named_deployments(context, claim, |name| self.deployments.contains(name))
     }
 
+    /// Whether the Pod belongs to a recorded Deployment.
+    pub(super) fn includes(&self, pod: &Pod) -> bool {
+        Workload::of(pod)
+            .is_some_and(|workload| workload.kind() == "Deployment" && self.deployments.contains(&opted_in::name_of(&workload)))
+    }
+
     /// Returns the write that reverts this attempt's rollout of a Deployment. It changes nothing if the owner has
     /// deployed since.
     pub(super) fn revert(&self, context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Planned {
@@ -94,10 +100,7 @@ pub fn moving<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<Op
 pub fn not_evicted<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
     let mut pods: Vec<&Pod> = moving(context, claim)?.into_iter().flat_map(|moving| moving.pods).collect();
     if let Some(record) = Record::of(context, claim) {
-        let is_recorded =
-            |workload: Workload| workload.kind() == "Deployment" && record.deployments.contains(&opted_in::name_of(&workload));
-        let has_moved =
-            |pod: &&Pod| pod.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT) || Workload::of(pod).is_some_and(is_recorded);
+        let has_moved = |pod: &&Pod| pod.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT) || record.includes(pod);
         pods.extend(context.view.pods_of_claim(claim)?.iter().filter(|pod| pod.metadata.is_deleting()).filter(has_moved));
     } else {
         let deployed =

@@ -13,6 +13,7 @@ pub mod mutation;
 pub mod pod;
 pub mod request;
 pub(super) mod size;
+pub(super) mod smaller;
 pub(super) mod startup;
 
 /// Returns the write that creates the NodeClaim's placeholder.

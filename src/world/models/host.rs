@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
-use k8s_openapi::{api::core::v1::Taint, apimachinery::pkg::apis::meta::v1::OwnerReference};
+use k8s_openapi::api::core::v1::Taint;
 
 use super::{
     by_id::ById,
@@ -322,9 +322,4 @@ impl Counted {
     fn uses_budget(self) -> bool {
         self.budgeted && (self.leaving || self.lost)
     }
-}
-
-/// Returns the reference to its NodeClaim that Karpenter gives each Node.
-pub(super) fn owner_of_node(claim: &str) -> OwnerReference {
-    OwnerReference { api_version: "karpenter.sh/v1".into(), kind: "NodeClaim".into(), name: claim.into(), ..OwnerReference::default() }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{
     ScheduledEvent, World,
-    host::{Host, LaunchStage, owner_of_node},
+    host::{Host, LaunchStage},
     pods::Phase,
     shape::Shape,
 };
@@ -128,7 +128,6 @@ impl World {
                     creation_timestamp: Some(now),
                     labels: host.labels.clone(),
                     annotations: pool.spec.pool.spec.template.metadata.annotations.clone(),
-                    owner_references: vec![owner_of_node(&host.claim)].into(),
                     ..Meta::default()
                 };
                 let spec = ObjectSpec { unschedulable: false, taints: host.taints.clone() };

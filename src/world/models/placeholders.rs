@@ -11,7 +11,7 @@ use crate::{
         pod::{Pod as Object, PodStatus},
         shared::Shared,
     },
-    pods::fit::untolerated,
+    pods::{fit::untolerated, pinned_node},
     rotation::surge::pod::claim_of,
     world::fleet::PodBehavior,
 };
@@ -28,7 +28,7 @@ impl World {
         let affinity = object.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.node_affinity.as_ref());
         let is_repelled = untolerated(&pool.spec.pool.spec.template.spec.taints, Some(&object)).is_some();
         let pod = Pod {
-            ignored: is_repelled || affinity.is_some_and(|affinity| pool.ignores(affinity)),
+            ignored: is_repelled || pinned_node(&object).is_some() || affinity.is_some_and(|affinity| pool.ignores(affinity)),
             home: claim_of(&object).and_then(|claim| self.host(claim)).map(|host| (host.pool, host.shape.clone())),
             is_replaced: false,
             ..Pod::new(Owner::Placeholder(name.clone()), &self.origin(object.clone(), PodBehavior::default()))

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use k8s_openapi::apimachinery::pkg::{apis::meta::v1::LabelSelector, util::intstr::IntOrString};
 use serde_json::json;
 
 use super::{
@@ -34,6 +34,10 @@ impl World {
         let template = Template { moved_at: workload.moved_at.clone(), ..template.into() };
         let mut deployment =
             self.deployments.get(&(namespace.into(), name.into())).cloned().unwrap_or_else(|| synthetic_deployment(namespace, name));
+        if deployment.selector().is_none() {
+            let labels = pod.metadata.labels.iter().map(|(key, value)| (key.to_string(), value.clone()));
+            deployment = deployment.with_selector(Some(&LabelSelector { match_labels: Some(labels.collect()), match_expressions: None }));
+        }
         // The status is derived from the simulated Pods.
         deployment.metadata.generation = None;
         deployment.spec.replicas = Some(workload.wanted);

@@ -8,7 +8,10 @@ use super::{
     pod_template::PodTemplate,
     pods::{Phase, Pod},
 };
-use crate::pods::fit::conflict;
+use crate::pods::{
+    fit::{attracts, conflict},
+    pinned_node,
+};
 
 impl World {
     /// Makes the scheduler look at the pending Pods again, because there is new room or a new Pod.
@@ -38,11 +41,14 @@ impl World {
     }
 
     /// Returns the host that the scheduler picks for a Pod, of those that fit it. As in the scheduler's default weights, a
-    /// `PreferNoSchedule` taint counts most, then the spread of the Pod's workload, and then free CPU.
+    /// `PreferNoSchedule` taint counts most, then a placeholder's affinity to the Pod, the spread of its workload, and free CPU.
     fn best_host(&self, id: u32) -> Option<u32> {
         let pod = self.pods.get(&id)?;
         let is_sibling = |other: &&u32| self.pods.get(other).is_some_and(|other| other.owner == pod.owner && other.phase != Phase::Ending);
         let siblings = |host: &Host| if pod.origin.spreads { host.pods.iter().filter(is_sibling).count() } else { 0 };
+        if let Some(attracting) = self.attracting_host(pod) {
+            return Some(attracting);
+        }
         let mut best = None;
         for pool in &pod.origin.pools {
             for (id, host) in self.hosts.open(*pool, pod.origin.request.cpu).filter(|(_, host)| self.is_room(host, pod)) {
@@ -56,6 +62,14 @@ impl World {
             }
         }
         best.map(|(.., id)| id)
+    }
+
+    /// Returns an untainted host with room for the Pod, whose placeholder has a preferred affinity to it.
+    fn attracting_host(&self, pod: &Pod) -> Option<u32> {
+        let placeholders = self.placeholders.values().filter_map(|id| self.pods.get(id));
+        let mut hosts =
+            placeholders.filter(|placeholder| attracts(&placeholder.object, &pod.object)).filter_map(|placeholder| placeholder.host);
+        hosts.find(|id| self.hosts.get(*id).is_some_and(|host| !host.avoided && self.is_room(host, pod)))
     }
 
     /// Whether the Pod `id` could be scheduled on `host` now.
@@ -87,6 +101,7 @@ impl World {
     /// Returns whether a host's labels, taints, zone and Pods allow a Pod and its volumes. Resources are not checked.
     pub(super) fn may_run(&self, pod: &Pod, host: &Host) -> bool {
         pod.zone.as_ref().is_none_or(|zone| host.shape.zone() == Some(zone))
+            && (!pod.is_placeholder() || pinned_node(&pod.object).is_none_or(|node| node == host.node))
             && pod.origin.can_run_on(&host.labels, &host.taints)
             && !self.conflicts(pod, &host.pods)
     }

@@ -4,7 +4,7 @@ use std::{cmp::Reverse, sync::Arc};
 
 use super::{
     ScheduledEvent, World,
-    host::{Host, LaunchStage, owner_of_node},
+    host::{Host, LaunchStage},
     pods::{Owner, Phase, Pod},
     shape::{InstanceType, Shape, WELL_KNOWN},
     synthetic::daemon_set_pod,
@@ -116,7 +116,6 @@ impl World {
             claim.metadata.annotations.extend((*own.hash).clone());
         }
         self.stamp(&mut claim.metadata);
-        node.metadata.owner_references = vec![owner_of_node(&claim.metadata.name)].into();
         self.stamp(&mut node.metadata);
         let stage = LaunchStage::from_claim(&claim);
         let host = Host {

@@ -4,7 +4,7 @@
 use control_plane::{Pool, SLOW_START_ANNOTATION, Workload};
 use futures::future::join_all;
 use noderotation::api::keys;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{as_in_readme, deploy_stateful, kubelet::Kubelets, single, start, unmanaged_node};
 use crate::{
@@ -23,39 +23,51 @@ fn rolled(name: &str, pool: &str, cpu: &str) -> Workload {
     single(name, pool, cpu).pod_annotation(keys::MOVE, keys::BY_ROLLOUT)
 }
 
-/// Creates a due node with a StatefulSet and a slowly starting Deployment, and another node with the bystander.
+/// Creates a due node with a StatefulSet and a slowly starting Deployment, and another node with the bystander. In a
+/// NodePool named `shy…`, the StatefulSet has an anti-affinity to the bystander.
 async fn fill(passes: &Passes, pool: &Pool, [stateful_cpu, rolled_cpu]: [&str; 2], bystander: Workload) {
     let name = pool.name();
     passes.install(pool).await;
-    deploy_stateful(passes, &single(&format!("{name}-db"), name, stateful_cpu)).await;
+    let affinity = if name.starts_with("shy") { apart_from(name) } else { json!({}) };
+    deploy_stateful(passes, &single(&format!("{name}-db"), name, stateful_cpu).pod_spec("affinity", affinity)).await;
     passes.request(&passes.only_claim(name).await).await;
     passes.deploy(&rolled(&format!("{name}-api"), name, rolled_cpu).pod_annotation(SLOW_START_ANNOTATION, "65")).await;
     passes.deploy(&bystander).await;
     assert_eq!(passes.claims(name).await.len(), 2);
 }
 
+fn apart_from(app: &str) -> Value {
+    let term = json!({"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": {"app": app}}});
+    json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}})
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn no_bystander_is_consolidated_into_the_replacement_during_rollouts() {
     let passes = start().await;
-    let apart = json!({"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": {"app": "apart-db"}}});
-    let apart = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}});
     let cases = [
         (consolidating("at-once", "0s"), ["5", "1"], single("at-once", "at-once", "4")),
         (consolidating("minute", "1m"), ["5", "1"], single("minute", "minute", "4")),
         (consolidating("marks", "0s"), ["5", "1"], single("marks", "marks", "4")),
-        (consolidating("apart", "0s"), ["1", "5"], single("apart", "apart", "2500m").pod_spec("affinity", apart)),
+        (consolidating("apart", "0s"), ["1", "5"], single("apart", "apart", "2500m").pod_spec("affinity", apart_from("apart-db"))),
+        (consolidating("shy", "0s"), ["1", "1"], single("shy", "shy", "2500m")),
+        (consolidating("slots", "0s"), ["5", "1"], single("slots", "slots", "4")),
+        (consolidating("shy-slots", "0s"), ["1", "1"], single("shy-slots", "shy-slots", "2500m")),
     ];
     join_all(cases.iter().map(|(pool, cpus, bystander)| fill(&passes, pool, *cpus, bystander.clone()))).await;
-    let policies = [by_placeholder("at-once"), by_placeholder("minute"), by_karpenter("marks", 1), by_placeholder("apart")];
-    passes.apply(&policies.map(|policy| policy.with("surge.readyTimeout", "4m"))).await;
+    let pools = cases.each_ref().map(|(pool, ..)| pool.name());
+    let policy = |pool| match pool {
+        "marks" => by_karpenter(pool, 1),
+        "slots" | "shy-slots" => by_placeholder(pool).with("surge.maxSurge", 3),
+        _ => by_placeholder(pool),
+    };
+    passes.apply(&pools.map(|pool| policy(pool).with("surge.readyTimeout", "4m"))).await;
     // A pass on a bystander's node would restart its `consolidateAfter`.
     passes.apply(&[unmanaged_node("tools")]).await;
     let benchmark = Benchmark::begin(passes).await;
     let passes = &benchmark.passes;
     let mut kubelets = Kubelets::install(passes, as_in_readme().path()).await;
 
-    let pools = cases.each_ref().map(|(pool, ..)| pool.name());
     let mut results = Vec::new();
     for pool in pools {
         kubelets.until(12, "the rotation ends", async || passes.outcomes(pool).await != json!({})).await;

@@ -4,7 +4,7 @@ use std::{cell::RefCell, collections::BTreeMap, ops::Range, sync::Arc};
 
 use chrono::{NaiveDate, TimeDelta};
 use noderotation::{
-    api::{keys, time::Time},
+    api::time::Time,
     policy::Settings,
     report::metrics::{METRICS, Source},
     rotation::{context::Config, step::Assessment},
@@ -246,8 +246,7 @@ fn starts(before: &Pool, after: &Pool) -> Vec<Start> {
             note(&claim.metadata.name, StartKind::Mark);
         }
     }
-    // The taint of a replacement has no label. It belongs to a rotation in flight, which continues behind most gates.
-    for (name, _) in after.nodes.iter().filter(|(_, node)| is_tainted(node) && node.metadata.label(keys::DUE).is_some()) {
+    for (name, _) in after.nodes.iter().filter(|(_, node)| is_tainted(node)) {
         if before.nodes.get(name).is_some_and(|node| !is_tainted(node)) {
             note(name, StartKind::Taint);
         }

@@ -43,6 +43,8 @@ pub struct Night {
     /// The pass that makes this write dies right after it.
     pub dies_after: usize,
     pub refuses: fn(&Effect) -> bool,
+    /// The writes that get a server error.
+    pub fails: fn(&Effect) -> bool,
 }
 
 impl Night {
@@ -54,9 +56,13 @@ impl Night {
         json_patch::merge(&mut scenario.policy, policy);
         scenario.pools[0].pool.spec.disruption = json!({"budgets": [{"nodes": "100%"}]});
         change(&mut scenario);
+        Self::of(&scenario)
+    }
+
+    pub fn of(scenario: &Scenario) -> Self {
         let world = scenario.world();
         world.borrow_mut().advance(later(begin(), TimeDelta::minutes(110)));
-        let (schedules, config) = (schedules(&world.borrow().view, begin()), scenario.config);
+        let (schedules, config) = (schedules(&world.borrow().view, begin()), scenario.config.clone());
         Self {
             world,
             config,
@@ -66,6 +72,7 @@ impl Night {
             node_patches: Cell::new(0),
             dies_after: usize::MAX,
             refuses: |_| false,
+            fails: |_| false,
         }
     }
 
@@ -195,6 +202,9 @@ impl Cluster for Night {
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure> {
         if (self.refuses)(effect) {
             return Ok(Outcome::Refused { status: 403, words: "no".into() });
+        }
+        if (self.fails)(effect) {
+            return Err(Failure::Call { attempted: effect.to_string(), why: "HTTP 500".into() });
         }
         let outcome = FakeClient(&self.world).apply(effect).await?;
         if matches!((effect, &outcome), (Effect::Node(..), Outcome::Landed { .. })) {

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
 use noderotation::{
-    api::{keys, time::later},
+    api::{anchors::Anchor, keys, time::later},
+    effect::{Effect, PlaceholderWrite},
+    pods::pinned_node,
     rotation::records::{canary::Scope, moved::Moved},
     world::{
         fleet::{NAMESPACE, Placed, WorkloadSpec},
@@ -177,7 +179,7 @@ fn parallel_night(pods: impl Fn(usize) -> Vec<(i64, &'static str)>, change: impl
 }
 
 #[test]
-fn rolled_pods_that_avoid_a_replacement_with_a_bad_ami_do_not_pass_the_canary() {
+fn rolled_pods_find_a_bad_ami_although_other_nodes_have_room() {
     // Each of the three young nodes has room for one rolled Pod, and none for a placeholder.
     let pods = |node| if node < 3 { vec![(5000, keys::BY_EVICTION)] } else { vec![(2000, keys::BY_ROLLOUT); 3] };
     let night = parallel_night(pods, |scenario| {
@@ -189,7 +191,28 @@ fn rolled_pods_that_avoid_a_replacement_with_a_bad_ami_do_not_pass_the_canary() 
         assert!(!moved.canary.verdict.covers(Scope::Workloads));
         assert!(night.pool().view.claims.values().filter(|claim| claim.metadata.annotation(keys::STATE) == Some("pending")).count() <= 1);
     });
-    assert_eq!((night.outcomes()[0], most_down(&night)), (1, 0));
+    assert_eq!((night.count(Event::Draining), most_down(&night)), (0, 0));
+    assert_ne!(night.told("RolloutFailed", ""), 0);
+}
+
+#[test]
+fn with_only_single_replicas_that_roll_the_canary_passes_and_each_pod_moves_once() {
+    let night = parallel_night(|node| vec![(if node == 0 { 1500 } else { 100 }, keys::BY_ROLLOUT); 4], |_| ());
+    let mut most_at_once = 0;
+    night.each_minute("03:30", || most_at_once = most_at_once.max(Anchor::all(&night.pool().view.pools["web"].metadata).len()));
+    assert_eq!((night.settled(), most_at_once, night.told("RolloutStarted", "")), ([6, 0, 0], 3, 24));
+}
+
+#[test]
+fn rollouts_and_drains_go_on_if_the_smaller_placeholder_cannot_be_created() {
+    let is_smaller =
+        |effect: &Effect| matches!(effect, Effect::Placeholder(PlaceholderWrite::Create { pod, .. }) if pinned_node(pod).is_some());
+    let slow = || night(&json!({"surge": {"cooldownAfter": "0s"}}), 200);
+    for (night, why) in [(Night { refuses: is_smaller, ..slow() }, "no"), (Night { fails: is_smaller, ..slow() }, "HTTP 500")] {
+        night.until("03:30");
+        assert_eq!((night.settled(), most_down(&night)), ([3, 0, 0], 0));
+        assert!(night.told("SurgeUnreserved", &format!(": {why}")) > night.told("RolloutStarted", ""), "{why}");
+    }
 }
 
 #[test]

@@ -65,6 +65,7 @@ pub mod ready;
 mod replacement;
 mod rollback;
 mod rolling_out;
+mod room;
 pub(in crate::rotation) mod shortage;
 mod start;
 mod turns;

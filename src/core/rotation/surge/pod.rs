@@ -21,7 +21,7 @@ use crate::{
         quantity::{Quantity, Resources},
         safe_text::with_colons,
     },
-    pods::{is_completed, node_of, phase},
+    pods::{is_completed, node_of, phase, pinned_node},
     rotation::context::PlaceholderSettings,
     view::View,
 };
@@ -64,9 +64,15 @@ pub fn claim_of(pod: &Pod) -> Option<&str> {
     pod.metadata.annotation(keys::SURGE_FOR)
 }
 
-/// Returns the placeholder of this NodeClaim, if it exists.
+/// Returns the placeholder that asks for this NodeClaim's replacement node, if it exists. The smaller one of its rollouts
+/// has the same name, but launches nothing and says nothing about capacity.
 pub fn placeholder_of<'a>(view: &'a View, claim: &str) -> Option<&'a Pod> {
-    view.placeholders.get(&placeholder_name(claim)).map(Deref::deref)
+    view.placeholders.get(&placeholder_name(claim)).map(Deref::deref).filter(|pod| pinned_node(pod).is_none())
+}
+
+/// Returns the placeholder that keeps the replacement's room during this NodeClaim's rollouts, if it exists.
+pub(in crate::rotation) fn smaller_placeholder_of<'a>(view: &'a View, claim: &str) -> Option<&'a Pod> {
+    view.placeholders.get(&placeholder_name(claim)).map(Deref::deref).filter(|pod| pinned_node(pod).is_some())
 }
 
 /// Returns the placeholder of this NodeClaim if it is not scheduled.

@@ -18,7 +18,7 @@ use crate::{
         shared::Shared,
     },
     headroom::{Doubt, doubts, headroom},
-    pods::{fit::moving, is_daemonset, required_terms},
+    pods::{fit::moving, is_daemonset, pinned_node},
     rotation::{context::PoolContext, notice::Notice},
     view::{Missing, NO_NODE},
 };
@@ -79,10 +79,7 @@ pub fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, clai
 /// Returns the DaemonSet Pods that are Pending because the old node has no room. On a new node they are scheduled
 /// first.
 pub fn pending_daemonset_pods<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
-    let is_for_it = |pod: &Pod| {
-        let fields = required_terms(pod).iter().flat_map(|term| term.match_fields.iter().flatten());
-        fields.flat_map(|field| field.values.iter().flatten()).any(|node| claim.node() == Some(node))
-    };
+    let is_for_it = |pod: &Pod| pinned_node(pod).is_some_and(|node| claim.node() == Some(node));
     let pending = context.view.or_default(context.view.pods_on(NO_NODE))?;
     Ok(pending.iter().filter(|pod| is_daemonset(pod) && is_for_it(pod)).collect())
 }

@@ -373,9 +373,8 @@ impl Fleet {
             "status": {"nodeName": node, "conditions": conditions, "allocatable": {"cpu": "4"}},
         });
         labels[keys::HOSTNAME_LABEL] = json!(node);
-        let owner = json!({"apiVersion": "karpenter.sh/v1", "kind": "NodeClaim", "name": name, "uid": format!("uid-{name}")});
         let node_object = json!({
-            "metadata": {"labels": labels, "ownerReferences": [owner]}, "spec": {},
+            "metadata": {"labels": labels}, "spec": {},
             "status": {"allocatable": {"cpu": "4"}, "conditions": [{"type": "Ready", "status": "True"}]},
         });
         self.add(Kind::NodeClaim, name, object, |claim| change(claim.age(mins(1)))).add(Kind::Node, &node, node_object, |node| node)
@@ -395,7 +394,7 @@ impl Fleet {
         let labels = json!({"app": name, "pod-template-hash": "5d"});
         let deployment = json!({
             "metadata": {"name": name, "namespace": "shop", "uid": "uid-app", "resourceVersion": "1", "generation": 2},
-            "spec": {"replicas": 1, "template": {"metadata": {"annotations": annotations}, "spec": {}}},
+            "spec": {"replicas": 1, "selector": {"matchLabels": {"app": name}}, "template": {"metadata": {"annotations": annotations}, "spec": {}}},
             "status": {"observedGeneration": 2, "replicas": 1, "updatedReplicas": 1, "availableReplicas": 1},
         });
         self.objects.insert((Kind::Deployment, name.into()), Object(deployment));

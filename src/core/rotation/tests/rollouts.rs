@@ -60,16 +60,16 @@ fn without_the_flag_no_deployment_is_read_and_the_budget_holds() {
 }
 
 #[test]
-fn with_a_ready_replacement_the_placeholder_goes_and_the_rollout_begins() {
+fn with_a_ready_replacement_the_placeholder_shrinks_and_the_rollout_begins() {
     assert_snapshot!(check(&surged(mins(5)).opting_in("a").budgeted()));
 }
 
 #[test]
-fn the_node_waits_for_its_pod_without_a_new_placeholder() {
+fn the_node_waits_for_its_pod() {
     assert_tells(&recorded(mins(1)), &["start a rollout"]);
     for fleet in [rolling(mins(14)), Fleet { rollouts: false, ..rolling(mins(1)) }] {
         assert_tells(&fleet, &["waits for the rollouts of Deployment shop/a"]);
-        assert_silent_about(&fleet, &["start a rollout", "create the placeholder", "delete claim"]);
+        assert_silent_about(&fleet, &["start a rollout", "delete claim"]);
     }
 }
 

@@ -11,8 +11,9 @@ use super::{
 use crate::{
     api::{
         karpenter::NodeClaim,
+        keys,
         state::State,
-        time::{Time, later},
+        time::{Time, later, to_annotation},
     },
     effect::{ClaimWrite, Effect, NodeWrite},
     rotation::{
@@ -66,6 +67,17 @@ pub fn create_placeholder(context: &PoolContext<'_>, claim: &NodeClaim, surge: &
 pub fn annotate(context: &PoolContext<'_>, claim: &NodeClaim, key: &'static str, value: &impl Serialize) -> Planned {
     let write = ClaimWrite::Note { key, value: serde_json::to_string(value).unwrap_or_default() };
     context.dispensable(Effect::Claim(claim.metadata.name.clone(), write))
+}
+
+/// Returns the write that gives a pending attempt a full `readyTimeout` from now on.
+pub fn restart(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
+    store_time(context, claim, keys::STARTED_AT)
+}
+
+/// Returns the write that stores the present time in this annotation of the NodeClaim.
+pub fn store_time(context: &PoolContext<'_>, claim: &NodeClaim, key: &'static str) -> Planned {
+    let write = ClaimWrite::Note { key, value: to_annotation(context.now) };
+    required_write(context, claim, Effect::Claim(claim.metadata.name.clone(), write))
 }
 
 /// Adds a new attempt to `next`: the writes that set the NodeClaim to `pending`, cordon its Node and create the

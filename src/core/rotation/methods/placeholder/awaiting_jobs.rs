@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{
     attempt,
-    ending::{Cancellation, cancel, required_write},
+    ending::{Cancellation, cancel},
     phase::Rotation,
 };
 use crate::{
@@ -16,7 +16,6 @@ use crate::{
         state::State,
         time::{later, to_annotation},
     },
-    effect::{ClaimWrite, Effect},
     rotation::{
         blockers::{
             blocker::Blocker,
@@ -43,12 +42,12 @@ pub struct Queue<'a> {
 
 /// Returns the write that turns an attempt which starts in this pass into a wait for the node's Jobs.
 pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
-    store_time(context, claim, keys::AWAITING_JOBS)
+    attempt::store_time(context, claim, keys::AWAITING_JOBS)
 }
 
 /// Returns the write that ends the wait, and gives the attempt a full `readyTimeout`.
 pub fn end(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
-    store_time(context, claim, keys::STARTED_AT)
+    attempt::restart(context, claim)
 }
 
 /// Returns the anchored NodeClaims that wait for their Jobs, or did so until they were gone.
@@ -99,10 +98,4 @@ pub fn next_command(context: &PoolContext<'_>, state: &PoolState, rotation: &Rot
     let until = to_annotation(limit.min(window.end));
     let message = format!("{NODE_OF_CLAIM} {name} is cordoned until its Jobs have finished, or until {until}: {why}.");
     Ok(next.waiting_on(context.notice(Reason::AwaitingJobs, message).on(name)))
-}
-
-/// Returns the write that stores the present time in this annotation of the NodeClaim.
-fn store_time(context: &PoolContext<'_>, claim: &NodeClaim, key: &'static str) -> Planned {
-    let write = ClaimWrite::Note { key, value: to_annotation(context.now) };
-    required_write(context, claim, Effect::Claim(claim.metadata.name.clone(), write))
 }

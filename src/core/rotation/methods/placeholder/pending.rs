@@ -11,7 +11,7 @@ use super::{
     placement, ready,
     replacement::{self, Replacement},
     rollback::{RollbackCause, rollback},
-    rolling_out, turns, unscheduled,
+    rolling_out, room, turns, unscheduled,
 };
 use crate::{
     api::{
@@ -34,7 +34,7 @@ use crate::{
         step::{Action, Command, Next, OnLanded, Planned, Wait},
         surge::{
             self, dry_run, labels,
-            pod::{PlaceholderState, avoid_marked_nodes, placeholder_name, placeholder_of},
+            pod::{PlaceholderState, avoid_marked_nodes, placeholder_name, placeholder_of, smaller_placeholder_of},
             request::Reservation,
             size::{self, Sizing},
         },
@@ -71,6 +71,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
     };
     next.effects.extend(host.filter(|host| host.metadata.name != *name).map(note));
     if let Some(gate) = gate {
+        let next = with_room(context, rotation, next)?;
         let times_out = to_annotation(later(started, timeout));
         let state = if node::is_brief(context, claim, gate) { "is waiting".into() } else { format!("is blocked ({})", gate.code) };
         return Ok(next.waiting(format!("the drain of {name} {state}: {}; the attempt times out at {times_out}", gate.detail)).into());
@@ -193,8 +194,8 @@ fn is_established(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str
 fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, ready: Time, mut next: Command) -> Result<Next, Missing> {
     let claim = rotation.claim;
     match Missing::both(node::veto(context, claim, Act::Drain), dry_run::check_deletion(context, claim))? {
-        (Some(hold), _) => return Ok(await_end_of_hold(context, claim, &hold, next).into()),
-        (None, Some(refusal)) => return Ok(next.waiting_on(refusal).into()),
+        (Some(hold), _) => return Ok(await_end_of_hold(context, claim, &hold, with_room(context, rotation, next)?).into()),
+        (None, Some(refusal)) => return Ok(with_room(context, rotation, next)?.waiting_on(refusal).into()),
         (None, None) => {}
     }
     let path = adopt_replacement(context, rotation, node, &mut next)?;
@@ -209,7 +210,7 @@ fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, rea
 }
 
 /// Returns the next command once rollouts have begun: wait for them, give up impossible ones, or drain when they have
-/// finished. The placeholder is gone by then, so only an annotation identifies the replacement node.
+/// finished. The smaller placeholder may be missing, so an annotation identifies the replacement node.
 fn await_rollouts(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, next: Command) -> Result<Next, Missing> {
     let claim = rotation.claim;
     let next = Command { wait: Wait::until(context.horizon()), ..next };
@@ -218,7 +219,6 @@ fn await_rollouts(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &R
         // The attempt must still reach its rollback.
         Err(missing) => return Ok(next.waiting(context.view.failure(missing)?).into()),
     };
-    let is_marked = context.reserved_nodes(claim).any(|node| node == record.node);
     if let Some(abandon) = abandon::abandon_impossible_rollouts(context, rotation, record, &staying)? {
         Ok(abandon.into())
     } else if !staying.is_empty() {
@@ -227,12 +227,33 @@ fn await_rollouts(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &R
         Ok(release.into())
     } else if is_disrupted(context, claim)? {
         Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into())
-    } else if is_marked && replacement::has_usable_reserved_node(context, claim)? {
-        move_pods(context, rotation, &record.node, record.since, next)
     } else {
-        let why = replacement::why_unusable(context, claim, &record.node)?.unwrap_or_else(|| "it is not reserved for this rotation".into());
-        Ok(next.waiting(format!("Node {} can no longer run the Pods of the old node: {why}", record.node)).into())
+        drain_after_rollouts(context, rotation, record, next)
     }
+}
+
+/// Returns the command that drains the old node once its rollouts have finished. If the replacement no longer fits, the
+/// attempt starts over with a full placeholder. That happens only once, because no Pod is left that could roll.
+fn drain_after_rollouts(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, mut next: Command) -> Result<Next, Missing> {
+    let claim = rotation.claim;
+    let is_reserved = context.reserved_nodes(claim).any(|node| node == record.node);
+    let why = match replacement::why_unusable(context, claim, &record.node) {
+        Ok(None) if is_reserved => return move_pods(context, rotation, &record.node, record.since, next),
+        Ok(why) => why.unwrap_or_else(|| "it is not reserved for this rotation".into()),
+        Err(missing) => return Ok(next.waiting(context.view.failure(missing)?).into()),
+    };
+    // Without the record, the first start time would time the attempt out.
+    next.effects.extend([attempt::restart(context, claim), rolling_out::remove_record(context, claim)]);
+    let why = format!("Node {} can no longer run the Pods of the old node: {why}", record.node);
+    add_placeholder(context, rotation, Some((why, size::reservation(context))), next).map(Next::from)
+}
+
+/// Returns `next` with the writes that keep the replacement's room, if rollouts have begun.
+fn with_room(context: &PoolContext<'_>, rotation: &Rotation<'_>, mut next: Command) -> Result<Command, Missing> {
+    if let Some(record) = rotation.rollouts() {
+        room::reserve(context, rotation, record, &mut next)?;
+    }
+    Ok(next)
 }
 
 /// Makes `next` wait for a hold to end while the node stays cordoned, with a `NodeHeld` Event unless the hold is brief.
@@ -331,7 +352,7 @@ fn add_placeholder(
     if !context.has_several() && launches::is_possible(context, claim) && drifted::older_host(context, rotation)?.is_some() {
         avoid_marked_nodes(&mut surge.pod);
     }
-    if again.is_some() {
+    if again.is_some() || smaller_placeholder_of(context.view, name).is_some() {
         next.effects.push(surge::delete(context, &placeholder_name(name), name));
     }
     if again.is_some() && reservation != next_reservation(context, placeholder_of(context.view, name)) {
@@ -403,7 +424,8 @@ fn adopt_replacement(context: &PoolContext<'_>, rotation: &Rotation<'_>, host: &
     );
     next.effects.extend(its_claim.filter(|_| is_new).and_then(|new| store_original_capacity_type(context, claim, new)));
     next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: claim.metadata.name.clone() })));
-    // Karpenter plans no Pod for a tainted node, and would launch another one for the Pods on the old node.
+    // Karpenter plans no Pod for a tainted node, and would launch another one for the Pods on the old node. Earlier
+    // versions tainted the replacement during rollouts.
     if rotation.rollouts().is_some() || its_claim.is_some_and(|host| context.is_due(&host.metadata.name)) {
         next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Taint { is_due: false })));
     }

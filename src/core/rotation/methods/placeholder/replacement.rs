@@ -65,7 +65,7 @@ pub fn find_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replac
 /// annotation too.
 pub fn has_usable_reserved_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     for name in context.reserved_nodes(claim) {
-        if why_unusable(context, claim, name)?.is_none() {
+        if context.view.or_default(why_unusable(context, claim, name).map(|why| why.is_none()))? {
             return Ok(true);
         }
     }
@@ -81,7 +81,7 @@ pub fn why_unusable(context: &PoolContext<'_>, claim: &NodeClaim, node: &str) ->
     if let Some(why) = ready::unusable(host, context.name()) {
         return Ok(Some(format!("it {why}")));
     }
-    reason_pods_do_not_fit(context, claim, host).or_else(|missing| context.view.failure(missing).map(Some))
+    reason_pods_do_not_fit(context, claim, host)
 }
 
 /// Returns why the old node's Pods can't run on `host`; `None` if they can.

@@ -1,14 +1,11 @@
-//! Handles the last part of `pending` if Pods move by a rollout: the replacement is Ready, its placeholder is deleted,
-//! and the drain waits until these Pods have left. They get a `readyTimeout` of their own.
-//!
-//! Meanwhile the replacement is tainted, or consolidation would take its room for spare. Karpenter plans no Pod for a node
-//! with a `PreferNoSchedule` taint (`pkg/scheduling/taints.go`), but the scheduler still uses it.
+//! Handles the last part of `pending` if Pods move by a rollout: the replacement is Ready, and the drain waits until these
+//! Pods have left. They get a `readyTimeout` of their own. `room` replaces the placeholder meanwhile.
 
 use std::collections::BTreeSet;
 
 use chrono::SubsecRound;
 
-use super::{ending::required_write, phase::Rotation};
+use super::{ending::required_write, phase::Rotation, room};
 use crate::{
     api::{
         deployment::{Deployment, OptIn},
@@ -17,7 +14,7 @@ use crate::{
         safe_text::{NAMED, first_of},
         time::{Time, later, to_annotation},
     },
-    effect::{ClaimWrite, Effect, NodeWrite},
+    effect::{ClaimWrite, Effect},
     rotation::{
         blockers::{overrides, table::BlockerCode},
         context::PoolContext,
@@ -26,7 +23,6 @@ use crate::{
             best_effort::{self, Abandoned, Abandonment, Deploy},
         },
         step::{Action, Command, Intent, Next, OnLanded, Planned, Wait},
-        surge::{self, pod::placeholders_of},
     },
     view::{Answer, Missing},
 };
@@ -50,9 +46,13 @@ pub fn store_record(context: &PoolContext<'_>, claim: &NodeClaim, record: &Recor
     required_write(context, claim, write)
 }
 
-/// Makes `next` wait for the recorded rollouts. It taints the replacement, deletes the placeholder to make room, and
-/// starts the rollouts that have not started. A Deployment that can no longer have one leaves the record, unless its
-/// owner's deploy moves the Pod.
+/// Returns the write that removes that record.
+pub fn remove_record(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
+    required_write(context, claim, Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record: String::new() }))
+}
+
+/// Makes `next` wait for the recorded rollouts. It shrinks the placeholder to make room, and starts the rollouts that have
+/// not started. A Deployment that can no longer have one leaves the record, unless its owner's deploy moves the Pod.
 pub fn wait(
     context: &PoolContext<'_>,
     rotation: &Rotation<'_>,
@@ -61,7 +61,6 @@ pub fn wait(
     mut next: Command,
 ) -> Result<Next, Missing> {
     let claim = rotation.claim;
-    let name = &claim.metadata.name;
     let readable = pods.iter().filter(|_| context.config.rollouts);
     let found = Missing::all(readable.map(|pod| Ok((pod, context.view.or_default(pod.deployment(context))?))))?;
     let mut rest = record.clone();
@@ -83,11 +82,7 @@ pub fn wait(
     }
     rest.tries += u8::from(!writes.is_empty());
     next.effects.extend((rotation.rollouts() != Some(&rest)).then(|| store_record(context, claim, &rest)));
-    // Anyone who may annotate the NodeClaim can put any Node into a stored record.
-    if rotation.rollouts().is_none() || context.reserved_nodes(claim).any(|node| node == record.node) {
-        next.effects.push(context.dispensable(Effect::Node(record.node.clone(), NodeWrite::Taint { is_due: true })));
-    }
-    next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
+    room::reserve(context, rotation, &rest, &mut next)?;
     let intent = if writes.is_empty() { Intent::Nothing } else { Intent::RollOut };
     next.effects.extend(writes);
     next.wait = Wait::until(context.horizon());

@@ -1,79 +1,176 @@
-//! The taint that keeps the replacement's room from consolidation between the placeholder and the drain.
+//! The smaller placeholder, which keeps the replacement's room between the first rollout and the drain.
 
 use super::*;
 use crate::{
-    api::karpenter::Node,
-    effect::{ClaimWrite, NodeWrite, PlaceholderWrite},
+    api::{karpenter::Node, pod::Pod},
+    effect::{ClaimWrite, PlaceholderWrite},
+    pods::{limits::exceeded_by_pods, pinned_node},
 };
 
-fn reserved(fleet: Fleet) -> Fleet {
-    let taints = json!([{"key": "theirs", "effect": "PreferNoSchedule"}, {"key": keys::DUE, "effect": "PreferNoSchedule"}]);
-    fleet.change(Kind::Node, "node-b", |node| node.spec("taints", taints))
+const DELETES: &str = "[delete the placeholder]";
+const CREATES: &str = "create the placeholder";
+
+/// The replacement is Ready, and the old node has the Deployment `a`, which rolls.
+fn ready() -> Fleet {
+    surged(mins(5)).opting_in("a")
 }
 
 /// The rollout has moved its Pod, so the drain can begin.
 fn rolled_out() -> Fleet {
-    reserved(rolling(mins(1))).change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)))
+    rolling(mins(1)).change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)))
 }
 
-/// Returns the replacement as it is when the pass reaches the first such write, or its end.
-fn replacement_before(fleet: &Fleet, is_reached: fn(&Effect) -> bool) -> Node {
+fn with_smaller(fleet: Fleet, change: impl FnOnce(Object) -> Object) -> Fleet {
+    let pinned = json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["node-b"]}]});
+    fleet.placeholder("a", |pod| change(pod.spec("affinity", requiring(&[pinned]))))
+}
+
+fn reserved(fleet: Fleet) -> Fleet {
+    with_smaller(fleet, |pod| pod.on("node-b").phase("Running"))
+}
+
+fn writes(fleet: &Fleet) -> Vec<Effect> {
     let decision = decided(fleet, &config());
-    let writes = decision.sweep.iter().chain(decision.steps["web"].writes()).map(|planned| &planned.effect);
+    decision.sweep.iter().chain(decision.steps["web"].writes()).map(|planned| planned.effect.clone()).collect()
+}
+
+/// Returns the placeholder that the pass creates.
+fn created(fleet: &Fleet) -> Option<Pod> {
+    writes(fleet).iter().find_map(|write| match write {
+        Effect::Placeholder(PlaceholderWrite::Create { pod, .. }) => Some(Pod::clone(pod)),
+        _ => None,
+    })
+}
+
+fn spec(pod: &Pod) -> Value {
+    json!(pod.spec)
+}
+
+fn apart_from(terms: impl IntoIterator<Item = Value>) -> Value {
+    json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": Vec::from_iter(terms)}})
+}
+
+fn by_hostname(app: &str) -> Value {
+    json!({"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": {"app": app}}})
+}
+
+fn in_namespace(namespace: &str, term: Value) -> Value {
+    merged(term, &json!({"namespaces": [namespace]}))
+}
+
+#[test]
+fn the_placeholder_shrinks_after_the_record_and_before_the_rollout() {
+    for fleet in [ready(), ready().surge("maxSurge", json!(3)), ready().surge("by", json!("Karpenter"))] {
+        for pair in ["record the Deployments", DELETES, CREATES, "start a rollout"].windows(2) {
+            assert_in_order(&fleet, pair[0], pair[1]);
+        }
+        assert_eq!(taints_after_pass(&fleet), "");
+    }
+    assert_eq!(created(&surged(mins(5))), None, "without rollouts");
+}
+
+#[test]
+fn it_requests_only_what_the_drain_will_evict_even_if_that_is_nothing() {
+    let cpu = |fleet: &Fleet| spec(&created(fleet).unwrap())["containers"][0]["resources"]["requests"]["cpu"].clone();
+    assert_eq!(cpu(&ready().pod("db", "node-a", |pod| pod.requesting(json!({"cpu": "700m"})))), "700m");
+    assert_eq!(cpu(&ready()), Value::Null);
+}
+
+#[test]
+fn it_is_tied_to_the_replacement_and_attracts_the_rolled_pods() {
+    let selector = json!({"matchLabels": {"app": "a"}, "matchExpressions": [{"key": "track", "operator": "DoesNotExist"}]});
+    let pod = created(&ready().deployment(json!({"spec": {"selector": selector}}))).unwrap();
+    let term = json!({"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": selector, "namespaces": ["shop"]});
+    let attraction = json!({"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]});
+    assert_eq!((pinned_node(&pod), &spec(&pod)["affinity"]["podAffinity"]), (Some("node-b"), &attraction));
+}
+
+#[test]
+fn it_repels_what_the_evicted_pods_repel_by_hostname_in_their_namespaces() {
+    let by_zone = merged(by_hostname("zonal"), &json!({"topologyKey": keys::ZONE_LABEL}));
+    let everywhere = merged(by_hostname("all"), &json!({"namespaceSelector": {}}));
+    let terms = [by_hostname("near"), in_namespace("far", by_hostname("far")), everywhere.clone(), by_zone];
+    let fleet = ["db-0", "db-1"]
+        .into_iter()
+        .fold(ready(), |fleet, name| fleet.pod(name, "node-a", |pod| pod.spec("affinity", apart_from(terms.clone()))));
+    let copied = [
+        merged(everywhere, &json!({"namespaces": []})),
+        in_namespace("far", by_hostname("far")),
+        in_namespace("shop", by_hostname("near")),
+    ];
+    assert_eq!(spec(&created(&fleet).unwrap())["affinity"]["podAntiAffinity"], apart_from(copied)["podAntiAffinity"]);
+}
+
+#[test]
+fn the_terms_of_tenants_do_not_make_it_exceed_the_limits() {
+    let with_terms = |fleet: Fleet, pod: usize| {
+        let terms = (0..90).map(|index| by_hostname(&format!("{pod}-{index}")));
+        fleet.pod(&format!("db-{pod}"), "node-a", |pod| pod.spec("affinity", apart_from(terms)))
+    };
+    let huge = json!({"matchExpressions": [{"key": "app", "operator": "NotIn", "values": Vec::from_iter((0..20_000).map(|value| value.to_string()))}]});
+    let pod = created(&(0..3).fold(ready(), with_terms).deployment(json!({"spec": {"selector": huge}}))).unwrap();
+    let affinity = spec(&pod)["affinity"].take();
+    let copied = affinity["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"].as_array().unwrap().len();
+    assert_eq!((copied, &affinity["podAffinity"], exceeded_by_pods(&[pod])), (98, &Value::Null, None));
+}
+
+#[test]
+fn it_stays_or_returns_for_as_long_as_the_drain_waits() {
+    let held = rolled_out().pod("job", "node-a", |pod| pod.note(keys::DO_NOT_DISRUPT, "true"));
+    for fleet in [rolling(mins(1)), rolled_out().note(keys::FREEZE, ago(hours(-1))), held] {
+        assert_silent_about(&reserved(fleet.clone()), &[DELETES, CREATES, "SurgeUnreserved"]);
+        for fleet in [with_smaller(fleet.clone(), |pod| pod.phase("Failed")), fleet] {
+            assert_eq!(pinned_node(&created(&fleet).unwrap()), Some("node-b"));
+        }
+    }
+}
+
+#[test]
+fn if_it_is_not_scheduled_an_event_says_so_and_the_rollouts_and_the_drain_go_on() {
+    let unscheduled = |fleet| with_smaller(fleet, |pod| pod);
+    assert_tells(&unscheduled(recorded(mins(1))), &["SurgeUnreserved", "its placeholder is not scheduled", "start a rollout"]);
+    assert_tells(&unscheduled(rolled_out()), &[DELETES, "delete claim a"]);
+    assert_silent_about(&unscheduled(rolling(mins(14))), &["CapacityShortage", "SurgeUnschedulable"]);
+}
+
+#[test]
+fn a_forged_record_reserves_no_node() {
+    assert_eq!(created(&rolling(mins(1)).host("b", |claim| claim)), None);
+}
+
+/// The fleet as earlier versions left it, with a taint on the replacement instead.
+fn tainted(fleet: Fleet) -> Fleet {
+    let taints = json!([{"key": "theirs", "effect": "PreferNoSchedule"}, {"key": keys::DUE, "effect": "PreferNoSchedule"}]);
+    fleet.change(Kind::Node, "node-b", |node| node.spec("taints", taints))
+}
+
+/// Returns the keys of the replacement's taints when the pass reaches the first such write, or its end.
+fn taints_before(fleet: &Fleet, is_reached: fn(&Effect) -> bool) -> String {
     let mut node = fleet.get(Kind::Node, "node-b");
-    for write in writes.take_while(|write| !is_reached(write)).filter(|write| write.target().name == "node-b") {
+    for write in writes(fleet).iter().take_while(|write| !is_reached(write)).filter(|write| write.target().name == "node-b") {
         if let Verdict::Patch(patch) = apply(write, Some(&Fresh::Node(typed(&node))), "pass") {
             merge(&mut node, &patch.to_value());
         }
     }
-    typed(&node)
-}
-
-fn taints(node: &Node) -> Vec<&str> {
-    node.spec.taints.iter().map(|taint| taint.key.as_str()).collect()
+    Vec::from_iter(typed::<Node>(&node).spec.taints.into_iter().map(|taint| taint.key)).join(", ")
 }
 
 fn taints_after_pass(fleet: &Fleet) -> String {
-    taints(&replacement_before(fleet, |_| false)).join(", ")
+    taints_before(fleet, |_| false)
 }
 
 #[test]
-fn the_replacement_is_tainted_but_not_labeled_before_the_placeholder_is_deleted() {
-    let ready = || surged(mins(5)).opting_in("a");
-    for fleet in [ready(), ready().claim("c", |claim| claim), ready().surge("maxSurge", json!(3)), ready().surge("by", json!("Karpenter"))]
-    {
-        let node = replacement_before(&fleet, |write| matches!(write, Effect::Placeholder(PlaceholderWrite::Delete { .. })));
-        assert_eq!((taints(&node), node.metadata.label(keys::DUE)), (vec![keys::DUE], None));
-    }
-    assert_eq!(taints_after_pass(&surged(mins(5))), "", "without rollouts");
+fn the_taint_of_an_earlier_version_is_removed_during_rollouts_and_before_the_drain_is_recorded() {
+    assert_eq!(taints_after_pass(&tainted(rolling(mins(1)))), "theirs");
+    assert_eq!(only_step(&tainted(rolled_out())).action, Action::Drain);
+    assert_eq!(taints_before(&tainted(rolled_out()), |write| matches!(write, Effect::Claim(_, ClaimWrite::SetDraining { .. }))), "theirs");
 }
 
 #[test]
-fn the_taint_stays_or_returns_for_as_long_as_the_drain_waits() {
-    assert_eq!(taints_after_pass(&rolling(mins(1))), keys::DUE);
-    let held = rolled_out().pod("job", "node-a", |pod| pod.note(keys::DO_NOT_DISRUPT, "true"));
-    for fleet in [reserved(rolling(mins(1))), rolled_out().note(keys::FREEZE, ago(hours(-1))), held] {
-        assert_eq!(taints_after_pass(&fleet), "theirs, noderotation.io/due");
-    }
-}
-
-#[test]
-fn a_forged_record_taints_no_node() {
-    assert_eq!(taints_after_pass(&rolling(mins(1)).host("b", |claim| claim)), "");
-}
-
-#[test]
-fn the_taint_is_removed_before_the_drain_is_recorded() {
-    assert_eq!(only_step(&rolled_out()).action, Action::Drain);
-    let node = replacement_before(&rolled_out(), |write| matches!(write, Effect::Claim(_, ClaimWrite::SetDraining { .. })));
-    assert_eq!(taints(&node), ["theirs"]);
-}
-
-#[test]
-fn every_ending_and_the_sweep_remove_the_taint() {
-    let fleet = || reserved(rolling(mins(1)));
+fn every_ending_and_the_sweep_remove_it_and_that_taint() {
+    let fleet = || rolling(mins(1));
     for (ending, fleet) in [
-        ("timeout", reserved(rolling(mins(16)))),
+        ("timeout", rolling(mins(16))),
         ("abort", fleet().note(keys::ABORT, "a")),
         ("no policy", fleet().ungoverned()),
         ("expired", fleet().old_claim(|claim| claim.deleting(secs(1)))),
@@ -81,24 +178,41 @@ fn every_ending_and_the_sweep_remove_the_taint() {
         ("canceled", fleet().old_claim(|claim| claim.condition("DisruptionReason", "True"))),
         ("sweep", fleet().change(Kind::NodePool, "web", |pool| pool.unnote(keys::ACTIVE_ROTATION))),
     ] {
-        assert_eq!(taints_after_pass(&fleet), "theirs", "{ending}");
+        assert_eq!(taints_after_pass(&tainted(fleet.clone())), "theirs", "{ending}");
+        let is_deletion = |write: &Effect| matches!(write, Effect::Placeholder(PlaceholderWrite::Delete { .. }));
+        assert!(writes(&reserved(fleet)).iter().any(is_deletion), "{ending}");
     }
 }
 
-#[test]
-fn a_due_node_that_is_protected_for_its_own_sake_gets_the_label() {
-    let node = Fresh::Node(typed(&Object(due().get(Kind::Node, "node-a")).frozen("a").0));
-    let Verdict::Patch(patch) = apply(&Effect::Node("node-a".into(), NodeWrite::Taint { is_due: true }), Some(&node), "pass") else {
-        panic!("no patch")
-    };
-    assert_eq!(patch.to_value()["metadata"]["labels"][keys::DUE], "true");
+/// A Pod has arrived on the replacement that the last Pod of the old node can't run beside.
+fn with_intruder(fleet: Fleet) -> Fleet {
+    let with_port = |pod: Object| pod.spec("containers", json!([{"name": "app", "ports": [{"containerPort": 80, "hostPort": 80}]}]));
+    fleet.pod("proxy", "node-a", with_port).pod("intruder", "node-b", with_port)
 }
 
 #[test]
-fn a_pod_that_has_made_the_replacement_unusable_is_named() {
-    let with_port = |pod: Object| pod.spec("containers", json!([{"name": "app", "ports": [{"containerPort": 80, "hostPort": 80}]}]));
-    let fleet = rolled_out().pod("proxy", "node-a", with_port).pod("intruder", "node-b", with_port);
+fn a_replacement_that_no_longer_fits_is_followed_by_a_full_placeholder_with_a_new_timeout() {
+    let fleet = with_intruder(reserved(rolled_out()));
     assert_tells(&fleet, &["can no longer run the Pods of the old node: Pod shop/proxy needs the host port 80, which Pod shop/intruder"]);
+    for pair in [keys::STARTED_AT, "remove the record of its rollouts", DELETES, CREATES].windows(2) {
+        assert_in_order(&fleet, pair[0], pair[1]);
+    }
+    assert_eq!(pinned_node(&created(&fleet).unwrap()), None);
+    assert_eq!(created(&with_intruder(reserved(rolling(mins(1))))), None, "during the rollouts");
+}
+
+#[test]
+fn a_pass_that_died_after_removing_the_record_is_continued() {
+    let fleet = with_intruder(reserved(rolled_out())).old_claim(|claim| claim.unnote(keys::ROLLOUTS));
+    assert_in_order(&fleet, DELETES, CREATES);
+    assert_eq!(pinned_node(&created(&fleet).unwrap()), None);
+}
+
+#[test]
+fn a_replacement_that_cannot_be_read_is_not_given_up() {
+    let mut fleet = reserved(rolled_out());
+    fleet.failing.insert(Need::PodsOn("node-b".into()), "HTTP 500".into());
+    assert_silent_about(&fleet, &[DELETES, "delete claim a"]);
 }
 
 /// Adds a rotation of `c`, whose rollout could begin.

@@ -1,0 +1,81 @@
+//! Keeps the replacement's room from the first rollout until the drain, by a smaller placeholder in place of the first.
+//! Neither the rollouts nor the drain depend on it.
+
+use super::phase::Rotation;
+use crate::{
+    api::{events::SURGE_UNRESERVED, karpenter::NodeClaim, pod::Pod},
+    effect::{Effect, NodeWrite, PlaceholderWrite},
+    pods::fit,
+    rotation::{
+        context::PoolContext,
+        notice::{Notice, Regarding},
+        rollouts::Record,
+        step::{Command, Planned},
+        surge::{
+            self,
+            pod::{PlaceholderState, placeholder_of, smaller_placeholder_of},
+            smaller,
+        },
+    },
+    view::Missing,
+};
+
+/// Adds the writes to `next` that give the replacement in `record` its smaller placeholder, or an Event that says why it
+/// has none.
+pub fn reserve(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, next: &mut Command) -> Result<(), Missing> {
+    let claim = rotation.claim;
+    let name = &claim.metadata.name;
+    // Anyone who may annotate the NodeClaim can put any Node into a stored record.
+    if rotation.rollouts().is_some() && !context.reserved_nodes(claim).any(|node| node == record.node) {
+        return Ok(());
+    }
+    let unreserved = |why: &str| unreserved_event(context, claim, record, why);
+    let first = placeholder_of(context.view, name);
+    let present = first.or(smaller_placeholder_of(context.view, name));
+    match PlaceholderState::of(present) {
+        PlaceholderState::Terminating => {
+            next.events.push(unreserved("the previous placeholder is still terminating"));
+            return Ok(());
+        }
+        PlaceholderState::Unbound if first.is_none() => {
+            next.events.push(unreserved("its placeholder is not scheduled, probably because other Pods have taken the room"));
+            return Ok(());
+        }
+        PlaceholderState::Bound { .. } | PlaceholderState::Running { .. } if first.is_none() => return Ok(()),
+        _ => {}
+    }
+    if rotation.rollouts().is_some() {
+        // Earlier versions tainted the replacement instead.
+        next.effects.push(context.dispensable(Effect::Node(record.node.clone(), NodeWrite::Taint { is_due: false })).gone_is_fine());
+    }
+    next.effects.extend(present.map(|pod| surge::delete(context, &pod.metadata.name, name)));
+    match build(context, claim, record).or_else(|missing| context.view.failure(missing).map(Err))? {
+        Ok(pod) => {
+            let create = Effect::Placeholder(PlaceholderWrite::Create { pod: pod.into(), claim: name.clone() });
+            next.effects.push(Planned::new(create).dispensable(unreserved("its placeholder can't be created")));
+        }
+        Err(why) => next.events.push(unreserved(&why)),
+    }
+    Ok(())
+}
+
+/// Returns the smaller placeholder for the Pods that are on the old node now, or why there is none.
+fn build(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Result<Pod, String>, Missing> {
+    let view = context.view;
+    let (old, pods) = Missing::both(view.node(claim.node().unwrap_or_default()), view.pods_of_claim(claim))?;
+    let Some(old) = old else { return Ok(Err("the old Node no longer exists".into())) };
+    if let Some(excess) = pods.excess() {
+        return Ok(Err(format!("the old Node can't be evaluated: {excess}")));
+    }
+    let evicted = Vec::from_iter(fit::moving(pods, claim, old).into_iter().filter(|pod| !record.includes(pod)).cloned());
+    let readable = if context.config.rollouts { record.staying(context, claim)? } else { Vec::new() };
+    let rolled = Vec::from_iter(Missing::all(readable.iter().map(|opted| opted.deployment(context)))?.into_iter().flatten());
+    Ok(smaller::build(context, (claim, old), &record.node, &evicted, &rolled).map_err(|error| error.to_string()))
+}
+
+fn unreserved_event(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, why: &str) -> Notice {
+    let name = &claim.metadata.name;
+    let message =
+        format!("The rotation of NodeClaim {name} continues, but no room is reserved for its Pods on Node {}: {why}", record.node);
+    Notice::from_table(&SURGE_UNRESERVED, Regarding::pool(&context.pool.metadata), context.name(), message).on(name)
+}

@@ -1,0 +1,104 @@
+//! Where rolled Pods go, and the room that the replacement keeps for the drain meanwhile.
+
+use super::*;
+use crate::{
+    admission::{forbid, rule},
+    installed::deploy_stateful,
+    recovery::spoil_new_pods_if,
+    surge::benchmark::Benchmark,
+};
+
+async fn quick() -> Passes {
+    start(Options { pod_ready_delay: Duration::from_secs(1), ..Options::default() }).await
+}
+
+/// Launches one node in `web`, with the StatefulSet `db` and the Deployment `api`, which can run in any NodePool.
+async fn launch_both(passes: &Passes) {
+    passes.install(&pool("web")).await;
+    deploy_stateful(passes, &Workload::new("db", "web").cpu("5").without_budget()).await;
+    passes.deploy(&single("api", "web").pod_spec("nodeSelector", json!({}))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_rollout_finds_a_bad_ami_although_another_node_has_room() {
+    let passes = quick().await;
+    launch_both(&passes).await;
+    passes.launch(&pool("other"), &Workload::new("other", "other").cpu("100m")).await;
+    let good_node = passes.node(&passes.only_claim("other").await).await;
+    let db = async || passes.read("/api/v1/namespaces/default/pods/db-0").await["metadata"]["uid"].clone();
+    let old_db = db().await;
+    spoil_new_pods_if(&passes, "request.namespace == 'default'").await;
+    passes.restart(by_placeholder("web").with("surge.readyTimeout", "40s")).await;
+
+    let has_ended = async || {
+        passes.kubectl(&format!("label pods --field-selector=spec.nodeName={good_node} {NEVER_READY_LABEL}-")).await;
+        passes.outcomes("web").await != json!({})
+    };
+    passes.until("the attempt ends", has_ended).await;
+    assert_eq!((passes.outcomes("web").await, db().await), (json!({"failure": 1}), old_db));
+    assert_eq!(passes.placeholders().await, [""; 0]);
+}
+
+/// Replaces nodes that each run four single replicas of these sizes, all of which roll.
+async fn replace_singles(cpus: &[&str], slots: u32) -> Benchmark {
+    let passes = quick().await;
+    passes.install(&pool("web")).await;
+    for (node, cpu) in cpus.iter().enumerate() {
+        for index in 0..4 {
+            passes.deploy(&single(&format!("app-{node}-{index}"), "web").cpu(cpu)).await;
+        }
+        passes.kubectl("cordon --selector=karpenter.sh/nodepool").await;
+    }
+    passes.kubectl("uncordon --selector=karpenter.sh/nodepool").await;
+    let benchmark = Benchmark::watch(passes).await;
+    benchmark.passes.restart(by_placeholder("web").with("surge.maxSurge", slots)).await;
+    benchmark.passes.until_restarted("web").await;
+    let figures = benchmark.figures("web").await;
+    assert_eq!((figures.drains, figures.moves), (cpus.len(), cpus.len() * 4), "{figures}");
+    benchmark
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn each_rolled_pod_moves_once_although_due_nodes_have_room() {
+    replace_singles(&["1500m", "100m", "100m"], 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn with_only_single_replicas_that_roll_the_canary_passes_and_the_other_slots_open() {
+    assert_eq!(replace_singles(&["1200m"; 4], 3).await.history().await.in_flight_max("web"), 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn rollouts_and_the_drain_go_on_if_the_smaller_placeholder_is_rejected() {
+    let passes = quick().await;
+    passes.apply(&forbid("affinities", rule("CREATE", "", "pods"), "!object.spec.?affinity.?podAffinity.hasValue()")).await;
+    launch_both(&passes).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.restart(by_placeholder("web")).await;
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    passes.told_once("SurgeUnreserved", "kept by its owner").await;
+    assert_eq!(chronicle.history().await.ready_min("api"), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_replacement_that_no_longer_fits_after_the_rollouts_is_followed_by_one_more() {
+    let passes = quick().await;
+    launch_both(&passes).await;
+    let benchmark = Benchmark::watch(passes).await;
+    let passes = &benchmark.passes;
+    passes.restart(by_placeholder("web")).await;
+    passes.until("the rollout has begun", async || moved_at(passes, "api").await.is_some()).await;
+    let apart = json!({"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": {"app": "db"}}});
+    let apart = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}});
+    passes.deploy(&Workload::new("intruder", "web").without_budget().pod_spec("affinity", apart)).await;
+
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    passes.kubectl("rollout status statefulset db").await;
+    let (history, figures) = (benchmark.history().await, benchmark.figures("web").await);
+    assert_eq!((figures.launches, history.claims_max("web"), history.ready_min("api")), (2, 3, 1), "{figures}");
+}

@@ -19,7 +19,12 @@ use noderotation::{
 };
 use serde_json::json;
 
-use crate::{canary::with_single_workloads, marks::night::Night, mixed::minute, operator::Operator};
+use crate::{
+    canary::with_single_workloads,
+    marks::night::Night,
+    mixed::{self, Victims, minute},
+    operator::Operator,
+};
 
 const NODES: usize = 8;
 /// For how many minutes after the pin the operator watches the NodePool `web`.
@@ -106,6 +111,13 @@ impl Runbook {
         })
     }
 
+    /// Returns a night of the mixed cluster of this seed.
+    fn mixed_night(&self, seed: u64, slots: u32, victims: Victims) -> Night {
+        let mut scenario = mixed::cluster(seed, slots);
+        mixed::add_bad_ami(&mut scenario, self, victims);
+        Night::of(&scenario)
+    }
+
     /// Plays the night for as long as the operator watches, and returns what went wrong.
     fn play(&self, night: &Night) -> Vec<String> {
         let mut wrong = Vec::new();
@@ -149,6 +161,22 @@ fn no_pod_moves_toward_a_withdrawn_ami_and_all_workloads_come_back() {
             for runbook in [false, true].map(|aborts| Runbook::after(after, aborts)) {
                 let found = runbook.play(&runbook.uniform_night(slots, rollouts));
                 wrong.extend(found.iter().map(|what| format!("{runbook:?}, {slots} slots, rollouts {rollouts}: {what}")));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn the_same_holds_in_mixed_clusters() {
+    let mut wrong = Vec::new();
+    for after in (0..=60).step_by(control_plane::one_in(29)) {
+        for (seed, slots, victims) in
+            [(0, 1, Victims::All), (10, 3, Victims::All), (19, 1, Victims::StatefulSets), (29, 3, Victims::StatefulSets)]
+        {
+            for runbook in [false, true].map(|aborts| Runbook::after(after, aborts)) {
+                let found = runbook.play(&runbook.mixed_night(seed, slots, victims));
+                wrong.extend(found.iter().map(|what| format!("{runbook:?}, seed {seed}: {what}")));
             }
         }
     }

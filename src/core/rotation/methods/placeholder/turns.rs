@@ -1,8 +1,7 @@
 //! Makes drains take turns if their Pods differ in size. The scheduler spreads small Pods over all nodes with room, so
-//! a Pod larger than half a node would lose the room launched for it, and wait for another node. Rollouts take turns
-//! with all drains: their own replacement is tainted, so their Pods prefer that of a drain.
+//! a Pod larger than half a node would lose the room launched for it, and wait for another node.
 
-use super::replacement::{self, Replacement, attempt_start};
+use super::replacement::attempt_start;
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -17,12 +16,7 @@ use crate::{
         start_time, template, will_be_recreated,
         workload::Workload,
     },
-    rotation::{
-        blockers::{node, table::Act},
-        context::PoolContext,
-        rollouts::{self, Record},
-        surge::pod::placeholder_of,
-    },
+    rotation::{context::PoolContext, surge::pod::placeholder_of},
     view::Missing,
 };
 
@@ -44,8 +38,8 @@ pub fn reason_to_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
     if context.settings().settle_timeout.is_zero() || !has_time(context, claim) {
         return Ok(None);
     }
-    match Missing::both(reason_for_drain(context, claim), reason_for_rollouts(context, claim)) {
-        Ok((of_drain, of_rollouts)) => Ok(of_drain.or(of_rollouts)),
+    match reason_for_drain(context, claim) {
+        Ok(reason) => Ok(reason),
         Err(missing) => Ok(Some(format!("its drain waits for a read that has failed: {}", context.view.failure(missing)?))),
     }
 }
@@ -56,50 +50,17 @@ fn others<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> impl Iterator<Ite
     names.filter_map(|name| Some(&**context.view.claims.get(name)?))
 }
 
-/// Returns why this node's rollouts must wait: their Pods could take the room that another drain still needs.
-fn reason_for_rollouts(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
-    let rolled = context.view.or_default(rollouts::moving(context, claim))?;
-    let is_in_reach = |other: &&NodeClaim| {
-        let pool = other.pool().and_then(|pool| context.view.pools.get(pool));
-        pool.is_some_and(|pool| rolled.iter().any(|opted| template::refusal(opted.pod, pool, None).is_none()))
-    };
-    let reasons = others(context, claim).filter(is_in_reach).map(|other| {
-        if context.view.within_limits(drains_now(context, other))? != Some(true) {
-            return Ok(None);
-        }
-        let Unplaced { large, small, .. } = unplaced(context, other)?;
-        Ok(large.into_iter().chain(small).map(pod_name).min().map(|pod| format!("its rollouts wait {}", describe_turn(other, &pod))))
-    });
-    Ok(Missing::all(reasons)?.into_iter().flatten().next())
-}
-
-/// Returns whether this rotation's drain has begun recently, or nothing keeps it from beginning in this pass. In another
-/// NodePool, only finished rollouts show the latter.
-fn drains_now(context: &PoolContext<'_>, other: &NodeClaim) -> Result<bool, Missing> {
-    if let Some(deleted) = other.metadata.deletion_timestamp {
-        return Ok(is_recent(context, deleted));
-    }
-    if let Some(record) = Record::of(context, other) {
-        return Ok(is_recent(context, record.since) && record.staying(context, other)?.is_empty());
-    }
-    Ok(other.pool() == Some(context.name())
-        && matches!(replacement::find_state(context, other)?, Replacement::Ready(_))
-        && rollouts::moving(context, other)?.is_empty()
-        && node::veto(context, other, Act::Drain)?.is_none())
-}
-
 /// Returns why this drain must wait for another, so that a large Pod of either keeps its room.
 fn reason_for_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
     let others = others(context, claim).filter(|other| competes_for_room(context, other));
     let (own, others) = Missing::both(unplaced(context, claim), Missing::all(others.map(|other| unplaced(context, other))))?;
     Ok(others.iter().find_map(|other| {
         let large = pod_name(large_pod_to_wait_for(context, &own, other)?);
-        Some(format!("its drain waits {}", describe_turn(other.claim, &large)))
+        Some(format!(
+            "its drain waits for the drain of NodeClaim {}, so that Pod {large} still fits on its replacement node",
+            other.claim.metadata.name
+        ))
     }))
-}
-
-fn describe_turn(other: &NodeClaim, pod: &str) -> String {
-    format!("for the drain of NodeClaim {}, so that Pod {pod} still fits on its replacement node", other.metadata.name)
 }
 
 /// Returns whether this rotation's drain has begun recently, or could begin in this pass. NodePools decide from the same

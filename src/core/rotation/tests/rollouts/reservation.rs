@@ -222,31 +222,10 @@ fn beside_rollout(fleet: Fleet) -> Fleet {
     fleet.placeholder("c", |pod| pod.on("node-d").phase("Running")).host("d", |claim| claim)
 }
 
-fn draining() -> Fleet {
-    due().mirrored("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)))
-}
-
 #[test]
-fn rollouts_wait_while_a_drain_needs_its_room() {
-    for fleet in [draining(), surged(mins(5)), rolled_out().pod("db", "node-a", |pod| pod)] {
-        let fleet = beside_rollout(fleet);
-        let why = &only_step(&fleet).assessment.in_flight[1].waiting_for;
-        assert!(why.contains("its rollouts wait for the drain of NodeClaim a, so that Pod shop/"), "{why}");
-        assert_silent_about(&fleet, &["start a rollout"]);
-    }
-}
-
-#[test]
-fn rollouts_wait_for_nothing_else_and_not_until_their_timeout() {
-    let is_late = |claim: Object| claim.note(keys::STARTED_AT, ago(mins(12)));
-    for fleet in [
-        beside_rollout(draining().change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)))),
-        beside_rollout(rolling(mins(1))),
-        beside_rollout(surged(mins(5)).opting_in("a")),
-        beside_rollout(surged(mins(5)).budgeted()),
-        beside_rollout(placed(|pod| pod)),
-        beside_rollout(draining()).change(Kind::NodeClaim, "c", is_late),
-    ] {
-        assert_tells(&fleet, &["Deployment shop/c: start a rollout"]);
+fn rollouts_do_not_wait_for_other_drains() {
+    let draining = due().mirrored("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
+    for fleet in [draining, surged(mins(5)), rolled_out().pod("db", "node-a", |pod| pod), rolling(mins(1))] {
+        assert_tells(&beside_rollout(fleet), &["Deployment shop/c: start a rollout"]);
     }
 }

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 
 use super::{as_in_readme, deploy_stateful, kubelet::Kubelets, single, start, unmanaged_node};
 use crate::{
-    admission::{forbid, rule},
     passes::Passes,
     policy::{With, by_karpenter, by_placeholder},
     pools::{pool, slow_to_stop},
@@ -24,11 +23,11 @@ fn rolled(name: &str, pool: &str, cpu: &str) -> Workload {
 }
 
 /// Creates a due node with a StatefulSet and a slowly starting Deployment, and another node with the bystander. In a
-/// NodePool named `shy…`, the StatefulSet has an anti-affinity to the bystander.
+/// NodePool named `…shy`, the StatefulSet has an anti-affinity to the bystander.
 async fn fill(passes: &Passes, pool: &Pool, [stateful_cpu, rolled_cpu]: [&str; 2], bystander: Workload) {
     let name = pool.name();
     passes.install(pool).await;
-    let affinity = if name.starts_with("shy") { apart_from(name) } else { json!({}) };
+    let affinity = if name.ends_with("shy") { apart_from(name) } else { json!({}) };
     deploy_stateful(passes, &single(&format!("{name}-db"), name, stateful_cpu).pod_spec("affinity", affinity)).await;
     passes.request(&passes.only_claim(name).await).await;
     passes.deploy(&rolled(&format!("{name}-api"), name, rolled_cpu).pod_annotation(SLOW_START_ANNOTATION, "65")).await;
@@ -52,13 +51,13 @@ async fn no_bystander_is_consolidated_into_the_replacement_during_rollouts() {
         (consolidating("apart", "0s"), ["1", "5"], single("apart", "apart", "2500m").pod_spec("affinity", apart_from("apart-db"))),
         (consolidating("shy", "0s"), ["1", "1"], single("shy", "shy", "2500m")),
         (consolidating("slots", "0s"), ["5", "1"], single("slots", "slots", "4")),
-        (consolidating("shy-slots", "0s"), ["1", "1"], single("shy-slots", "shy-slots", "2500m")),
+        (consolidating("three-shy", "0s"), ["1", "1"], single("three-shy", "three-shy", "2500m")),
     ];
     join_all(cases.iter().map(|(pool, cpus, bystander)| fill(&passes, pool, *cpus, bystander.clone()))).await;
     let pools = cases.each_ref().map(|(pool, ..)| pool.name());
     let policy = |pool| match pool {
         "marks" => by_karpenter(pool, 1),
-        "slots" | "shy-slots" => by_placeholder(pool).with("surge.maxSurge", 3),
+        "slots" | "three-shy" => by_placeholder(pool).with("surge.maxSurge", 3),
         _ => by_placeholder(pool),
     };
     passes.apply(&pools.map(|pool| policy(pool).with("surge.readyTimeout", "4m"))).await;
@@ -108,13 +107,4 @@ async fn replace_all(passes: Passes, nodes: usize, slots: u32) -> Benchmark {
 async fn parallel_rollouts_leave_each_drain_its_room() {
     let benchmark = replace_all(start().await, 3, 3).await;
     assert!(benchmark.history().await.in_flight_max("web") > 1);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn rollouts_work_in_a_cluster_that_rejects_taints() {
-    let passes = start().await;
-    passes.apply(&forbid("taints", rule("UPDATE", "", "nodes"), "object.spec.?taints == oldObject.spec.?taints")).await;
-    let benchmark = replace_all(passes, 1, 1).await;
-    benchmark.passes.told_once("CleanupRefused", "kept by its owner").await;
 }

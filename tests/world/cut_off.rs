@@ -1,5 +1,7 @@
 //! Passes that reach a limit at a random point of their reads, each beside the complete pass over the same cluster.
 
+mod failed_read;
+
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
@@ -13,7 +15,7 @@ use noderotation::{
         time::{Time, later},
     },
     cluster::{Cluster, Failure},
-    effect::{ClaimWrite, Effect, Outcome, PoolWrite},
+    effect::{ClaimWrite, DeploymentWrite, Effect, Outcome, PoolWrite},
     pass::{Look, carry_out, decide_with_facts},
     pods::workload::Workload,
     rotation::{
@@ -33,7 +35,7 @@ use serde_json::{Value, json};
 use crate::{
     halts::{failing, night_of},
     marks::night::Night,
-    scenario::begin,
+    scenario::{Scenario, begin},
 };
 
 const LIMIT: &str = "the limit of the test was reached";
@@ -113,6 +115,8 @@ struct After {
     drift_budget: usize,
     /// The NodeClaims that the step starts, marks or drains.
     disrupted: BTreeSet<String>,
+    /// The NodeClaims that it drains, and the Deployments whose rollouts it starts.
+    moved: BTreeSet<String>,
 }
 
 impl After {
@@ -121,7 +125,13 @@ impl After {
         let mut moved = Moved::of(&pool.metadata).unwrap();
         let mut budgets = budget::all(pool).to_vec();
         let mut disrupted = BTreeSet::new();
+        let mut moves = BTreeSet::new();
         for planned in step.into_iter().flat_map(Step::writes) {
+            if let Effect::Claim(name, ClaimWrite::Delete { .. })
+            | Effect::Deployment { name, write: DeploymentWrite::RollOut { .. }, .. } = &planned.effect
+            {
+                moves.insert(name.clone());
+            }
             match &planned.effect {
                 Effect::Pool(_, PoolWrite::Note { key: keys::MOVED, to, .. }) => {
                     moved = serde_json::from_str(to.as_deref().unwrap_or("{}")).unwrap()
@@ -141,12 +151,13 @@ impl After {
             broken: moved.watches.iter().flat_map(|watch| watch.counted()).cloned().collect(),
             drift_budget: budget::allowed(&budgets, look.view.claims.len(), look.now),
             disrupted,
+            moved: moves,
         }
     }
 }
 
 /// A night on which new nodes turn bad at some time. The seed chooses the method.
-fn bad_night(seed: u64, rng: &mut Pcg64Mcg) -> Night {
+fn bad_night(seed: u64, rng: &mut Pcg64Mcg) -> Scenario {
     let singles = Vec::from_iter((0..8).map(|_| rng.random_range(2..=3)));
     let symptom = if rng.random() { Symptom::NeverReady } else { Symptom::Crash { up: 300 } };
     let mut scenario = failing(&singles, 2300, symptom, FaultyNodes::New);
@@ -159,7 +170,7 @@ fn bad_night(seed: u64, rng: &mut Pcg64Mcg) -> Night {
         _ => json!({"surge": {"maxSurge": 2, "atOnce": 3}, "driftInWindows": true}),
     };
     json_patch::merge(&mut scenario.policy, &settings);
-    night_of(scenario)
+    scenario
 }
 
 #[test]
@@ -167,7 +178,7 @@ fn a_pass_that_is_cut_off_ends_no_halt_loses_no_watch_and_disrupts_nothing_more(
     let (mut in_halts, mut in_flight, mut in_searches) = (0, 0, 0);
     for seed in 0..200 / control_plane::one_in(25) as u64 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
-        let night = bad_night(seed, &mut rng);
+        let night = night_of(bad_night(seed, &mut rng));
         for _ in 0..80 {
             let (complete, reads) = look(&night, usize::MAX);
             let (cut, _) = look(&night, rng.random_range(0..reads.max(1)));

@@ -172,10 +172,12 @@ impl<'a> Draft<'a> {
                 self.queue.add(view, name, place.for_search(), &plan.deferred);
                 Ok((restores, plan))
             }
-            Err(missing) => {
+            Err(mut missing) => {
+                let failure = view.failure(missing.clone()).ok();
+                let rollback = failure.and_then(|why| missing.defer(standstill::roll_back(context_of(name), &why))?);
                 self.queue.add(view, name, place, &missing);
-                let limit = view.why_postponed(&missing).ok_or_else(|| describe_missing(view, &missing))?;
-                Ok((Vec::new(), standstill::plan(context_of(name), limit)))
+                let plan = rollback.or_else(|| Some(standstill::plan(context_of(name), view.why_postponed(&missing)?)));
+                Ok((Vec::new(), plan.ok_or_else(|| describe_missing(view, &missing))?))
             }
         }
     }

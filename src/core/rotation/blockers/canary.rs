@@ -10,7 +10,7 @@ use crate::{
         recovery::{canary::is_undecided, new_nodes},
         state::Recovery,
     },
-    view::Missing,
+    view::{Missing, Need},
 };
 
 /// Returns the gate that blocks a NodePool if its new nodes were found unhealthy, and otherwise `None`. After a halt by
@@ -21,6 +21,12 @@ pub fn halt_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Block
         Verdict::Halted(halt) | Verdict::Retrying(halt) => Some(Blocker::new(BlockerCode::NewNodesBad, &halt.why)),
         Verdict::Untested | Verdict::Passed(_) => None,
     }
+}
+
+/// Returns the blocker of a NodePool that may have to halt, but whose new nodes can't be checked without this read.
+pub(super) fn unchecked_gate(context: &PoolContext<'_>, need: &Need) -> Option<Blocker> {
+    let why = context.view.facts.failed.get(need)?;
+    Some(Blocker::new(BlockerCode::CanaryPending, format!("the new nodes can't be checked: {need}: {why}")))
 }
 
 /// Whether a drain has workloads that are about to recover or to break.

@@ -9,14 +9,14 @@ use super::{
 use crate::{
     api::{budget, karpenter::NodeClaim, keys},
     policy::ReplacementMethod,
-    rotation::{context::PoolContext, slots::surge, state::PoolState},
+    rotation::{context::PoolContext, recovery, slots::surge, state::PoolState},
     view::Missing,
 };
 
 /// Returns the state with the NodePool's blockers filled in. While any node is about to run out of window time, a
 /// `pauseWhile` result, a halt or the time to act applies to each node individually instead of being a gate. So does the
 /// failure pause once a user has requested a node during it, and so do all waits that a requested repair skips.
-pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState, Missing> {
+pub fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result<PoolState, Missing> {
     let mut all = Blockers::default();
     let mut paused = None;
     if let Some(policy) = context.policy {
@@ -26,6 +26,11 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
     let pause_event = paused.as_ref().and_then(Blocker::event);
     let mut bad_nodes =
         canary::halt_gate(context, &state.recovery).or_else(|| unrecovered_workloads::time_to_act_gate(context, &state.recovery));
+    if let Some(need) = recovery::canary::failed_read(context, &state) {
+        bad_nodes = bad_nodes.or(canary::unchecked_gate(context, &need));
+        // This makes the pass fail.
+        state.deferred.0.insert(need);
+    }
     let mut of_each_node = Blockers::default();
     if (paused.is_some() || bad_nodes.is_some()) && overrides::is_any_out_of_time(context)? {
         of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take()));

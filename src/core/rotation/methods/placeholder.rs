@@ -37,7 +37,11 @@ use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, state::State},
     effect::Effect,
     rotation::{
-        blockers::{canary, pool, table::Act},
+        blockers::{
+            blocker::Blocker,
+            canary, pool,
+            table::{Act, BlockerCode},
+        },
         context::PoolContext,
         rollouts::Record,
         state::PoolState,
@@ -138,6 +142,27 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, q
         Phase::Failed => failed::end_without_retry(context, claim),
         Phase::Expired => gone::clean_up_expired(context, claim),
     }))
+}
+
+/// Returns the rollback of a rotation that has timed out or was aborted, for a NodePool that a failed read keeps from any
+/// other step.
+pub(in crate::rotation) fn rollback_if_due(context: &PoolContext<'_>, anchor: &Anchor, why: &str) -> Result<Option<Command>, Missing> {
+    let Some(claim) = context.claim(&anchor.claim).filter(|claim| !claim.metadata.is_deleting()) else { return Ok(None) };
+    let rotation = Rotation::parse(context, claim);
+    if !matches!(rotation.phase, Phase::Surging | Phase::RollingOut(_)) {
+        return Ok(None);
+    }
+    let after = context.settings().ready_timeout;
+    let unread = Blocker::new(BlockerCode::Unreadable, why);
+    let cause = if context.is_aborted(&anchor.claim) {
+        rollback::RollbackCause::Operator
+    } else if context.now - rotation.timed_from() > after {
+        // No Deployment is blamed behind a gate.
+        rollback::RollbackCause::Timeout { after, gate: Some(&unread) }
+    } else {
+        return Ok(None);
+    };
+    rollback::rollback(context, &rotation, cause).map(Some)
 }
 
 /// Returns whether a rotation has neither started to drain nor ended with an outcome that must be counted.

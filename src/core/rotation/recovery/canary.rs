@@ -31,10 +31,10 @@ use crate::{
             moved::Moved,
             watch::Watch,
         },
-        state::{Change, Recovery, Transition},
+        state::{Change, PoolState, Recovery, Transition},
         surge::pod::placeholder_of,
     },
-    view::Missing,
+    view::{Missing, Need, Unread},
 };
 
 /// How long a drain counts as a test of the current AMI, in a long window.
@@ -44,6 +44,9 @@ const VALID_FOR: TimeDelta = TimeDelta::hours(6);
 const BROKEN_TO_HALT: usize = 2;
 
 type Found = Result<Option<Event>, Missing>;
+
+const IN_ORDER: [fn(&Observation<'_>) -> Found; 8] =
+    [drift_started, run_ended, recovered, attempt_failed, later_node_failed, workloads_broken, doubted, retry_due];
 
 /// The inputs for finding an event. The canary in `recovery` reflects the events found so far in this pass.
 struct Observation<'a> {
@@ -86,11 +89,10 @@ pub fn without_checks(context: &PoolContext<'_>, transitions: &[Transition]) -> 
 }
 
 /// Advances the canary's state machine in `recovery` by what this pass observes. The drains in `recovery` must be up to
-/// date.
+/// date. An event that needs a failed read doesn't happen, and [`failed_read`] then keeps the NodePool from going on.
 pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], recovery: &mut Recovery) -> Result<(), Missing> {
-    let in_order = [drift_started, run_ended, recovered, attempt_failed, later_node_failed, workloads_broken, doubted, retry_due];
     let was_halted = is_halted_by_workloads(recovery);
-    for find in in_order {
+    for find in IN_ORDER {
         if let Some(event) = context.view.or_default(find(&Observation { context, marks, transitions, recovery }))? {
             recovery.canary = std::mem::take(&mut recovery.canary).after(event);
         }
@@ -102,6 +104,17 @@ pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     recovery.moved.canary = recovery.canary.clone();
     recovery.moved.trial = None;
     Ok(())
+}
+
+/// Returns a failed read that may hide a halt. An oversized list or a missing permission is none, because it would last.
+pub(in crate::rotation) fn failed_read(context: &PoolContext<'_>, state: &PoolState) -> Option<Need> {
+    let failed = &context.view.facts.failed;
+    if failed.is_empty() || context.policy.is_none() || context.settings().settle_timeout.is_zero() {
+        return None;
+    }
+    let observation = Observation { context, marks: &state.marks, transitions: &state.transitions, recovery: &state.recovery };
+    let mut missing = IN_ORDER.into_iter().filter_map(|find| find(&observation).err()).flat_map(|missing| missing.0);
+    missing.find(|need| matches!(failed.get(need), Some(Unread::Failed(_))))
 }
 
 /// Records one of these nodes as the canary in `moved`, if one is needed. They are about to be marked or drained.

@@ -138,7 +138,7 @@ pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Res
 pub fn later_failure(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<Option<Halt>, Missing> {
     let settled = created_since(context, nodes.since).into_iter().find(|claim| is_past_settle_timeout(context, claim));
     let Some(node) = settled.and_then(NodeClaim::node) else { return Ok(None) };
-    if context.view.or_default(unready_daemon_set(context, nodes, node))?.is_none() {
+    if context.view.within_limits(unready_daemon_set(context, nodes, node))?.flatten().is_none() {
         return Ok(None);
     }
     Ok(match health(context, nodes, Scope::DaemonSets)? {

@@ -6,7 +6,7 @@ use crate::{
     effect::{ClaimWrite, Effect},
     policy::ReplacementMethod,
     rotation::{
-        blockers::node,
+        blockers::{node, table::BlockerCode},
         context::PoolContext,
         drain,
         methods::{
@@ -135,7 +135,9 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
 fn drift_budget(context: &PoolContext<'_>, state: &PoolState, running: &[Command], planning: &Planning, slots: usize) -> DriftBudget {
     // Karpenter only counts a rotation by placeholder once its node is draining.
     let by_placeholder = placeholder::surging(context).max(usize::from(planning.wants_placeholder));
-    let slots = if releases_drifted_node(context, running) { 0 } else { slots.saturating_sub(by_placeholder) };
+    // A node that can't be read might have started.
+    let unread = planning.skipped.iter().filter(|skip| skip.code == BlockerCode::Unreadable).count();
+    let slots = if releases_drifted_node(context, running) { 0 } else { slots.saturating_sub(by_placeholder + unread) };
     let started = planning.start.as_ref().map_or(0, |start| start.slots);
     cluster::drift_budget(context, &state.marks, slots, started)
 }

@@ -1,5 +1,8 @@
 //! Plans the step of a NodePool whose rotations or watched workloads the pass could not read within its limits. It takes
-//! the place of `plan`, and only stops Karpenter and stores the verdicts that are known.
+//! the place of `plan`, and only stops Karpenter and stores the verdicts that are known. After a failed read, such a step
+//! also rolls back the attempts that have timed out or were aborted.
+
+use chrono::TimeDelta;
 
 use super::{observe, plan::Plan};
 use crate::{
@@ -7,7 +10,7 @@ use crate::{
     rotation::{
         blockers::{canary::halt_gate, gates},
         context::PoolContext,
-        methods::{drift, karpenter},
+        methods::{drift, karpenter, placeholder},
         postponement,
         recovery::{self, progress},
         report::{assessment, events, history, stalled_drift},
@@ -20,12 +23,34 @@ use crate::{
 
 /// Returns the step of a NodePool that can't be followed because of this limit. It makes the pass fail.
 pub fn plan(context: PoolContext<'_>, limit: &str) -> Plan {
+    let running = vec![unchecked(); context.anchors.len()];
+    let postponed_for = Some(postponement::continued(&context));
+    let mut plan = stand_still(context, limit, running, postponed_for);
+    plan.step.assessment.limit_reached = Some(limit.into());
+    plan
+}
+
+/// Returns the step of a NodePool that can't be followed because of this failed read; `None` if no attempt must be rolled
+/// back. It makes the pass fail.
+pub(in crate::rotation) fn roll_back(context: PoolContext<'_>, why: &str) -> Result<Option<Plan>, Missing> {
+    let rollbacks = Missing::all(context.anchors.iter().map(|anchor| placeholder::rollback_if_due(&context, anchor, why)))?;
+    if rollbacks.iter().all(Option::is_none) {
+        return Ok(None);
+    }
+    let running = rollbacks.into_iter().map(|rollback| rollback.unwrap_or_else(unchecked)).collect();
+    Ok(Some(stand_still(context, why, running, None)))
+}
+
+fn unchecked() -> Command {
+    Command::new(Action::Undecided, "").waiting("it was not checked".into())
+}
+
+fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postponed_for: Option<TimeDelta>) -> Plan {
     let mut state =
         PoolState { marks: context.marks.clone(), recovery: progress::observe_partly(&context), ..observe::from_lists(&context) };
     state.blockers.0 = context.policy.map(|policy| gates::find_all(&context, policy, &state)).unwrap_or_default();
     state.blockers.0.extend(halt_gate(&context, &state.recovery));
-    let detail = format!("its rotations and moved workloads were not checked, so nothing starts or drains: {limit}");
-    let postponed_for = Some(postponement::continued(&context));
+    let detail = format!("its rotations and moved workloads were not checked, so nothing starts or drains: {why}");
 
     // The budget closes before marks are removed. Otherwise Karpenter could disrupt a drifted node in their place.
     let budget = drift::plan_budget(&context, &state, DriftBudget { kept: 0, opened: 0, slots: 0 });
@@ -39,20 +64,19 @@ pub fn plan(context: PoolContext<'_>, limit: &str) -> Plan {
 
     let stalled = stalled_drift::watch(&context, &state, &mut Missing::default());
     let held = History::of(&context.pool.metadata).map_or(0, |stored| history::count_held(&context, &stored));
-    let running = vec![Command::new(Action::Undecided, "").waiting("it was not checked".into()); context.anchors.len()];
+    bookkeeping.events.extend(running.iter().flat_map(|command| command.events.clone()));
     let wait = Wait::until(context.horizon());
     let assessment = Assessment {
         drift_stalled: stalled.nodes,
         drifted: stalled.drifted,
         held,
-        limit_reached: Some(limit.into()),
         postponed_for,
         ..assessment::build(context, state, &[], &running, marked, budget.state)
     };
     let step = Step {
         history: None,
         before: bookkeeping.writes,
-        running: vec![Vec::new(); running.len()],
+        running: running.into_iter().map(|command| command.effects).collect(),
         start: None,
         after: Vec::new(),
         opening: None,

@@ -3,6 +3,7 @@
 use super::{
     canary::{after_pass, record, stored},
     marks::{budgets, by_karpenter, starts},
+    recovery::LAST_MOMENT,
     *,
 };
 use crate::{rotation::records::canary::Scope, view::Need};
@@ -64,4 +65,31 @@ fn drifted_nodes_whose_pdbs_are_unknown_are_replaced_one_at_a_time() {
 fn a_canceled_rotation_whose_node_cannot_be_read_hands_its_workloads_to_the_watch() {
     let canceled = fleet().host("old", |claim| claim.age(days(1))).moved("web", "drains", json!({"old": drain_of("db", mins(5))}));
     assert_eq!(record(&canceled.unready("node-x", mins(3)).unable_to_read(pods_on("node-old"))).watches.len(), 1);
+}
+
+/// The canary has passed, and a later node with a healthy DaemonSet can't be read.
+fn with_unread_later_node(fleet: Fleet) -> Fleet {
+    let pass = json!({"at": ago(mins(30)), "scope": "workloads", "nodes": {"since": ago(mins(40)), "daemonSets": ["shop/agent"]}});
+    let passed = fleet.surge("maxSurge", json!(2)).canary(json!({"verdict": {"passed": pass}}));
+    passed.host("later", |claim| claim.age(mins(10))).agent("node-later", "True").unable_to_read(pods_on("node-later"))
+}
+
+#[test]
+fn nothing_starts_or_drains_while_a_later_node_cannot_be_checked_and_the_pass_names_the_read() {
+    for fleet in [due(), surged(mins(5)).claim("c", |claim| claim)].map(with_unread_later_node) {
+        let step = only_step(&fleet);
+        assert!(step.start.is_none() && step.action != Action::Drain && !step.assessment.are_nodes_bad, "{}", step.detail);
+        assert_eq!(step.error.unwrap(), "the Pods on Node node-later: HTTP 500");
+        let readable = only_step(&Fleet { failing: Default::default(), ..fleet });
+        assert!(readable.start.is_some() || readable.action == Action::Drain, "{}", readable.detail);
+    }
+}
+
+#[test]
+fn a_request_and_the_last_moment_override_that_and_an_attempt_still_ends() {
+    let requested = due().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
+    for fleet in [requested, due().old_claim(|claim| claim.age(LAST_MOMENT))] {
+        assert_eq!(starts(&with_unread_later_node(fleet)), "placeholder a");
+    }
+    assert_tells(&with_unread_later_node(surged(mins(16)).claim("c", |claim| claim)), &["web: release"]);
 }

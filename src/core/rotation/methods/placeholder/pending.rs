@@ -53,7 +53,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
         return Ok(cancellation.into());
     }
     let record = rotation.rollouts();
-    let started = record.map_or(rotation.started, |record| record.since);
+    let started = rotation.timed_from();
     let timeout = context.settings().ready_timeout;
     if context.now - started > timeout {
         let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| abandon::step_at_timeout(context, rotation, record))?;

@@ -64,6 +64,11 @@ impl<'a> Rotation<'a> {
         if let Phase::RollingOut(record) = &self.phase { Some(record) } else { None }
     }
 
+    /// Returns from when its `readyTimeout` counts. Rollouts get one of their own.
+    pub fn timed_from(&self) -> Time {
+        self.rollouts().map_or(self.started, |record| record.since)
+    }
+
     /// Adds its intent to a command that starts no rollout.
     pub fn with_intent(&self, command: Command) -> Next {
         let replacement = match command.action {

@@ -40,6 +40,11 @@ pub enum Replacement {
 /// Returns whether the replacement, which is the node that the placeholder runs on, can take over the old node's Pods,
 /// or why it can't yet.
 pub fn find_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
+    // The attempt must still reach its rollback.
+    read_state(context, claim).or_else(|missing| context.view.failure(missing).map(Replacement::Awaited))
+}
+
+fn read_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
     let placeholder = placeholder_of(context.view, &claim.metadata.name);
     let host = match PlaceholderState::of(placeholder) {
         PlaceholderState::Running { node } => context.view.node(&node)?,
@@ -50,12 +55,10 @@ pub fn find_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replac
         Err(message) => return Ok(Replacement::Awaited(message)),
     };
     let Some(host) = host else { return Ok(Replacement::Ready(node)) };
-    Ok(match Missing::both(reason_pods_do_not_fit(context, claim, host), daemon_sets::hold(context, claim, &node)) {
-        Ok((None, None)) => Replacement::Ready(node),
-        Ok((None, Some(hold))) => Replacement::AwaitingDaemonSets(node, hold),
-        Ok((Some(why), _)) => Replacement::Misfit(format!("the placeholder's node {node} can't run the Pods of the old node: {why}")),
-        // The attempt must still reach its rollback.
-        Err(missing) => Replacement::Awaited(context.view.failure(missing)?),
+    Ok(match Missing::both(reason_pods_do_not_fit(context, claim, host), daemon_sets::hold(context, claim, &node))? {
+        (None, None) => Replacement::Ready(node),
+        (None, Some(hold)) => Replacement::AwaitingDaemonSets(node, hold),
+        (Some(why), _) => Replacement::Misfit(format!("the placeholder's node {node} can't run the Pods of the old node: {why}")),
     })
 }
 

@@ -417,7 +417,7 @@ impl View {
     }
 }
 
-/// A pass has few rounds, so rules ask for all missing facts at once.
+/// Each round of reads takes time, so rules ask for all missing facts at once.
 impl Missing {
     fn one(need: Need) -> Self {
         Self(BTreeSet::from([need]))

@@ -61,7 +61,7 @@ pub fn schedules(view: &View, now: Time) -> Schedules {
     view.policies.values().map(|policy| (policy.name.clone(), Arc::new(Schedule::from_settings(&policy.settings, now)))).collect()
 }
 
-/// The maximum number of rounds in which a pass reads a NodePool's missing facts and decides it again.
+/// A number of rounds of reads that is enough to decide about one node. A pass has no such limit.
 pub const ROUNDS: usize = 24;
 
 /// Decides the next step of every NodePool. One whose rotations need data which the View lacks gets an error instead, and
@@ -207,7 +207,7 @@ fn claims_by_pool(view: &View) -> ClaimsByPool<'_> {
 fn describe_missing(view: &View, Missing(missing): &Missing) -> String {
     let why = |need: &Need| match view.facts.failed.get(need) {
         Some(why) => format!("{need}: {why}"),
-        None => format!("{need}: still not read after {ROUNDS} rounds of API requests"),
+        None => format!("{need}: no answer"),
     };
     missing.iter().map(why).collect::<Vec<_>>().join("; ")
 }

@@ -165,13 +165,22 @@ fn find_obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'
     if let Some(abandonment) = recently_abandoned(context, claim, opted).filter(|_| may_abandon) {
         return abandoned(&abandonment.describe());
     }
-    match context.config.rehearse.then(|| context.view.dry_run(opted.roll_out(context.now))).transpose()? {
+    // `request_dry_runs` has requested it, unless the node is held anyway.
+    match context.view.dry_run(opted.roll_out(context.now)).ok() {
         Some(Answer::Refused { status, words: message }) => {
             let why = format!("the API server rejected a dry run of the update ({status}): {message}");
             if may_abandon { abandoned(&why) } else { passing(&why) }
         }
         Some(Answer::Agreed { .. } | Answer::Unknown(_)) | None => Ok(None),
     }
+}
+
+/// Requests the dry runs of the rollouts that nothing else prevents on this node. Each costs as much as a write.
+pub(super) fn request_dry_runs(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<(), Missing> {
+    if !context.config.rehearse || Record::of(context, claim).is_some() {
+        return Ok(());
+    }
+    Missing::all(moving(context, claim)?.iter().map(|opted| context.view.dry_run(opted.roll_out(context.now)))).map(drop)
 }
 
 /// Returns whether a Deployment's Pods may be evicted if its rollout can't happen: it is opted in only by its
@@ -286,6 +295,15 @@ fn is_due_for_retry(context: &PoolContext<'_>, tried_at: Time) -> bool {
 
 /// Returns the blocker that holds a node because one of its Deployments can't move by a rollout now, but may later.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    let known = known_hold(context, claim)?;
+    if known.is_none() {
+        request_dry_runs(context, claim)?;
+    }
+    Ok(known)
+}
+
+/// The same without requesting a dry run.
+pub(super) fn known_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let no_rollout =
         |opted: &OptedIn<'_>, why: String| Blocker { remedy: remedy(context, opted), ..Blocker::new(BlockerCode::NoRollout, why) };
     if let Some(opted) = first_failed(context, claim)? {

@@ -86,13 +86,26 @@ pub fn against_drift<'a>(context: &PoolContext<'_>, drifted: &[&'a NodeClaim]) -
 }
 
 /// Returns the holds against this action, each with whether it is overridden. Holds that an override lifts entirely are
-/// left out.
+/// left out. The dry runs of rollouts come last, and only for a node that nothing else keeps from going ahead.
 fn evaluated_holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<EvaluatedHold>, Missing> {
     let evaluated = all_holds(context, claim, act)?
         .into_iter()
         .map(|hold| Ok(EvaluatedHold { overridden: is_overridden(context, claim, &hold)?, hold }));
     let is_lifted = |EvaluatedHold { hold, overridden }: &EvaluatedHold| *overridden && hold.code.override_effect() == Some(Then::Lifted);
-    Ok(Missing::all(evaluated)?.into_iter().filter(|evaluated| !is_lifted(evaluated)).collect())
+    let mut holds = Vec::from_iter(Missing::all(evaluated)?.into_iter().filter(|evaluated| !is_lifted(evaluated)));
+    let may_go_ahead = holds.iter().all(|evaluated| evaluated.overridden || is_time_to_await_jobs(context, claim, &evaluated.hold));
+    if may_go_ahead
+        && Check::Rollouts.may_stop(act)
+        && let Err(missing) = rollouts::request_dry_runs(context, claim)
+    {
+        holds.push(EvaluatedHold { hold: pods::hold_for_unreadable_fact(context, claim, missing)?, overridden: false });
+    }
+    Ok(holds)
+}
+
+/// Whether the hold is about Jobs, and the node is due to be cordoned for them.
+fn is_time_to_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+    hold.code == BlockerCode::Work && jobs::outlook(context, claim).is_some_and(|outlook| outlook.cordon_at <= context.now)
 }
 
 /// Returns all holds of the node against this action, including overridden ones.
@@ -107,7 +120,9 @@ fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Ac
     let hold = match check {
         Check::Services => return ready_replicas::holds(context, claim),
         Check::Workloads => return unrecovered_workloads::holds(context, claim),
-        Check::Rollouts => Ok(context.view.or_default(rollouts::hold(context, claim))?.or_else(|| rejected::stored_hold(context, claim))),
+        Check::Rollouts => {
+            Ok(context.view.or_default(rollouts::known_hold(context, claim))?.or_else(|| rejected::stored_hold(context, claim)))
+        }
         Check::Pods if matches!(act, Act::KeepMark | Act::OpenDrift) => pods::hold(context, claim, Drainer::Karpenter),
         Check::Pods => pods::hold(context, claim, Drainer::Pass),
     };

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ROUNDS;
 use crate::{
     api::time::Time,
     candidates::urgency,
@@ -49,8 +48,8 @@ pub struct Place {
 #[derive(Default)]
 pub struct Queue {
     waiting: BTreeMap<String, (Place, BTreeSet<Need>)>,
-    /// The number of rounds that each NodePool has had.
-    rounds: BTreeMap<String, usize>,
+    /// For each NodePool, a fact that was requested and never arrived.
+    unanswered: BTreeMap<String, Need>,
     /// All facts that were requested. A NodePool may get some through others while it waits.
     requested: BTreeSet<Need>,
     /// The NodePool whose search began first. The reserve is for that one.
@@ -78,9 +77,14 @@ impl Place {
 }
 
 impl Queue {
-    /// Queues those of a NodePool's missing facts whose read has not been tried yet.
+    /// Queues those of a NodePool's missing facts whose read has not been tried yet. Each round therefore requests a new
+    /// one, which ends a pass even if a fact never arrives.
     pub fn add(&mut self, view: &View, pool: &str, mut place: Place, Missing(missing): &Missing) {
-        let needs = BTreeSet::from_iter(missing.iter().filter(|need| !view.facts.failed.contains_key(need)).cloned());
+        let mut needs = BTreeSet::from_iter(missing.iter().filter(|need| !view.facts.failed.contains_key(need)).cloned());
+        match needs.extract_if(.., |need| self.requested.contains(need)).last() {
+            Some(need) => self.unanswered.insert(pool.into(), need),
+            None => self.unanswered.remove(pool),
+        };
         if needs.is_empty() {
             return;
         }
@@ -100,7 +104,6 @@ impl Queue {
             if place.work == Work::Search {
                 self.first_search.get_or_insert_with(|| pool.clone());
             }
-            *self.rounds.entry(pool.clone()).or_default() += 1;
             needs.extend(own.into_iter().filter(|need| self.requested.insert(need.clone())));
         }
         Some((pools, needs))
@@ -109,7 +112,6 @@ impl Queue {
     /// Returns the NodePools whose turn it is, or `None` if nothing more can be read.
     fn choose(&mut self, pass: usize) -> Option<Vec<String>> {
         let mut queue = Vec::from_iter(self.waiting.iter().map(|(pool, (place, _))| (*place, pool)));
-        queue.retain(|(_, pool)| !self.is_out_of_rounds(pool));
         if let Allowance::Spent(_) = self.allowance {
             queue.retain(|(place, _)| place.work != Work::Search);
         }
@@ -133,10 +135,6 @@ impl Queue {
         }
     }
 
-    fn is_out_of_rounds(&self, pool: &str) -> bool {
-        self.rounds.get(pool) == Some(&ROUNDS)
-    }
-
     /// Returns the facts that NodePools are still waiting for.
     pub fn needs(&self) -> BTreeSet<Need> {
         self.waiting.values().flat_map(|(_, needs)| needs).cloned().collect()
@@ -144,10 +142,9 @@ impl Queue {
 
     /// Returns the limit because of which this NodePool is still waiting, or `None` if it isn't.
     pub fn limit_of(&self, pool: &str) -> Option<String> {
-        self.waiting.get(pool)?;
-        Some(match &self.allowance {
-            Allowance::Spent(limit) if !self.is_out_of_rounds(pool) => limit.clone(),
-            _ => format!("the limit of {ROUNDS} rounds of API requests was reached"),
-        })
+        match &self.allowance {
+            Allowance::Spent(limit) if self.waiting.contains_key(pool) => Some(limit.clone()),
+            _ => self.unanswered.get(pool).map(|need| format!("{need}: no answer")),
+        }
     }
 }

@@ -120,8 +120,64 @@ fn a_quota_that_rejects_the_next_placeholders_delays_no_drain_and_is_named() {
     }
     let step = &with_lists(&fleet, 999).steps["web"];
     assert_eq!((step.action, &step.error), (Action::Drain, &None));
-    assert!(step.detail.ends_with("postponed: the limit of 24 rounds of API requests was reached"), "{}", step.detail);
     assert!(step.events().any(|event| event.message.contains("exceeded quota")));
+    assert_eq!(step.assessment.postponed_for, None);
+    // `dry_runs` fails after 24 rounds. A rejected start has several.
+    assert!(dry_runs(&fleet) <= 10 * dry_runs(&due()), "{}", dry_runs(&fleet));
+}
+
+/// Returns how many dry runs a pass sends.
+fn dry_runs(fleet: &Fleet) -> usize {
+    read(fleet, &Config { rehearse: true, ..config() }).0.facts.rehearsals.len()
+}
+
+#[test]
+fn with_no_placeholder_in_flight_a_node_behind_many_rejected_ones_starts() {
+    let mut fleet = due();
+    for name in (0..60).map(|index| format!("n{index}")) {
+        fleet = fleet.claim(&name, |claim| claim.age(days(7)));
+        fleet.answers.insert(("create", format!("noderotation-surge-{name}")), Answer::Refused { status: 403, words: "too large".into() });
+    }
+    assert_eq!(with_lists(&fleet, 999).steps["web"].start.as_ref().unwrap().candidate.claim, "a");
+}
+
+/// Adds older nodes that each have a protected Pod, and a single replica that would roll.
+fn behind_held_nodes(fleet: Fleet, count: usize) -> Fleet {
+    (0..count).map(|index| format!("held{index}")).fold(fleet, |fleet, name| {
+        let fleet = fleet.claim(&name, |claim| claim.age(days(7))).opting_in(&name);
+        fleet.pod(&format!("job-{name}"), &format!("node-{name}"), |pod| pod.note(keys::DO_NOT_DISRUPT, "true"))
+    })
+}
+
+#[test]
+fn a_free_node_behind_many_held_ones_starts_and_they_get_no_dry_run() {
+    let fleet = behind_held_nodes(due(), 45);
+    assert_eq!(with_lists(&fleet, 999).steps["web"].start.as_ref().unwrap().candidate.claim, "a");
+    assert_eq!(dry_runs(&fleet), dry_runs(&due()));
+}
+
+#[test]
+fn a_node_whose_hold_is_overridden_gets_the_dry_run_of_its_rollout() {
+    let requested = |claim: Object| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)));
+    let held = behind_held_nodes(fleet(), 1);
+    assert_eq!([dry_runs(&held), dry_runs(&held.change(Kind::NodeClaim, "held0", requested))], [0, dry_runs(&due()) + 1]);
+}
+
+#[test]
+fn a_pass_ends_if_a_fact_never_arrives() {
+    let (fleet, config) = (due(), config());
+    let mut view = fleet.load();
+    let (records, schedules) = (records::read(&view), schedules(&view, now()));
+    let mut draft = Draft::new(&records, &view, &config, &schedules, &|_| true);
+    for round in 0.. {
+        draft.update(&view, now());
+        let Some(mut needs) = draft.next_needs(Allowance::Plenty, now()) else { break };
+        needs.remove(&Need::PodsOn("node-a".into()));
+        fleet.answer(&mut view, &needs);
+        assert!(round < 10);
+    }
+    let step = &draft.finish(&view, now()).steps["web"];
+    assert!(step.start.is_none() && step.detail.ends_with("the Pods on Node node-a: no answer"), "{}", step.detail);
 }
 
 #[test]

@@ -34,6 +34,8 @@ use crate::{
 
 /// The maximum number of candidates whose dry runs are sent in one round.
 const DRY_RUNS: usize = 5;
+/// The number of rejected dry runs after which a search waits for the NodePool's placeholders. They probably fill a quota.
+const REJECTIONS: usize = 5;
 
 /// The result of the search for rotations to start in one NodePool.
 #[derive(Default)]
@@ -313,7 +315,7 @@ impl<'a> Search<'a> {
         turn: fn(&mut Self, T) -> Result<(), Missing>,
     ) -> Result<(), Missing> {
         for selected in candidates {
-            if self.by_placeholder.is_some() || self.has_asked_enough() {
+            if self.by_placeholder.is_some() || self.has_asked_enough() || self.awaits_quota() {
                 break;
             }
             let Err(missing) = turn(self, selected) else { continue };
@@ -334,6 +336,12 @@ impl<'a> Search<'a> {
     fn has_asked_enough(&self) -> bool {
         let least = (2 * (self.skipped.len() + self.crowded.len() + self.postponed)).max(1);
         self.unknown >= self.slots.free_marks().max(least) || self.dry_runs == DRY_RUNS
+    }
+
+    /// Whether further dry runs would probably be rejected for as long as the NodePool has a placeholder.
+    fn awaits_quota(&self) -> bool {
+        let mut rejected = self.skipped.iter().filter(|skip| skip.code == BlockerCode::Refused);
+        placeholder::surging(self.context) > 0 && rejected.nth(REJECTIONS - 1).is_some()
     }
 
     /// Chooses the method for a candidate, and then starts, marks, postpones or skips it.

@@ -1,7 +1,7 @@
 //! Determines what blocks a drain. It follows Karpenter's `pkg/controllers/node/termination/terminator/terminator.go`
 //! and the Eviction API in Kubernetes' `pkg/registry/core/pod/storage/eviction.go`.
 
-use std::{collections::BTreeMap, fmt, sync::LazyLock};
+use std::{collections::BTreeMap, fmt, ops::Range, sync::LazyLock};
 
 use chrono::TimeDelta;
 use k8s_openapi::api::{core::v1::Taint, policy::v1::PodDisruptionBudget};
@@ -86,9 +86,6 @@ fn summary(blocking: &[RemainingPod]) -> String {
     first_of([first, others].concat().into_iter().map(|index| &blocking[index]), most, ["; "; 2])
 }
 
-/// A terminating Pod with a longer grace period than this is assumed to have work to finish, and blocks a drain.
-const SLOW_STOP_SECONDS: i64 = 300;
-
 /// A Pod that would block a drain, with the reasons.
 pub struct HeldPod<'a> {
     pub pod: &'a Pod,
@@ -137,13 +134,23 @@ impl HeldPod<'_> {
 }
 
 /// Returns the Pods that would block a drain if it began now, sorted by name. Each Pod in `pods` comes with a message
-/// about its local volume, if it has one. `budgets` has the PDBs of all their namespaces.
+/// about its local volume, if it has one. `budgets` has the PDBs of all their namespaces. The drain is assumed to
+/// have time for all terminating Pods.
 pub fn holding<'a>(
     pods: impl Iterator<Item = (&'a Pod, Option<String>)>,
     budgets: &BTreeMap<String, Budgets>,
     now: Time,
 ) -> Vec<HeldPod<'a>> {
-    let is_leaving = |pod: &Pod| pod.metadata.is_deleting() && pod.metadata.deletion_grace_period_seconds <= Some(SLOW_STOP_SECONDS);
+    holding_within(pods, budgets, now..Time::MAX_UTC)
+}
+
+/// The same for a drain that has this period. A terminating Pod blocks it if its grace period ends later.
+pub(crate) fn holding_within<'a>(
+    pods: impl Iterator<Item = (&'a Pod, Option<String>)>,
+    budgets: &BTreeMap<String, Budgets>,
+    Range { start: now, end }: Range<Time>,
+) -> Vec<HeldPod<'a>> {
+    let is_leaving = |pod: &Pod| pod.metadata.deletion_timestamp.is_some_and(|end_of_grace| end_of_grace <= end);
     let mut held = Vec::new();
     for (pod, volume) in pods.filter(|(pod, _)| is_waited_for(pod, now)) {
         let mut holds = if is_leaving(pod) { Vec::new() } else { holds(pod, in_namespace_of(pod, budgets), now) };

@@ -77,7 +77,8 @@ fn blocking_drain<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<HeldP
     let budgets = &context.view.facts.budgets;
     match context.view.pods_of_claim(claim) {
         Ok(pods) if limits::exceeded_by_pdbs(pods, budgets).is_none() => {
-            eviction::holding(eviction::first_tier(pods, context.now).into_iter().map(|pod| (pod, None)), budgets, context.now)
+            let next = eviction::first_tier(pods, context.now).into_iter().map(|pod| (pod, None));
+            eviction::holding_within(next, budgets, super::pods::drain_period(context, claim))
         }
         Ok(_) | Err(_) => Vec::new(),
     }

@@ -14,8 +14,8 @@ spec:
             - {key: noderotation.io/due, operator: Exists}
           affinity:
             nodeAffinity:
-              # Karpenter can't consolidate a node on which a Pod starts every minute. So prefer a node that
-              # Karpenter doesn't manage, and then the small built-in NodePool `system`.
+              # A Pod every minute disturbs the consolidation of its node. So prefer a node that Karpenter
+              # doesn't manage, and then the small built-in NodePool `system`.
               # ../../../cronjob/cronjob.yaml explains the first and the last term.
               preferredDuringSchedulingIgnoredDuringExecution:
                 - weight: 100

@@ -155,7 +155,7 @@ async fn as_designed(plane: &ControlPlane, pod: &Value) {
 /// Checks the fields that keep one bad node from stopping passes. The tests in `installed` show their effect.
 fn avoids_bad_nodes(pod: &Value) {
     let spec = &pod["spec"];
-    assert_eq!(environment(pod)["NODEROTATION_LINGER"], "75s");
+    assert_eq!(environment(pod)["NODEROTATION_LINGER"], "150s");
     let due = json!({"key": "noderotation.io/due", "operator": "Exists"});
     assert!(spec["tolerations"].as_array().unwrap().contains(&due));
     let terms = |kind: &str| spec["affinity"][kind]["preferredDuringSchedulingIgnoredDuringExecution"].as_array().unwrap();

@@ -1,4 +1,4 @@
-//! A pass is a Pod on the nodes that it replaces. One bad node must not stop passes, which `Kubelets` checks all the time.
+//! A pass is a Pod on the nodes that it replaces. One or two bad nodes must not stop passes, which `Kubelets` checks all the time.
 
 use control_plane::{Workload, has_condition};
 use noderotation::api::keys;
@@ -101,39 +101,46 @@ async fn passes_continue_during_rollouts_to_a_bad_node_that_is_the_emptiest() {
     print_figures("rollouts to a node that can't reach the API server", &kubelets).await;
 }
 
-/// Installs the CronJob in the hardest place: the bad node is preferred and empty, and the only other one is nearly full.
-async fn beside_a_preferred_node(passes: &Passes, health: Health) -> Kubelets<'_> {
+/// Installs the CronJob in the hardest place: the bad nodes are preferred and empty, and the only other one is nearly full.
+async fn beside_preferred_nodes<'a>(passes: &'a Passes, bad: &[&str], health: Health) -> Kubelets<'a> {
     let mut full = single("web", "web", "7800m").objects();
     full[0]["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"]["memory"] = json!("15Gi");
     passes.install(&pool("web")).await;
-    passes.apply(&[full.remove(0), unmanaged_node("bad")]).await;
+    passes.apply(&[full.remove(0)]).await;
+    passes.apply(&Vec::from_iter(bad.iter().map(|node| unmanaged_node(node)))).await;
     passes.kubectl("rollout status deployment/web").await;
     let mut kubelets = Kubelets::install(passes, as_in_readme().path()).await;
-    kubelets.old_nodes.insert("bad".into(), health);
+    kubelets.old_nodes.extend(bad.iter().map(|node| ((*node).to_owned(), health)));
 
     kubelets.run_passes(4).await;
-    assert_eq!(kubelets.placements.values().next().unwrap(), "bad");
-    print_figures(&format!("the preferred node, {health:?}"), &kubelets).await;
+    assert!(bad.iter().all(|bad| kubelets.placements.values().any(|node| node == bad)), "{:#?}", kubelets.placements);
+    print_figures(&format!("the preferred nodes {bad:?}, {health:?}"), &kubelets).await;
     kubelets
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn passes_continue_if_no_pod_starts_on_their_preferred_node() {
-    beside_a_preferred_node(&start().await, Health::StartsNoPod).await;
+    beside_preferred_nodes(&start().await, &["bad"], Health::StartsNoPod).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn passes_continue_if_their_preferred_node_cannot_reach_the_api_server() {
-    beside_a_preferred_node(&start().await, Health::NoApiServer).await;
+    beside_preferred_nodes(&start().await, &["bad"], Health::NoApiServer).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn passes_continue_if_two_preferred_nodes_cannot_reach_the_api_server() {
+    beside_preferred_nodes(&start().await, &["bad", "worse"], Health::NoApiServer).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_node_that_hangs_keeps_one_job_and_stops_no_other() {
     let passes = start().await;
-    let kubelets = beside_a_preferred_node(&passes, Health::Hangs).await;
+    let kubelets = beside_preferred_nodes(&passes, &["bad"], Health::Hangs).await;
     assert!(!has_condition(&passes.read("/api/v1/nodes/bad").await, "Ready"));
     assert_eq!(kubelets.pods().await.iter().filter(|pod| pod["spec"]["nodeName"] == "bad").count(), 1);
 }

@@ -22,7 +22,7 @@ use crate::{
     pools::{is_deleting, name},
 };
 
-/// The longest time for which one bad node may stop passes.
+/// The longest time for which one or two bad nodes may stop passes.
 const LONGEST_GAP: Duration = Duration::from_secs(300);
 /// The exit code of a container that was killed before it started.
 const KILLED: i32 = 137;

@@ -65,8 +65,8 @@ spec:
                   preference:
                     matchExpressions:
                       - {key: kubernetes.io/os, operator: In, values: [linux]}
-                # Prefer a node that Karpenter doesn't manage: Karpenter can't consolidate a node on which a Pod
-                # starts every minute.
+                # Prefer a node that Karpenter doesn't manage. A Pod every minute keeps a node from consolidation if
+                # consolidateAfter is longer than that. If it is shorter, an empty node is deleted and launched again.
                 - weight: 99
                   preference:
                     matchExpressions:
@@ -110,9 +110,10 @@ spec:
                   value: json
                 - name: NODEROTATION_PRIORITY_CLASS
                   value: noderotation-surge
-                # A pass that can't reach the API server stays until the next one has been scheduled elsewhere.
+                # A pass that can't reach the API server stays until the next two have been scheduled elsewhere,
+                # so that two bad nodes can't take turns. This must be less than activeDeadlineSeconds.
                 - name: NODEROTATION_LINGER
-                  value: 75s
+                  value: 150s
               resources:
                 requests: {cpu: 20m, memory: 32Mi}
                 limits: {memory: 256Mi}

@@ -137,7 +137,7 @@ pub(super) fn drain_period(context: &PoolContext<'_>, claim: &NodeClaim) -> Rang
 }
 
 /// Whether the Pod is a placeholder or runs a pass. Neither holds a node, even with `do-not-disrupt`: a rotation deletes
-/// its placeholder, and a pass ends within two minutes.
+/// its placeholder, and a pass ends within three minutes.
 fn is_own(context: &PoolContext<'_>, pod: &Pod) -> bool {
     let namespace = &context.config.placeholder.namespace;
     is_placeholder(pod, namespace) || is_pass(pod, namespace)

@@ -15,6 +15,7 @@ mod advice;
 mod availability;
 mod blockers;
 mod broken;
+mod broken_nodes;
 mod canary;
 mod capacity;
 mod cases;

@@ -77,7 +77,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
         return Ok(next.waiting(format!("the drain of {name} {state}: {}; the attempt times out at {times_out}", gate.detail)).into());
     }
     if let Some(record) = record {
-        return await_rollouts(context, rotation, record, next);
+        return await_rollouts(context, verdict, rotation, record, next);
     }
     if let Some(node) = state.node()
         && let Some(again) = reason_to_recreate(context, rotation, size, node, host)?
@@ -211,7 +211,13 @@ fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, rea
 
 /// Returns the next command once rollouts have begun: wait for them, give up impossible ones, or drain when they have
 /// finished. The smaller placeholder may be missing, so an annotation identifies the replacement node.
-fn await_rollouts(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, next: Command) -> Result<Next, Missing> {
+fn await_rollouts(
+    context: &PoolContext<'_>,
+    verdict: &Verdict,
+    rotation: &Rotation<'_>,
+    record: &Record,
+    next: Command,
+) -> Result<Next, Missing> {
     let claim = rotation.claim;
     let next = Command { wait: Wait::until(context.horizon()), ..next };
     let staying = match record.staying(context, claim) {
@@ -228,17 +234,23 @@ fn await_rollouts(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &R
     } else if is_disrupted(context, claim)? {
         Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into())
     } else {
-        drain_after_rollouts(context, rotation, record, next)
+        drain_after_rollouts(context, verdict, rotation, record, next)
     }
 }
 
 /// Returns the command that drains the old node once its rollouts have finished. If the replacement no longer fits, the
 /// attempt starts over with a full placeholder. That happens only once, because no Pod is left that could roll.
-fn drain_after_rollouts(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, mut next: Command) -> Result<Next, Missing> {
+fn drain_after_rollouts(
+    context: &PoolContext<'_>,
+    verdict: &Verdict,
+    rotation: &Rotation<'_>,
+    record: &Record,
+    mut next: Command,
+) -> Result<Next, Missing> {
     let claim = rotation.claim;
     let is_reserved = context.reserved_nodes(claim).any(|node| node == record.node);
     let why = match replacement::why_unusable(context, claim, &record.node) {
-        Ok(None) if is_reserved => return move_pods(context, rotation, &record.node, record.since, next),
+        Ok(None) if is_reserved => return drain_unless_broken(context, verdict, rotation, record, next),
         Ok(why) => why.unwrap_or_else(|| "it is not reserved for this rotation".into()),
         Err(missing) => return Ok(next.waiting(context.view.failure(missing)?).into()),
     };
@@ -246,6 +258,24 @@ fn drain_after_rollouts(context: &PoolContext<'_>, rotation: &Rotation<'_>, reco
     next.effects.extend([attempt::restart(context, claim), rolling_out::remove_record(context, claim)]);
     let why = format!("Node {} can no longer run the Pods of the old node: {why}", record.node);
     add_placeholder(context, rotation, Some((why, size::reservation(context))), next).map(Next::from)
+}
+
+/// Returns the command that drains the old node after its rollouts, or waits if the replacement has broken meanwhile.
+fn drain_unless_broken(
+    context: &PoolContext<'_>,
+    verdict: &Verdict,
+    rotation: &Rotation<'_>,
+    record: &Record,
+    mut next: Command,
+) -> Result<Next, Missing> {
+    let claim = rotation.claim;
+    if let Some(hold) = daemon_sets::hold_of_broken_node(context, claim, &record.node)? {
+        match daemon_sets::override_reason(context, verdict, claim, (&record.node, record.since))? {
+            Some(urgency) => next.events.push(overrides::override_event(context, claim, &hold, urgency)),
+            None => return Ok(with_room(context, rotation, next)?.waiting(hold.detail).into()),
+        }
+    }
+    move_pods(context, rotation, &record.node, record.since, next)
 }
 
 /// Returns `next` with the writes that keep the replacement's room, if rollouts have begun.

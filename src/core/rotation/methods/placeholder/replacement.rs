@@ -29,7 +29,7 @@ pub fn attempt_start(now: Time, claim: &Meta) -> Time {
 pub enum Replacement {
     /// This Node can take over.
     Ready(String),
-    /// This Node can take over once its DaemonSet Pods are Ready.
+    /// This Node can take over once its DaemonSet Pods are Ready, and EKS no longer reports it as broken.
     AwaitingDaemonSets(String, Blocker),
     /// The placeholder's node is Ready, but can't run the Pods that must move, for this reason.
     Misfit(String),

@@ -68,6 +68,7 @@ mod placement;
 pub mod ready;
 mod replacement;
 mod rollback;
+mod rolled_out;
 mod rolling_out;
 mod room;
 pub(in crate::rotation) mod shortage;

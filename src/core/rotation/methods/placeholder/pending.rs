@@ -11,7 +11,7 @@ use super::{
     placement, ready,
     replacement::{self, Replacement},
     rollback::{RollbackCause, rollback},
-    rolling_out, room, turns, unscheduled,
+    rolled_out, rolling_out, room, turns, unscheduled,
 };
 use crate::{
     api::{
@@ -30,7 +30,7 @@ use crate::{
         notice::NODE_OF_CLAIM,
         records::canary::Verdict,
         recovery::new_nodes,
-        rollouts::{self, Record},
+        rollouts,
         step::{Action, Command, Next, OnLanded, Planned, Wait},
         surge::{
             self, dry_run, labels,
@@ -77,7 +77,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
         return Ok(next.waiting(format!("the drain of {name} {state}: {}; the attempt times out at {times_out}", gate.detail)).into());
     }
     if let Some(record) = record {
-        return await_rollouts(context, verdict, rotation, record, next);
+        return rolled_out::await_rollouts(context, verdict, rotation, record, next);
     }
     if let Some(node) = state.node()
         && let Some(again) = reason_to_recreate(context, rotation, size, node, host)?
@@ -191,7 +191,7 @@ fn is_established(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str
 
 /// Returns the command that moves the Pods to `node`, which has been Ready since `ready`: first by their rollouts, then
 /// by the drain. It waits if the old node is held, or if the dry run of its deletion fails.
-fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, ready: Time, mut next: Command) -> Result<Next, Missing> {
+pub fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, ready: Time, mut next: Command) -> Result<Next, Missing> {
     let claim = rotation.claim;
     match Missing::both(node::veto(context, claim, Act::Drain), dry_run::check_deletion(context, claim))? {
         (Some(hold), _) => return Ok(await_end_of_hold(context, claim, &hold, with_room(context, rotation, next)?).into()),
@@ -209,77 +209,8 @@ fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, rea
     Ok(rotation.with_intent(next))
 }
 
-/// Returns the next command once rollouts have begun: wait for them, give up impossible ones, or drain when they have
-/// finished. The smaller placeholder may be missing, so an annotation identifies the replacement node.
-fn await_rollouts(
-    context: &PoolContext<'_>,
-    verdict: &Verdict,
-    rotation: &Rotation<'_>,
-    record: &Record,
-    next: Command,
-) -> Result<Next, Missing> {
-    let claim = rotation.claim;
-    let next = Command { wait: Wait::until(context.horizon()), ..next };
-    let staying = match record.staying(context, claim) {
-        Ok(staying) => staying,
-        // The attempt must still reach its rollback.
-        Err(missing) => return Ok(next.waiting(context.view.failure(missing)?).into()),
-    };
-    if let Some(abandon) = abandon::abandon_impossible_rollouts(context, rotation, record, &staying)? {
-        Ok(abandon.into())
-    } else if !staying.is_empty() {
-        rolling_out::wait(context, rotation, record, &staying, next)
-    } else if let Some(release) = abandon::cancel_if_held(context, rotation)? {
-        Ok(release.into())
-    } else if is_disrupted(context, claim)? {
-        Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into())
-    } else {
-        drain_after_rollouts(context, verdict, rotation, record, next)
-    }
-}
-
-/// Returns the command that drains the old node once its rollouts have finished. If the replacement no longer fits, the
-/// attempt starts over with a full placeholder. That happens only once, because no Pod is left that could roll.
-fn drain_after_rollouts(
-    context: &PoolContext<'_>,
-    verdict: &Verdict,
-    rotation: &Rotation<'_>,
-    record: &Record,
-    mut next: Command,
-) -> Result<Next, Missing> {
-    let claim = rotation.claim;
-    let is_reserved = context.reserved_nodes(claim).any(|node| node == record.node);
-    let why = match replacement::why_unusable(context, claim, &record.node) {
-        Ok(None) if is_reserved => return drain_unless_broken(context, verdict, rotation, record, next),
-        Ok(why) => why.unwrap_or_else(|| "it is not reserved for this rotation".into()),
-        Err(missing) => return Ok(next.waiting(context.view.failure(missing)?).into()),
-    };
-    // Without the record, the first start time would time the attempt out.
-    next.effects.extend([attempt::restart(context, claim), rolling_out::remove_record(context, claim)]);
-    let why = format!("Node {} can no longer run the Pods of the old node: {why}", record.node);
-    add_placeholder(context, rotation, Some((why, size::reservation(context))), next).map(Next::from)
-}
-
-/// Returns the command that drains the old node after its rollouts, or waits if the replacement has broken meanwhile.
-fn drain_unless_broken(
-    context: &PoolContext<'_>,
-    verdict: &Verdict,
-    rotation: &Rotation<'_>,
-    record: &Record,
-    mut next: Command,
-) -> Result<Next, Missing> {
-    let claim = rotation.claim;
-    if let Some(hold) = daemon_sets::hold_of_broken_node(context, claim, &record.node)? {
-        match daemon_sets::override_reason(context, verdict, claim, (&record.node, record.since))? {
-            Some(urgency) => next.events.push(overrides::override_event(context, claim, &hold, urgency)),
-            None => return Ok(with_room(context, rotation, next)?.waiting(hold.detail).into()),
-        }
-    }
-    move_pods(context, rotation, &record.node, record.since, next)
-}
-
 /// Returns `next` with the writes that keep the replacement's room, if rollouts have begun.
-fn with_room(context: &PoolContext<'_>, rotation: &Rotation<'_>, mut next: Command) -> Result<Command, Missing> {
+pub fn with_room(context: &PoolContext<'_>, rotation: &Rotation<'_>, mut next: Command) -> Result<Command, Missing> {
     if let Some(record) = rotation.rollouts() {
         room::reserve(context, rotation, record, &mut next)?;
     }
@@ -356,13 +287,13 @@ fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim, size: Reservati
 
 /// Returns whether the old Node has Karpenter's disruption taint. Old versions of Karpenter show an attempt only by
 /// that.
-fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+pub fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     Ok(context.view.node(claim.node().unwrap_or_default())?.is_some_and(Node::is_disrupted))
 }
 
 /// Adds the creation of the placeholder to `next`. With `again`, a reason and a size, it replaces a useless placeholder
 /// within the same attempt and its timeout.
-fn add_placeholder(
+pub fn add_placeholder(
     context: &PoolContext<'_>,
     rotation: &Rotation<'_>,
     again: Option<(String, Reservation)>,

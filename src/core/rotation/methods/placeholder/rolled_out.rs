@@ -1,0 +1,89 @@
+//! Decides what follows the rollouts of an attempt: further waiting, the drain, or one more node.
+
+use super::{
+    abandon, attempt,
+    ending::{Cancellation, cancel},
+    pending::{add_placeholder, is_disrupted, move_pods, with_room},
+    phase::Rotation,
+    replacement, rolling_out,
+};
+use crate::{
+    rotation::{
+        blockers::{daemon_sets, overrides},
+        context::PoolContext,
+        records::canary::Verdict,
+        rollouts::Record,
+        step::{Command, Next, Wait},
+        surge::size,
+    },
+    view::Missing,
+};
+
+/// Returns the next command once rollouts have begun: wait for them, give up impossible ones, or drain when they have
+/// finished. The smaller placeholder may be missing, so an annotation identifies the replacement node.
+pub fn await_rollouts(
+    context: &PoolContext<'_>,
+    verdict: &Verdict,
+    rotation: &Rotation<'_>,
+    record: &Record,
+    next: Command,
+) -> Result<Next, Missing> {
+    let claim = rotation.claim;
+    let next = Command { wait: Wait::until(context.horizon()), ..next };
+    let staying = match record.staying(context, claim) {
+        Ok(staying) => staying,
+        // The attempt must still reach its rollback.
+        Err(missing) => return Ok(next.waiting(context.view.failure(missing)?).into()),
+    };
+    if let Some(abandon) = abandon::abandon_impossible_rollouts(context, rotation, record, &staying)? {
+        Ok(abandon.into())
+    } else if !staying.is_empty() {
+        rolling_out::wait(context, rotation, record, &staying, next)
+    } else if let Some(release) = abandon::cancel_if_held(context, rotation)? {
+        Ok(release.into())
+    } else if is_disrupted(context, claim)? {
+        Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into())
+    } else {
+        drain_after_rollouts(context, verdict, rotation, record, next)
+    }
+}
+
+/// Returns the command that drains the old node once its rollouts have finished. If the replacement no longer fits, the
+/// attempt starts over with a full placeholder. That happens only once, because no Pod is left that could roll.
+fn drain_after_rollouts(
+    context: &PoolContext<'_>,
+    verdict: &Verdict,
+    rotation: &Rotation<'_>,
+    record: &Record,
+    mut next: Command,
+) -> Result<Next, Missing> {
+    let claim = rotation.claim;
+    let is_reserved = context.reserved_nodes(claim).any(|node| node == record.node);
+    let why = match replacement::why_unusable(context, claim, &record.node) {
+        Ok(None) if is_reserved => return drain_unless_broken(context, verdict, rotation, record, next),
+        Ok(why) => why.unwrap_or_else(|| "it is not reserved for this rotation".into()),
+        Err(missing) => return Ok(next.waiting(context.view.failure(missing)?).into()),
+    };
+    // Without the record, the first start time would time the attempt out.
+    next.effects.extend([attempt::restart(context, claim), rolling_out::remove_record(context, claim)]);
+    let why = format!("Node {} can no longer run the Pods of the old node: {why}", record.node);
+    add_placeholder(context, rotation, Some((why, size::reservation(context))), next).map(Next::from)
+}
+
+/// Returns the command that drains the old node after its rollouts, or waits if the replacement has broken meanwhile.
+fn drain_unless_broken(
+    context: &PoolContext<'_>,
+    verdict: &Verdict,
+    rotation: &Rotation<'_>,
+    record: &Record,
+    mut next: Command,
+) -> Result<Next, Missing> {
+    let claim = rotation.claim;
+    if let Some(hold) = daemon_sets::hold_of_broken_node(context, claim, &record.node)? {
+        match daemon_sets::override_reason(context, verdict, claim, (&record.node, record.since))? {
+            Some(urgency) => next.events.push(overrides::override_event(context, claim, &hold, urgency)),
+            None => return Ok(with_room(context, rotation, next)?.waiting(hold.detail).into()),
+        }
+    }
+    move_pods(context, rotation, &record.node, record.since, next)
+}

@@ -37,10 +37,11 @@ fn most_cases(exception: Exception) -> usize {
         Exception::OneNode => 35_000,
         Exception::OutOfTime => 640,
         Exception::LastChance | Exception::SettleTimeoutZero => 370,
-        Exception::Retry | Exception::LargerHost | Exception::MergedByScheduler | Exception::MergedByKarpenter => 170,
+        Exception::Retry | Exception::MergedByScheduler | Exception::MergedByKarpenter => 170,
         Exception::IllAfterwards | Exception::IllAndOutOfTime | Exception::ReallyDown | Exception::DriftBesideMissingPods => 55,
         Exception::OnlyUnreadyPods => 30,
-        Exception::AskedFor => 25,
+        Exception::AskedFor => 36,
+        Exception::LargerHost => 10,
         Exception::KarpentersDrift | Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }

@@ -66,5 +66,6 @@ mod surge;
 mod tenants;
 mod trouble;
 mod unreplaceable;
+mod unusual_nodes;
 mod wire;
 mod workloads;

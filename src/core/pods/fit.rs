@@ -7,29 +7,55 @@ use k8s_openapi::{
 };
 
 use super::{
-    containers_and_sidecars, is_completed, is_daemonset, is_placeholder, pod_name, requests::moves, required_terms, will_be_recreated,
+    containers_and_sidecars, is_completed, is_daemonset, is_placeholder, pod_name,
+    requests::{effective_requests, moves},
+    required_terms, will_be_recreated,
 };
 use crate::api::{
     karpenter::{Node, NodeClaim},
     keys, labels,
     meta::StringMap,
     pod::Pod,
-    quantity::Resources,
+    quantity::{Quantity, Resources},
 };
 
 /// Returns the first reason why `host` can't take all `moving` Pods, or `None` if it can. `there` are its current Pods,
 /// and `namespace` is noderotation's.
 pub fn misfit(moving: &[&Pod], host: &Node, there: &[Pod], namespace: &str) -> Option<String> {
-    let there: Vec<&Pod> = there.iter().filter(|pod| !is_completed(pod) && !is_placeholder(pod, namespace)).collect();
-    let slots = Resources::from_raw(&host.status.allocatable).map_or(0, |allocatable| allocatable.get("pods").value());
-    let free = usize::try_from(slots).unwrap_or_default().saturating_sub(there.len());
-    if slots > 0 && moving.len() > free {
-        return Some(format!("{} Pods must move, but only {free} of its {slots} Pod slots are free", moving.len()));
+    let there = staying(there, namespace);
+    if let Some(why) = lack_of_slots(moving, host, &there) {
+        return Some(why);
     }
     moving.iter().find_map(|pod| {
         let why = refusal(pod, host, &host.spec.taints, &there).or_else(|| skew(pod, moving, &there))?;
         Some(format!("Pod {} {why}", pod_name(pod)))
     })
+}
+
+/// Returns those of a host's Pods that keep their room when others move there. `namespace` is noderotation's.
+pub(crate) fn staying<'a>(there: &'a [Pod], namespace: &str) -> Vec<&'a Pod> {
+    there.iter().filter(|pod| !is_completed(pod) && !is_placeholder(pod, namespace)).collect()
+}
+
+/// Returns a message if `host` has too few Pod slots for the `moving` Pods beside the `staying` ones.
+pub(crate) fn lack_of_slots(moving: &[&Pod], host: &Node, staying: &[&Pod]) -> Option<String> {
+    let slots = Resources::from_raw(&host.status.allocatable).map_or(0, |allocatable| allocatable.get("pods").value());
+    let free = usize::try_from(slots).unwrap_or_default().saturating_sub(staying.len());
+    (slots > 0 && moving.len() > free)
+        .then(|| format!("{} Pods must move, but only {free} of its {slots} Pod slots are free", moving.len()))
+}
+
+/// Returns a message if `host` has less of a resource than the `moving` Pods request beside the `staying` ones.
+pub(crate) fn lack_of(resource: &str, moving: &[&Pod], host: &Node, staying: &[&Pod]) -> Option<String> {
+    let requested = |pods: &[&Pod]| {
+        let mut sum = Resources::default();
+        pods.iter().for_each(|pod| sum.add(&effective_requests(pod).unwrap_or_default()));
+        sum.get(resource)
+    };
+    let offered = Resources::from_raw(&host.status.allocatable).unwrap_or_default().get(resource);
+    let (wanted, free) = (requested(moving), offered.saturating_sub(requested(staying)).max(Quantity::ZERO));
+    (wanted > free)
+        .then(|| format!("they request {} of {resource}, and it has {} free", wanted.canonical(resource), free.canonical(resource)))
 }
 
 /// Returns why a Pod can't run on `host`: one of `taints`, a label, or a conflict with one of the Pods `there`.

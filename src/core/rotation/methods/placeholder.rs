@@ -60,6 +60,7 @@ mod ending;
 mod failed;
 pub mod flight;
 mod gone;
+mod larger_node;
 mod launches;
 mod other_rotations;
 mod pending;

@@ -190,7 +190,7 @@ fn container(settings: &PlaceholderSettings, request: &Resources) -> Container {
 
 /// Returns whether the API server requires a limit equal to the request, as it does for hugepages and extended
 /// resources.
-fn needs_limit(resource: &str) -> bool {
+pub(super) fn needs_limit(resource: &str) -> bool {
     resource.starts_with("hugepages-") || (resource.contains('/') && !resource.contains("kubernetes.io/"))
 }
 

@@ -1,5 +1,6 @@
 //! Computes the resource request of the placeholder.
 
+use super::pod::needs_limit;
 use crate::{
     api::{
         karpenter::{Node, NodeClaim},
@@ -41,12 +42,26 @@ pub fn request(
     // A Pod with `spec.nodeName` may request anything. It runs without a device that its node doesn't have.
     let is_offered = |resource: &str| [&allocatable, &reported].iter().any(|list| list.get(resource).is_positive());
     wanted.0.retain(|resource, _| reported.0.is_empty() || matches!(resource.as_str(), "cpu" | "memory") || is_offered(resource));
+    let unknown = unknown_to_karpenter(claim, node);
+    wanted.0.retain(|resource, _| !unknown.contains(resource));
     let allocatable = memory_estimate::allocatable(claim, allocatable, &reported, claims);
     let request = clamp::clamp(wanted, &allocatable, &daemonsets).check_band(&reported, &allocatable);
     Ok(match reservation {
         Reservation::Pods => request,
         Reservation::WholeNode => request.reserve_whole_node(&allocatable, &daemonsets),
     })
+}
+
+/// Returns the hugepages and extended resources that the Node offers, and that Karpenter didn't expect of its instance
+/// type, such as the devices of a DaemonSet. Karpenter launches no node for a Pod that requests one.
+pub(in crate::rotation) fn unknown_to_karpenter(claim: &NodeClaim, node: &Node) -> Vec<String> {
+    let [expected, offered] = [&claim.status.allocatable, &node.status.allocatable].map(|raw| Resources::from_raw(raw).unwrap_or_default());
+    if expected.0.is_empty() {
+        return Vec::new();
+    }
+    let is_unknown =
+        |resource: &&String| needs_limit(resource) && offered.get(resource).is_positive() && !expected.get(resource).is_positive();
+    offered.0.keys().filter(is_unknown).cloned().collect()
 }
 
 /// Returns whether the cheapest instance that fits this request may have too low a Pod limit for so many Pods.

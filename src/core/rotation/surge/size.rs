@@ -14,11 +14,15 @@ use crate::{
         karpenter::{Node, NodeClaim},
         keys,
         pod::Pod,
-        quantity::UnreadableQuantity,
+        quantity::{Quantity, Resources, UnreadableQuantity},
         shared::Shared,
     },
     headroom::{Doubt, doubts, headroom},
-    pods::{fit::moving, is_daemonset, pinned_node},
+    pods::{
+        fit::moving,
+        is_daemonset, pinned_node,
+        requests::{effective_requests, requests},
+    },
     rotation::{context::PoolContext, notice::Notice},
     view::{Missing, NO_NODE},
 };
@@ -55,6 +59,33 @@ pub fn reservation(context: &PoolContext<'_>) -> Reservation {
 /// Builds the placeholder for a NodeClaim, with this size. One that would request less than the Pods need gets a whole
 /// node, because it would otherwise fit on a node that has no room for them.
 pub fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
+    sized(reservation, context, claim, |request, _| request)
+}
+
+/// Builds a placeholder that requests more CPUs than the old node has, so that Karpenter launches a larger one.
+pub(in crate::rotation) fn larger_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
+    sized(Reservation::WholeNode, context, claim, |mut request, old| {
+        request.request.0.insert("cpu".into(), Quantity::units(cpus(old).value().saturating_add(1)));
+        request
+    })
+}
+
+/// Whether this placeholder is such a larger one.
+pub(in crate::rotation) fn is_larger(placeholder: &Pod, old: &Node) -> bool {
+    cpus(old).is_positive() && effective_requests(placeholder).is_ok_and(|request| request.get("cpu") > cpus(old))
+}
+
+fn cpus(node: &Node) -> Quantity {
+    Resources::from_raw(&node.status.allocatable).unwrap_or_default().get("cpu")
+}
+
+/// Builds the placeholder with this size, after `adjust` has changed its request.
+fn sized(
+    reservation: Reservation,
+    context: &PoolContext<'_>,
+    claim: &NodeClaim,
+    adjust: fn(SurgeRequest, &Node) -> SurgeRequest,
+) -> Result<Sizing, Missing> {
     let Some(name) = claim.node() else { return Ok(Sizing::Failed(format!("NodeClaim {} has no Node", claim.metadata.name))) };
     let (node, pods) = Missing::both(context.view.node(name), context.view.pods_on(name))?;
     let Some(node) = node else { return Ok(Sizing::Failed(format!("Node {name} of NodeClaim {} no longer exists", claim.metadata.name))) };
@@ -68,12 +99,18 @@ pub fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, clai
         if pending.is_empty() && counted.len() == pods.len() { pods[..].into() } else { counted.into_iter().cloned().collect() };
     let zone = labels::zone_requirement(context, claim, &pods)?;
     let surge = match request::request(reservation, claim, node, &pods, context.claims) {
-        Ok(clamp) if reservation == Reservation::Pods && clamp.falls_short() => {
+        Ok(clamp) if reservation == Reservation::Pods && (clamp.falls_short() || requests_unknown(claim, node, &pods)) => {
             return surge_with_size(Reservation::WholeNode, context, claim);
         }
-        clamp => clamp.and_then(|clamp| build_surge(reservation, &clamp, zone, context, claim, node, &pods)),
+        clamp => clamp.and_then(|clamp| build_surge(reservation, &adjust(clamp, node), zone, context, claim, node, &pods)),
     };
     Ok(surge.map_or_else(|error| Sizing::Failed(format!("can't size a placeholder in NodePool {}: {error}", context.name())), Sizing::Done))
+}
+
+/// Whether these Pods request a resource that the placeholder leaves out, because Karpenter doesn't know it.
+fn requests_unknown(claim: &NodeClaim, node: &Node, pods: &[Pod]) -> bool {
+    let unknown = request::unknown_to_karpenter(claim, node);
+    !unknown.is_empty() && requests(pods).is_ok_and(|wanted| unknown.iter().any(|resource| wanted.get(resource).is_positive()))
 }
 
 /// Returns the DaemonSet Pods that are Pending because the old node has no room. On a new node they are scheduled

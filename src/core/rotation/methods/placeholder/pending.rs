@@ -6,6 +6,7 @@ use chrono::TimeDelta;
 use super::{
     abandon, attempt, drifted,
     ending::{Cancellation, cancel, delete_claim, required_write},
+    larger_node,
     launches::{self, UselessLaunches},
     phase::Rotation,
     placement, ready,
@@ -136,6 +137,11 @@ fn await_replacement(
             }
         }
         Replacement::Misfit(why) => {
+            if size == Reservation::WholeNode
+                && let Some(command) = larger_node::next_command(context, rotation, &next)?
+            {
+                return Ok(command.into());
+            }
             return Ok(reject_host(context, rotation, size, &why, &next)?.unwrap_or_else(|| next.waiting(why)).into());
         }
         Replacement::Awaited(why) => return Ok(next.waiting(why).into()),

@@ -13,7 +13,10 @@ use crate::{
     rotation::{
         blockers::{blocker::Blocker, daemon_sets},
         context::PoolContext,
-        surge::pod::{PlaceholderState, placeholder_of},
+        surge::{
+            pod::{PlaceholderState, placeholder_of},
+            request::unknown_to_karpenter,
+        },
     },
     view::Missing,
 };
@@ -92,6 +95,12 @@ fn reason_pods_do_not_fit(context: &PoolContext<'_>, claim: &NodeClaim, host: &N
     let Some(old) = claim.node() else { return Ok(None) };
     let pods = Missing::both(context.view.pods_on(old), context.view.pods_on(&host.metadata.name));
     let (old, (pods, there)) = Missing::both(context.view.node(old), pods)?;
-    let misfit = || fit::misfit(&fit::moving(pods, claim, old?), host, there, &context.config.placeholder.namespace);
+    let misfit = || {
+        let (old, namespace) = (old?, &context.config.placeholder.namespace);
+        let moving = fit::moving(pods, claim, old);
+        // The placeholder shows that the host has room for all other resources.
+        let lack = |resource: &String| fit::lack_of(resource, &moving, host, &fit::staying(there, namespace));
+        fit::misfit(&moving, host, there, namespace).or_else(|| unknown_to_karpenter(claim, old).iter().find_map(lack))
+    };
     Ok(pods.excess().or_else(|| there.excess()).map(str::to_owned).or_else(misfit))
 }

@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 use super::{
     attempt::{annotate, begin},
     ending::{Cancellation, cancel, cleanup_writes, rejection_event, release_anchor_and_log, release_anchor_as_canceled},
-    launches,
+    larger_node, launches,
     phase::Rotation,
     ready,
     replacement::{self, Replacement},
@@ -175,8 +175,15 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     let pod = placeholder_of(context.view, name);
     let state = PlaceholderState::of(pod);
     let is_full = state == PlaceholderState::Unbound && pod.is_some_and(affinity::is_reserved);
-    let hint =
-        if is_full { ". A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too" } else { "" };
+    let hint = if is_full {
+        ". A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too"
+    } else if pod.is_some_and(|pod| pod.metadata.annotation(keys::RESERVATION).is_some())
+        && context.view.or_default(larger_node::is_requested(context, claim))?
+    {
+        ". A new node of the old size has too few Pod slots: allow a larger instance type in the NodePool, or raise maxPods"
+    } else {
+        ""
+    };
     let replacement = replacement::find_state(context, claim)?;
     let is_rolling_out = rotation.rollouts().is_some();
     let waits_only_for_gate = is_rolling_out || pod.is_none() || matches!(replacement, Replacement::Ready(_));

@@ -83,7 +83,7 @@ impl SurgeRequest {
 }
 
 /// Caps each resource at `allocatable - daemonsets`. A limit of 0 or less caps nothing, because the placeholder would
-/// be empty. Neither does a resource that `allocatable` lacks, because Karpenter doesn't know it.
+/// be empty. Neither does a resource that `allocatable` lacks.
 pub fn clamp(wanted: Resources, allocatable: &Resources, daemonsets: &Resources) -> SurgeRequest {
     let mut clamp = SurgeRequest::default();
     let limits = allocatable.saturating_sub(daemonsets);

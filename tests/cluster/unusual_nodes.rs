@@ -1,0 +1,115 @@
+//! Nodes that are easily skipped or accepted for the wrong reason, on real Karpenter.
+
+use control_plane::{DELAY_ANNOTATION, Workload};
+use noderotation::api::keys;
+use serde_json::{Value, json};
+
+use crate::{
+    passes::Passes,
+    policy::{With, by_placeholder},
+    pools::{is_deleting, name, pool},
+};
+
+async fn patch_status(passes: &Passes, node: &str, status: Value) {
+    let patch = format!("--patch={}", json!({"status": status}));
+    passes.plane.run_kubectl(&["patch", "node", node, "--subresource=status", &patch], "").await.unwrap();
+}
+
+/// Runs passes until the placeholder runs on a new node, and returns that Node. `on_arrival` sees it before any pass does.
+async fn until_new_node(passes: &Passes, old: &str, on_arrival: impl AsyncFn(&str)) -> String {
+    passes.until("the rotation starts", async || !passes.placeholders().await.is_empty()).await;
+    passes
+        .wait_for("a node comes", async || passes.newcomer("web", old).await.is_some_and(|new| new["status"]["nodeName"].is_string()))
+        .await;
+    let node = passes.node(&name(&passes.newcomer("web", old).await.unwrap())).await;
+    passes.kubectl(&format!("wait --for=condition=Ready node/{node}")).await;
+    on_arrival(&node).await;
+    node
+}
+
+async fn assert_drain_waits(passes: &Passes, old: &str, words: &str) {
+    passes.until(words, async || passes.says("status").await.contains(words)).await;
+    passes.good_pass().await;
+    assert!(!is_deleting(&passes.claim(old).await.unwrap()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_terminating_pod_holds_its_node_only_if_it_outlasts_the_drain() {
+    let passes = Passes::quick().await;
+    for (name, grace) in [("function", 540), ("worker", 43_200)] {
+        let workload = Workload::new(name, name).without_budget().pod_spec("terminationGracePeriodSeconds", json!(grace));
+        passes.launch(&pool(name), &workload.pod_annotation(DELAY_ANNOTATION, "9m")).await;
+        passes.kubectl(&format!("scale deployment {name} --replicas=0")).await;
+        passes.restart(by_placeholder(name).with("surge.drainTimeout", "1h")).await;
+    }
+    let [function, worker] = [passes.only_claim("function").await, passes.only_claim("worker").await];
+    passes.until("the drain begins", async || is_deleting(&passes.claim(&function).await.unwrap())).await;
+    assert!(passes.told_once("AwaitingJobs", "terminating since").await.contains(&worker));
+    assert_eq!(passes.anchor("worker").await, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_node_with_resources_that_karpenter_does_not_know_is_replaced() {
+    let passes = Passes::quick().await;
+    passes.launch(&pool("web"), &Workload::new("web", "web")).await;
+    let old = passes.only_claim("web").await;
+    let offer =
+        async |node: &str, resources: Value| patch_status(&passes, node, json!({"capacity": resources, "allocatable": resources})).await;
+    let both = json!({"example.com/fuse": "1", "hugepages-2Mi": "64Mi"});
+    offer(&passes.node(&old).await, both.clone()).await;
+    let resources = json!({"requests": {"cpu": "1"}, "limits": both});
+    passes.deploy(&Workload::new("mounter", "web").without_budget().container("resources", resources)).await;
+    passes.restart(by_placeholder("web")).await;
+
+    let new = until_new_node(&passes, &old, async |_| ()).await;
+    assert_drain_waits(&passes, &old, "1 of example.com/fuse").await;
+    offer(&new, json!({"example.com/fuse": "1"})).await;
+    assert_drain_waits(&passes, &old, "64Mi of hugepages-2Mi").await;
+    offer(&new, both).await;
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    passes.kubectl("rollout status deployment mounter").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn no_drain_begins_toward_a_node_that_eks_reports_as_broken() {
+    let passes = Passes::quick().await;
+    passes.launch(&pool("web"), &Workload::new("web", "web")).await;
+    let old = passes.only_claim("web").await;
+    let report = async |node: &str, status: &str| {
+        patch_status(&passes, node, json!({"conditions": [{"type": "NetworkingReady", "status": status, "reason": "IPAMDNotReady"}]}))
+            .await;
+    };
+    passes.restart(by_placeholder("web")).await;
+
+    let new = until_new_node(&passes, &old, async |node| report(node, "False").await).await;
+    assert_drain_waits(&passes, &old, "NetworkingReady=False").await;
+    report(&new, "True").await;
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    assert_eq!(passes.count("NewNodesBad").await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_full_node_with_a_pending_daemonset_pod_is_replaced_by_a_larger_one() {
+    let passes = Passes::quick().await;
+    let requirements = json!([
+        {"key": keys::INSTANCE_TYPE_LABEL, "operator": "In", "values": ["c-1x-amd64-linux", "c-4x-amd64-linux"]},
+        {"key": keys::CAPACITY_TYPE_LABEL, "operator": "In", "values": ["on-demand"]},
+    ]);
+    // The smaller type has 16 Pod slots.
+    let tiny = |name| Workload::new(name, "web").without_budget().cpu("10m");
+    passes.launch(&pool("web").node_spec("requirements", requirements), &tiny("web").replicas(16)).await;
+    let old = passes.only_claim("web").await;
+    let mut agent = tiny("agent").objects().remove(0);
+    json_patch::merge(&mut agent, &json!({"kind": "DaemonSet", "spec": {"replicas": null}}));
+    passes.apply(&[agent]).await;
+    passes.restart(by_placeholder("web")).await;
+
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    passes.kubectl("rollout status deployment web").await;
+    passes.wait_for("the small nodes are gone", async || passes.claims("web").await.len() == 1).await;
+    assert_eq!(passes.newcomer("web", &old).await.unwrap()["metadata"]["labels"][keys::INSTANCE_TYPE_LABEL], "c-4x-amd64-linux");
+}

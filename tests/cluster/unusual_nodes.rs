@@ -101,7 +101,8 @@ async fn a_full_node_with_a_pending_daemonset_pod_is_replaced_by_a_larger_one() 
     ]);
     // The smaller type has 16 Pod slots.
     let tiny = |name| Workload::new(name, "web").without_budget().cpu("10m");
-    passes.launch(&pool("web").node_spec("requirements", requirements), &tiny("web").replicas(16)).await;
+    passes.install(&pool("web").node_spec("requirements", requirements)).await;
+    passes.deploy(&tiny("web").replicas(16)).await;
     let old = passes.only_claim("web").await;
     let mut agent = tiny("agent").objects().remove(0);
     json_patch::merge(&mut agent, &json!({"kind": "DaemonSet", "spec": {"replicas": null}}));

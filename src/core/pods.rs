@@ -93,6 +93,7 @@ pub fn required_terms(pod: &Pod) -> &[NodeSelectorTerm] {
 }
 
 /// Returns the Node that the Pod's required affinity names by `matchFields`, as that of a DaemonSet's Pod does.
+#[doc(hidden)]
 pub fn pinned_node(pod: &Pod) -> Option<&str> {
     let name = required_terms(pod).first()?.match_fields.as_ref()?.first()?;
     name.values.as_ref()?.first().map(String::as_str)

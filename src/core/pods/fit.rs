@@ -156,6 +156,7 @@ pub fn repels(pod: &Pod, other: &Pod) -> bool {
 }
 
 /// Whether a preferred affinity of `pod` draws `other` to its node.
+#[doc(hidden)]
 pub fn attracts(pod: &Pod, other: &Pod) -> bool {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_affinity.as_ref());
     let preferred =

@@ -3,6 +3,7 @@
 use std::{
     cell::{OnceCell, RefCell},
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     sync::{Arc, LazyLock},
 };
 
@@ -375,6 +376,12 @@ impl<'a> PoolContext<'a> {
     /// one comes from a wrong clock.
     pub fn horizon(&self) -> Time {
         later(self.now, self.config.cadence)
+    }
+
+    /// Returns the period of a drain that begins now: until Karpenter ends it by force, or it counts as stuck.
+    pub(super) fn drain_period(&self, claim: &NodeClaim) -> Range<Time> {
+        let longest = claim.spec.grace().into_iter().fold(self.settings().drain_timeout, TimeDelta::min);
+        self.now..later(self.now, longest)
     }
 
     /// Returns the end of a pause of this length that started at the time in the NodePool's annotation `key`; `None` if

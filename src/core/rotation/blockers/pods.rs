@@ -1,8 +1,5 @@
 //! Finds the holds that a node's Pods cause: `do-not-disrupt` annotations, PDBs and local volumes.
 
-use std::ops::Range;
-
-use chrono::TimeDelta;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
 use super::{blocker::Blocker, remedy, table::BlockerCode, volumes, waiver};
@@ -12,7 +9,7 @@ use crate::{
         karpenter::{NodeClaim, NodePool},
         keys,
         pod::Pod,
-        time::{Time, later},
+        time::later,
     },
     pods::{
         budgets::{STARTING, awaits_a_successor, exhausted_at, in_namespace_of},
@@ -125,15 +122,9 @@ pub(super) fn blocking_pods<'a>(
     }
     let others = volumes.into_iter().filter(|(pod, _)| !is_own(context, pod));
     let evicted = others.filter(|(pod, _)| !not_evicted.iter().any(|other| std::ptr::eq(*other, *pod)));
-    let mut held = eviction::holding_within(evicted, all, drain_period(context, claim));
+    let mut held = eviction::holding_within(evicted, all, context.drain_period(claim));
     let obstacle = if drainer == Drainer::Pass { waiver::apply(context, &mut held)? } else { None };
     Ok(Ok(Blocking { held, obstacle }))
-}
-
-/// Returns the period of a drain that begins now: until Karpenter ends it by force, or it counts as stuck.
-pub(super) fn drain_period(context: &PoolContext<'_>, claim: &NodeClaim) -> Range<Time> {
-    let longest = claim.spec.grace().into_iter().fold(context.settings().drain_timeout, TimeDelta::min);
-    context.now..later(context.now, longest)
 }
 
 /// Whether the Pod is a placeholder or runs a pass. Neither holds a node, even with `do-not-disrupt`: a rotation deletes
@@ -158,7 +149,7 @@ pub fn is_held_only_by_recovering_pdbs(context: &PoolContext<'_>, claim: &NodeCl
             || awaits_a_successor(budget, context.now)
     };
     let volumes = pods.iter().map(|pod| (pod, volumes::describe_local_volume(context, pod).unwrap_or_default()));
-    let other_holds = || eviction::holding_within(volumes, &Default::default(), drain_period(context, claim));
+    let other_holds = || eviction::holding_within(volumes, &Default::default(), context.drain_period(claim));
     matches!(hold.code, BlockerCode::Work | BlockerCode::Protection) && pdbs_of(context, claim).all(can_allow) && other_holds().is_empty()
 }
 

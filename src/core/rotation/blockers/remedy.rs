@@ -78,7 +78,7 @@ fn blocking_drain<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<HeldP
     match context.view.pods_of_claim(claim) {
         Ok(pods) if limits::exceeded_by_pdbs(pods, budgets).is_none() => {
             let next = eviction::first_tier(pods, context.now).into_iter().map(|pod| (pod, None));
-            eviction::holding_within(next, budgets, super::pods::drain_period(context, claim))
+            eviction::holding_within(next, budgets, context.drain_period(claim))
         }
         Ok(_) | Err(_) => Vec::new(),
     }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::{
     affinity::{Dropped, affinity},
     labels::{self, InstanceChoice, ZoneRequirement},
-    pod::{keep_apart, placeholder, select_os},
+    pod::{keep_apart, placeholder, placeholder_of, select_os},
     request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
 };
 use crate::{
@@ -70,9 +70,11 @@ pub(in crate::rotation) fn larger_surge(context: &PoolContext<'_>, claim: &NodeC
     })
 }
 
-/// Whether this placeholder is such a larger one.
-pub(in crate::rotation) fn is_larger(placeholder: &Pod, old: &Node) -> bool {
-    cpus(old).is_positive() && effective_requests(placeholder).is_ok_and(|request| request.get("cpu") > cpus(old))
+/// Whether the placeholder of this NodeClaim is such a larger one.
+pub(in crate::rotation) fn asks_for_larger_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    let Some(placeholder) = placeholder_of(context.view, &claim.metadata.name) else { return Ok(false) };
+    let old = context.view.node(claim.node().unwrap_or_default())?.map_or(Quantity::ZERO, cpus);
+    Ok(old.is_positive() && effective_requests(placeholder).is_ok_and(|request| request.get("cpu") > old))
 }
 
 fn cpus(node: &Node) -> Quantity {

@@ -14,7 +14,7 @@ use crate::{
         step::Command,
         surge::{
             self,
-            pod::{placeholder_name, placeholder_of},
+            pod::placeholder_name,
             size::{self, Sizing},
         },
     },
@@ -30,7 +30,7 @@ pub fn next_command(context: &PoolContext<'_>, rotation: &Rotation<'_>, next: &C
         return Ok(None);
     }
     let Some(lack) = lack_of_slots(context, claim, node)? else { return Ok(None) };
-    if is_requested(context, claim)? {
+    if size::asks_for_larger_node(context, claim)? {
         let why = format!("even the larger node {node} has too few Pod slots: {lack}. Raise maxPods, or run fewer Pods on the old node");
         return rollback(context, rotation, RollbackCause::UselessLaunches(why)).map(Some);
     }
@@ -42,12 +42,6 @@ pub fn next_command(context: &PoolContext<'_>, rotation: &Rotation<'_>, next: &C
     next.effects.extend(launches::unused(context, claim)?.into_iter().map(|unused| launches::delete_unused(context, claim, unused)));
     next.effects.push(attempt::create_placeholder(context, claim, &surge));
     Ok(Some(next.waiting(format!("the new node {node} is too small: {lack}, so the placeholder is recreated for a larger node"))))
-}
-
-/// Whether the placeholder of this NodeClaim asks for a larger node.
-pub fn is_requested(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    let Some(placeholder) = placeholder_of(context.view, &claim.metadata.name) else { return Ok(false) };
-    Ok(context.view.node(claim.node().unwrap_or_default())?.is_some_and(|old| size::is_larger(placeholder, old)))
 }
 
 fn lack_of_slots(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {

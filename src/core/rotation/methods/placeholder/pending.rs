@@ -1,41 +1,36 @@
 //! Handles the state `pending`: the old Node is cordoned and waits for its replacement. Every pass repeats the
 //! attempt's writes, and rolls it back at `readyTimeout`.
 
-use chrono::TimeDelta;
-
 use super::{
     abandon, attempt, drifted,
-    ending::{Cancellation, cancel, delete_claim, required_write},
+    ending::{Cancellation, cancel},
+    handover::{await_end_of_hold, is_disrupted, move_pods, with_room},
     larger_node,
     launches::{self, UselessLaunches},
     phase::Rotation,
     placement, ready,
+    recreate::{add_placeholder, next_reservation},
     replacement::{self, Replacement},
     rollback::{RollbackCause, rollback},
-    rolled_out, rolling_out, room, turns, unscheduled,
+    rolled_out, turns, unscheduled,
 };
 use crate::{
     api::{
-        events::Reason,
-        karpenter::{Node, NodeClaim},
-        keys,
+        karpenter::NodeClaim,
         pod::Pod,
         state::State,
-        time::{Time, format_duration, later, to_annotation},
+        time::{later, to_annotation},
     },
-    effect::{ClaimWrite, Effect, NodeWrite, PoolWrite, SurgePath},
+    effect::{ClaimWrite, Effect, NodeWrite},
     rotation::{
         blockers::{blocker::Blocker, daemon_sets, node, overrides, table::Act},
         context::PoolContext,
-        drain,
-        notice::NODE_OF_CLAIM,
         records::canary::Verdict,
         recovery::new_nodes,
-        rollouts,
-        step::{Action, Command, Next, OnLanded, Planned, Wait},
+        step::{Action, Command, Next, Wait},
         surge::{
-            self, dry_run, labels,
-            pod::{PlaceholderState, avoid_marked_nodes, placeholder_name, placeholder_of, smaller_placeholder_of},
+            dry_run,
+            pod::{PlaceholderState, placeholder_name, placeholder_of},
             request::Reservation,
             size::{self, Sizing},
         },
@@ -195,53 +190,6 @@ fn is_established(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str
         && new_nodes::has_had_time_in_attempt(context, node)
 }
 
-/// Returns the command that moves the Pods to `node`, which has been Ready since `ready`: first by their rollouts, then
-/// by the drain. It waits if the old node is held, or if the dry run of its deletion fails.
-pub fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, ready: Time, mut next: Command) -> Result<Next, Missing> {
-    let claim = rotation.claim;
-    match Missing::both(node::veto(context, claim, Act::Drain), dry_run::check_deletion(context, claim))? {
-        (Some(hold), _) => return Ok(await_end_of_hold(context, claim, &hold, with_room(context, rotation, next)?).into()),
-        (None, Some(refusal)) => return Ok(with_room(context, rotation, next)?.waiting_on(refusal).into()),
-        (None, None) => {}
-    }
-    let path = adopt_replacement(context, rotation, node, &mut next)?;
-    let moving = rollouts::moving(context, claim)?;
-    if !moving.is_empty() {
-        return rolling_out::begin(context, rotation, node, &moving, next);
-    }
-    let wait = (ready - rotation.started).max(TimeDelta::zero());
-    let mut next = start_drain(context, claim, node, (wait, path), next);
-    next.effects.extend(drain::unprotect(context, claim)?);
-    Ok(rotation.with_intent(next))
-}
-
-/// Returns `next` with the writes that keep the replacement's room, if rollouts have begun.
-pub fn with_room(context: &PoolContext<'_>, rotation: &Rotation<'_>, mut next: Command) -> Result<Command, Missing> {
-    if let Some(record) = rotation.rollouts() {
-        room::reserve(context, rotation, record, &mut next)?;
-    }
-    Ok(next)
-}
-
-/// Makes `next` wait for a hold to end while the node stays cordoned, with a `NodeHeld` Event unless the hold is brief.
-fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, next: Command) -> Command {
-    let (name, why) = (&claim.metadata.name, &hold.detail);
-    let next = Command { wait: Wait::until(context.horizon()), ..next };
-    let timeout = "The attempt is rolled back if this lasts until readyTimeout.";
-    if node::is_brief(context, claim, hold) {
-        return next.waiting(format!("its drain begins when this has passed: {why}. {timeout}"));
-    }
-    let message = format!("{NODE_OF_CLAIM} {name} is cordoned, but can't be drained now: {why}. {timeout}{}", node::advice(hold));
-    next.waiting_on(context.notice(Reason::NodeHeld, message).on(name))
-}
-
-/// Returns the size of the next placeholder: the policy's, or a whole node if the present placeholder already has that
-/// size.
-fn next_reservation(context: &PoolContext<'_>, pod: Option<&Pod>) -> Reservation {
-    let is_whole = pod.is_some_and(|pod| pod.metadata.annotation(keys::RESERVATION).is_some());
-    if is_whole { Reservation::WholeNode } else { size::reservation(context) }
-}
-
 /// Returns why the placeholder can't stay on this node, and the size with which to recreate it; `None` if it can stay.
 fn reason_to_recreate(
     context: &PoolContext<'_>,
@@ -291,55 +239,6 @@ fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim, size: Reservati
         && matches!(size::surge_with_size(Reservation::WholeNode, context, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
 }
 
-/// Returns whether the old Node has Karpenter's disruption taint. Old versions of Karpenter show an attempt only by
-/// that.
-pub fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    Ok(context.view.node(claim.node().unwrap_or_default())?.is_some_and(Node::is_disrupted))
-}
-
-/// Adds the creation of the placeholder to `next`. With `again`, a reason and a size, it replaces a useless placeholder
-/// within the same attempt and its timeout.
-pub fn add_placeholder(
-    context: &PoolContext<'_>,
-    rotation: &Rotation<'_>,
-    again: Option<(String, Reservation)>,
-    mut next: Command,
-) -> Result<Command, Missing> {
-    let claim = rotation.claim;
-    let name = &claim.metadata.name;
-    let reservation = again.as_ref().map_or_else(|| size::reservation(context), |(_, reservation)| *reservation);
-    let mut surge = match size::surge_with_size(reservation, context, claim)? {
-        Sizing::Done(surge) => surge,
-        Sizing::Failed(error) => {
-            next.error = Some(error.clone());
-            return Ok(next.waiting(error));
-        }
-    };
-    // After a new AMI, the next larger node is due too. With several slots, every placeholder avoids those.
-    if !context.has_several() && launches::is_possible(context, claim) && drifted::older_host(context, rotation)?.is_some() {
-        avoid_marked_nodes(&mut surge.pod);
-    }
-    if again.is_some() || smaller_placeholder_of(context.view, name).is_some() {
-        next.effects.push(surge::delete(context, &placeholder_name(name), name));
-    }
-    if again.is_some() && reservation != next_reservation(context, placeholder_of(context.view, name)) {
-        let is_outgrown = |new_claim: &&NodeClaim| !launches::is_of_same_type(new_claim, claim);
-        next.effects.extend(
-            launches::unused(context, claim)?
-                .into_iter()
-                .filter(is_outgrown)
-                .map(|new_claim| launches::delete_unused(context, claim, new_claim)),
-        );
-    }
-    next.effects.push(attempt::create_placeholder(context, claim, &surge));
-    next.events.extend(surge.notices);
-    Ok(next.waiting(match again {
-        None => "creating its placeholder".into(),
-        Some((why, Reservation::Pods)) => format!("{why}, so the placeholder is recreated"),
-        Some((why, Reservation::WholeNode)) => format!("{why}, so the placeholder is recreated with the size of a whole node"),
-    }))
-}
-
 /// Returns the next command while the placeholder is not scheduled: wait, enlarge it, or roll back. If Karpenter
 /// overestimates an instance type, it launches one useless node after the other.
 fn await_node(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod, next: Command) -> Result<Command, Missing> {
@@ -372,62 +271,4 @@ fn is_crowded_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Re
     let is_declined = next_reservation(context, Some(pod)) == Reservation::Pods
         && context.view.or_default(unscheduled::karpenters_error(context, pod))?.is_some();
     Ok(is_declined && !size::pending_daemonset_pods(context, claim)?.is_empty())
-}
-
-/// Adds the writes that protect and untaint the replacement node, and delete surplus new nodes. Returns whether the
-/// replacement is new or already existed.
-fn adopt_replacement(context: &PoolContext<'_>, rotation: &Rotation<'_>, host: &str, next: &mut Command) -> Result<SurgePath, Missing> {
-    let claim = rotation.claim;
-    let its_claim = context.claim_on(host);
-    // Karpenter may not have recorded the Node in its NodeClaim yet; until then the Node's own age counts. Timestamps
-    // have whole seconds, so a node created in the same second is new.
-    let of_node = || context.view.node(host).ok().flatten().and_then(|node| node.metadata.creation_timestamp);
-    let is_new =
-        its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= rotation.started);
-    let is_new = is_new || its_claim.is_some_and(|new| launches::is_new(context, claim, new));
-    let is_surplus = |other: &&NodeClaim| its_claim.is_some_and(|host| host.metadata.name != other.metadata.name);
-    next.effects.extend(
-        launches::unused(context, claim)?.into_iter().filter(is_surplus).map(|other| launches::delete_unused(context, claim, other)),
-    );
-    next.effects.extend(its_claim.filter(|_| is_new).and_then(|new| store_original_capacity_type(context, claim, new)));
-    next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: claim.metadata.name.clone() })));
-    // Karpenter plans no Pod for a tainted node, and would launch another one for the Pods on the old node. Earlier
-    // versions tainted the replacement during rollouts.
-    if rotation.rollouts().is_some() || its_claim.is_some_and(|host| context.is_due(&host.metadata.name)) {
-        next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Taint { is_due: false })));
-    }
-    Ok(if is_new { SurgePath::Provisioned } else { SurgePath::Absorbed })
-}
-
-/// Turns `next` into the command that drains the old node, whose replacement `host` was Ready after `wait`. The
-/// placeholder is deleted just before the old NodeClaim; otherwise Karpenter would find no room for the evicted Pods,
-/// and launch a third node.
-fn start_drain(
-    context: &PoolContext<'_>,
-    claim: &NodeClaim,
-    host: &str,
-    (wait, path): (TimeDelta, SurgePath),
-    mut next: Command,
-) -> Command {
-    let name = claim.metadata.name.clone();
-    next.action = Action::Drain;
-    next.detail =
-        format!("Node {host} ({}) is Ready after {}: deleting and draining NodeClaim {name}", path.as_str(), format_duration(wait));
-    next.wait = drain::wait(context, &context.rules().derivation(claim), claim, context.now);
-    let set_draining = Effect::Claim(name.clone(), ClaimWrite::SetDraining { from: &[State::Pending] });
-    let log = format!("the replacement for NodeClaim {name}, Node {host}, is Ready after {}: draining", format_duration(wait));
-    next.effects.extend([
-        Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: name.clone(), at: context.now, surge: Some((wait, path)) }),
-        required_write(context, claim, set_draining).on_landed(OnLanded::Log(log)),
-        surge::delete(context, &placeholder_name(&name), &name),
-        delete_claim(context, claim),
-    ]);
-    next
-}
-
-/// Returns the write that stores the old node's original capacity type, such as spot, on its replacement; `None` unless
-/// the replacement got a different one.
-fn store_original_capacity_type(context: &PoolContext<'_>, old: &NodeClaim, new: &NodeClaim) -> Option<Planned> {
-    let capacity_type = labels::original_capacity_type(context.settings(), old, new)?.into();
-    Some(context.dispensable(Effect::Claim(new.metadata.name.clone(), ClaimWrite::NoteOriginal { capacity_type })).gone_is_fine())
 }

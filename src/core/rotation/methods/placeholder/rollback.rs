@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 use super::{
     attempt::{annotate, begin},
     ending::{Cancellation, cancel, cleanup_writes, rejection_event, release_anchor_and_log, release_anchor_as_canceled},
-    larger_node, launches,
+    launches,
     phase::Rotation,
     ready,
     replacement::{self, Replacement},
@@ -34,6 +34,7 @@ use crate::{
         surge::{
             affinity,
             pod::{PlaceholderState, placeholder_name, placeholder_of},
+            size,
         },
     },
     view::{Missing, NOMINATED, PodEvent},
@@ -178,7 +179,7 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     let hint = if is_full {
         ". A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too"
     } else if pod.is_some_and(|pod| pod.metadata.annotation(keys::RESERVATION).is_some())
-        && context.view.or_default(larger_node::is_requested(context, claim))?
+        && context.view.or_default(size::asks_for_larger_node(context, claim))?
     {
         ". A new node of the old size has too few Pod slots: allow a larger instance type in the NodePool, or raise maxPods"
     } else {

@@ -3,8 +3,9 @@
 use super::{
     abandon, attempt,
     ending::{Cancellation, cancel},
-    pending::{add_placeholder, is_disrupted, move_pods, with_room},
+    handover::{is_disrupted, move_pods, with_room},
     phase::Rotation,
+    recreate::add_placeholder,
     replacement, rolling_out,
 };
 use crate::{

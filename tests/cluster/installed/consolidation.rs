@@ -57,7 +57,10 @@ async fn no_bystander_is_consolidated_into_the_replacement_during_rollouts() {
     let pools = cases.each_ref().map(|(pool, ..)| pool.name());
     let policy = |pool| match pool {
         "marks" => by_karpenter(pool, 1),
-        "slots" | "three-shy" => by_placeholder(pool).with("surge.maxSurge", 3),
+        "slots" => by_placeholder(pool).with("surge.maxSurge", 3),
+        // The first placeholder repels nothing, so only its size keeps the bystander away until the rollouts.
+        "shy" => by_placeholder(pool).with("surge.wholeNodeReservation", true),
+        "three-shy" => by_placeholder(pool).with("surge.wholeNodeReservation", true).with("surge.maxSurge", 3),
         _ => by_placeholder(pool),
     };
     passes.apply(&pools.map(|pool| policy(pool).with("surge.readyTimeout", "4m"))).await;

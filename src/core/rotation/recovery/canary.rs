@@ -113,7 +113,12 @@ pub(in crate::rotation) fn failed_read(context: &PoolContext<'_>, state: &PoolSt
         return None;
     }
     let observation = Observation { context, marks: &state.marks, transitions: &state.transitions, recovery: &state.recovery };
-    let mut missing = IN_ORDER.into_iter().filter_map(|find| find(&observation).err()).flat_map(|missing| missing.0);
+    let of_events = IN_ORDER.into_iter().filter_map(|find| find(&observation).err());
+    // Other unread workloads count as lacking their Pods.
+    let seen_ready = state.recovery.moved.watches.iter().filter(|watch| watch.health.ready_at.is_some() && is_undecided(context, watch));
+    let workloads = seen_ready.flat_map(|watch| watch.workloads.iter());
+    let of_workloads = workloads.filter_map(|(workload, _)| context.view.pods_of(workload).err());
+    let mut missing = of_events.chain(of_workloads).flat_map(|missing| missing.0);
     missing.find(|need| matches!(failed.get(need), Some(Unread::Failed(_))))
 }
 

@@ -93,3 +93,13 @@ fn a_request_and_the_last_moment_override_that_and_an_attempt_still_ends() {
     }
     assert_tells(&with_unread_later_node(surged(mins(16)).claim("c", |claim| claim)), &["web: release"]);
 }
+
+#[test]
+fn nothing_starts_while_a_moved_workload_that_may_have_crashed_since_cannot_be_read() {
+    let moved = due().moved("web", "drains", json!({"old": drain_of("db", mins(5))}));
+    let moved = moved.host("new", |claim| claim.age(mins(5))).running("db", "node-new", |pod| pod.age(mins(1)).ready_for(secs(5)));
+    let unread = |fleet: Fleet| fleet.unable_to_read(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))));
+    let seen_ready = |span| after_pass(moved.clone(), span);
+    assert_eq!([starts(&seen_ready(mins(1))), starts(&unread(seen_ready(mins(1))))], ["placeholder a", ""]);
+    assert_eq!(starts(&unread(seen_ready(mins(30)))), "placeholder a");
+}

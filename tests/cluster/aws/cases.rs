@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{
-    Cloud,
+    Cloud, daemonset,
     ec2::ZONES,
     fleet::{Fleet, Rotation, impatient, label},
     mib,
@@ -84,6 +84,29 @@ async fn six_nodes_are_replaced_three_at_a_time_and_no_pod_waits() {
     };
     let rotation = cloud.play(story).await;
     assert!(rotation.is_smooth() && rotation.before.len() == 6, "{rotation}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_full_node_with_a_pending_daemonset_pod_is_replaced_by_a_larger_one() {
+    let cloud = &Cloud::start().await;
+    let story = async {
+        // With the two DaemonSets, these take all 8 Pod slots of the smallest type.
+        let fleet = cloud.fleet("full", &["c6g.medium", "c6g.large", "c6g.xlarge"], ON_DEMAND).await;
+        let workload = fleet.pods(6, "20m", 16);
+        fleet.deploy(&workload).await;
+        let mut agent = daemonset("agent", json!({"cpu": "10m"}));
+        // With a priority, its Pod would preempt another.
+        agent["spec"]["template"]["spec"]["priorityClassName"].take();
+        cloud.passes.apply(&[agent]).await;
+        let unscheduled = "/api/v1/namespaces/kube-system/pods?fieldSelector=spec.nodeName=";
+        assert!(fleet.until(async || cloud.passes.items(unscheduled).await.len() == 1).await);
+        fleet.rotate(by_placeholder("full"), &workload, 1).await
+    };
+    let rotation = cloud.play(story).await;
+    assert!(rotation.is_done && rotation.wait == 0, "{rotation}");
+    assert!(matches!(&rotation.before[..], [old] if old.starts_with("c6g.medium")), "{rotation}");
+    assert!(matches!(&rotation.after[..], [new] if new.starts_with("c6g.large")), "{rotation}");
 }
 
 fn unless(is_right: bool, rotation: &Rotation) -> Mistakes {

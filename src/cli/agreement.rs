@@ -10,12 +10,12 @@ use super::{
 };
 use crate::{
     api::keys,
-    effect::Kind,
-    fleet::{Fleet, ago, config, due, mins, now, secs, surged, troubles},
+    effect::{Fresh, Kind, Target, Verdict, apply},
+    fleet::{Fleet, Object, ago, config, due, mins, now, secs, surged, troubles},
     pass::Look,
     rotation::{
         blockers::table::BlockerCode,
-        context::{Config, LookAhead},
+        context::{Config, LookAhead, Recording},
         decide::{decide, schedules},
         report::estimate::{Basis, Holds},
         step::Action,
@@ -215,6 +215,34 @@ fn each_fact_stands_once_and_in_plain_words() {
     assert!(status.contains("its replacement node-b is Ready. The next pass starts the drain"), "{status}");
     let plan = screen(&due().budgeted(), "plan");
     assert_eq!(plan.matches("can't be drained now").count(), 1, "{plan}");
+}
+
+#[test]
+fn status_names_the_pod_slots_that_a_failed_attempt_has_lacked() {
+    let larger = |pod: Object| pod.note(keys::RESERVATION, keys::WHOLE_NODE).requesting(json!({"cpu": "5"}));
+    let full = surged(mins(5)).change(Kind::Pod, "noderotation-surge-a", larger).pod("second", "node-a", |pod| pod);
+    let full = full.patch(Kind::Node, "node-b", json!({"status": {"allocatable": {"pods": "1"}}}));
+    let status = screen(&after_pass(full), "status");
+    assert!(status.contains("The attempt on node-a failed") && status.contains("only 1 of its 1 Pod slots are free"), "{status}");
+}
+
+/// Returns the cluster with what a pass writes on its NodePools and NodeClaims.
+fn after_pass(mut fleet: Fleet) -> Fleet {
+    let pass = look(&fleet, &Config { history: Some(Recording { last_look: None }), ..config() });
+    for step in pass.decision.steps.values() {
+        for planned in step.history.iter().flat_map(|entry| &entry.write).chain(step.writes()) {
+            let Target { kind, name, .. } = planned.effect.target();
+            let fresh = match kind {
+                Kind::NodePool => fleet.load().pools.remove(&name).map(Fresh::NodePool),
+                Kind::NodeClaim => fleet.load().claims.remove(&name).map(Fresh::NodeClaim),
+                _ => None,
+            };
+            if let Verdict::Patch(patch) = apply(&planned.effect, fresh.as_ref(), "pass") {
+                fleet = fleet.patch(kind, &name, patch.to_value());
+            }
+        }
+    }
+    fleet
 }
 
 #[test]

@@ -38,6 +38,7 @@ mod setup;
 mod slots;
 mod surroundings;
 mod tenants;
+mod unread;
 mod unreplaceable;
 mod webhook;
 mod weekends;

@@ -170,3 +170,23 @@ fn while_any_kind_of_read_keeps_failing_attempts_time_out_and_can_be_aborted() {
         }
     }
 }
+
+#[test]
+fn after_days_without_the_pods_of_one_node_the_others_are_replaced_and_passes_still_name_the_read() {
+    let night = Night::new(3, &json!({"ageThreshold": "100h"}), |scenario| {
+        scenario.pools[0].nodes.iter_mut().for_each(|node| node.created = later(begin(), TimeDelta::hours(-100)));
+    });
+    let claim = night.old_claims().remove(0);
+    let unread = Need::PodsOn(night.pool().view.claims[&claim].node().unwrap().into());
+    for day in 0..3 {
+        night.pool().advance(later(begin(), TimeDelta::hours(24 * day + 2)));
+        let mut errors = Vec::new();
+        for _ in 0..120 {
+            let (look, _) = look_with(&night, |need| (*need == unread).then(|| Unread::Failed(ERROR.into())));
+            errors.extend(look.decision.steps["web"].error.clone());
+            play(&night, look);
+        }
+        assert_eq!(errors.last(), Some(&format!("{unread}: {ERROR}")), "day {day}");
+    }
+    assert_eq!(night.old_claims(), [claim]);
+}

@@ -225,7 +225,7 @@ async fn apply_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, conc
         let mut assessment = *step.assessment;
         if performed.conditions.iter().any(|refusal| refusal.is(Reason::DriftNotHeld)) {
             assessment.drift = Drift::NotHeld;
-            assessment.problems.insert(Reason::DriftNotHeld.about().name);
+            assessment.problems.insert(problems::Kind::DriftNotHeld.name());
         }
         if let Some(anchors) = &performed.anchors {
             let seen = |anchor: &Anchor| assessment.in_flight.iter().find(|seen| seen.claim == anchor.claim).cloned();

@@ -66,10 +66,11 @@ fn each_reason_of_status_has_exactly_one_alert() {
         let cells = Vec::from_iter(row.split('|').map(str::trim));
         for reason in cells[1].split('`').skip(1).step_by(2) {
             assert_eq!(for_the_rest["expr"].to_string().contains(reason), rule(cells[2]) == for_the_rest, "{reason}");
+            assert_eq!(problems::Kind::named(reason).unwrap().alert().unwrap(), cells[2]);
             listed.push(reason);
         }
     }
-    assert_eq!(listed.len(), problems::REASONS.len());
+    assert_eq!(listed.len(), problems::Kind::ALL.iter().filter(|kind| kind.needs_action()).count());
     assert_eq!(BTreeSet::from_iter(listed), problems::REASONS.into());
 }
 

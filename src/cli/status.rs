@@ -26,6 +26,7 @@ mod clusters;
 mod freezes;
 mod history;
 mod model;
+mod note;
 mod problems;
 mod summary;
 mod wide;

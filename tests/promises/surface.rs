@@ -10,7 +10,7 @@ use noderotation::{
     api::{events::REASONS, keys, time::parse_annotation},
     cli::{Cli, ExitCode},
     report::{log::FILTER_VARIABLE, metrics::METRICS},
-    rotation::blockers::table::BlockerCode,
+    rotation::{blockers::table::BlockerCode, report::problems::Kind},
     schedule::findings::FINDINGS,
 };
 use serde::Deserialize;
@@ -82,6 +82,8 @@ fn names() -> Lines {
     lines.extend(METRICS.iter().map(|metric| format!("metric {} {:?} {{{}}}", metric.name, metric.kind(), metric.labels.join(","))));
     lines.extend(REASONS.iter().map(|reason| format!("event {} {} {:?}", reason.name, reason.on, reason.kind)));
     lines.extend(FINDINGS.iter().map(|(_, name, ..)| format!("finding {name}")));
+    let listed = Kind::ALL.iter().filter(|kind| kind.needs_action() || kind.is_warning() || kind.is_note());
+    lines.extend(listed.map(|kind| format!("problem {}", kind.name())));
     // These names are JSON values and stored state, including those that are English sentences.
     lines.extend(BlockerCode::ALL.iter().map(|code| format!("blocker {}", code.row().name)));
     lines.extend(keys::ANNOTATIONS.iter().flat_map(|key| key.on.split(", ").map(|kind| format!("key {} {kind}", key.key))));

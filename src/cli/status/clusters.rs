@@ -14,7 +14,7 @@ use crate::{
         screen::{Format, Screen, Styled, Tone, counted, or_dash, to_json_or_yaml},
     },
     kube::{call::chain, connect::contexts, stop::Stop},
-    rotation::report::problems::FROZEN,
+    rotation::report::problems::Kind,
 };
 
 /// The time limit for one cluster, unless `--request-timeout` is set. Its exec plugin has a separate limit.
@@ -49,7 +49,7 @@ pub enum ClusterState {
 impl ClusterState {
     /// Classifies a cluster that responded as fine, frozen, or in need of action.
     fn from_status(status: &Status) -> Self {
-        let has_other_trouble = status.passes.need_action() || status.needs_you.iter().any(|need| need.reason != FROZEN);
+        let has_other_trouble = status.passes.need_action() || status.needs_you.iter().any(|need| need.reason != Kind::Frozen);
         match status.cluster_freeze_end() {
             Some(_) if !has_other_trouble => Self::Frozen,
             _ if status.needs_action() => Self::NeedsYou,

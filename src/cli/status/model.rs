@@ -8,12 +8,13 @@ use serde::Serialize;
 use super::{
     freezes::{self, FrozenPool},
     history::{self, PoolHistory, Progress},
-    problems::{self, Note},
+    note::Note,
+    problems,
 };
 use crate::{
     api::{
         anchors::Anchor,
-        events::Reason,
+        history::RolloutKind,
         karpenter::{NodeClaim, NodePool},
         keys,
         last_failure::{LastFailure, last_counted_at},
@@ -34,29 +35,14 @@ use crate::{
         blockers::table::BlockerCode,
         context::Config,
         notice::NODE_OF_CLAIM,
+        report::problems::Kind,
         rollouts,
         step::{Action, Assessment, Drain, InFlight, Step},
         surge::pod::placeholder_of,
     },
-    schedule::findings::Code,
     schedule::window::Schedule,
     view::View,
 };
-
-/// The Event reasons that are listed in [`Status::notes`].
-const NOTED: &[Reason] = &[
-    Reason::WindowOpened,
-    Reason::RestartPending,
-    Reason::PausedByQuery,
-    Reason::QueryFailed,
-    Reason::PauseOverridden,
-    Reason::MarkIgnored,
-    Reason::DisruptionBlocked,
-    Reason::DriftNotHeld,
-    Reason::BudgetKept,
-    Reason::EndlessDrift,
-    Reason::DriftStalled,
-];
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -84,6 +70,9 @@ pub struct Status {
     /// The progress of NodePool restarts and drift replacements.
     pub rollouts: Vec<Progress>,
     pub history: Vec<PoolHistory>,
+    /// The entries that can hide others.
+    #[serde(skip)]
+    pub entries: Vec<Note>,
     #[serde(skip)]
     pub calendar: Calendar,
     #[serde(skip)]
@@ -207,13 +196,13 @@ impl Status {
             .values()
             .flat_map(|step| step.assessment.flights().map(|flight| RotationStatus::new(view, step, flight.clone(), now)))
             .collect();
-        let notes = steps.values().flat_map(Step::events).filter(|notice| {
-            let is_noted = NOTED.iter().any(|reason| notice.is(*reason)) || notice.reason == Code::PaceLimited.name();
-            is_noted && !notice.is_awaited
-        });
+        let events = || steps.values().flat_map(Step::events).filter_map(|notice| Note::of_event(notice, forecasts, now));
+        let mut notes = problems::requests(look, forecasts);
+        notes.extend(events().filter(|note| note.reason.is_note() && !note.is_awaited));
         // Without the Lease, the flags of the passes are unknown.
-        let label = if lease.is_ok() { label_without_effect(view, config) } else { None };
-        let notes = problems::requests(look, forecasts).into_iter().chain(notes.map(Note::from_notice)).chain(label).collect();
+        if lease.is_ok() {
+            notes.extend(label_without_effect(view, config));
+        }
         let mut failed = Vec::new();
         for (name, step) in steps {
             let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));
@@ -221,18 +210,19 @@ impl Status {
                 view.claims_of(name).filter(|claim| step.assessment.in_flight.iter().all(|flight| flight.claim != claim.metadata.name));
             failed.extend(claims.filter_map(|claim| FailedClaim::from_claim(view.pools.get(name)?, claim, policy, now, config)));
         }
-        let held = steps.values().flat_map(Step::events).filter(|notice| notice.is(Reason::NodeHeld) || notice.is(Reason::AwaitingJobs));
-        let held = held
-            .map(|notice| (notice, Note::with_estimate(notice, forecasts, now)))
-            .map(|(notice, note)| HeldClaim { pool: note.pool, claim: notice.subject.clone(), why: note.message })
-            .collect();
+        let held = events().filter(|note| note.reason.is_hold());
+        let held = held.map(|note| HeldClaim { pool: note.pool, claim: note.claim, why: note.message }).collect();
         let governed = steps.iter().filter(|(_, step)| step.assessment.governed);
         let outcomes = governed.map(|(name, step)| PoolTotals::new(view, name, &step.assessment)).collect();
         let freezes = freezes::collect(look, &lease.clone().ok().flatten().unwrap_or_default(), now);
-        let needs_you = problems::find_all(look, forecasts, &freezes);
-        let with_reason = |reason: Reason| needs_you.iter().filter(move |note| note.reason == reason.about().name).cloned();
-        let not_back = [Reason::NewNodesBad, Reason::WorkloadNotBack, Reason::DrainForced].into_iter().flat_map(with_reason).collect();
         let (history, rollouts) = history::collect(look, forecasts);
+        let mut problems = problems::find_all(look, forecasts, &freezes);
+        let entries = [problems.clone(), entries_in_progress(&in_flight, &rollouts)].concat();
+        problems.retain(|note| !note.is_replaced(&entries));
+        notes.retain(|note| !note.is_replaced(&entries));
+        let (warnings, needs_you): (Vec<_>, Vec<_>) = problems.into_iter().partition(|note| note.reason.is_warning());
+        let mut not_back = Vec::from_iter(needs_you.iter().filter(|note| note.reason.is_outage()).cloned());
+        not_back.sort_by_key(|note| note.reason == Kind::DrainForced);
         Self {
             now,
             passes: Passes::from_lease(lease, now, config.cadence),
@@ -242,7 +232,8 @@ impl Status {
             held,
             notes,
             needs_you,
-            warnings: problems::risks(look, forecasts),
+            warnings,
+            entries,
             freezes,
             outcomes,
             rollouts,
@@ -278,10 +269,17 @@ impl Status {
     }
 }
 
+/// Returns an entry without a message for each rotation in flight, and for each unfinished restart.
+fn entries_in_progress(in_flight: &[RotationStatus], rollouts: &[Progress]) -> Vec<Note> {
+    let rotations = in_flight.iter().map(|flight| Note::new(&flight.pool, Kind::Rotation, String::new()).about(&flight.claim));
+    let restarts = rollouts.iter().filter(|rollout| rollout.kind == RolloutKind::Restart && rollout.ended_at.is_none());
+    rotations.chain(restarts.map(|restart| Note::new(&restart.pool, Kind::Restart, String::new()))).collect()
+}
+
 /// Returns a note if Namespaces have opted in to rollouts although passes run without `--rollouts`.
 fn label_without_effect(view: &View, config: &Config) -> Option<Note> {
     let message = rollouts::label_without_effect(config, view.rollout_namespaces().ok()?)?;
-    Some(Note::new("", "LabelWithoutEffect", message))
+    Some(Note::new("", Kind::LabelWithoutEffect, message))
 }
 
 impl Passes {

@@ -3,15 +3,13 @@
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
-use serde::Serialize;
 
-use super::freezes::FrozenPool;
+use super::{freezes::FrozenPool, note::Note};
 use crate::{
     api::{
-        events::Reason,
         safe_text::first_of,
         state::Due,
-        time::{Time, later, to_annotation},
+        time::{later, to_annotation},
     },
     cli::{
         forecast::{self, Forecasts, describe},
@@ -22,12 +20,11 @@ use crate::{
     policy::resolve::governing,
     rotation::{
         blockers::table::BlockerCode,
-        notice::Notice,
         report::{
             estimate::{Fate, Node},
-            problems::{self, DRAIN_HANGS, EXPIRING, FROZEN, Problem, REASONS, UNGOVERNED, UNJUDGED},
+            problems::{self, Kind, Problem},
         },
-        step::{Assessment, Drain, Step},
+        step::{Assessment, Step},
     },
 };
 
@@ -35,71 +32,27 @@ use crate::{
 const NAMED: usize = 5;
 /// An expiration within this time needs action. `plan` shows later ones.
 const SOON: TimeDelta = TimeDelta::days(1);
-/// The reason of the warning about a forced drain, which `NodeHeld` may announce as well.
-pub const FORCED_SOON: &str = "ForcedSoon";
 
-/// A message about a NodePool, or about the whole cluster if `pool` is empty.
-#[derive(Clone, Serialize)]
-pub struct Note {
-    pub pool: String,
-    pub reason: &'static str,
-    pub message: String,
-    /// The NodeClaim that it is about, if it is about one.
-    #[serde(skip)]
-    pub claim: String,
-    /// Whether that NodeClaim's rotation in flight shows the same message as what it waits for.
-    #[serde(skip)]
-    pub is_awaited: bool,
-}
-
-impl Note {
-    pub fn new(pool: &str, reason: &'static str, message: String) -> Self {
-        Self { pool: pool.into(), reason, message, claim: String::new(), is_awaited: false }
-    }
-
-    /// Copies the NodePool, reason and message of an Event.
-    pub fn from_notice(notice: &Notice) -> Self {
-        Self {
-            claim: notice.claim().into(),
-            is_awaited: notice.is_awaited,
-            ..Self::new(&notice.pool, notice.reason, notice.message.clone())
-        }
-    }
-
-    /// Copies an Event. If it is about a held node, the message also says when that node is replaced.
-    pub fn with_estimate(notice: &Notice, forecasts: &Forecasts, now: Time) -> Self {
-        let mut note = Self::from_notice(notice);
-        let mut nodes = forecasts.get(&notice.pool).into_iter().flat_map(|forecast| &forecast.nodes);
-        if let Some((why, advice)) = notice.around_outlook.as_deref()
-            && let Some(node) = nodes.find(|node| node.claim == notice.subject && describe::shown_obstacle(node).is_some())
-        {
-            let lead =
-                if matches!(node.due, Some((Due::Asked, _))) { "A user has requested it, and it" } else { "Unless that changes, it" };
-            note.message = format!("{why} {lead} {}.{advice}", describe::outlook(node, now));
-        }
-        note
-    }
-}
-
-/// Returns all NodePool problems that need action, the most serious first.
+/// Returns the problems that need action, the most serious first, and then the warnings.
 pub fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> Vec<Note> {
-    let mut needs = long_freezes(look, freezes);
-    needs.extend(missing_policy_message(look).map(|message| Note::new("", UNGOVERNED, message)));
+    let mut found = long_freezes(look, freezes);
+    found.extend(missing_policy_message(look).map(|message| Note::new("", Kind::Ungoverned, message)));
     for (pool, error) in &look.decision.errors {
-        needs.push(Note::new(pool, UNJUDGED, format!("the NodePool can't be evaluated: {error}")));
+        found.push(Note::new(pool, Kind::Unjudged, format!("the NodePool can't be evaluated: {error}")));
     }
     for (pool, step) in &look.decision.steps {
-        needs.extend(problems::of_step(&look.view.pools[pool], step, look.now).into_iter().map(|problem| match problem {
-            Problem::Event(notice) => Note::with_estimate(notice, forecasts, look.now),
-            Problem::Other(reason, message) => Note::new(pool, reason, message),
+        found.extend(problems::of_step(&look.view.pools[pool], step, look.now).into_iter().filter_map(|problem| match problem {
+            Problem::Event(notice) => Note::of_event(notice, forecasts, look.now),
+            Problem::Other(reason, message) => Some(Note::new(pool, Kind::named(reason)?, message)),
         }));
-        needs.extend(unreported_stuck_drains(look, &step.assessment, forecasts));
+        found.extend(stuck_drains(look, &step.assessment, forecasts));
         if step.assessment.governed {
-            needs.extend(expirations(look, &step.assessment, forecasts));
+            found.extend(expirations(look, &step.assessment, forecasts));
         }
     }
-    needs.sort_by_key(|note| REASONS.iter().position(|reason| *reason == note.reason));
-    needs
+    found.sort_by_key(|note| note.reason);
+    found.extend(risks(look, forecasts));
+    found
 }
 
 /// Returns notes on the nodes that expire soon, or at any time under a suspended policy.
@@ -108,17 +61,17 @@ fn expirations(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Not
     let expires_soon = |node: &&Node| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
     let expiring = forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
     let sentences = describe::summarize_problems(expiring, forecast::calendar(look));
-    sentences.into_iter().map(|Styled(sentence, _)| Note::new(&seen.pool, EXPIRING, sentence)).collect()
+    sentences.into_iter().map(|Styled(sentence, _)| Note::new(&seen.pool, Kind::Expiring, sentence)).collect()
 }
 
 /// Returns notes on what needs no action yet, but is not fine either: moved workloads without a Ready Pod, and drains
 /// that will be forced in the open or the next window. What the command has not checked comes first.
-pub fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
-    let mut notes = Vec::from_iter(preview::describe_unchecked(look).map(|message| Note::new("", "NotChecked", message)));
+fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+    let mut notes = Vec::from_iter(preview::describe_unchecked(look).map(|message| Note::new("", Kind::NotChecked, message)));
     for (pool, Step { assessment, .. }) in &look.decision.steps {
         let is_frozen = assessment.gates.iter().any(|gate| gate.code == BlockerCode::Frozen);
         let advice = if is_frozen { String::new() } else { format!(". To stop further rotations: `noderotation freeze {pool}`") };
-        notes.extend(assessment.down_for_now.iter().map(|message| Note::new(pool, "NoReadyPod", format!("{message}{advice}"))));
+        notes.extend(assessment.down_for_now.iter().map(|message| Note::new(pool, Kind::NoReadyPod, format!("{message}{advice}"))));
         let horizon = later(assessment.next_window.unwrap_or(look.now), SOON);
         let is_forced_soon = |node: &&Node| describe::is_forced(node) && node.fate.start().is_some_and(|start| start < horizon);
         for node in forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(is_forced_soon) {
@@ -129,29 +82,27 @@ pub fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
                 _ => String::new(),
             };
             let message = format!("NodeClaim {} {}{cancel}", node.claim, describe::outlook(node, look.now));
-            notes.push(Note { claim: node.claim.clone(), ..Note::new(pool, FORCED_SOON, message) });
+            notes.push(Note::new(pool, Kind::ForcedSoon, message).about(&node.claim));
         }
     }
     notes
 }
 
-/// Returns a note for each stuck drain that no Event reports: passes only report their own drains, and only once those
-/// are late.
-fn unreported_stuck_drains(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
-    let is_reported = |node: &&Node| seen.flights().any(|flight| flight.claim == node.claim && flight.drain >= Drain::Blocked);
+/// Returns a note for each stuck drain. Passes only report their own drains, and only once those are late.
+fn stuck_drains(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
     let note = |node: &Node| {
         let why = node.hangs_on()?;
         let deleted = to_annotation(look.view.claims.get(&node.claim)?.metadata.deletion_timestamp?);
         let message = format!("NodeClaim {} has been draining since {deleted}, and is blocked: {why}", node.claim);
-        Some(Note::new(&seen.pool, DRAIN_HANGS, message))
+        Some(Note::new(&seen.pool, Kind::DrainHangs, message).about(&node.claim))
     };
-    forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(|node| !is_reported(node)).filter_map(note).collect()
+    forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter_map(note).collect()
 }
 
 /// Returns notes for governed NodePools that are frozen for more than a year. `freeze --all` gets a single note.
-fn long_freezes(look @ Look { decision, now, .. }: &Look, freezes: &[FrozenPool]) -> Vec<Note> {
-    let is_governed = |frozen: &&FrozenPool| decision.steps.get(&frozen.pool).is_some_and(|step| step.assessment.governed);
-    let long = freezes.iter().filter(|frozen| frozen.is_long(*now)).filter(is_governed);
+fn long_freezes(look: &Look, freezes: &[FrozenPool]) -> Vec<Note> {
+    let is_problem = |step: &Step| step.assessment.problems.contains(Kind::Frozen.name());
+    let long = freezes.iter().filter(|frozen| look.decision.steps.get(&frozen.pool).is_some_and(is_problem));
     let (of_all, single): (Vec<_>, Vec<_>) = long.partition(|frozen| frozen.freeze.all);
     let note = |frozen: &FrozenPool| {
         let (pool, subject, argument) = match frozen.freeze.all {
@@ -162,31 +113,26 @@ fn long_freezes(look @ Look { decision, now, .. }: &Look, freezes: &[FrozenPool]
             "{subject} {} No rotation starts, but nodes still expire. Once the cause is resolved, run `noderotation unfreeze {argument}`.",
             frozen.describe(forecast::calendar(look))
         );
-        Note::new(pool, FROZEN, message)
+        Note::new(pool, Kind::Frozen, message)
     };
     of_all.into_iter().take(1).chain(single).map(note).collect()
 }
 
-/// Returns a note for each node that a user has requested, unless it is in flight or reported as held, and for the next
-/// canary of each halted NodePool.
+/// Returns a note for each node that a user has requested, and for the next canary of each halted NodePool.
 pub fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     let mut notes = Vec::new();
-    for (pool, step) in &look.decision.steps {
-        let is_shown = |node: &&Node| {
-            step.assessment.flights().any(|flight| flight.claim == node.claim)
-                || step.events().any(|event| event.is(Reason::NodeHeld) && event.subject == node.claim)
-        };
+    for pool in look.decision.steps.keys() {
         let nodes = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes);
         for node in nodes.clone().filter(|node| node.is_canary_of_halt()) {
             notes.push(Note::new(
                 pool,
-                "NextCanary",
+                Kind::NextCanary,
                 format!("NodeClaim {} {}, as a canary", node.claim, describe::outlook(node, look.now)),
             ));
         }
-        for node in nodes.filter(|node| matches!(node.due, Some((Due::Asked, _)))).filter(|node| !is_shown(node)) {
+        for node in nodes.filter(|node| matches!(node.due, Some((Due::Asked, _)))) {
             let message = format!("NodeClaim {} was requested by a user, and {}", node.claim, describe::outlook(node, look.now));
-            notes.push(Note::new(pool, "Requested", message));
+            notes.push(Note::new(pool, Kind::Requested, message).about(&node.claim));
         }
     }
     notes

@@ -8,12 +8,11 @@ use super::{
     freezes,
     history::{PoolHistory, Progress},
     model::{RotationStatus, Status},
-    problems::{FORCED_SOON, Note},
+    note::Note,
     wide,
 };
 use crate::{
     api::{
-        events::Reason,
         history::{Gap, RolloutKind},
         last_failure::LastFailure,
         safe_text::first_of,
@@ -56,7 +55,13 @@ pub fn render(status: &Status, screen: Screen) -> String {
 /// Returns a sentence for each problem that needs action, the most serious first.
 pub fn describe_problems(status: &Status, screen: Screen) -> Vec<String> {
     let of_passes = status.passes.need_action().then(|| wide::describe_passes(status, Screen { color: false, ..screen }));
-    status.needs_you.iter().filter(|note| !is_repeated(status, note)).map(|note| describe_note(status, note)).chain(of_passes).collect()
+    status
+        .needs_you
+        .iter()
+        .filter(|note| !note.is_hidden(&status.entries))
+        .map(|note| describe_note(status, note))
+        .chain(of_passes)
+        .collect()
 }
 
 /// Returns the message of a note for the screen, after the name of its NodePool.
@@ -67,12 +72,6 @@ pub fn describe_note(status: &Status, note: &Note) -> String {
     }
 }
 
-/// Whether this is the `DrainBlocked` of a drain that is also reported as stuck.
-fn is_repeated(status: &Status, note: &Note) -> bool {
-    let is_about = |flight: &RotationStatus| note.is_awaited && note.claim == flight.claim;
-    note.reason == Reason::DrainBlocked.about().name && status.in_flight.iter().any(|flight| flight.stuck && is_about(flight))
-}
-
 /// Renders the first lines of the screen: the problems that need action, and the number of rotations in flight.
 pub fn headline(status: &Status, screen: Screen) -> String {
     let calendar = status.calendar;
@@ -81,11 +80,7 @@ pub fn headline(status: &Status, screen: Screen) -> String {
         needs.splice(NAMED..NAMED + more, [format!("{more} more problems. Use -o json to list all.")]);
     }
     let mut lines: Vec<Styled> = needs.into_iter().map(|need| Styled(format!("Action needed: {need}"), Tone::Bad)).collect();
-    let has_problem = |note: &&Note| {
-        note.reason == FORCED_SOON
-            && status.needs_you.iter().any(|need| need.claim == note.claim && need.reason == Reason::NodeHeld.about().name)
-    };
-    let warnings = status.warnings.iter().filter(|note| !has_problem(note)).take(NAMED);
+    let warnings = status.warnings.iter().filter(|note| !note.is_hidden(&status.entries)).take(NAMED);
     lines.extend(warnings.map(|note| Styled(format!("Warning: {}", describe_note(status, note)), Tone::Warning)));
     let flights = match status.in_flight.len() {
         0 => "No rotation is".into(),
@@ -107,14 +102,8 @@ fn present_rows(status: &Status) -> Vec<(&str, Styled)> {
     }
     let unfinished = Vec::from_iter(last_rollouts(status).filter(|rollout| rollout.ended_at.is_none()));
     rows.extend(unfinished.iter().map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
-    let has_progress = |pool: &str| unfinished.iter().any(|one| one.pool == pool && one.kind == RolloutKind::Restart);
-    for note in
-        status.notes.iter().filter(|note| status.needs_you.iter().all(|need| (&need.pool, need.reason) != (&note.pool, note.reason)))
-    {
-        if note.reason != Reason::RestartPending.about().name || !has_progress(&note.pool) {
-            rows.push((&note.pool, Styled::plain(status.localize_message(&note.message))));
-        }
-    }
+    let notes = status.notes.iter().filter(|note| !note.reason.needs_action() && !note.is_hidden(&status.entries));
+    rows.extend(notes.map(|note| (note.pool.as_str(), Styled::plain(status.localize_message(&note.message)))));
     rows.sort_by_key(|(pool, _)| *pool);
     rows
 }

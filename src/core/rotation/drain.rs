@@ -119,6 +119,13 @@ pub fn is_hanging(context: &PoolContext<'_>, deleted: Option<Time>) -> bool {
     deleted.is_some_and(|deleted| context.now - deleted > hanging_threshold(context))
 }
 
+/// Whether the drain hangs, or is that of a rotation which passes report as blocked.
+pub fn is_late(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let deleted = claim.metadata.deletion_timestamp;
+    let is_blocked = |since| context.now - since > context.rules().derivation(claim).drain_estimate;
+    is_hanging(context, deleted) || (context.is_anchored(&claim.metadata.name) && deleted.is_some_and(is_blocked))
+}
+
 /// Returns how long a drain may take before it counts as hanging.
 fn hanging_threshold(context: &PoolContext<'_>) -> TimeDelta {
     let derivation = &context.derivation;

@@ -27,11 +27,13 @@ pub fn to_stored(context: &PoolContext<'_>, claim: &NodeClaim, blocker: &Blocker
 /// Returns the hold for a rollout or an eviction whose dry run was rejected in an earlier pass. Returns `None` if the
 /// current run does its own dry runs.
 pub fn stored_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
+    if context.config.rehearse {
+        return None;
+    }
     stored(context, claim).filter(|blocker| blocker.code != BlockerCode::Refused)
 }
 
-/// Returns the blocker and Event for a rotation whose dry run was rejected in an earlier pass. Returns `None` if the
-/// current run does its own dry runs.
+/// Returns the blocker and Event for a rotation whose dry run was rejected in an earlier pass.
 pub fn stored_refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     let refusal = stored(context, claim).filter(|blocker| blocker.code == BlockerCode::Refused)?;
     let event = context.notice(Reason::SurgeRefused, refusal.detail.clone()).on(&claim.metadata.name);
@@ -39,9 +41,9 @@ pub fn stored_refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Bl
 }
 
 /// Returns the blocker for the rejected dry run that an earlier pass stored for this node. Returns `None` if the node
-/// is in flight, or the current run does its own dry runs.
+/// is in flight.
 fn stored(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
-    if context.config.rehearse || context.is_in_flight(&claim.metadata.name) {
+    if context.is_in_flight(&claim.metadata.name) {
         return None;
     }
     let Rejection { kind, why, remedy } = context.records.rejections.get(context.name())?.0.get(&claim.metadata.name)?.clone();

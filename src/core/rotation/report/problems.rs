@@ -4,13 +4,11 @@ use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
 
-use super::repairs;
+use super::{preview, repairs};
 use crate::{
     api::{
-        events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
-        rejections::RejectionKind,
         time::{Time, duration_in_words, later},
     },
     policy::drift::is_forbidden,
@@ -25,42 +23,26 @@ use crate::{
     schedule::findings::Code,
 };
 
-pub const DRAIN_HANGS: &str = "DrainHangs";
-pub const EXPIRING: &str = "Expiring";
-pub const FROZEN: &str = "Frozen";
-pub const UNGOVERNED: &str = "Ungoverned";
-pub const UNJUDGED: &str = "Unjudged";
-const GATE: &str = "Gate";
-const POSTPONED: &str = "Postponed";
+mod table;
+
+pub use table::Kind;
+
+pub const DRAIN_HANGS: &str = Kind::DrainHangs.name();
+pub const EXPIRING: &str = Kind::Expiring.name();
+pub const FROZEN: &str = Kind::Frozen.name();
+pub const UNGOVERNED: &str = Kind::Ungoverned.name();
+pub const UNJUDGED: &str = Kind::Unjudged.name();
 
 /// The reasons of all problems, the most serious first. Most are those of Events.
-pub const REASONS: [&str; 25] = [
-    "NewNodesBad",
-    "DrainForced",
-    "WorkloadNotBack",
-    "DrainStuck",
-    "DrainBlocked",
-    DRAIN_HANGS,
-    FROZEN,
-    UNJUDGED,
-    GATE,
-    "DriftBudgetMissing",
-    EXPIRING,
-    POSTPONED,
-    "NodeTooOld",
-    "NodeNeedsRepair",
-    "NodeHeld",
-    "NodeUnjudged",
-    "PodFitsNoNewNode",
-    "NoLaunches",
-    "CapacityShortage",
-    "QueryFailed",
-    "MarkIgnored",
-    "DriftNotHeld",
-    "EndlessDrift",
-    "DriftStalled",
-    UNGOVERNED,
-];
+pub const REASONS: [&str; 25] = {
+    let mut names = [""; 25];
+    let mut rank = 0;
+    while rank < names.len() {
+        names[rank] = Kind::ALL[rank].name();
+        rank += 1;
+    }
+    names
+};
 
 pub enum Problem<'a> {
     Event(&'a Notice),
@@ -77,31 +59,31 @@ pub fn is_long_freeze(until: Time, now: Time) -> bool {
 pub fn of_step<'a>(pool: &NodePool, step: &'a Step, now: Time) -> Vec<Problem<'a>> {
     let Assessment { governed, gates, findings, down_by_force, .. } = &*step.assessment;
     let mut problems = Vec::from_iter(step.events().filter(|event| is_problem(event)).map(Problem::Event));
-    let mut add = |reason, message| problems.push(Problem::Other(reason, message));
+    let mut add = |kind: Kind, message| problems.push(Problem::Other(kind.name(), message));
     if !governed {
         let was_governed = [keys::HISTORY, keys::TOTALS].iter().any(|key| pool.metadata.annotation(key).is_some());
         if was_governed && is_forbidden(pool) {
             let remedy = "Restore its RotationPolicy, or remove that budget";
-            add(UNGOVERNED, format!("the NodePool has no policy anymore, but a disruption budget still blocks its drift. {remedy}."));
+            add(Kind::Ungoverned, format!("the NodePool has no policy anymore, but a disruption budget still blocks its drift. {remedy}."));
         }
         return problems;
     }
     // No Event reports these before `settleTimeout`, but their PodDisruptionBudget says that they must not be down at all.
     for message in down_by_force {
-        add(Reason::DrainForced.about().name, format!("Karpenter forced a drain, and {message}"));
+        add(Kind::DrainForced, format!("Karpenter forced a drain, and {message}"));
     }
     if let Some(error) = &step.error {
-        add(UNJUDGED, format!("passes are failing: {error}"));
+        add(Kind::Unjudged, format!("passes are failing: {error}"));
     }
     for gate in gates.iter().filter(|gate| gate.needs_repair() && !has_own_problem(step, gate)) {
-        add(GATE, format!("rotations are blocked: {}", gate.detail));
+        add(Kind::Gate, format!("rotations are blocked: {}", gate.detail));
     }
     for finding in findings.iter().filter(|finding| finding.code == Code::DriftBudgetMissing) {
-        add(finding.code.name(), format!("the disruption budget for drift is missing: {}", finding.message));
+        add(Kind::DriftBudgetMissing, format!("the disruption budget for drift is missing: {}", finding.message));
     }
     if let Some(length) = postponement::length(&pool.metadata, now).filter(|length| *length >= postponement::TOO_LONG) {
         let length = duration_in_words(length);
-        add(POSTPONED, format!("passes have postponed the NodePool for {length}. Their log names the limit that they reach."));
+        add(Kind::Postponed, format!("passes have postponed the NodePool for {length}. Their log names the limit that they reach."));
     }
     problems
 }
@@ -118,30 +100,34 @@ pub fn reasons(pool: &NodePool, step: &Step, now: Time) -> BTreeSet<&'static str
 
 /// Returns the reasons of the problems that a pass sees, but only `status` describes, because that takes further reads.
 pub(super) fn undescribed(context: &PoolContext<'_>) -> BTreeSet<&'static str> {
-    // Forecasts and commands export no metrics.
-    if context.policy.is_none() || context.config.history.is_none() {
-        return BTreeSet::new();
+    let mut found = BTreeSet::new();
+    if context.policy.is_none() {
+        return found;
     }
-    let hangs =
-        |claim: &&NodeClaim| drain::is_hanging(context, claim.metadata.deletion_timestamp) && !context.is_in_flight(&claim.metadata.name);
-    let mut rejections = context.records.rejections.get(context.name()).into_iter().flat_map(|stored| stored.0.values());
-    let is_rejected = rejections.any(|rejection| rejection.kind == RejectionKind::Rotation);
-    let keeps_failing = context.claims.iter().any(|claim| repairs::from_stored_state(context, claim).is_some());
-    let found = [
-        context.claims.iter().any(hangs).then_some(DRAIN_HANGS),
-        context.freeze().time().is_some_and(|until| is_long_freeze(until, context.now)).then_some(FROZEN),
-        (is_rejected || keeps_failing).then_some(Reason::NodeNeedsRepair.about().name),
-    ];
-    found.into_iter().flatten().collect()
+    if context.freeze().time().is_some_and(|until| is_long_freeze(until, context.now)) {
+        found.insert(Kind::Frozen.name());
+    }
+    // Forecasts report no problems, and the others cost a look at each NodeClaim.
+    if context.config.history.is_none() && !preview::is_requested(context) {
+        return found;
+    }
+    let hangs = |claim: &&NodeClaim| drain::is_late(context, claim) && !context.is_in_flight(&claim.metadata.name);
+    if context.claims.iter().any(hangs) {
+        found.insert(Kind::DrainHangs.name());
+    }
+    if repairs::all_stored(context).next().is_some() {
+        found.insert(Kind::NodeNeedsRepair.name());
+    }
+    found
 }
 
 /// Whether an Event is a problem by itself. That of a finding lacks the context for `status`.
 fn is_problem(event: &Notice) -> bool {
-    REASONS.contains(&event.reason) && event.reason != Code::DriftBudgetMissing.name()
+    Kind::of(event).is_some_and(|kind| kind.needs_action() && kind != Kind::DriftBudgetMissing)
 }
 
 /// Whether an Event already reports this gate as a problem.
 fn has_own_problem(step: &Step, gate: &Blocker) -> bool {
-    let mut repairs = step.events().filter(|event| event.is(Reason::NodeNeedsRepair));
-    gate.event.as_deref().is_some_and(is_problem) || repairs.any(|event| event.explains == Some(gate.code))
+    let about_gate = step.events().filter(|event| event.explains == Some(gate.code));
+    about_gate.filter_map(Kind::of).any(|kind| Kind::Gate.is_replaced_by(kind))
 }

@@ -52,6 +52,11 @@ pub fn from_stored_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Option
     refusal.or_else(|| repeated_failures(context, claim))
 }
 
+/// Returns each node for which [`from_stored_state`] has a cause.
+pub fn all_stored<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = (&'a NodeClaim, Repair)> {
+    context.claims.iter().filter_map(|claim| Some((*claim, from_stored_state(context, claim)?)))
+}
+
 /// Returns the cause and the remedy if this node's attempts keep failing, unless a rollout is the cause.
 fn repeated_failures(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Repair> {
     let failures = Some(retry_count(&claim.metadata)).filter(|failures| *failures >= REPEATED)?;
@@ -88,9 +93,8 @@ pub fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
     let next = context.candidates().iter().take(BATCH_SIZE).filter_map(|candidate| context.claim(&candidate.claim));
     let obstacles = Missing::all(next.map(|claim| Ok(placeholder_obstacle(context, claim)?.map(|blocker| (claim, blocker)))))?;
     let obstacles = obstacles.into_iter().flatten().map(|(claim, blocker)| (claim, repair_of(context, blocker)));
-    let stored = context.claims.iter().filter_map(|claim| Some((*claim, from_stored_state(context, claim)?)));
     let mut by_remedy: BTreeMap<String, Vec<(&str, Repair)>> = BTreeMap::new();
-    for (claim, repair) in obstacles.chain(stored) {
+    for (claim, repair) in obstacles.chain(all_stored(context)) {
         by_remedy.entry(repair.remedy.clone()).or_default().push((&claim.metadata.name, repair));
     }
     let events = by_remedy.values().filter_map(|nodes| event(context, nodes));

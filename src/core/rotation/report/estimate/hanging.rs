@@ -30,7 +30,7 @@ impl Basis<'_> {
         self.in_pool(pool, |context| {
             let claims = forecast.nodes.iter_mut().filter_map(|node| Some((context.claim(&node.claim)?, node)));
             let drains = claims.filter(|(claim, _)| context.policy.is_some() && claim.metadata.is_deleting());
-            let suspects = drains.filter(|(claim, _)| is_late(context, claim) || may_have_overridden_a_hold(context, claim));
+            let suspects = drains.filter(|(claim, _)| drain::is_late(context, claim) || may_have_overridden_a_hold(context, claim));
             for (index, (claim, node)) in suspects.enumerate() {
                 let pods = match (index < READ).then(|| drain::pods_left_on(context, claim)) {
                     Some(Ok(left)) => left.summary,
@@ -40,7 +40,7 @@ impl Basis<'_> {
                     }
                     None => "its Pods were not read".into(),
                 };
-                if is_late(context, claim) || remedy::is_drain_hopeless(context, claim) {
+                if drain::is_late(context, claim) || remedy::is_drain_hopeless(context, claim) {
                     let why = format!("{pods}. {}", drain::describe_outlook(context, claim));
                     node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::None }));
                 }
@@ -48,13 +48,6 @@ impl Basis<'_> {
         });
         needs
     }
-}
-
-/// Whether the drain hangs, or is that of a rotation which passes report as blocked.
-fn is_late(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    let deleted = claim.metadata.deletion_timestamp;
-    let is_blocked = |since| context.now - since > context.rules().derivation(claim).drain_estimate;
-    drain::is_hanging(context, deleted) || (context.is_anchored(&claim.metadata.name) && deleted.is_some_and(is_blocked))
 }
 
 /// Whether a rotation may have begun this drain despite a hold. The Pods of other drains aren't read until they are

@@ -1,0 +1,173 @@
+//! Defines every kind of entry of `status` in one table. `noderotation_problem` has a series for those that need action.
+
+use serde::{Serialize, Serializer};
+
+use crate::rotation::notice::Notice;
+
+/// The kind of a problem or note. Kinds are ordered by their rank, the most serious first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Kind(Code);
+
+struct Row {
+    /// The reason in JSON output and in the metric. It must not change.
+    name: &'static str,
+    lists: &'static [List],
+    /// The alert that reports it, without the prefix `Noderotation`.
+    alert: Option<&'static str>,
+    hidden_by: &'static [Cover],
+}
+
+/// A list in the JSON output of `status`.
+#[derive(PartialEq, Eq)]
+enum List {
+    NeedsYou,
+    NotBack,
+    Held,
+    Warnings,
+    Notes,
+}
+
+/// Another entry that says the same.
+#[derive(PartialEq, Eq)]
+enum Cover {
+    /// This kind of entry about the same node or gate takes its place, also in JSON.
+    Instead(Code),
+    /// The default screen only shows this kind of entry about the same node.
+    OfNode(Code),
+    /// The default screen only shows this kind of entry about the same NodePool.
+    OfPool(Code),
+}
+
+macro_rules! problems {
+    ($($code:ident, [$($list:ident),*], $alert:expr, [$($cover:ident($by:ident)),*];)*) => {
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        enum Code { $($code,)* }
+
+        const ROWS: &[Row] = &[$(Row {
+            name: stringify!($code),
+            lists: &[$(List::$list),*],
+            alert: $alert,
+            hidden_by: &[$(Cover::$cover(Code::$by)),*],
+        },)*];
+
+        #[allow(non_upper_case_globals, reason = "they stand for variants, which an exported enum could never gain")]
+        impl Kind {
+            $(pub const $code: Self = Self(Code::$code);)*
+            pub const ALL: &[Self] = &[$(Self::$code),*];
+        }
+    };
+}
+
+// Columns: name, lists, alert, what hides it. The order is the rank. An Event of the same name is such an entry.
+problems! {
+    NewNodesBad, [NeedsYou, NotBack], Some("WorkloadNotBack"), [];
+    DrainForced, [NeedsYou, NotBack], Some("DrainForced"), [];
+    WorkloadNotBack, [NeedsYou, NotBack], Some("WorkloadNotBack"), [];
+    DrainStuck, [NeedsYou], Some("DrainStuck"), [];
+    DrainBlocked, [NeedsYou], Some("DrainBlocked"), [OfNode(DrainStuck)];
+    DrainHangs, [NeedsYou], Some("ActionNeeded"), [Instead(DrainBlocked)];
+    Frozen, [NeedsYou], Some("ActionNeeded"), [];
+    Unjudged, [NeedsYou], Some("NoSuccessfulPass"), [];
+    Gate, [NeedsYou], Some("NeedsRepair"), [Instead(NodeNeedsRepair), Instead(QueryFailed)];
+    DriftBudgetMissing, [NeedsYou], Some("ActionNeeded"), [];
+    Expiring, [NeedsYou], Some("DeadlineNear"), [];
+    Postponed, [NeedsYou], Some("Postponed"), [];
+    NodeTooOld, [NeedsYou], Some("NodeTooOld"), [];
+    NodeNeedsRepair, [NeedsYou], Some("NeedsRepair"), [];
+    NodeHeld, [NeedsYou, Held], Some("NodesHeld"), [];
+    NodeUnjudged, [NeedsYou], Some("NodesHeld"), [];
+    PodFitsNoNewNode, [NeedsYou], Some("NodesHeld"), [];
+    NoLaunches, [NeedsYou], Some("ActionNeeded"), [];
+    CapacityShortage, [NeedsYou], Some("ActionNeeded"), [];
+    QueryFailed, [NeedsYou, Notes], Some("NeedsRepair"), [];
+    MarkIgnored, [NeedsYou, Notes], Some("MarkIgnored"), [];
+    DriftNotHeld, [NeedsYou, Notes], Some("DriftNotHeld"), [];
+    EndlessDrift, [NeedsYou, Notes], Some("EndlessDrift"), [];
+    DriftStalled, [NeedsYou, Notes], Some("DriftStalled"), [];
+    Ungoverned, [NeedsYou], Some("ActionNeeded"), [];
+
+    NotChecked, [Warnings], None, [];
+    NoReadyPod, [Warnings], None, [];
+    ForcedSoon, [Warnings], None, [OfNode(NodeHeld)];
+
+    AwaitingJobs, [Held], None, [];
+    NextCanary, [Notes], None, [];
+    Requested, [Notes], None, [Instead(NodeHeld), Instead(Rotation)];
+    WindowOpened, [Notes], None, [];
+    RestartPending, [Notes], None, [OfPool(Restart)];
+    PausedByQuery, [Notes], None, [];
+    PauseOverridden, [Notes], None, [];
+    DisruptionBlocked, [Notes], None, [];
+    BudgetKept, [Notes], None, [];
+    PaceLimited, [Notes], None, [];
+    LabelWithoutEffect, [Notes], None, [];
+
+    // A rotation in flight and the progress of a restart have their own fields in JSON.
+    Rotation, [], None, [];
+    Restart, [], None, [];
+}
+
+impl Kind {
+    /// Returns the kind of entry that an Event is, if `status` lists it.
+    pub fn of(event: &Notice) -> Option<Self> {
+        Self::named(event.reason)
+    }
+
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|kind| kind.name() == name)
+    }
+
+    pub const fn name(self) -> &'static str {
+        self.row().name
+    }
+
+    /// Returns the name of the alert that reports it.
+    pub fn alert(self) -> Option<String> {
+        self.row().alert.map(|alert| format!("Noderotation{alert}"))
+    }
+
+    pub fn needs_action(self) -> bool {
+        self.row().lists.contains(&List::NeedsYou)
+    }
+
+    pub fn is_outage(self) -> bool {
+        self.row().lists.contains(&List::NotBack)
+    }
+
+    pub fn is_hold(self) -> bool {
+        self.row().lists.contains(&List::Held)
+    }
+
+    pub fn is_warning(self) -> bool {
+        self.row().lists.contains(&List::Warnings)
+    }
+
+    pub fn is_note(self) -> bool {
+        self.row().lists.contains(&List::Notes)
+    }
+
+    /// Whether an entry of the other kind about the same node or gate takes its place.
+    pub fn is_replaced_by(self, other: Self) -> bool {
+        self.row().hidden_by.contains(&Cover::Instead(other.0))
+    }
+
+    /// Whether an entry of the other kind about the same node hides it on the default screen.
+    pub fn is_hidden_on_node_by(self, other: Self) -> bool {
+        self.row().hidden_by.contains(&Cover::OfNode(other.0))
+    }
+
+    /// Whether an entry of the other kind about the same NodePool hides it on the default screen.
+    pub fn is_hidden_in_pool_by(self, other: Self) -> bool {
+        self.row().hidden_by.contains(&Cover::OfPool(other.0))
+    }
+
+    const fn row(self) -> &'static Row {
+        &ROWS[self.0 as usize]
+    }
+}
+
+impl Serialize for Kind {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}

@@ -92,7 +92,7 @@ reasons! {
     PodNotRecreated, "NodePool", Warning, Condition, "A drain will evict a Pod that has no owner, so nothing will recreate it.";
     GapExpected, "NodePool", Normal, Condition, "A drain will evict all Ready Pods of a workload, which causes downtime. Only `plan POOL` reports this.";
     ForceExpected, "NodePool", Warning, Condition, "A drain will probably be forced: a PDB allows no disruption, or evicts Pods too slowly for the node's terminationGracePeriod.";
-    DrainForced, "NodePool", Warning, Transition, "terminationGracePeriod ended during a rotation's drain, so Karpenter deletes Pods despite their PDB or do-not-disrupt annotation.";
+    DrainForced, "NodePool", Warning, Transition, "terminationGracePeriod ended during a rotation's drain, so Karpenter deletes Pods that it could not evict.";
     ProtectionRemoved, "NodePool", Normal, Transition, "karpenter.sh/do-not-disrupt was removed from a Pod on a draining node, because the Pod has opted in.";
     RolloutStarted, "Deployment", Normal, Transition, "noderotation started a rollout to move the Deployment's Pods off a node that is being replaced.";
     RolloutSkipped, "Deployment", Warning, Condition, "The Deployment has opted in to rollouts, but its Pod is evicted instead. The message says why.";

@@ -300,7 +300,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: Pods were forcibly deleted during a drain in NodePool web
-        description: The node's terminationGracePeriod ran out while a PodDisruptionBudget or karpenter.sh/do-not-disrupt still blocked their eviction. The Event DrainForced lists the Pods.
+        description: The node's terminationGracePeriod ran out while a PodDisruptionBudget, a webhook or karpenter.sh/do-not-disrupt still blocked their eviction. The Event DrainForced lists the Pods.
         runbook_url: docs/runbook.md#noderotationdrainforced
   - eval_time: 90m
     alertname: NoderotationDrainForced

@@ -19,6 +19,8 @@ use crate::{
 
 /// A Pod that took longer than this to become Ready is ignored, because it had some other problem.
 const LONGEST_START: TimeDelta = TimeDelta::hours(1);
+/// How long Karpenter may take to try the first evictions of a drain.
+const FIRST_EVICTIONS: TimeDelta = TimeDelta::seconds(15);
 
 /// Returns a `ForceExpected` warning if a PDB would keep this node's drain from finishing within
 /// `terminationGracePeriod`.
@@ -95,8 +97,7 @@ pub fn count(context: &PoolContext<'_>, counted: &mut BTreeSet<String>) -> Resul
     Ok(events)
 }
 
-/// Returns a `DrainForced` Event if Karpenter is about to delete Pods of this draining node despite their PDBs or
-/// protection.
+/// Returns a `DrainForced` Event if Karpenter is about to delete Pods of this draining node that it could not evict.
 fn forced_drain_event(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
     let Some((deleted, grace)) = claim.metadata.deletion_timestamp.zip(claim.spec.grace()) else { return Ok(None) };
     // A node that expired during its rotation is counted as an expiration instead.
@@ -106,19 +107,30 @@ fn forced_drain_event(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
     let end: Time = later(deleted, grace);
     let pods = context.view.pods_of_claim(claim)?;
     let is_evicted = |pod: &&Pod| eviction::is_waited_for(pod, context.now) && !is_placeholder(pod, &context.config.placeholder.namespace);
-    let due: Vec<&Pod> = pods.iter().filter(is_evicted).filter(|pod| later(end, -pod_grace_period(pod)) <= context.horizon()).collect();
-    context.view.budgets_of(due.iter().copied())?;
-    let budgets = &context.view.facts.budgets;
-    if limits::exceeded_by_pdbs(pods, budgets).is_some() {
-        return Ok(None);
+    let is_due = |pod: &&Pod| is_evicted(pod) && later(end, -pod_grace_period(pod)) <= context.horizon();
+    let due = Vec::from_iter(pods.iter().filter(is_due));
+    let mut ended = context.view.or_default(protected_pods(context, pods, &due, grace))?;
+    if context.now - deleted >= FIRST_EVICTIONS {
+        // No object shows that a webhook refuses an eviction.
+        let refused = eviction::first_tier(pods, context.now).into_iter().filter(|pod| !pod.metadata.is_deleting());
+        ended.extend(refused.filter(is_due).map(pod_name));
     }
-    let is_held = |pod: &Pod| !pod.metadata.is_deleting() && !eviction::holding([(pod, None)].into_iter(), budgets, context.now).is_empty();
-    let is_never_asked = |pod: &Pod| pod_grace_period(pod) >= grace && in_namespace_of(pod, budgets).selecting(pod).next().is_some();
-    let ended = due.into_iter().filter(|pod| is_held(pod) || is_never_asked(pod)).map(pod_name);
-    let Some(pods) = list_pods(ended) else { return Ok(None) };
+    let Some(pods) = list_pods(ended.into_iter()) else { return Ok(None) };
     let (name, end) = (&claim.metadata.name, to_annotation(end));
     let message = format!("The terminationGracePeriod of NodeClaim {name} ends at {end}, so Karpenter forcibly deletes these Pods: {pods}");
     Ok(Some(context.notice(Reason::DrainForced, message).on(name)))
+}
+
+/// Returns the names of the `due` Pods that Karpenter deletes despite a PDB or `do-not-disrupt`, in whichever tier.
+fn protected_pods(context: &PoolContext<'_>, on_node: &[Pod], due: &[&Pod], grace: TimeDelta) -> Result<BTreeSet<String>, Missing> {
+    context.view.budgets_of(due.iter().copied())?;
+    let budgets = &context.view.facts.budgets;
+    if limits::exceeded_by_pdbs(on_node, budgets).is_some() {
+        return Ok(BTreeSet::new());
+    }
+    let is_held = |pod: &Pod| !pod.metadata.is_deleting() && !eviction::holding([(pod, None)].into_iter(), budgets, context.now).is_empty();
+    let is_never_asked = |pod: &Pod| pod_grace_period(pod) >= grace && in_namespace_of(pod, budgets).selecting(pod).next().is_some();
+    Ok(due.iter().filter(|pod| is_held(pod) || is_never_asked(pod)).map(|pod| pod_name(pod)).collect())
 }
 
 /// Joins the first few Pod names in sorted order, or returns `None` if there are none.

@@ -167,3 +167,30 @@ fn a_marked_node_that_was_replaced_while_no_pass_ran_is_no_expiry() {
     };
     assert_eq!([mins(1), mins(2), mins(3), mins(19)].map(expired), [1, 1, 0, 0]);
 }
+
+/// The drain of `a` began that long ago. No PDB selects its Pod, and a DaemonSet waits for its turn.
+fn draining_for(span: TimeDelta) -> Fleet {
+    fleet().mirrored("a", span).claim("a", |claim| claim.state("draining").deleting(span)).agent("node-a", "True")
+}
+
+/// Returns the Pods that `DrainForced` lists.
+fn forced_pods(fleet: &Fleet) -> Option<String> {
+    let event = step(fleet).history?.events.into_iter().find(|event| event.reason == "DrainForced")?;
+    Some(event.message.rsplit_once(": ")?.1.into())
+}
+
+#[test]
+fn a_forced_drain_is_reported_whatever_has_refused_the_eviction() {
+    let refused = draining_for(mins(59));
+    assert_eq!(forced_pods(&refused).as_deref(), Some("shop/app-a"));
+    assert_eq!(Totals::of(&after(after(refused)).load().pools["web"].metadata).unwrap().drains_forced, 1);
+}
+
+#[test]
+fn a_pod_that_has_time_is_terminating_or_has_not_had_its_turn_is_no_forced_drain() {
+    let terminating = draining_for(mins(59)).change(Kind::Pod, "app-a", |pod| pod.deleting(-secs(20)));
+    let just_begun = draining_for(secs(2)).old_claim(|claim| claim.spec("terminationGracePeriod", json!("1m")));
+    for fleet in [draining_for(mins(58)), terminating, just_begun] {
+        assert_eq!(forced_pods(&fleet), None);
+    }
+}

@@ -61,7 +61,7 @@ spec:
             severity: warning
           annotations:
             summary: "Pods were forcibly deleted during a drain in NodePool {{ $labels.nodepool }}"
-            description: "The node's terminationGracePeriod ran out while a PodDisruptionBudget or karpenter.sh/do-not-disrupt still blocked their eviction. The Event DrainForced lists the Pods."
+            description: "The node's terminationGracePeriod ran out while a PodDisruptionBudget, a webhook or karpenter.sh/do-not-disrupt still blocked their eviction. The Event DrainForced lists the Pods."
             runbook_url: docs/runbook.md#noderotationdrainforced
         # This rule and those below look back 5 minutes: after a restart, the Pushgateway has no series until the next
         # pass.

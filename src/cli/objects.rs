@@ -30,6 +30,7 @@ use crate::{
 pub mod diagnostic;
 pub mod envelope;
 mod json;
+pub mod kustomization;
 mod nodepool;
 mod paths;
 mod policy;
@@ -106,6 +107,7 @@ impl Input {
                 let message = format!("{kind:?}: unknown kind, so the object is ignored: did you mean NodePool?");
                 return self.flaws.push(Diagnostic::new(Severity::Warning, "UnknownKind", object, "kind", &message));
             }
+            _ if kustomization::is_kustomization(object) => return self.flaws.extend(kustomization::warning(object)),
             _ => self.add_fleet_object(object),
         };
         let error = |Problem { path, message }| Diagnostic::error("InvalidField", object, &path, &message);
@@ -145,6 +147,7 @@ impl Input {
             pool.budget_managers = nodepool::budget_managers(&value);
         }
         self.flaws.extend(problems.iter().map(|problem| pool_diagnostic(problem, &pool, object)));
+        self.flaws.extend(misplaced_in_limits(&value, object));
         self.flaws.extend(copied_budgets_warning(&pool, object));
         self.pools.push((pool, object.clone()));
         Ok(())
@@ -215,6 +218,16 @@ fn pool_diagnostic(problem: &Problem, pool: &NodePool, object: &FileObject) -> D
     let is_hashed = meant.starts_with("spec.template") && !meant.contains("requirements");
     let drift = if is_hashed { format!(". {}", template_warning(pool, &Settings::default())) } else { String::new() };
     Diagnostic::error("UnknownField", object, path, &format!("the API server drops this field{counts}: write it as {meant}{drift}"))
+}
+
+/// Returns a warning for each field that is indented into `spec.limits`, where any name passes as a resource.
+fn misplaced_in_limits(pool: &Value, object: &FileObject) -> Vec<Diagnostic> {
+    let names = pool["spec"]["limits"].as_object().into_iter().flat_map(|limits| limits.keys());
+    let warning = |name: &String| {
+        let message = format!("limits a resource of this name, which has no effect: write it as {}", nodepool::intended_field(name)?);
+        Some(Diagnostic::new(Severity::Warning, "UnknownField", object, &format!("spec.limits.{name}"), &message))
+    };
+    names.filter_map(warning).collect()
 }
 
 /// Returns a warning if a manifest contains noderotation's own budget entries, which each apply would reset.

@@ -25,6 +25,7 @@ mod manual_pass;
 mod narrow_terminal;
 mod neighbours;
 mod open;
+mod overlays;
 mod policy_status;
 mod program;
 mod prompts;

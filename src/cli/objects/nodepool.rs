@@ -57,8 +57,10 @@ const CONSOLIDATION_POLICY: Kind<String> = kind("must be a policy of karpenter.s
 const NOT_EMPTY: Kind<String> = kind("must be a string that isn't empty", |value| string_if(value, |text| !text.is_empty()));
 
 /// The fields that noderotation reads, by the path of their parent.
-const KNOWN_FIELDS: [(&str, &[&str]); 6] = [
-    ("spec", &["template", "limits", "replicas", "weight"]),
+const KNOWN_FIELDS: [(&str, &[&str]); 8] = [
+    ("spec", &["template", "limits", "replicas", "weight", "disruption"]),
+    ("spec.disruption", &["budgets", "consolidateAfter", "consolidationPolicy"]),
+    ("spec.disruption.budgets[]", &["reasons", "schedule", "duration"]),
     ("spec.template", &["spec", "metadata"]),
     ("spec.template.metadata", &["labels", "annotations"]),
     ("spec.template.spec", &["expireAfter", "terminationGracePeriod", "requirements", "taints", "startupTaints", "nodeClassRef"]),

@@ -7,7 +7,7 @@ use crate::{
     cli::objects::{
         Input,
         diagnostic::{Diagnostic, FileObject, Severity},
-        names,
+        kustomization, names,
     },
     policy::Policy,
     rotation::context::Config,
@@ -27,6 +27,8 @@ pub struct FleetInput {
     pub config: Option<Config>,
     /// Messages about fields that the API server would reject or drop.
     pub notes: Vec<String>,
+    /// Messages about the Kustomizations whose patches were not applied.
+    pub unapplied: Vec<String>,
     /// The first NodePool error that would make `check` fail.
     pub refused: Option<String>,
     /// The NodePools that were exported without `managedFields`.
@@ -49,7 +51,8 @@ pub fn read_or(paths: &[PathBuf], found: FleetInput) -> Result<FleetInput, Strin
     }
     let found = read(paths)?;
     if found.has_no_fleet() {
-        return Err(format!("there is no NodePool in {}: is it the output of `kubectl get -o yaml`?", names(paths)));
+        let error = format!("there is no NodePool in {}: is it the output of `kubectl get -o yaml`?", names(paths));
+        return Err(with_unapplied(error, &found.unapplied));
     }
     Ok(found)
 }
@@ -58,15 +61,19 @@ pub fn read_or(paths: &[PathBuf], found: FleetInput) -> Result<FleetInput, Strin
 pub fn read(paths: &[PathBuf]) -> Result<FleetInput, String> {
     let Input { policies, pools, fleet, errors, flaws, .. } = Input::with_fleet().read(paths)?;
     let line = |diagnostic: &Diagnostic| format!("{}: {}", diagnostic.location(), diagnostic.sentence());
+    let (unapplied, flaws): (Vec<_>, Vec<_>) = flaws.into_iter().partition(|flaw| flaw.code == kustomization::NOT_APPLIED);
+    let unapplied = Vec::from_iter(unapplied.iter().map(line));
+    // The file of a patch looks like an incomplete or second object.
+    let failure = |error: &Diagnostic| with_unapplied(line(error), &unapplied);
     let all = policies.iter().map(|(_, object)| object).chain(pools.iter().map(|(_, object)| object));
     let mut nameless = all.filter(|object| object.name().is_none());
     let nameless =
         nameless.next().map(|object| Diagnostic::error("InvalidField", object, "metadata.name", "missing: the object must have a name"));
     if let Some(error) = errors.first().or(nameless.as_ref()) {
-        return Err(line(error));
+        return Err(failure(error));
     }
     if let Some(error) = conflicting_duplicate(&pools).or_else(|| conflicting_duplicate(&policies)) {
-        return Err(line(&error));
+        return Err(failure(&error));
     }
     let has_no_managers =
         pools.iter().filter(|(_, object)| object.is_stored_without_managers()).map(|(pool, _)| pool.metadata.name.clone()).collect();
@@ -78,9 +85,18 @@ pub fn read(paths: &[PathBuf]) -> Result<FleetInput, String> {
         now: None,
         config: None,
         notes: flaws.iter().map(line).collect(),
-        refused: flaws.iter().find(|flaw| flaw.severity == Severity::Error && flaw.object.starts_with("NodePool")).map(line),
+        refused: flaws.iter().find(|flaw| flaw.severity == Severity::Error && flaw.object.starts_with("NodePool")).map(failure),
+        unapplied,
         has_no_managers,
     })
+}
+
+/// Adds the first Kustomization that was not built to an error, as its likely cause.
+fn with_unapplied(error: String, unapplied: &[String]) -> String {
+    match unapplied.first() {
+        Some(warning) => format!("{error} ({warning})"),
+        None => error,
+    }
 }
 
 /// Returns an error for the first object that differs from an earlier one with the same name. Such files probably come

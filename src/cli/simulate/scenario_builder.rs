@@ -23,7 +23,7 @@ use crate::{
     policy::{Policy, ReplacementMethod, resolve::governing},
     rotation::context::Config,
     world::{
-        fleet::{Given, Model, POD_START, POD_START_WITH_VOLUME},
+        fleet::{Given, LeftOut, Model, POD_START, POD_START_WITH_VOLUME},
         scenario::{
             Scenario, invent,
             objects::{Fleet, LifetimeOverrides, Objects},
@@ -66,7 +66,8 @@ pub fn build(args: &ScenarioArgs<'_>, found: FleetInput) -> Result<Scenario, Str
              --show-managed-fields"
         )
     }));
-    let Fleet { mut pools, given, assumed } = build_fleet(args, found.objects, &policies, from, assumed)?;
+    let Fleet { mut pools, mut given, assumed } = build_fleet(args, found.objects, &policies, from, assumed)?;
+    given.left_out.extend(found.unapplied.into_iter().map(LeftOut::Unread));
     pools.iter_mut().for_each(|pool| pool.start = pool.start.filter(|_| args.what_if.provisioning.is_none()));
     for (flag, at) in [("--drift-at", args.what_if.drift_at), ("--bad-image-at", args.what_if.bad_image_at)] {
         if let Some(at) = at.filter(|at| !(from..until).contains(at)) {

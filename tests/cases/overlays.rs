@@ -1,0 +1,52 @@
+//! Manifests that don't mean what they seem to: overlays that aren't built, and fields at the wrong level.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::{
+    program::{Ended, POLICY, ended, fed, noderotation},
+    reading::pool,
+};
+
+const COMMANDS: [&str; 3] = ["check", "simulate --days 1 --nodes 1", "init --window 'daily 01:00-05:00' --nodes 1"];
+const BUILD: &str = "`kubectl kustomize 'git/my staging'`";
+
+/// Runs a command in a repository with a base, and this overlay.
+fn with_overlay(command: &str, overlay: &str) -> Ended {
+    let folder = tempfile::tempdir().unwrap();
+    let git = folder.path().join("git");
+    fs::create_dir_all(git.join("my staging")).unwrap();
+    fs::write(git.join("base.yaml"), format!("{POLICY}---\n{}", pool("web"))).unwrap();
+    fs::write(git.join("my staging/kustomization.yaml"), overlay).unwrap();
+    ended(noderotation(command).current_dir(&folder))
+}
+
+#[test]
+fn a_kustomization_with_patches_gets_one_warning_with_the_command_that_builds_it() {
+    let patches = "patches: [{path: a}, {path: b}]\npatchesStrategicMerge: [c]";
+    for command in COMMANDS {
+        for head in ["", "apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\n"] {
+            let said = with_overlay(&format!("{command} -f git"), &format!("{head}{patches}")).exits(0).to_string();
+            assert_eq!(said.matches(BUILD).count(), 1, "{said}");
+        }
+        let only_overlay = with_overlay(&format!("{command} -f 'git/my staging'"), patches).exits(2).to_string();
+        assert!(only_overlay.contains(BUILD), "{only_overlay}");
+        with_overlay(&format!("{command} -f git"), "resources: [../base.yaml]\npatches: []").exits(0).never_says("kubectl kustomize");
+    }
+}
+
+#[test]
+fn a_field_at_the_wrong_level_is_reported_with_its_right_place() {
+    let check = |spec: Value| {
+        let mut pool = pool("web");
+        json_patch::merge(&mut pool["spec"], &spec);
+        fed("check -", format!("{POLICY}---\n{pool}"))
+    };
+    check(json!({"limits": {"cpu": 100, "weight": 10}})).exits(0).prints("with warnings").prints("write it as spec.weight");
+    check(json!({"template": {"disruption": {"budgets": [{"nodes": "0"}]}}})).exits(1).prints("write it as spec.disruption ");
+    check(json!({"budgets": [{"nodes": "0"}]})).exits(1).prints("write it as spec.disruption.budgets ");
+    check(json!({"disruption": {"schedule": "@daily"}})).exits(1).prints("write it as spec.disruption.budgets[].schedule");
+    let resources = json!({"cpu": 100, "memory": "1Ti", "nodes": 9, "pods": 900, "example.com/weight": 8});
+    check(json!({"limits": resources})).exits(0).never_says("UnknownField");
+}

@@ -1,6 +1,7 @@
 //! Renders the forecast as an SVG chart of drains by day and hour, with the windows shaded.
 //!
-//! Drains that would overlap share a marker, which shows their number. A row below each panel counts the outages.
+//! Drains that would overlap share a marker, which shows their number. Rows below each panel count the outages and
+//! the forced drains.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,6 +57,8 @@ struct Panel {
     markers: Vec<Marker>,
     /// The center of each column that has outages, with their number.
     outages: Vec<(f64, usize)>,
+    /// The same for the drains that end by force.
+    forced: Vec<(f64, usize)>,
 }
 
 struct Marker {
@@ -72,7 +75,6 @@ struct DrainBar<'a> {
     claim: &'a str,
     at: Time,
     is_in_window: bool,
-    is_forced: bool,
     /// The number of outages that it causes.
     outages: usize,
 }
@@ -81,7 +83,6 @@ impl DrainBar<'_> {
     /// Returns the drain's worst impact, which selects the shape of its marker.
     fn harm(&self) -> Harm {
         match self {
-            Self { is_forced: true, .. } => Harm::Forced,
             Self { outages: 1.., .. } => Harm::Outage,
             Self { is_in_window: false, .. } => Harm::Outside,
             Self { is_in_window: true, .. } => Harm::None,
@@ -95,11 +96,10 @@ enum Harm {
     None,
     Outside,
     Outage,
-    Forced,
 }
 
 impl Harm {
-    const ALL: [Self; 4] = [Self::None, Self::Outside, Self::Outage, Self::Forced];
+    const ALL: [Self; 3] = [Self::None, Self::Outside, Self::Outage];
 
     /// Returns the ID of the SVG shape that marks a drain with this impact.
     fn shape(self) -> &'static str {
@@ -107,7 +107,6 @@ impl Harm {
             Self::None => "calm",
             Self::Outside => "outside",
             Self::Outage => "gap",
-            Self::Forced => "forced",
         }
     }
 
@@ -116,8 +115,7 @@ impl Harm {
         match self {
             Self::None => "in a window",
             Self::Outside => "outside windows",
-            Self::Outage => "with an outage",
-            Self::Forced => "ended by force",
+            Self::Outage => "some with an outage",
         }
     }
 }
@@ -207,22 +205,42 @@ impl<'a> Plot<'a> {
         let columns = markers.chunk_by(|one, other| one.x == other.x);
         let outages = columns.map(|column| (column[0].x, column.iter().map(|marker| marker.outages).sum()));
         let outages = outages.filter(|(_, count)| *count > 0).collect();
-        Panel { name, summary: summary(forecast, &drains, most_at_once(timeline)), markers, outages }
+        Panel { name, summary: summary(forecast, &drains, most_at_once(timeline)), markers, outages, forced: self.forced(timeline) }
     }
 
-    /// Groups the drains that would overlap, and returns a marker for each group. In a long forecast, several days
-    /// share a column.
+    /// Returns the center of each column in which drains end by force, with their number.
+    fn forced(&self, timeline: &[Entry]) -> Vec<(f64, usize)> {
+        let mut columns: BTreeMap<usize, usize> = BTreeMap::new();
+        for entry in timeline.iter().filter(|entry| entry.event == Event::Forced) {
+            *columns.entry(self.column(entry.at)).or_default() += 1;
+        }
+        columns.into_iter().map(|(column, drains)| (round(self.center(column)), drains)).collect()
+    }
+
+    /// Returns how many days share a column. In a long forecast, a day is narrower than a marker.
+    fn days_per_column(&self) -> usize {
+        (MARKER_WIDTH / self.day_width()).ceil() as usize
+    }
+
+    fn column(&self, at: Time) -> usize {
+        self.day_index(at) / self.days_per_column()
+    }
+
+    fn center(&self, column: usize) -> f64 {
+        let days = column * self.days_per_column()..((column + 1) * self.days_per_column()).min(self.days.len());
+        self.day_width() * (days.start + days.end) as f64 / 2.0
+    }
+
+    /// Groups the drains that would overlap, and returns a marker for each group.
     fn markers(&self, drains: &[DrainBar<'_>]) -> Vec<Marker> {
-        let days_per_column = (MARKER_WIDTH / self.day_width()).ceil() as usize;
         let mut columns: BTreeMap<usize, Vec<(f64, &DrainBar<'_>)>> = BTreeMap::new();
         for drain in drains {
             let y = self.coordinates(drain.at).1.clamp(MARKER_HEIGHT / 2.0, HEIGHT - MARKER_HEIGHT / 2.0);
-            columns.entry(self.day_index(drain.at) / days_per_column).or_default().push((y, drain));
+            columns.entry(self.column(drain.at)).or_default().push((y, drain));
         }
         let mut markers = Vec::new();
         for (column, mut placed) in columns {
-            let days = column * days_per_column..((column + 1) * days_per_column).min(self.days.len());
-            let x = self.day_width() * (days.start + days.end) as f64 / 2.0;
+            let x = self.center(column);
             placed.sort_by(|(one, _), (other, _)| one.total_cmp(other));
             while let Some(&(y, _)) = placed.first() {
                 let overlapping = placed.partition_point(|(other, _)| *other < y + MARKER_HEIGHT);
@@ -250,10 +268,8 @@ impl<'a> Plot<'a> {
     }
 }
 
-/// Returns the first drain of each NodeClaim in the timeline, with its outages and whether it was in a window or
-/// forced.
+/// Returns the first drain of each NodeClaim in the timeline, with its outages and whether it was in a window.
 fn drains<'a>(pools: &[PoolForecast], timeline: &'a [Entry], outages_of: fn(&PoolForecast) -> &Vec<WorkloadOutage>) -> Vec<DrainBar<'a>> {
-    let forced = BTreeSet::from_iter(timeline.iter().filter(|entry| entry.event == Event::Forced).map(|entry| &entry.claim));
     let mut outages: BTreeMap<&String, usize> = BTreeMap::new();
     pools.iter().flat_map(outages_of).for_each(|outage| *outages.entry(&outage.claim).or_default() += 1);
     let mut known = BTreeSet::new();
@@ -261,7 +277,6 @@ fn drains<'a>(pools: &[PoolForecast], timeline: &'a [Entry], outages_of: fn(&Poo
         claim,
         at: *at,
         is_in_window: pools.iter().any(|other| other.name == *pool && is_open(&other.windows, *at)),
-        is_forced: forced.contains(claim),
         outages: outages.get(claim).copied().unwrap_or_default(),
     };
     timeline.iter().filter(|entry| entry.event.begins_drain() && known.insert(&entry.claim)).map(drain).collect()

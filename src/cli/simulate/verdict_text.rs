@@ -6,9 +6,12 @@ use super::advice::{drain_ratio_in_tenths, list_pools_where};
 use crate::{
     cli::screen::{Styled, Tone, counted},
     schedule::findings::Code,
-    world::scenario::{
-        forecast::{Fate, Forecast, PoolForecast},
-        verdict::{Exception, Trouble},
+    world::{
+        history::Event,
+        scenario::{
+            forecast::{Fate, Forecast, PoolForecast},
+            verdict::{Exception, Trouble},
+        },
     },
 };
 
@@ -26,9 +29,15 @@ pub fn verdict(forecast: &Forecast) -> Styled {
 
 /// Returns whether all nodes are replaced in time, with the cause or the exceptions.
 fn about_nodes(forecast: &Forecast) -> Styled {
-    let exceptions: BTreeSet<Exception> = forecast.pools.iter().flat_map(|pool| pool.verdict.exceptions.keys()).copied().collect();
+    let is_cause = |pool: &PoolForecast, kind: Exception| {
+        let is_consequence = kind == Exception::ForcedDrains && are_only_held_nodes_forced(forecast, pool);
+        pool.verdict.exceptions.contains_key(&kind) && !is_consequence
+    };
+    let mut exceptions: BTreeSet<Exception> = forecast.pools.iter().flat_map(|pool| pool.verdict.exceptions.keys()).copied().collect();
+    exceptions.retain(|kind| forecast.pools.iter().any(|pool| is_cause(pool, *kind)));
     let phrase = |kind: Exception| {
-        format!("{} ({})", describe_exception(kind), list_pools_where(forecast, |pool| pool.verdict.exceptions.contains_key(&kind)))
+        let cause = if kind == Exception::HeldNodes { describe_held_nodes(forecast) } else { describe_exception(kind).into() };
+        format!("{cause} ({})", list_pools_where(forecast, |pool| is_cause(pool, kind)))
     };
     let left_out = (!forecast.left_out.is_empty()).then(|| "objects that were left out".to_owned());
     let exceptions = Vec::from_iter(exceptions.into_iter().map(phrase).chain(left_out.clone()));
@@ -44,6 +53,27 @@ fn about_nodes(forecast: &Forecast) -> Styled {
         Styled("Yes, also without noderotation: no node expires, and your NodePools restrict drift to the windows.".into(), Tone::Good)
     } else {
         Styled("Yes. With noderotation, no node expires.".into(), Tone::Good)
+    }
+}
+
+/// Whether the NodePool has forced drains, and each is that of a held node.
+fn are_only_held_nodes_forced(forecast: &Forecast, pool: &PoolForecast) -> bool {
+    let mut forced = forecast.timeline.iter().filter(|entry| entry.pool == pool.name && entry.event == Event::Forced);
+    let has_both = [Exception::HeldNodes, Exception::ForcedDrains].iter().all(|kind| pool.verdict.exceptions.contains_key(kind));
+    has_both && forced.all(|entry| pool.held.contains_key(&entry.claim))
+}
+
+/// Returns the noun phrase for the held nodes, with the first Pod that their warning names.
+fn describe_held_nodes(forecast: &Forecast) -> String {
+    let mut phrase = describe_exception(Exception::HeldNodes).to_owned();
+    if forecast.pools.iter().any(|pool| are_only_held_nodes_forced(forecast, pool)) {
+        phrase += " and their forced drains";
+    }
+    let warnings = forecast.pools.iter().filter_map(|pool| pool.verdict.exceptions.get(&Exception::HeldNodes));
+    let mut after_pod = warnings.flat_map(|warning| warning.split(" Pod ").skip(1)).filter_map(|rest| rest.split([' ', ':']).next());
+    match after_pod.find(|word| word.contains('/')) {
+        Some(pod) if !forecast.lacks_pods() => format!("{phrase}, such as the node of Pod {pod}"),
+        Some(_) | None => phrase,
     }
 }
 

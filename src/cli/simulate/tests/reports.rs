@@ -28,11 +28,22 @@ fn drains_that_overlap_share_a_marker_with_their_number_and_the_workloads_that_t
 }
 
 #[test]
-fn the_picture_marks_forced_drains_and_cuts_windows_at_midnight() {
-    let forecast = small("--days 4 --max-unavailable 0 --window daily 22:00-04:00 Europe/Berlin");
-    let picture = picture::svg_file(&forecast);
-    let forced = forecast.sum(|pool| pool.with.forced + pool.without.forced);
-    assert!(forced > 0 && picture.matches(r##"<use href="#forced"/>"##).count() == forced, "{picture}");
+fn one_protected_pod_is_one_exception_and_the_picture_has_the_figures_of_the_table() {
+    let protected = pods("cache", "web", [0], |pod| pod["metadata"]["annotations"] = json!({"karpenter.sh/do-not-disrupt": "true"}));
+    // Two other nodes are due in the night of its last chance.
+    let others = pods("api", "web", [1, 2], |_| ());
+    let forecast = forecast(&[pool("web", &life(), [324, 324, 324]), protected, others, budget("maxUnavailable", 1)], "2");
+    assert_eq!((forecast.pools[0].with.ended, forecast.pools[0].with.forced), (3, 1));
+    for (panel, fate) in [forecast.pools[0].without, forecast.pools[0].with].into_iter().enumerate() {
+        let sums = ["drains", "forced", "outages"].map(|class| numbers_in(&forecast, panel, class).iter().sum::<usize>());
+        assert_eq!(sums, [fate.ended, fate.forced, fate.gaps.all()]);
+    }
+    insta::assert_snapshot!(report(&forecast).verdict.0, @"Yes, except for held nodes and their forced drains, such as the node of Pod shop/cache-web-0 (web). Drains still cause 1 outage.");
+}
+
+#[test]
+fn the_picture_cuts_windows_at_midnight() {
+    let picture = picture::svg_file(&small("--days 4 --window daily 22:00-04:00 Europe/Berlin"));
     assert!(picture.contains(r#"y="0" width="132" height="40""#) && picture.contains(r#"y="220" width="132" height="20""#), "{picture}");
 }
 

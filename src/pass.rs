@@ -294,7 +294,7 @@ impl PoolOutcome {
             pool: pool.name.clone(),
             governed,
             unjudged: true,
-            problems: [problems::UNJUDGED].into(),
+            problems: problems::of_unjudged(pool),
             ..Assessment::default()
         };
         Self { assessment, totals, failed: true }

@@ -29,6 +29,7 @@ mod node_history;
 mod noise;
 mod operator;
 mod outcomes;
+mod problems;
 mod quiet;
 mod refused;
 mod rollout_troubles;

@@ -5,9 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::SubsecRound;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::api::{keys, meta::Meta, state::Due, time::Time};
+
+mod unsolved;
+
+pub(crate) use unsolved::{Obstacle, Unsolved};
 
 /// The size limit of the history. An object's annotations are limited to 256 KiB, and rotations need some of that.
 pub const MOST_BYTES: usize = 32 * 1024;
@@ -227,9 +231,7 @@ impl Nodes {
 impl History {
     /// Parses the NodePool's history annotation. Returns `None` if it is absent or invalid.
     pub fn of(pool: &Meta) -> Option<Self> {
-        // Screens quote the names, and anybody who may annotate can write them. Real names need no escapes.
-        let text = pool.annotation(keys::HISTORY).filter(|text| text.len() <= MOST_BYTES && !text.contains('\\'))?;
-        serde_json::from_str(text).ok()
+        parse(pool)
     }
 
     /// Whether Karpenter has ended the drain of this NodeClaim by force.
@@ -272,19 +274,44 @@ impl History {
     }
 
     /// Serializes the history for its annotation, dropping the oldest windows until it fits the size limit.
-    pub fn into_annotation(mut self) -> String {
+    pub fn into_annotation(self) -> String {
+        self.into_annotation_with(&Unsolved::default())
+    }
+
+    /// The same, with the other fields of the annotation.
+    pub(crate) fn into_annotation_with(mut self, unsolved: &Unsolved) -> String {
+        #[derive(Serialize)]
+        struct Annotation<'a> {
+            #[serde(flatten)]
+            history: &'a History,
+            #[serde(flatten)]
+            unsolved: &'a Unsolved,
+        }
         loop {
-            let text = serde_json::to_string(&self).unwrap_or_default();
+            let text = serde_json::to_string(&Annotation { history: &self, unsolved }).unwrap_or_default();
             if text.len() <= MOST_BYTES {
                 return text;
             }
             match self.nodes.iter().map(|entry| entry.at).min() {
                 Some(oldest) => self.forget_nodes_until(oldest),
-                None if self.windows.is_empty() => return text,
+                None if self.windows.is_empty() => return serde_json::to_string(&self).unwrap_or_default(),
                 None => drop(self.windows.remove(0)),
             }
         }
     }
+}
+
+impl Unsolved {
+    /// Parses its part of the NodePool's history annotation. It is empty if that is absent or invalid.
+    pub(crate) fn of(pool: &Meta) -> Self {
+        parse(pool).unwrap_or_default()
+    }
+}
+
+fn parse<T: DeserializeOwned>(pool: &Meta) -> Option<T> {
+    // Screens quote the names, and anybody who may annotate can write them. Real names need no escapes.
+    let text = pool.annotation(keys::HISTORY).filter(|text| text.len() <= MOST_BYTES && !text.contains('\\'))?;
+    serde_json::from_str(text).ok()
 }
 
 /// Converts a count to the `u32` that the history stores, saturating on overflow.

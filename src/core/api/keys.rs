@@ -48,7 +48,7 @@ keys! {
     COOLDOWNS = "noderotation.io/cooldowns", "NodePool", "JSON", "With `maxSurge`: the start of the cooldown for each slot.";
     TOTALS = "noderotation.io/totals", "NodePool", "JSON", "The counters for metrics.";
     WINDOW_SETTLED_AT = "noderotation.io/window-settled-at", "NodePool", "RFC 3339, policy UID/generation", "The time up to which missed windows have been counted, and under which policy.";
-    HISTORY = "noderotation.io/history", "NodePool", "JSON", "Recent windows, replaced nodes, restarts, drift replacements and missed passes, and the next expiration times. At most 32 KiB.";
+    HISTORY = "noderotation.io/history", "NodePool", "JSON", "Recent windows, replaced nodes, restarts, drift replacements and missed passes, the next expiration times, and unsolved problems. At most 32 KiB.";
     FREEZE = "noderotation.io/freeze", "NodePool, Lease", "RFC 3339", "Set by a user: no rotation starts before this time. On the Lease, it pauses all NodePools.";
     #[doc(hidden)]
     FREEZE_REASON = "noderotation.io/freeze-reason", "NodePool, Lease", "RFC 3339, a space, text", "Set by `freeze --reason`: why the freeze that ends at this time was set. Only `status` reads it.";

@@ -10,7 +10,7 @@ use super::{
 use crate::api::{
     anchors::{Anchor, aborted, cooldowns},
     encoded::Encoded,
-    history::History,
+    history::{History, Unsolved},
     karpenter::NodePool,
     keys,
     last_failure::last_counted_at,
@@ -422,7 +422,7 @@ fn add_outcomes_to_history<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIte
             Ended::Expired => {}
         }
     }
-    patch.note(meta, keys::HISTORY, Some(history.into_annotation()))
+    patch.note(meta, keys::HISTORY, Some(history.into_annotation_with(&Unsolved::of(meta))))
 }
 
 /// Builds the patch that replaces the history with `to`, and adds the expired nodes and forced drains to the totals.

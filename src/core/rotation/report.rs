@@ -16,3 +16,4 @@ pub mod problems;
 mod repairs;
 pub(super) mod restart;
 pub(super) mod stalled_drift;
+pub(super) mod unsolved;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     api::{
+        history::Unsolved,
         karpenter::NodeClaim,
         marks::{Mark, Marks},
         time::Time,
@@ -52,6 +53,8 @@ pub struct PoolState {
     pub recovery: Recovery,
     /// The capacity shortages; empty unless the NodePool has several slots.
     pub shortages: Vec<Shortage>,
+    /// The problems that earlier passes have found, and that this one has not found solved.
+    pub unsolved: Unsolved,
     /// What must still be read to find `pace_limit`.
     pub deferred: Missing,
 }

@@ -237,7 +237,23 @@ fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
     let (why, advice) = (format!("{NODE_OF_CLAIM} {name} can't be drained now: {}.", hold.detail), advice(hold));
     let outlook = if context.config.look_ahead == LookAhead::Nowhere { describe_last_resort(context, claim, hold) } else { ".".into() };
     let event = context.notice(Reason::NodeHeld, format!("{why} Other nodes are replaced first{outlook}{advice}"));
-    Notice { around_outlook: Some((why, advice).into()), ..event.on(name).explaining(hold.code) }
+    Notice { around_outlook: Some((why, advice).into()), ..event.on(name).explaining(root_cause(context, claim, hold)) }
+}
+
+/// Returns the code of a hold, or `WorkloadNotBack` if all holds of the node follow from moved workloads that lack Pods.
+pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
+    let absent = unrecovered_workloads::served_by(context, claim).unwrap_or_default();
+    let follows = |hold: &Blocker| match hold.code {
+        BlockerCode::WorkloadNotBack => true,
+        _ if is_brief(context, claim, hold) => true,
+        _ if absent.iter().all(|absence| absence.recovers_at.is_some()) => false,
+        BlockerCode::WorkloadDown | BlockerCode::LastPods => true,
+        _ => pods::is_held_only_by_recovering_pdbs(context, claim, hold),
+    };
+    if absent.is_empty() || !all_holds(context, claim, Act::Start).is_ok_and(|holds| holds.iter().all(follows)) {
+        return hold.code;
+    }
+    BlockerCode::WorkloadNotBack
 }
 
 /// Returns what happens to a node if its hold remains, as the rest of a sentence about the other nodes.

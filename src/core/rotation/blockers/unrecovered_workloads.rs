@@ -43,6 +43,14 @@ pub fn holds_of_all(context: &PoolContext<'_>, claims: &[&NodeClaim]) -> Result<
     Ok(claims.iter().map(hold).collect())
 }
 
+/// Returns the unrecovered workloads of all NodePools that have a Ready Pod on this node.
+pub fn served_by(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Absence>, Missing> {
+    let pods = context.view.pods_of_claim(claim).ok();
+    let mut absent = progress::absent_in_all_pools(context, |workload| pods.is_none_or(|pods| pods.ready_workloads().contains(workload)))?;
+    absent.retain(|absence| absence.ready_nodes.contains(claim.node().unwrap_or_default()));
+    Ok(absent)
+}
+
 /// Returns the hold for a node that runs Ready Pods of these workloads, if one is late or broken.
 fn hold_for_worst<'a>(absent: impl Iterator<Item = &'a Absence>) -> Option<Blocker> {
     let worst = absent.max_by_key(|absence| (absence.stage, absence.recovers_at.is_none()))?;

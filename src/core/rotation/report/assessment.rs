@@ -28,7 +28,7 @@ pub fn build(
 ) -> Assessment {
     let with_gate = |flight: &InFlight| InFlight { gate: gate_of(&context, &state, flight), ..flight.clone() };
     let (anchored, marked) = (Vec::from_iter(state.anchored.iter().map(with_gate)), Vec::from_iter(marked.iter().map(with_gate)));
-    let problems = super::problems::undescribed(&context);
+    let problems = super::problems::undescribed(&context, &state.unsolved);
     let mut census = context.census.take().unwrap_or_default();
     reclassify_skipped(&mut census, skipped);
     let describe = |(flight, command): (InFlight, &Command)| InFlight {

@@ -8,7 +8,7 @@ use chrono::{Days, NaiveTime, SubsecRound};
 use crate::{
     api::{
         events::Reason,
-        history::{Gap, History, KEPT, Window, stored},
+        history::{Gap, History, KEPT, Unsolved, Window, stored},
         keys,
         time::{Time, later},
     },
@@ -18,7 +18,7 @@ use crate::{
         blockers::{blocker::Blocker, overrides},
         context::{PoolContext, Recording},
         notice::Notice,
-        report::force,
+        report::{force, unsolved},
         state::PoolState,
         step::{Entry, Intent, Planned},
     },
@@ -65,7 +65,12 @@ pub fn update<'a>(
     let forced = stored(of_force.len());
     of_force.iter().for_each(|event| history.current.forced.add(&event.subject, now));
     events.extend(of_force);
-    notices.filter_map(overrides::parse_override_event).for_each(|new| history.current.add_yield(new));
+    let notices = Vec::from_iter(notices);
+    let was_unsolved = Unsolved::of(&context.pool.metadata);
+    let mut unsolved = state.unsolved.clone();
+    unsolved::add_found(context, &mut unsolved, &notices, skipped);
+    history.held.retain(|claim| unsolved.is_blocked(claim) || !was_unsolved.is_blocked(claim));
+    notices.into_iter().filter_map(overrides::parse_override_event).for_each(|new| history.current.add_yield(new));
     history.held = held_claims(context, &history, skipped);
     rollouts::follow(context, &mut history);
     record_harm(state, &mut history);
@@ -78,7 +83,8 @@ pub fn update<'a>(
     if before.is_none() && context.pool.metadata.annotation(keys::HISTORY).is_some() {
         events.push(unreadable_event(context));
     }
-    let write = (before.as_ref() != Some(&history)).then(|| write(context, &history, expired, forced)).flatten();
+    let has_changed = before.as_ref() != Some(&history) || was_unsolved != unsolved;
+    let write = if has_changed { write(context, &history, &unsolved, expired, forced) } else { None };
     Ok(Some(Box::new(Entry { history, closed, write, events })))
 }
 
@@ -92,7 +98,7 @@ fn record_harm(PoolState { recovery, window, .. }: &PoolState, history: &mut His
 }
 
 /// Returns the names of the held NodeClaims. Passes read Pods only while a rotation can start, so a name stays until its
-/// node is drained, is no longer due, or only needs a cordon for its Jobs.
+/// node is drained, is found free, is no longer due, or only needs a cordon for its Jobs.
 fn held_claims(context: &PoolContext<'_>, history: &History, skipped: &[Blocker]) -> BTreeSet<String> {
     let found = skipped.iter().filter_map(Blocker::bucket).filter(|(_, bucket)| *bucket == Bucket::Held);
     let mut all: BTreeSet<&str> = found.map(|(claim, _)| claim).chain(history.held.iter().map(String::as_str)).collect();
@@ -158,9 +164,9 @@ fn keep_last<T>(entries: &mut Vec<T>) {
 }
 
 /// Returns the write of the annotation, unless all that is new in the history exceeds the size limit.
-fn write(context: &PoolContext<'_>, history: &History, expired: u32, forced: u32) -> Option<Planned> {
+fn write(context: &PoolContext<'_>, history: &History, unsolved: &Unsolved, expired: u32, forced: u32) -> Option<Planned> {
     let from = context.pool.metadata.annotation(keys::HISTORY).map(str::to_owned);
-    let to = Some(history.clone().into_annotation()).filter(|to| from.as_ref() != Some(to))?;
+    let to = Some(history.clone().into_annotation_with(unsolved)).filter(|to| from.as_ref() != Some(to))?;
     let write = PoolWrite::History { from, to, expired, forced };
     Some(context.dispensable(Effect::Pool(context.name().into(), write)).gone_is_fine())
 }

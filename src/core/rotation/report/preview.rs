@@ -2,6 +2,7 @@
 
 use super::{drain_warnings, repairs};
 use crate::{
+    api::karpenter::NodeClaim,
     candidates::Census,
     rotation::{
         blockers::{
@@ -50,12 +51,8 @@ pub fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
         return Ok(preview);
     }
     let claims = Vec::from_iter(context.candidates().iter().take(BATCH_SIZE).filter_map(|candidate| context.claim(&candidate.claim)));
-    let holds = Missing::all(claims.iter().map(|claim| node::hold(context, claim)))?;
-    let evaluated = claims.iter().zip(holds).map(|(claim, hold)| match hold {
-        Some(hold) => Ok((claim, Some(node::for_report(context, claim, hold)))),
-        None => Ok((claim, pods::unschedulable_pod_blocker(context, claim)?)),
-    });
-    for (claim, skip) in Missing::all(evaluated)? {
+    let blockers = Missing::all(claims.iter().map(|claim| blocker_of(context, claim)))?;
+    for (claim, skip) in claims.iter().zip(blockers) {
         match skip {
             Some(skip) => preview.skipped.push(skip),
             None => preview.events.extend(drain_warnings::notices(context, claim)),
@@ -67,4 +64,12 @@ pub fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
         preview.events.extend(outages.into_iter().flatten());
     }
     Ok(preview)
+}
+
+/// Returns how a search would report this node if its Pods keep it from being replaced.
+pub fn blocker_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    match node::hold(context, claim)? {
+        Some(hold) => Ok(Some(node::for_report(context, claim, hold))),
+        None => pods::unschedulable_pod_blocker(context, claim),
+    }
 }

@@ -7,8 +7,10 @@ use chrono::TimeDelta;
 use super::{preview, repairs};
 use crate::{
     api::{
+        history::{Obstacle, Unsolved},
         karpenter::{NodeClaim, NodePool},
         keys,
+        meta::Meta,
         time::{Time, duration_in_words, later},
     },
     policy::drift::is_forbidden,
@@ -99,7 +101,7 @@ pub fn reasons(pool: &NodePool, step: &Step, now: Time) -> BTreeSet<&'static str
 }
 
 /// Returns the reasons of the problems that a pass sees, but only `status` describes, because that takes further reads.
-pub(super) fn undescribed(context: &PoolContext<'_>) -> BTreeSet<&'static str> {
+pub(super) fn undescribed(context: &PoolContext<'_>, unsolved: &Unsolved) -> BTreeSet<&'static str> {
     let mut found = BTreeSet::new();
     if context.policy.is_none() {
         return found;
@@ -118,7 +120,23 @@ pub(super) fn undescribed(context: &PoolContext<'_>) -> BTreeSet<&'static str> {
     if repairs::all_stored(context).next().is_some() {
         found.insert(Kind::NodeNeedsRepair.name());
     }
+    found.extend(reasons_in(unsolved));
     found
+}
+
+/// Returns the reasons of a NodePool that a pass can't evaluate, which solves no problem.
+pub fn of_unjudged(pool: &Meta) -> BTreeSet<&'static str> {
+    reasons_in(&Unsolved::of(pool)).chain([Kind::Unjudged.name()]).collect()
+}
+
+fn reasons_in(unsolved: &Unsolved) -> impl Iterator<Item = &'static str> {
+    let kind = |obstacle: &Obstacle| match obstacle {
+        Obstacle::Held | Obstacle::MovedWorkload => Kind::NodeHeld,
+        Obstacle::Unjudged => Kind::NodeUnjudged,
+        Obstacle::FitsNoNewNode => Kind::PodFitsNoNewNode,
+        Obstacle::NoReplacement => Kind::Gate,
+    };
+    unsolved.blocked.keys().map(kind).map(Kind::name)
 }
 
 /// Whether an Event is a problem by itself. That of a finding lacks the context for `status`.

@@ -11,7 +11,7 @@ use crate::{
             placeholder::{flight, shortage},
         },
         recovery::progress,
-        report::pace,
+        report::{pace, unsolved},
         state::PoolState,
     },
     view::Missing,
@@ -32,6 +32,7 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
     if context.policy.is_some() {
         state.recovery = progress::observe(context, &state.marks, &state.transitions)?;
         state.shortages = shortage::find(context)?;
+        state.unsolved = unsolved::recheck(context);
     }
     pool::collect(context, state)
 }

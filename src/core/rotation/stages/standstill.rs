@@ -6,7 +6,7 @@ use chrono::TimeDelta;
 
 use super::{observe, plan::Plan};
 use crate::{
-    api::history::History,
+    api::history::{History, Unsolved},
     rotation::{
         blockers::{canary::halt_gate, gates},
         context::PoolContext,
@@ -48,6 +48,7 @@ fn unchecked() -> Command {
 fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postponed_for: Option<TimeDelta>) -> Plan {
     let mut state =
         PoolState { marks: context.marks.clone(), recovery: progress::observe_partly(&context), ..observe::from_lists(&context) };
+    state.unsolved = Unsolved::of(&context.pool.metadata);
     state.blockers.0 = context.policy.map(|policy| gates::find_all(&context, policy, &state)).unwrap_or_default();
     state.blockers.0.extend(halt_gate(&context, &state.recovery));
     let detail = format!("its rotations and moved workloads were not checked, so nothing starts or drains: {why}");

@@ -194,3 +194,30 @@ fn a_pod_that_has_time_is_terminating_or_has_not_had_its_turn_is_no_forced_drain
         assert_eq!(forced_pods(&fleet), None);
     }
 }
+
+#[test]
+fn each_problem_that_a_search_finds_stays_by_day_without_a_request_and_ends_in_the_window_after_its_fix() {
+    use crate::rotation::{blockers::table::BlockerCode::*, report::problems::reasons};
+    let exported = |fleet: &Fleet| reasons(&fleet.load().pools["web"], &step(fleet), now() + fleet.delay);
+    let requests = |fleet: &Fleet| read(fleet, &Config { history: Some(Recording { last_look: None }), ..config() }).1;
+    for (code, reason) in [
+        (Protection, "NodeHeld"),
+        (WorkloadDown, "NodeHeld"),
+        (WorkloadNotBack, "NodeHeld"),
+        (OverLimit, "NodeUnjudged"),
+        (Unreadable, "NodeUnjudged"),
+        (FitsNoNewNode, "PodFitsNoNewNode"),
+        (Headroom, "Gate"),
+        (Unsatisfiable, "Gate"),
+    ] {
+        let troubled = troubles::add(due(), code);
+        assert!(exported(&troubled).contains(reason), "{code:?}");
+        let found = after(troubled);
+        assert_eq!(step(&found).history.unwrap().write, None, "{code:?}");
+        let by_day = later(&found, hours(8));
+        assert_eq!(exported(&by_day), [reason].into(), "{code:?}");
+        assert_eq!(requests(&by_day), requests(&by_day.clone().change(Kind::NodePool, "web", |pool| pool.unnote(keys::HISTORY))));
+        let fixed = due().note(keys::HISTORY, by_day.load().pools["web"].metadata.annotation(keys::HISTORY).unwrap());
+        assert_eq!(exported(&fixed.when(now() + days(3))), [].into(), "{code:?}");
+    }
+}

@@ -65,7 +65,7 @@ pub fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Bl
         return next.waiting(format!("its drain begins when this has passed: {why}. {timeout}"));
     }
     let message = format!("{NODE_OF_CLAIM} {name} is cordoned, but can't be drained now: {why}. {timeout}{}", node::advice(hold));
-    next.waiting_on(context.notice(Reason::NodeHeld, message).on(name))
+    next.waiting_on(context.notice(Reason::NodeHeld, message).on(name).explaining(node::root_cause(context, claim, hold)))
 }
 
 /// Returns whether the old Node has Karpenter's disruption taint. Old versions of Karpenter show an attempt only by

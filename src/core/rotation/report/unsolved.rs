@@ -1,0 +1,80 @@
+//! Keeps the problems that only a search finds, until a pass finds them solved. It requests no fact.
+
+use super::{preview, problems::Kind, repairs};
+use crate::{
+    api::{
+        history::{Obstacle, Unsolved},
+        karpenter::NodeClaim,
+    },
+    rotation::{
+        blockers::{blocker::Blocker, table::BlockerCode, unrecovered_workloads},
+        context::PoolContext,
+        notice::Notice,
+    },
+    view::Missing,
+};
+
+/// Returns the stored problems, corrected by what this pass has read anyway.
+pub fn recheck(context: &PoolContext<'_>) -> Unsolved {
+    let mut unsolved = Unsolved::default();
+    if context.config.history.is_none() {
+        return unsolved;
+    }
+    for (stored, names) in Unsolved::of(&context.pool.metadata).blocked {
+        let waiting = names.iter().filter(|name| context.is_due(name) && !context.view.has_drain_begun(name));
+        for claim in waiting.filter_map(|name| context.claim(name)) {
+            match check(context, claim) {
+                Ok(Some(obstacle)) => unsolved.block(&claim.metadata.name, obstacle),
+                Ok(None) => {}
+                Err(_) if stored == Obstacle::MovedWorkload && has_recovered(context, claim) => {}
+                Err(_) => unsolved.block(&claim.metadata.name, stored),
+            }
+        }
+    }
+    unsolved
+}
+
+/// Adds the obstacles that a step has found, from its Events and the blockers of its skipped candidates.
+pub fn add_found(context: &PoolContext<'_>, unsolved: &mut Unsolved, events: &[&Notice], skipped: &[Blocker]) {
+    let mut found = Vec::from_iter(events.iter().filter_map(|event| Some((event.claim(), obstacle_in(event)?))));
+    // These blockers name no NodeClaim.
+    if skipped.iter().any(lacks_replacement) && !unsolved.blocked.contains_key(&Obstacle::NoReplacement) {
+        let mut claims = context.candidates().iter().filter_map(|candidate| context.claim(&candidate.claim));
+        let first = claims.find(|claim| check(context, claim) == Ok(Some(Obstacle::NoReplacement)));
+        found.extend(first.map(|claim| (claim.metadata.name.as_str(), Obstacle::NoReplacement)));
+    }
+    for (claim, obstacle) in found {
+        if context.is_due(claim) && !unsolved.is_blocked(claim) {
+            unsolved.block(claim, obstacle);
+        }
+    }
+}
+
+/// Returns the obstacle of a due node.
+fn check(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Obstacle>, Missing> {
+    context.view.or_default(context.view.pods_of_claim(claim))?;
+    if let Some(blocker) = preview::blocker_of(context, claim)? {
+        return Ok(blocker.event.as_deref().and_then(obstacle_in));
+    }
+    let has_no_replacement = repairs::placeholder_obstacle(context, claim)?.as_ref().is_some_and(lacks_replacement);
+    Ok(has_no_replacement.then_some(Obstacle::NoReplacement))
+}
+
+fn obstacle_in(event: &Notice) -> Option<Obstacle> {
+    match Kind::of(event)? {
+        Kind::NodeHeld if event.explains == Some(BlockerCode::WorkloadNotBack) => Some(Obstacle::MovedWorkload),
+        Kind::NodeHeld => Some(Obstacle::Held),
+        Kind::NodeUnjudged => Some(Obstacle::Unjudged),
+        Kind::PodFitsNoNewNode => Some(Obstacle::FitsNoNewNode),
+        _ => None,
+    }
+}
+
+fn lacks_replacement(blocker: &Blocker) -> bool {
+    matches!(blocker.code, BlockerCode::Headroom | BlockerCode::Unsatisfiable)
+}
+
+/// Whether the moved workloads that have held this node no longer need action. Each pass reads those.
+fn has_recovered(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    unrecovered_workloads::served_by(context, claim).is_ok_and(|absent| absent.is_empty())
+}

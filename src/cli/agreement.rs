@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 
 use super::{
     forecast::{self, Forecasts},
-    nodes, plan, rotate, status,
+    nodes, plan, rotate,
+    screen::Format,
+    status,
 };
 use crate::{
     api::keys,
@@ -23,6 +25,7 @@ use crate::{
     view::Need,
 };
 
+mod incident;
 mod limits;
 mod predictions;
 
@@ -47,7 +50,7 @@ const TODAY: &str = "Wed 2 Dec";
 const DATED: [&str; 4] = ["replaced on ", "replaced by force on ", "replaced anyway from ", "replaced at the latest on "];
 const AT_ONCE: [&str; 5] =
     ["replaced now", "replaced by force now", "replaced anyway, because", "starting the rotation", "Started the rotation"];
-const UNDATED: [&str; 4] = ["can't be replaced", "left to expire", "will expire on", "can be cordoned from"];
+const UNDATED: [&str; 5] = ["can't be replaced", "starts its rotation after", "left to expire", "will expire on", "can be cordoned from"];
 const STOPPED: [&str; 3] = ["is blocked", "is cordoned, but", "is only cordoned"];
 
 impl Answer {
@@ -150,7 +153,7 @@ fn texts(fleet: &Fleet, config: &Config) -> (String, Vec<(&'static str, String)>
         claim.metadata.annotation(keys::ROTATE_REQUESTED).and_then(|_| rotate::describe_request(&of_nodes, &forecasts, claim).ok());
     let others = vec![
         ("pass", Vec::from_iter(events.chain(details).chain(drain)).join("\n")),
-        ("status", status::tests::screen(&of_status, &forecast::from_complete_view(&of_status, &config_of_status), &config_of_status)),
+        ("status", status::tests::screen(&of_status, &config_of_status, Format::Table)),
         ("plan", plan::tests::screen(&of_plan, forecasts_of_plan)),
         ("rotate", request.unwrap_or_default()),
     ];
@@ -224,6 +227,11 @@ fn status_names_the_pod_slots_that_a_failed_attempt_has_lacked() {
     let full = full.patch(Kind::Node, "node-b", json!({"status": {"allocatable": {"pods": "1"}}}));
     let status = screen(&after_pass(full), "status");
     assert!(status.contains("The attempt on node-a failed") && status.contains("only 1 of its 1 Pod slots are free"), "{status}");
+}
+
+fn status_in(format: Format, fleet: &Fleet) -> String {
+    let config = Config { look_ahead: LookAhead::Everywhere, rollouts: fleet.rollouts, ..config() };
+    status::tests::screen(&look(fleet, &config), &config, format)
 }
 
 /// Returns the cluster with what a pass writes on its NodePools and NodeClaims.

@@ -55,6 +55,11 @@ impl Calendar {
         format!("{} {}", self.date_time(time), self.zone)
     }
 
+    /// Drops today's date from the times in a text. They must follow a word such as `at`, `since` or `until`.
+    pub fn without_today(self, text: &str) -> String {
+        text.replace(&format!("{} ", self.day(self.now)), "")
+    }
+
     /// Formats a time range, such as `Sat 26 Dec 01:00 to 05:00`.
     pub fn time_range(self, from: Time, to: Time) -> String {
         let end = if self.day(from) == self.day(to) { self.time_of_day(to) } else { self.date_time(to) };

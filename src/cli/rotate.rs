@@ -145,7 +145,8 @@ pub(super) fn describe_request(look: &Look, forecasts: &Forecasts, claim: &NodeC
     let calendar = forecast::calendar(look);
     let mut nodes = forecasts.values().flat_map(|forecast| &forecast.nodes);
     let node = nodes.find(|node| node.claim == *name).ok_or_else(|| format!("NodeClaim {name} no longer exists"))?;
-    let mut lines = vec![format!("{} {}.", describe::display_name(node), describe_fate(node, calendar))];
+    let fate = describe::after_freeze(look, pool, node).unwrap_or_else(|| describe_fate(node, calendar));
+    let mut lines = vec![format!("{} {fate}.", describe::display_name(node))];
     if let Some(Obstacle::Held(held)) = &node.obstacle {
         lines.push(format!("It is {}.", describe::explain(node, calendar)));
         lines.push(describe_override(held.last_resort));

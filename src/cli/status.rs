@@ -25,9 +25,11 @@ use crate::{
 mod clusters;
 mod freezes;
 mod history;
+mod incidents;
 mod model;
 mod note;
 mod problems;
+mod rotations;
 mod summary;
 mod wide;
 
@@ -53,9 +55,9 @@ Examples:
 
 /// Show problems, rotations in flight, and the results of the last window
 ///
-/// Start here when an alert fires. Problems that need action come first, the most serious at the top. They are followed
+/// Start here when an alert fires. Workloads that are down come first, then the other problems. They are followed
 /// by each NodePool restart, drift replacement and rotation with what it is waiting for, the results of the last
-/// maintenance window, and whether the CronJob's passes are running. Use -o wide for tables of attempts and totals.
+/// maintenance window, and whether the CronJob's passes are running. Use -o wide for all details, attempts and totals.
 /// This command changes nothing.
 ///
 /// If you repeat --context or use a * in it, the clusters are queried in parallel and listed one per row, the most
@@ -175,7 +177,7 @@ pub fn render(status: &Status, format: Format, screen: Screen, formatter: TimeFo
         Format::Yaml => to_json_or_yaml(status, true),
         Format::Name => status.in_flight.iter().map(|flight| format!("nodeclaim.karpenter.sh/{}\n", flight.claim)).collect(),
         Format::Table => summary::render(status, screen),
-        Format::Wide if screen.headers => summary::headline(status, screen) + "\n" + &wide::render(status, screen, formatter),
+        Format::Wide if screen.headers => summary::full_headline(status, screen) + "\n" + &wide::render(status, screen, formatter),
         Format::Wide => wide::render(status, screen, formatter),
     }
 }

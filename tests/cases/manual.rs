@@ -127,7 +127,7 @@ fn settling() -> Server {
 
 #[test]
 fn a_moved_workload_without_a_ready_pod_is_a_warning_before_it_is_broken() {
-    let (server, warning) = (settling(), "Warning: web: Deployment shop/cart");
+    let (server, warning) = (settling(), "Warning: web: moved Pods are not Ready yet on ip-web-2 (shop/cart 0/1)");
     server.run("status --exit-code").exits(0).prints(warning).prints("noderotation freeze").never_says("No action needed");
     annotate(&server, &format!("{POOLS}/web"), &[("freeze", &at("04:00"))]);
     server.run("status").prints(warning).never_says("noderotation freeze");

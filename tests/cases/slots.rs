@@ -82,7 +82,7 @@ fn shared_workload(nodes: usize, max_unavailable: usize) -> impl Iterator<Item =
 fn a_shared_pdb_is_reported_as_the_limit_and_more_slots_are_not_advised() {
     let with_budget = |allowed| cluster(60, "  replaceDrifted: true\n  surge: {maxSurge: 6}\n").with(shared_workload(60, allowed));
     let tight = with_budget(1);
-    for command in ["plan", "plan web", "status"] {
+    for command in ["plan", "plan web", "status -o wide"] {
         let words = words(&tight, command);
         assert!(words.contains("the limit is PodDisruptionBudget shop/cart") && !words.contains("surge.maxSurge"), "{command}: {words}");
     }
@@ -114,6 +114,7 @@ fn status_begins_with_the_halt_and_not_with_its_symptoms() {
     let workloads = ["cart", "db"].map(|name| json!([["shop", "StatefulSet", name, null], 1]));
     let record = json!({"drains": {"one": {"since": since, "workloads": workloads, "ended": since}}}).to_string();
     change(&server, &format!("{POOLS}/web"), json!({"metadata": {"annotations": {"noderotation.io/moved-workloads": record}}}));
-    let status = server.run("status").stdout;
+    assert!(server.run("status").stdout.starts_with("Action needed: web is halted: Pods fail on ip-web-1 (shop/cart 0/1, shop/db 0/1)"));
+    let status = server.run("status -o wide").stdout;
     assert!(status.find("New nodes appear to be unhealthy").unwrap() < status.find("has not recovered from").unwrap(), "{status}");
 }

@@ -16,12 +16,13 @@ use crate::{
 
 /// Asserts that the first five lines of `status` have these words, in a terminal of 80 columns.
 #[track_caller]
-pub fn assert_status_begins_with(passes: &Passes, all: &[&str]) {
+pub fn assert_status_begins_with(passes: &Passes, all: &[&str]) -> String {
     let script = format!("NO_COLOR=1 script -qec 'stty cols 80 rows 50; {PROGRAM} status' /dev/null");
     let screen = bash(&passes.plane, tempfile::tempdir().unwrap().path(), &script).succeeded().stdout;
     println!("{screen}");
     let first_lines = Vec::from_iter(screen.lines().take(5).map(str::trim)).join(" ");
     assert!(all.iter().all(|words| first_lines.contains(words)), "{all:?}");
+    screen
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -74,7 +75,7 @@ pub fn follow_runbook(passes: &Passes, verb: &str, node: &str) {
     let (_, section) = runbook.split_once("### NoderotationWorkloadNotBack").unwrap();
     let command = section.lines().find(|line| line.starts_with(&format!("noderotation {verb} "))).unwrap();
     let command = command.replacen("noderotation", PROGRAM, 1).replace("POOL", "web").replace("NODE", node);
-    bash(&passes.plane, tempfile::tempdir().unwrap().path(), &command).succeeded();
+    println!("{}", bash(&passes.plane, tempfile::tempdir().unwrap().path(), &command).succeeded().said());
 }
 
 pub async fn pin_good_ami(passes: &Passes) {
@@ -172,7 +173,7 @@ async fn the_runbook_brings_both_workloads_back_from_a_bad_ami_without_a_cooldow
 
     pin_good_ami(&passes).await;
     passes.until("the pin is noticed", async || passes.operator("status").await.stdout.contains("AMI has changed")).await;
-    assert_status_begins_with(&passes, &["one node tests it as a canary"]);
+    assert_status_begins_with(&passes, &["web is halted", "so run `noderotation rotate"]);
 
     request_bad_nodes_and_resume(&passes).await;
     passes.until("the first bad node is replaced", async || passes.totals("web").await["success"] == 3).await;
@@ -180,4 +181,42 @@ async fn the_runbook_brings_both_workloads_back_from_a_bad_ami_without_a_cooldow
     passes.good_pass().await;
     assert_eq!(passes.count("RotationStarted").await, 4);
     passes.until("both workloads are back", async || pods_that_are_ready(&passes, true).await.len() == 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn one_bad_node_has_one_short_entry_from_its_first_pod_until_it_is_repaired() {
+    let passes = Passes::quick().await;
+    passes.launch(&pool("web").budget("0"), &Workload::new("postgres", "web").cpu("5")).await;
+    passes.deploy(&Workload::new("redis", "web").without_budget()).await;
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    passes.deploy(&Workload::new("postgres", "web").cpu("5").replicas(3)).await;
+    spoil_new_pods_if(&passes, "request.namespace == 'default'").await;
+    let assert_short = |words: &[&str]| {
+        let screen = assert_status_begins_with(&passes, words);
+        assert!(screen.split_whitespace().count() <= 120 && screen.matches("Action needed").count() <= 1);
+    };
+    passes.restart(by_placeholder("web").with("surge.settleTimeout", "90s")).await;
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    assert_short(&["default/redis 0/1, default/postgres 2/3", "noderotation freeze web"]);
+    passes.until("the NodePool halts", async || passes.count("NewNodesBad").await > 0).await;
+    assert_short(&["web is halted", "Pin the last good AMI", "2 other nodes wait for this"]);
+
+    follow_runbook(&passes, "freeze", "");
+    pin_good_ami(&passes).await;
+    passes.good_pass().await;
+    let bad = pods_that_are_ready(&passes, false).await[0]["spec"]["nodeName"].as_str().unwrap().to_owned();
+    assert_short(&["The AMI has changed", &bad]);
+    follow_runbook(&passes, "rotate", &bad);
+    assert_short(&["The repair starts after `noderotation unfreeze web`"]);
+    follow_runbook(&passes, "unfreeze", "");
+    passes.good_pass().await;
+    assert_short(&["Wait for the repair"]);
+
+    passes.until("both workloads are back", async || pods_that_are_ready(&passes, true).await.len() == 4).await;
+    let metrics = passes.says("run --metrics-file -").await;
+    assert!(!metrics.contains("noderotation_problem{"), "{metrics}");
+    assert_short(&["No action needed. web has recovered, and its halt ends by"]);
+    passes.operator("status --exit-code").await.succeeded();
+    assert!(passes.says("plan").await.contains("No node will expire"));
 }

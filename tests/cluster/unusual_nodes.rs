@@ -28,7 +28,7 @@ async fn until_new_node(passes: &Passes, old: &str, on_arrival: impl AsyncFn(&st
 }
 
 async fn assert_drain_waits(passes: &Passes, old: &str, words: &str) {
-    passes.until(words, async || passes.says("status").await.contains(words)).await;
+    passes.until(words, async || passes.says("status -o wide").await.contains(words)).await;
     passes.good_pass().await;
     assert!(!is_deleting(&passes.claim(old).await.unwrap()));
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::{
     api::time::Time,
-    cli::{forecast, plan, preview, status},
+    cli::{forecast, plan, preview, screen::Format, status},
     cluster::{Cluster, Failure},
     effect::{Effect, Outcome},
     fleet::{Fleet, config, due, mins, now, surged},
@@ -62,7 +62,7 @@ fn a_limit_is_named_once_and_is_neither_a_problem_nor_fine() {
         let (view, cluster) = (fleet.load(), Limited { fleet, is_spent: false.into() });
         let look = preview::decide(&cluster, view, &config(), |_| true).now_or_never().unwrap();
         let forecasts = forecast::from_complete_view(&look, &config());
-        for screen in [status::tests::screen(&look, &forecasts, &config()), plan::tests::screen(&look, forecasts)] {
+        for screen in [status::tests::screen(&look, &config(), Format::Table), plan::tests::screen(&look, forecasts)] {
             assert_eq!(["Not checked by this command", LIMIT].map(|words| screen.matches(words).count()), [1, 1], "{screen}");
             assert!(!screen.to_lowercase().contains("action needed") && !screen.contains("failing"), "{screen}");
         }

@@ -16,8 +16,11 @@ use crate::{
     },
     pass::Look,
     rotation::{
-        blockers::blocker::Blocker,
-        report::estimate::{Fate, Forecast, Held, LastResort, Node, Obstacle},
+        blockers::{blocker::Blocker, table::BlockerCode},
+        report::{
+            estimate::{Fate, Forecast, Held, LastResort, Node, Obstacle},
+            incident::unfreeze_command,
+        },
     },
     view::Unread,
 };
@@ -62,6 +65,20 @@ pub fn outlook(node: &Node, now: Time) -> String {
         Fate::Expires(at) => format!("will expire on {}", to_annotation(at)),
         Fate::Waits | Fate::Stays => "can't be replaced for now".into(),
     }
+}
+
+/// Returns the rest of a sentence about a requested node that only a freeze keeps from being replaced.
+pub fn after_freeze(look: &Look, pool: &str, node: &Node) -> Option<String> {
+    let is_frozen = look.decision.steps.get(pool)?.assessment.gates.iter().any(|gate| gate.code == BlockerCode::Frozen);
+    let could_start = match &node.obstacle {
+        Some(Obstacle::Gate(gate)) => gate.code == BlockerCode::Frozen,
+        Some(Obstacle::Held(held)) => !matches!(held.last_resort, LastResort::None | LastResort::OnlyBeforeExpiration),
+        Some(_) | None => false,
+    };
+    if !is_frozen || !could_start || node.fate.start().is_some() {
+        return None;
+    }
+    Some(format!("starts its rotation after `{}`", unfreeze_command(look.view.pools.get(pool)?)))
 }
 
 /// Returns whether Pods block the node's drain, and Karpenter would end that drain by deleting them.

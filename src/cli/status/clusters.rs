@@ -122,7 +122,7 @@ impl ClusterStatus {
     fn severity(&self) -> Severity {
         match &self.status {
             None => Severity::Unknown,
-            Some(status) if !status.not_back.is_empty() => Severity::PodsAreDown,
+            Some(status) if status.needs_you.iter().any(|need| need.reason.is_outage()) => Severity::PodsAreDown,
             Some(status) if status.needs_action() => Severity::NeedsYou(status.needs_you.len()),
             Some(_) if self.state == ClusterState::Frozen => Severity::Frozen,
             Some(_) => Severity::Fine,
@@ -139,7 +139,7 @@ impl ClusterStatus {
         let needs = summary::describe_problems(status, screen);
         let more = if needs.len() > 1 { format!(" (and {} more)", needs.len() - 1) } else { String::new() };
         let frozen = || Some(format!("until {}", status.calendar.date_time_with_zone(status.cluster_freeze_end()?)));
-        let warning = || Some(summary::describe_note(status, status.warnings.first()?));
+        let warning = || summary::describe_warnings(status).into_iter().next();
         let why = needs.first().map(|first| format!("{first}{more}")).or_else(warning).or_else(frozen);
         vec![name, self.state.cell(), Styled::plain(status.in_flight.len()), or_dash(why)]
     }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::{
     freezes::{self, FrozenPool},
     history::{self, PoolHistory, Progress},
+    incidents::{self, Summary},
     note::Note,
     problems,
 };
@@ -34,8 +35,9 @@ use crate::{
     rotation::{
         blockers::table::BlockerCode,
         context::Config,
+        decide::schedules,
         notice::NODE_OF_CLAIM,
-        report::problems::Kind,
+        report::{estimate::Basis, problems::Kind},
         rollouts,
         step::{Action, Assessment, Drain, InFlight, Step},
         surge::pod::placeholder_of,
@@ -57,7 +59,7 @@ pub struct Status {
     pub failed: Vec<FailedClaim>,
     /// NodeClaims that are due, and whose nodes can't be drained now.
     pub held: Vec<HeldClaim>,
-    /// Notes on requests, restarts, pauses, problems with marks or drift, and a Namespace label that has no effect.
+    /// Notes on requests, restarts, pauses, repaired workloads, problems with marks or drift, and a Namespace label that has no effect.
     pub notes: Vec<Note>,
     /// Active freezes, and those that were removed early.
     pub freezes: Vec<FrozenPool>,
@@ -73,6 +75,8 @@ pub struct Status {
     /// The entries that can hide others.
     #[serde(skip)]
     pub entries: Vec<Note>,
+    #[serde(skip)]
+    pub incidents: Vec<Summary>,
     #[serde(skip)]
     pub calendar: Calendar,
     #[serde(skip)]
@@ -131,6 +135,11 @@ pub struct RotationStatus {
     /// Whether the NodeClaim is being deleted, so that its drain has begun.
     #[serde(skip)]
     pub is_deleting: bool,
+    /// Whether it waits for its replacement as every rotation does.
+    #[serde(skip)]
+    pub is_on_schedule: bool,
+    #[serde(skip)]
+    pub is_rolling_out: bool,
     /// The gate that keeps its drain from beginning.
     #[serde(skip)]
     pub gate: Option<BlockerCode>,
@@ -190,6 +199,7 @@ impl Status {
         lease: Result<Option<Record>, String>,
         config: &Config,
     ) -> Self {
+        let basis = Basis { view, now: *now, config, schedules: &schedules(view, *now) };
         let now = now.trunc_subsecs(0);
         let steps = &decision.steps;
         let in_flight: Vec<_> = steps
@@ -220,9 +230,13 @@ impl Status {
         let entries = [problems.clone(), entries_in_progress(&in_flight, &rollouts)].concat();
         problems.retain(|note| !note.is_replaced(&entries));
         notes.retain(|note| !note.is_replaced(&entries));
+        let settling = steps.values().flat_map(Step::events).filter(|notice| notice.is_settling());
+        let repaired = Vec::from_iter(settling.filter_map(|notice| Note::of_event(notice, forecasts, now)));
+        let incidents = incidents::summarize(basis, &problems, &repaired);
         let (warnings, needs_you): (Vec<_>, Vec<_>) = problems.into_iter().partition(|note| note.reason.is_warning());
-        let mut not_back = Vec::from_iter(needs_you.iter().filter(|note| note.reason.is_outage()).cloned());
+        let mut not_back = Vec::from_iter(needs_you.iter().chain(&repaired).filter(|note| note.reason.is_outage()).cloned());
         not_back.sort_by_key(|note| note.reason == Kind::DrainForced);
+        notes.extend(repaired);
         Self {
             now,
             passes: Passes::from_lease(lease, now, config.cadence),
@@ -234,6 +248,7 @@ impl Status {
             needs_you,
             warnings,
             entries,
+            incidents,
             freezes,
             outcomes,
             rollouts,
@@ -248,6 +263,11 @@ impl Status {
     /// Returns whether a user has to act on a problem with a NodePool or with the passes.
     pub fn needs_action(&self) -> bool {
         !self.needs_you.is_empty() || self.passes.need_action()
+    }
+
+    /// Whether the default screen shows this entry, and no other in its place.
+    pub fn shows(&self, note: &Note) -> bool {
+        !note.reason.is_detail() && !note.is_hidden(&self.entries) && !self.incidents.iter().any(|summary| note.is_hidden(&summary.entries))
     }
 
     /// Returns when the freeze set by `freeze --all` ends, or `None` if there is no such freeze.
@@ -337,9 +357,13 @@ impl RotationStatus {
         let is_about_to_drain = flight.next == Action::Drain;
         let next = || match host {
             Some(host) if is_about_to_drain => format!("its replacement {host} is Ready. The next pass starts the drain"),
+            None if is_about_to_drain => "its replacement is Ready. The next pass starts the drain".into(),
             Some(_) | None => format!("the next pass: {}", step.detail),
         };
+        let is_on_schedule = is_on_schedule(step, &flight, now);
         Self {
+            is_on_schedule,
+            is_rolling_out: claim.is_some_and(|claim| claim.metadata.annotation(keys::ROLLOUTS).is_some()),
             pool: seen.pool.clone(),
             claim: flight.claim,
             node: flight.node,
@@ -363,6 +387,14 @@ impl RotationStatus {
             replaced: claim.is_none() && anchor.is_some_and(|anchor| anchor.is_draining()),
         }
     }
+}
+
+/// Whether an attempt by placeholder is within `provisioningEstimate`, and nothing has been reported about it.
+fn is_on_schedule(step: &Step, flight: &InFlight, now: Time) -> bool {
+    let expected = flight.begun.zip(step.assessment.derivation).map(|(begun, derivation)| later(begun, derivation.provisioning_estimate()));
+    let is_reported = step.events().any(|event| event.is_awaited && event.message == flight.waiting_for);
+    let is_surging = flight.by == ReplacementMethod::Placeholder && flight.next == Action::AwaitSurge;
+    is_surging && flight.gate.is_none() && !is_reported && Some(now) < expected
 }
 
 impl FailedClaim {

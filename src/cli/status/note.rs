@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::{
     api::{state::Due, time::Time},
     cli::forecast::{Forecasts, describe},
-    rotation::{notice::Notice, report::problems::Kind},
+    rotation::{blockers::table::BlockerCode, notice::Notice, report::problems::Kind},
 };
 
 /// A message about a NodePool, or about the whole cluster if `pool` is empty.
@@ -20,11 +20,14 @@ pub struct Note {
     /// Whether that NodeClaim's rotation in flight shows the same message as what it waits for.
     #[serde(skip)]
     pub is_awaited: bool,
+    /// The blocker behind it.
+    #[serde(skip)]
+    pub cause: Option<BlockerCode>,
 }
 
 impl Note {
     pub fn new(pool: &str, reason: Kind, message: String) -> Self {
-        Self { pool: pool.into(), reason, message, claim: String::new(), is_awaited: false }
+        Self { pool: pool.into(), reason, message, claim: String::new(), is_awaited: false, cause: None }
     }
 
     pub fn about(self, claim: &str) -> Self {
@@ -35,6 +38,7 @@ impl Note {
     pub fn of_event(notice: &Notice, forecasts: &Forecasts, now: Time) -> Option<Self> {
         let mut note = Self::new(&notice.pool, Kind::of(notice)?, notice.message.clone()).about(notice.claim());
         note.is_awaited = notice.is_awaited;
+        note.cause = notice.explains;
         let mut nodes = forecasts.get(&notice.pool).into_iter().flat_map(|forecast| &forecast.nodes);
         if let Some((why, advice)) = notice.around_outlook.as_deref()
             && let Some(node) = nodes.find(|node| node.claim == notice.subject && describe::shown_obstacle(node).is_some())

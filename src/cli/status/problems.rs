@@ -131,7 +131,8 @@ pub fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
             ));
         }
         for node in nodes.filter(|node| matches!(node.due, Some((Due::Asked, _)))) {
-            let message = format!("NodeClaim {} was requested by a user, and {}", node.claim, describe::outlook(node, look.now));
+            let outlook = describe::after_freeze(look, pool, node).unwrap_or_else(|| describe::outlook(node, look.now));
+            let message = format!("NodeClaim {} was requested by a user, and {outlook}", node.claim);
             notes.push(Note::new(pool, Kind::Requested, message).about(&node.claim));
         }
     }

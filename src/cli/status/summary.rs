@@ -5,15 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 
 use super::{
-    freezes,
+    freezes::{self, FrozenPool},
     history::{PoolHistory, Progress},
-    model::{RotationStatus, Status},
+    incidents::Level,
+    model::Status,
     note::Note,
+    rotations::{describe_progress, describe_rotation, last_rollouts},
     wide,
 };
 use crate::{
     api::{
-        history::{Gap, RolloutKind},
+        history::{Gap, Tally},
         last_failure::LastFailure,
         safe_text::first_of,
         state::State,
@@ -24,8 +26,7 @@ use crate::{
         outcomes::{self, PoolOutcomes},
         screen::{Screen, Styled, Tone, counted},
     },
-    policy::ReplacementMethod,
-    rotation::step::Action,
+    rotation::report::problems::Kind,
 };
 
 /// How long finished restarts, finished drift replacements and missed passes are shown.
@@ -36,8 +37,9 @@ const NAMED: usize = 10;
 /// Renders the whole default screen of `status`.
 pub fn render(status: &Status, screen: Screen) -> String {
     let mut text = headline(status, screen);
-    // A long freeze is among the problems.
-    text += &screen.lines(&freezes::describe(status.freezes.iter().filter(|frozen| !frozen.is_long(status.now)), status.calendar));
+    // A long freeze is among the problems, unless an outage hides it.
+    let is_listed = |frozen: &FrozenPool| frozen.is_long(status.now) && (frozen.freeze.all || !has_outage(status, &frozen.pool));
+    text += &screen.lines(&freezes::describe(status.freezes.iter().filter(|frozen| !is_listed(frozen)), status.calendar));
     let table = |rows: Vec<(&str, Styled)>| {
         let rows = rows.into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), sentence]).collect();
         Screen { headers: false, ..screen }.table_or_list(&["", ""], rows, &[])
@@ -52,43 +54,88 @@ pub fn render(status: &Status, screen: Screen) -> String {
     text
 }
 
-/// Returns a sentence for each problem that needs action, the most serious first.
+/// Returns a sentence for each cause that needs action, the most serious first.
 pub fn describe_problems(status: &Status, screen: Screen) -> Vec<String> {
-    let of_passes = status.passes.need_action().then(|| wide::describe_passes(status, Screen { color: false, ..screen }));
-    status
-        .needs_you
-        .iter()
-        .filter(|note| !note.is_hidden(&status.entries))
-        .map(|note| describe_note(status, note))
-        .chain(of_passes)
-        .collect()
+    let mut sentences = describe_incidents(status, Level::ActionNeeded);
+    sentences.extend(describe_shown(status, &status.needs_you));
+    sentences.extend(describe_failing_passes(status, screen));
+    sentences
+}
+
+/// Returns a sentence for each cause of a warning.
+pub fn describe_warnings(status: &Status) -> Vec<String> {
+    [describe_incidents(status, Level::Warning), describe_shown(status, &status.warnings)].concat()
+}
+
+fn describe_incidents(status: &Status, level: Level) -> Vec<String> {
+    let summaries = status.incidents.iter().filter(|summary| summary.level == level);
+    summaries.map(|summary| status.calendar.without_today(&status.localize_message(&summary.message))).collect()
+}
+
+fn describe_shown(status: &Status, notes: &[Note]) -> Vec<String> {
+    notes.iter().filter(|note| status.shows(note)).map(|note| describe_note(status, note)).collect()
+}
+
+fn describe_failing_passes(status: &Status, screen: Screen) -> Option<String> {
+    status.passes.need_action().then(|| wide::describe_passes(status, Screen { color: false, ..screen }))
 }
 
 /// Returns the message of a note for the screen, after the name of its NodePool.
-pub fn describe_note(status: &Status, note: &Note) -> String {
+fn describe_note(status: &Status, note: &Note) -> String {
     match note.pool.as_str() {
         "" => status.localize_message(&note.message),
         pool => format!("{pool}: {}", status.localize_message(&note.message)),
     }
 }
 
-/// Renders the first lines of the screen: the problems that need action, and the number of rotations in flight.
-pub fn headline(status: &Status, screen: Screen) -> String {
-    let calendar = status.calendar;
-    let mut needs = describe_problems(status, screen);
-    if let more @ 1.. = needs.len().saturating_sub(NAMED + usize::from(status.passes.need_action())) {
-        needs.splice(NAMED..NAMED + more, [format!("{more} more problems. Use -o json to list all.")]);
+/// Renders the first lines of the default screen: what is down, the other problems, and the number of rotations in flight.
+fn headline(status: &Status, screen: Screen) -> String {
+    let lines = [
+        action_lines(describe_incidents(status, Level::ActionNeeded)),
+        warning_lines(describe_incidents(status, Level::Warning)),
+        action_lines(describe_shown(status, &status.needs_you)),
+        action_lines(Vec::from_iter(describe_failing_passes(status, screen))),
+        warning_lines(describe_shown(status, &status.warnings)),
+    ];
+    finish_headline(status, screen, lines.concat())
+}
+
+/// Renders the first lines of `-o wide`, which has the entries behind each summary.
+pub fn full_headline(status: &Status, screen: Screen) -> String {
+    let describe =
+        |notes: &[Note]| notes.iter().filter(|note| !note.is_hidden(&status.entries)).map(|note| describe_note(status, note)).collect();
+    let lines = [
+        action_lines(describe(&status.needs_you)),
+        action_lines(Vec::from_iter(describe_failing_passes(status, screen))),
+        warning_lines(describe(&status.warnings)),
+    ];
+    finish_headline(status, screen, lines.concat())
+}
+
+fn action_lines(mut needs: Vec<String>) -> Vec<Styled> {
+    if let more @ 1.. = needs.len().saturating_sub(NAMED) {
+        needs.splice(NAMED.., [format!("{more} more problems. Use -o json to list all.")]);
     }
-    let mut lines: Vec<Styled> = needs.into_iter().map(|need| Styled(format!("Action needed: {need}"), Tone::Bad)).collect();
-    let warnings = status.warnings.iter().filter(|note| !note.is_hidden(&status.entries)).take(NAMED);
-    lines.extend(warnings.map(|note| Styled(format!("Warning: {}", describe_note(status, note)), Tone::Warning)));
+    needs.into_iter().map(|need| Styled(format!("Action needed: {need}"), Tone::Bad)).collect()
+}
+
+fn warning_lines(warnings: Vec<String>) -> Vec<Styled> {
+    warnings.into_iter().take(NAMED).map(|warning| Styled(format!("Warning: {warning}"), Tone::Warning)).collect()
+}
+
+/// Renders these lines, the repaired NodePools, and the number of rotations in flight.
+fn finish_headline(status: &Status, screen: Screen, mut lines: Vec<Styled>) -> String {
     let flights = match status.in_flight.len() {
         0 => "No rotation is".into(),
         count => counted(count, "rotation is", "rotations are"),
     };
-    let calm = if lines.is_empty() { "No action needed. " } else { "" };
     let place = status.context.as_ref().map(|context| format!(" in {context}")).unwrap_or_default();
-    lines.push(Styled::plain(format!("{calm}{flights} in flight{place} as of {}.", calendar.date_time_with_zone(status.now))));
+    let mut rest = describe_incidents(status, Level::Repaired);
+    rest.push(format!("{flights} in flight{place} as of {}.", status.calendar.date_time_with_zone(status.now)));
+    if lines.is_empty() {
+        rest[0].insert_str(0, "No action needed. ");
+    }
+    lines.extend(rest.into_iter().map(Styled::plain));
     screen.lines(&lines)
 }
 
@@ -100,9 +147,9 @@ fn present_rows(status: &Status) -> Vec<(&str, Styled)> {
         rows.extend(of_pool.iter().take(NAMED).map(|one| (one.pool.as_str(), describe_rotation(one, status))));
         rows.extend(of_pool.get(NAMED).map(|one| (one.pool.as_str(), Styled::plain(format!("and {} more", of_pool.len() - NAMED)))));
     }
-    let unfinished = Vec::from_iter(last_rollouts(status).filter(|rollout| rollout.ended_at.is_none()));
-    rows.extend(unfinished.iter().map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
-    let notes = status.notes.iter().filter(|note| !note.reason.needs_action() && !note.is_hidden(&status.entries));
+    let unfinished = last_rollouts(status).filter(|rollout| rollout.ended_at.is_none() && !has_outage(status, &rollout.pool));
+    rows.extend(unfinished.map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
+    let notes = status.notes.iter().filter(|note| !note.reason.needs_action() && status.shows(note));
     rows.extend(notes.map(|note| (note.pool.as_str(), Styled::plain(status.localize_message(&note.message)))));
     rows.sort_by_key(|(pool, _)| *pool);
     rows
@@ -129,11 +176,6 @@ fn past_rows(status: &Status) -> Vec<(&str, Styled)> {
     rows
 }
 
-/// Returns the last restart and the last drift replacement of each NodePool.
-fn last_rollouts(status: &Status) -> impl Iterator<Item = &Progress> {
-    BTreeMap::from_iter(status.rollouts.iter().map(|one| ((&one.pool, one.kind == RolloutKind::Drift), one))).into_values()
-}
-
 /// Describes why the NodePool's last attempt failed. Returns `None` if the NodeClaim is no longer listed as failed, and
 /// the failure is from before the last window.
 fn describe_last_failure(status: &Status, pool: &str, failure: &LastFailure) -> Option<Styled> {
@@ -145,53 +187,6 @@ fn describe_last_failure(status: &Status, pool: &str, failure: &LastFailure) -> 
     let sentence =
         format!("The attempt on {node} failed on {}: {}", status.calendar.date_time(failure.at), status.localize_message(&failure.why));
     (is_counted || is_waiting).then_some(Styled(sentence, Tone::Warning))
-}
-
-/// Describes the progress or the end of a NodePool restart or drift replacement.
-fn describe_progress(rollout: &Progress, calendar: Calendar) -> Styled {
-    let Progress { nodes, done, under_way, without_day, .. } = *rollout;
-    let since = calendar.date_time(rollout.since);
-    let kind = match rollout.kind {
-        RolloutKind::Restart => "Restart",
-        RolloutKind::Drift => "Drift",
-    };
-    let done_of = format!("{done} of {}", counted(nodes, "node", "nodes"));
-    if let Some(ended) = rollout.ended_at {
-        let end = if done < nodes { "canceled" } else { "done" };
-        return Styled::plain(format!("{kind} from {since}: {end} on {}, {done_of}", calendar.date_time(ended)));
-    }
-    let end = match rollout.expected_end {
-        Some(end) => format!(", expected to finish around {}", calendar.date_time(end)),
-        None if without_day > 0 => format!(", {without_day} not scheduled (run `noderotation nodes {}` to see why)", rollout.pool),
-        None => String::new(),
-    };
-    Styled::plain(format!("{kind} since {since}: {done_of} done, {under_way} in progress{end}"))
-}
-
-/// Describes a rotation in flight: its node, its state, and what it is waiting for.
-fn describe_rotation(flight: &RotationStatus, status: &Status) -> Styled {
-    let calendar = status.calendar;
-    let is_held = status.held.iter().any(|held| held.claim == flight.claim);
-    let name = flight.node.as_ref().unwrap_or(&flight.claim);
-    if flight.replaced {
-        return Styled(format!("{name} was replaced"), Tone::Good);
-    }
-    let since = flight.since.map(|since| format!(" since {}", calendar.date_time(since))).unwrap_or_default();
-    let state = match flight.state {
-        State::None | State::Pending if is_held || (flight.gate.is_some() && flight.by == ReplacementMethod::Placeholder) => {
-            "has been cordoned"
-        }
-        State::None | State::Pending if flight.next == Action::Drain => "has been cordoned",
-        State::None | State::Pending => "has been waiting for its replacement",
-        State::Draining => "has been draining",
-        State::Failed => "has been rolling back",
-        State::Expired => "has been terminating (deleted outside noderotation)",
-    };
-    let is_draining = flight.state == State::Draining && flight.is_deleting;
-    // What blocks a drain is among the problems.
-    let is_explained = is_draining || status.needs_you.iter().any(|need| need.is_awaited && need.claim == flight.claim);
-    let why = if is_explained { String::new() } else { format!(": {}", status.localize_message(&flight.waiting_for)) };
-    Styled::plain(format!("{name} {state}{since}{why}"))
 }
 
 /// Describes the outcomes of each NodePool's last window, the outcomes since then, and recent missed passes.
@@ -211,8 +206,8 @@ fn describe_history(status: &Status) -> Vec<Styled> {
         let lead = format!("Last window{names}{once}, {}", calendar.time_range(*opens, *closes));
         lines.push(describe_outcomes(&lead, pools, calendar).unwrap_or(Styled::plain(format!("{lead}: no node was replaced."))));
     }
-    let since: Vec<PoolOutcomes<'_>> =
-        status.history.iter().map(|past| PoolOutcomes { pool: &past.pool, tally: &past.current, held: 0 }).collect();
+    let current = Vec::from_iter(status.history.iter().map(|past| (&past.pool, current_outcomes(status, past))));
+    let since = Vec::from_iter(current.iter().map(|(pool, tally)| PoolOutcomes { pool, tally, held: 0 }));
     lines.extend(describe_outcomes(if last.is_empty() { "So far" } else { "Since then" }, &since, calendar));
     let gaps = status.history.iter().flat_map(|past| &past.gaps).filter(|gap| status.now - gap.to < RECENT);
     let gaps: Vec<&Gap> = BTreeSet::from_iter(gaps).into_iter().rev().collect();
@@ -221,6 +216,15 @@ fn describe_history(status: &Status) -> Vec<Styled> {
         lines.push(Styled(format!("Missed passes: {gaps}."), Tone::Warning));
     }
     lines
+}
+
+/// Returns the outcomes since the last window, without the harm that the first lines already show.
+fn current_outcomes(status: &Status, past: &PoolHistory) -> Tally {
+    if has_outage(status, &past.pool) { Tally { halted: false, broken: Vec::new(), ..past.current.clone() } } else { past.current.clone() }
+}
+
+fn has_outage(status: &Status, pool: &str) -> bool {
+    status.incidents.iter().flat_map(|summary| &summary.entries).any(|entry| entry.reason == Kind::Outage && entry.pool == pool)
 }
 
 /// Returns a line with `lead` and the NodePools' outcomes, highlighted after any harm. Returns `None` if nothing

@@ -26,11 +26,11 @@ fn rendered(status: &Status, format: Format, screen: Screen) -> String {
     render(status, format, screen, TimeFormatter { now: fixture::at(fixture::NOW), zone: "America/New_York".parse().ok() })
 }
 
-/// The default screen in a pipe, while passes are running.
-pub fn screen(look: &Look, forecasts: &forecast::Forecasts, config: &Config) -> String {
+/// The output in a pipe, while passes are running.
+pub fn screen(look: &Look, config: &Config, format: Format) -> String {
     let spec = json!({"holderIdentity": "", "renewTime": look.now});
-    let status = Status::new(look, forecasts, Ok(Some(Record::read(&json!({"spec": spec})))), config);
-    rendered(&status, Format::Table, Screen { width: None, ..SCREEN })
+    let status = Status::new(look, &forecast::from_complete_view(look, config), Ok(Some(Record::read(&json!({"spec": spec})))), config);
+    rendered(&status, format, Screen { width: None, ..SCREEN })
 }
 
 #[test]
@@ -57,21 +57,18 @@ fn the_lease_shows_whether_passes_work_fail_or_are_missing() {
         (Err("get Lease: HTTP 403".into()), "Can't check whether passes are running: get Lease: HTTP 403."),
         (lease("cron", "01:59:55", None), "A pass is running: cron, started 5s ago."),
         (lease("cron", "01:57:00", None), "Pass cron was terminated without releasing the Lease (started 3m ago)."),
-        (lease("", "01:57:30", None), "No pass is running right now. The last one ended 2m30s ago."),
+        (lease("", "01:57:30", None), "The last pass ended 2m30s ago."),
         (
             lease("", "01:59:20", last("01:59:20", 1, &["api", "web"], "errors")),
-            "No pass is running right now. The last one failed on api, web 40s ago (exit code 1): errors. See the logs of its Pod.",
+            "The last pass failed on api, web 40s ago (exit code 1): errors. See the logs of its Pod.",
         ),
         (
             lease("cron", "01:59:58", last("01:59:00", 143, &[], "a signal")),
-            "A pass is running: cron, started 2s ago. The last one failed 1m ago (exit code 143): a signal. See the logs of its Pod.",
+            "A pass is running: cron, started 2s ago. The last pass failed 1m ago (exit code 143): a signal. See the logs of its Pod.",
         ),
         // A command that took the Lease after it (`abort`) is no pass.
-        (lease("", "01:59:50", last("01:59:10", 0, &[], "")), "No pass is running right now. The last one ended 50s ago."),
-        (
-            lease("", "01:48:00", last("01:48:00", 0, &[], "")),
-            &format!("No pass is running right now. The last one ended 12m ago. {overdue}"),
-        ),
+        (lease("", "01:59:50", last("01:59:10", 0, &[], "")), "The last pass ended 50s ago."),
+        (lease("", "01:48:00", last("01:48:00", 0, &[], "")), &format!("The last pass ended 12m ago. {overdue}")),
         // The result of a pass before the killed one is of no use.
         (
             lease("cron", "01:00:00", last("00:59:00", 1, &["web"], "")),

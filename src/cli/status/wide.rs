@@ -5,6 +5,7 @@ use std::fmt::Write;
 use super::{
     freezes,
     model::{FailedClaim, PoolTotals, RotationStatus, Status},
+    rotations::{describe_progress, last_rollouts},
 };
 use crate::{
     api::query::QueryResult,
@@ -46,7 +47,10 @@ pub fn render(status: &Status, screen: Screen, formatter: TimeFormatter) -> Stri
     let due =
         due.map(|of| (&of.pool, of.due.iter().map(|(reason, count)| format!("{count} due by {reason}")).collect::<Vec<_>>().join(", ")));
     let held = status.held.iter().map(|held| (&held.pool, held.why.clone()));
-    for (index, (pool, message)) in due.chain(held).chain(status.notes.iter().map(|note| (&note.pool, note.message.clone()))).enumerate() {
+    let progress = last_rollouts(status).map(|rollout| (&rollout.pool, describe_progress(rollout, status.calendar).0));
+    for (index, (pool, message)) in
+        due.chain(progress).chain(held).chain(status.notes.iter().map(|note| (&note.pool, note.message.clone()))).enumerate()
+    {
         let line = format!("{}: {}", screen.paint(pool, Tone::Strong), status.calendar.localize_timestamps(&message));
         let _ = writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, screen.wrap(&line, 2));
     }
@@ -139,14 +143,14 @@ pub fn describe_passes(status: &Status, screen: Screen) -> String {
             let since = passes.since.map(|since| format!(", started {}", ago(since))).unwrap_or_default();
             sentences.push(format!("A pass is running: {holder}{since}."));
         }
-        None if passes.trouble.is_none() || ended.is_some() => sentences.push("No pass is running right now.".into()),
+        None if passes.trouble.is_none() && ended.is_none() => sentences.push("No pass is running right now.".into()),
         None => {}
     }
     match (&passes.last, ended) {
         (Some(last), ended) if last.exit_code != 0 => {
             sentences.push(screen.paint(&describe_failed_pass(last, &ended.unwrap_or_default()), Tone::Bad));
         }
-        (_, Some(ended)) if passes.holder.is_none() => sentences.push(format!("The last one ended {ended}.")),
+        (_, Some(ended)) if passes.holder.is_none() => sentences.push(format!("The last pass ended {ended}.")),
         _ => {}
     }
     if let Some(LastPass { events_refused, late, pause_while, .. }) = &passes.last {
@@ -177,5 +181,5 @@ pub fn describe_passes(status: &Status, screen: Screen) -> String {
 fn describe_failed_pass(last: &LastPass, ended: &str) -> String {
     let on = if last.failed.is_empty() { String::new() } else { format!(" on {}", last.failed.join(", ")) };
     let why = if last.why.is_empty() { String::new() } else { format!(": {}", last.why) };
-    format!("The last one failed{on} {ended} (exit code {}){why}. See the logs of its Pod.", last.exit_code)
+    format!("The last pass failed{on} {ended} (exit code {}){why}. See the logs of its Pod.", last.exit_code)
 }

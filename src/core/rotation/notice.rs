@@ -121,6 +121,12 @@ impl Notice {
         Self { explains: Some(code), ..self }
     }
 
+    /// Whether it is about repaired workloads, which only have to stay Ready. It then explains `Settling`.
+    #[doc(hidden)]
+    pub fn is_settling(&self) -> bool {
+        self.explains == Some(BlockerCode::Settling)
+    }
+
     /// Sets a subject that distinguishes several Events about one NodeClaim.
     pub(crate) fn on_part_of(self, claim: &str, part: impl std::fmt::Display) -> Self {
         Self { about_claim: Some(claim.into()), ..self.on(format!("{claim}: {part}")) }

@@ -6,6 +6,7 @@
 //! | [`verdict`] | Decides whether a moved workload is late, is broken or has recovered |
 //! | [`progress`] | Applies the verdicts to the NodePool's record and slots |
 //! | [`canary`] | Finds the events that let a canary pass, or halt the NodePool |
+//! | [`repair`] | Decides whether a broken workload still needs a user's action |
 //! | [`workload_status`] | Compares a workload's desired and Ready Pods |
 //! | [`new_nodes`] | Checks that workloads and DaemonSets run on new nodes |
 //! | [`bookkeeping`] | Plans the writes of the record, and the Events |
@@ -15,6 +16,7 @@ pub mod bookkeeping;
 pub mod canary;
 pub mod new_nodes;
 pub mod progress;
+pub mod repair;
 pub mod time_to_act;
 pub mod verdict;
 pub mod workload_status;

@@ -6,6 +6,8 @@ pub mod estimate;
 pub(super) mod events;
 pub mod force;
 pub mod history;
+#[doc(hidden)]
+pub mod incident;
 pub(super) mod missed_windows;
 pub(super) mod one_off_window;
 pub(super) mod override_events;

@@ -114,6 +114,12 @@ pub struct Absence {
     pub message: String,
     pub ready_nodes: BTreeSet<String>,
     pub unready_nodes: BTreeSet<String>,
+    /// The nodes of the new Pods that restart or are unready, except Pods that are just starting after it broke.
+    pub failing_nodes: BTreeSet<String>,
+    /// How many Pods are Ready, and how many must be; `None` if they were not read.
+    pub counts: Option<(usize, usize)>,
+    /// Why it lacks a Pod, in a few words.
+    pub symptom: String,
 }
 
 /// How worrying it is that a workload has not recovered yet.
@@ -143,6 +149,9 @@ impl Absence {
             message: format!("{workload} has not recovered from {drain}: {why}"),
             ready_nodes: BTreeSet::new(),
             unready_nodes: BTreeSet::new(),
+            failing_nodes: BTreeSet::new(),
+            counts: None,
+            symptom: why.into(),
         }
     }
 

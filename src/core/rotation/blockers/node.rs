@@ -22,6 +22,7 @@ use crate::{
     rotation::{
         context::{LookAhead, PoolContext},
         notice::{NODE_OF_CLAIM, Notice},
+        recovery::repair,
         rollouts,
     },
     view::Missing,
@@ -241,6 +242,7 @@ fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
 }
 
 /// Returns the code of a hold, or `WorkloadNotBack` if all holds of the node follow from moved workloads that lack Pods.
+/// Once those have been repaired, it is `Settling`.
 pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
     let absent = unrecovered_workloads::served_by(context, claim).unwrap_or_default();
     let follows = |hold: &Blocker| match hold.code {
@@ -253,7 +255,7 @@ pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) 
     if absent.is_empty() || !all_holds(context, claim, Act::Start).is_ok_and(|holds| holds.iter().all(follows)) {
         return hold.code;
     }
-    BlockerCode::WorkloadNotBack
+    if absent.iter().all(|absence| repair::is_done(context, absence)) { BlockerCode::Settling } else { BlockerCode::WorkloadNotBack }
 }
 
 /// Returns what happens to a node if its hold remains, as the rest of a sentence about the other nodes.

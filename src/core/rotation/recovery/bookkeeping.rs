@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{baseline, canary, time_to_act};
+use super::{baseline, canary, repair, time_to_act};
 use crate::{
     api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, meta::Stamp, safe_text::first_of, time::to_annotation},
     effect::PoolWrite,
     pods::workload::Workload,
     rotation::{
+        blockers::table::BlockerCode,
         context::PoolContext,
         notice::Notice,
         records::{
@@ -37,9 +38,13 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
     } else if let Some(next) = recovery.next_look {
         bookkeeping.wait = Wait::until(next.max(context.horizon()));
     }
-    for absence in recovery.overdue().take(MAX_REPORTED) {
+    let mut broken = Vec::from_iter(recovery.overdue());
+    // Repaired workloads must not crowd out those that need action.
+    broken.sort_by_cached_key(|absence| repair::is_done(context, absence));
+    for absence in broken.into_iter().take(MAX_REPORTED) {
         let message = describe_broken(context, recovery, absence);
-        bookkeeping.events.push(context.notice(Reason::WorkloadNotBack, message).on(absence.workload.to_string()));
+        let event = context.notice(Reason::WorkloadNotBack, message).on(absence.workload.to_string());
+        bookkeeping.events.push(if repair::is_done(context, absence) { event.explaining(BlockerCode::Settling) } else { event });
     }
     bookkeeping.events.extend(recovery.canary.verdict.halt().map(|halt| halt_event(context, recovery, halt)));
     bookkeeping.events.extend(unwatched_event(context, &recovery.unwatched));
@@ -64,6 +69,11 @@ fn describe_next_step(context: &PoolContext<'_>, recovery: &Recovery, absence: &
         }
         return format!("If the AMI is bad, pin a good one, and run `noderotation rotate {node}`.");
     }
+    describe_how_to_stop(context, recovery, absence)
+}
+
+/// Says when rotations go on after a workload has broken, and how to stop them.
+pub fn describe_how_to_stop(context: &PoolContext<'_>, recovery: &Recovery, absence: &Absence) -> String {
     if let Some(end) = time_to_act::end(context, recovery) {
         return format!("Rotations resume at {}. To stop them: `noderotation freeze {}`.", to_annotation(end), context.name());
     }
@@ -74,6 +84,10 @@ fn describe_next_step(context: &PoolContext<'_>, recovery: &Recovery, absence: &
 
 /// Builds the `NewNodesBad` Event of a halted NodePool.
 fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> Notice {
+    if let Some(end) = repair::end(context, recovery) {
+        let message = format!("The workloads have been repaired, and the halt ends by {} if they stay Ready.", to_annotation(end));
+        return context.notice(Reason::NewNodesBad, message).explaining(BlockerCode::Settling);
+    }
     if canary::may_ami_have_changed(context, halt) {
         let when = if context.freeze() == Stamp::Absent { "" } else { " after the freeze" };
         let message =

@@ -83,6 +83,11 @@ pub fn observe_partly(context: &PoolContext<'_>) -> Recovery {
     recovery
 }
 
+/// Returns the recovery state for a command, from the facts that its decision has read.
+pub fn observe_again(context: &PoolContext<'_>) -> Recovery {
+    observe(context, context.marks, &[]).unwrap_or_else(|_| observe_partly(context))
+}
+
 /// Returns the wanted workloads that lack Pods or are broken after a drain in any NodePool. It reads no others, so that
 /// one drain doesn't depend on all watches of the cluster.
 pub fn absent_in_all_pools(context: &PoolContext<'_>, is_wanted: impl Fn(&Workload) -> bool) -> Result<Vec<Absence>, Missing> {

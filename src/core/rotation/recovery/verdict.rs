@@ -242,9 +242,22 @@ impl Move<'_> {
         Absence { recovers_at: Some(end), message, ..self.describe(workload, Stage::Overdue, "") }
     }
 
+    fn failing_pods(&self) -> impl Iterator<Item = &Unready> {
+        let Self { context, watch, status, .. } = self;
+        let is_first_try = |pod: &Unready| watch.health.broken_at.is_none_or(|broken_at| pod.started <= broken_at);
+        let unready = status.replicas.unready_since(watch.since);
+        let failing = unready.filter(move |pod| is_first_try(pod) || pod.lost_at.is_some() || has_failed(context, pod));
+        failing.chain(status.just_restarted(context).filter(|pod| pod.created >= watch.since))
+    }
+
     fn describe(&self, workload: &Workload, stage: Stage, why: &str) -> Absence {
+        let unready = self.status.replicas.unready_since(self.watch.since).min();
+        let symptom = unready.and_then(|pod| pod.reason.split(": ").next()).unwrap_or(why).to_owned();
         let why = format!("{} of {} Pods are Ready. {why}", self.status.ready(), self.enough);
         Absence {
+            failing_nodes: self.failing_pods().filter_map(|pod| pod.node.clone()).collect(),
+            counts: Some((self.status.ready(), self.enough)),
+            symptom,
             is_down: self.lacks_half(),
             until: deadline(self.context, self.watch).max(Some(self.context.horizon())),
             ready_nodes: self.status.serving.iter().map(|(node, _)| (*node).to_owned()).collect(),

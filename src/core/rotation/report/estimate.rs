@@ -25,6 +25,7 @@ use crate::{
         },
         context::{Config, PoolContext, Schedules},
         records,
+        recovery::{progress, repair},
         step::{Assessment, Drift, InFlight},
     },
     schedule::derive::Derivation,
@@ -185,7 +186,7 @@ impl Basis<'_> {
     }
 
     /// Calls `answer` with the context of this NodePool. Returns `None` if the NodePool doesn't exist.
-    fn in_pool<T>(self, name: &str, answer: impl FnOnce(&PoolContext<'_>) -> T) -> Option<T> {
+    pub(super) fn in_pool<T>(self, name: &str, answer: impl FnOnce(&PoolContext<'_>) -> T) -> Option<T> {
         let claims: Vec<&NodeClaim> = self.view.claims_of(name).collect();
         let pool = self.view.pools.get(name)?;
         let records = records::read(self.view);
@@ -217,7 +218,8 @@ fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -
     let upcoming = if context.policy.is_some() { rules.upcoming(context.claims) } else { Vec::new() };
     let mut upcoming: BTreeMap<String, Candidate> = upcoming.into_iter().map(|candidate| (candidate.claim.clone(), candidate)).collect();
     let has_drift = upcoming.values().any(|candidate| candidate.due == Due::Drift);
-    let gate = open_ended_gate(context, assessment);
+    let halt_end = if assessment.are_nodes_bad { repair::end(context, &progress::observe_again(context)) } else { None };
+    let gate = open_ended_gate(context, assessment, halt_end);
     let is_stuck = assessment.gates.iter().any(|gate| gate.code == BlockerCode::StuckDrains);
     let slot_is_free = if is_stuck { hanging::first_release(context) } else { Some(context.now) };
 
@@ -233,6 +235,7 @@ fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -
         queue.extend(candidate.filter(|_| gate.is_none_or(is_overridden_before_expiration)).and_then(|candidate| {
             let slot_is_free = if is_left_to_karpenter { context.now } else { slot_is_free? };
             let from = earliest_start(context, claim, &node)?.max(slot_is_free);
+            let from = if candidate.due == Due::Asked { from } else { halt_end.into_iter().fold(from, Time::max) };
             let can_wait = candidate.due != Due::Asked && !assessment.broken_nodes.contains(&candidate.node);
             Some(Queued { index, from, is_held: node.obstacle.is_some(), can_wait, candidate })
         }));
@@ -283,7 +286,7 @@ fn name_gates_of_flights(assessment: &Assessment, nodes: &mut [Node]) {
 }
 
 /// Returns the gate that blocks the NodePool for an unknown time, preferring one that needs a user's action.
-fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment) -> Option<Blocker> {
+fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment, halt_end: Option<Time>) -> Option<Blocker> {
     // Passes list a halt as a gate only when it stops a start.
     let halt =
         assessment.are_nodes_bad.then(|| Blocker::new(BlockerCode::NewNodesBad, "the NodePool is halted, because its new nodes are bad"));
@@ -292,6 +295,7 @@ fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment) -> Option
         .iter()
         .chain(&halt)
         .filter(|gate| gate.is_open_ended())
+        .filter(|gate| gate.code != BlockerCode::NewNodesBad || halt_end.is_none())
         .min_by_key(|gate| (!gate.is_lasting(), is_overridden_before_expiration(gate)))
         .cloned();
     if context.settings().by == ReplacementMethod::Karpenter {

@@ -141,7 +141,7 @@ fn reasons_in(unsolved: &Unsolved) -> impl Iterator<Item = &'static str> {
 
 /// Whether an Event is a problem by itself. That of a finding lacks the context for `status`.
 fn is_problem(event: &Notice) -> bool {
-    Kind::of(event).is_some_and(|kind| kind.needs_action() && kind != Kind::DriftBudgetMissing)
+    !event.is_settling() && Kind::of(event).is_some_and(|kind| kind.needs_action() && kind != Kind::DriftBudgetMissing)
 }
 
 /// Whether an Event already reports this gate as a problem.

@@ -1,4 +1,5 @@
-//! Keeps the problems that only a search finds, until a pass finds them solved. It requests no fact.
+//! Keeps the problems that only a search finds, until a pass finds them solved, and the nodes on which workloads have
+//! failed. It requests no fact.
 
 use super::{preview, problems::Kind, repairs};
 use crate::{
@@ -10,12 +11,14 @@ use crate::{
         blockers::{blocker::Blocker, table::BlockerCode, unrecovered_workloads},
         context::PoolContext,
         notice::Notice,
+        recovery::repair,
+        state::Recovery,
     },
     view::Missing,
 };
 
 /// Returns the stored problems, corrected by what this pass has read anyway.
-pub fn recheck(context: &PoolContext<'_>) -> Unsolved {
+pub fn recheck(context: &PoolContext<'_>, recovery: &Recovery) -> Unsolved {
     let mut unsolved = Unsolved::default();
     if context.config.history.is_none() {
         return unsolved;
@@ -29,6 +32,11 @@ pub fn recheck(context: &PoolContext<'_>) -> Unsolved {
                 Err(_) if stored == Obstacle::MovedWorkload && has_recovered(context, claim) => {}
                 Err(_) => unsolved.block(&claim.metadata.name, stored),
             }
+        }
+    }
+    for absence in recovery.overdue() {
+        if let Some(nodes) = repair::failed_nodes(context, absence) {
+            unsolved.add_failure(absence.workload.to_string(), nodes);
         }
     }
     unsolved
@@ -62,6 +70,7 @@ fn check(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Obstacle
 
 fn obstacle_in(event: &Notice) -> Option<Obstacle> {
     match Kind::of(event)? {
+        _ if event.is_settling() => None,
         Kind::NodeHeld if event.explains == Some(BlockerCode::WorkloadNotBack) => Some(Obstacle::MovedWorkload),
         Kind::NodeHeld => Some(Obstacle::Held),
         Kind::NodeUnjudged => Some(Obstacle::Unjudged),
@@ -76,5 +85,5 @@ fn lacks_replacement(blocker: &Blocker) -> bool {
 
 /// Whether the moved workloads that have held this node no longer need action. Each pass reads those.
 fn has_recovered(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    unrecovered_workloads::served_by(context, claim).is_ok_and(|absent| absent.is_empty())
+    unrecovered_workloads::served_by(context, claim).is_ok_and(|absent| absent.iter().all(|absence| repair::is_done(context, absence)))
 }

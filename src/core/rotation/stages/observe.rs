@@ -32,7 +32,7 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
     if context.policy.is_some() {
         state.recovery = progress::observe(context, &state.marks, &state.transitions)?;
         state.shortages = shortage::find(context)?;
-        state.unsolved = unsolved::recheck(context);
+        state.unsolved = unsolved::recheck(context, &state.recovery);
     }
     pool::collect(context, state)
 }

@@ -53,7 +53,8 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
 /// Returns the hold that keeps the node's rotation from starting or, if it is in flight, from draining. Brief holds
 /// don't count.
 fn lasting_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let is_lasting = |hold: &Blocker| !node::is_brief(context, claim, hold);
+    let is_lasting =
+        |hold: &Blocker| !node::is_brief(context, claim, hold) && node::root_cause(context, claim, hold) != BlockerCode::Settling;
     if claim.node().is_none() {
         return Ok(None);
     }

@@ -25,6 +25,8 @@ enum List {
     Held,
     Warnings,
     Notes,
+    /// The notes that the default screen leaves to `-o wide`.
+    Details,
 }
 
 /// Another entry that says the same.
@@ -60,13 +62,13 @@ macro_rules! problems {
 
 // Columns: name, lists, alert, what hides it. The order is the rank. An Event of the same name is such an entry.
 problems! {
-    NewNodesBad, [NeedsYou, NotBack], Some("WorkloadNotBack"), [];
+    NewNodesBad, [NeedsYou, NotBack], Some("WorkloadNotBack"), [OfPool(Incident)];
     DrainForced, [NeedsYou, NotBack], Some("DrainForced"), [];
-    WorkloadNotBack, [NeedsYou, NotBack], Some("WorkloadNotBack"), [];
+    WorkloadNotBack, [NeedsYou, NotBack], Some("WorkloadNotBack"), [OfPool(Incident)];
     DrainStuck, [NeedsYou], Some("DrainStuck"), [];
     DrainBlocked, [NeedsYou], Some("DrainBlocked"), [OfNode(DrainStuck)];
     DrainHangs, [NeedsYou], Some("ActionNeeded"), [Instead(DrainBlocked)];
-    Frozen, [NeedsYou], Some("ActionNeeded"), [];
+    Frozen, [NeedsYou], Some("ActionNeeded"), [OfPool(Outage)];
     Unjudged, [NeedsYou], Some("NoSuccessfulPass"), [];
     Gate, [NeedsYou], Some("NeedsRepair"), [Instead(NodeNeedsRepair), Instead(QueryFailed)];
     DriftBudgetMissing, [NeedsYou], Some("ActionNeeded"), [];
@@ -74,7 +76,7 @@ problems! {
     Postponed, [NeedsYou], Some("Postponed"), [];
     NodeTooOld, [NeedsYou], Some("NodeTooOld"), [];
     NodeNeedsRepair, [NeedsYou], Some("NeedsRepair"), [];
-    NodeHeld, [NeedsYou, Held], Some("NodesHeld"), [];
+    NodeHeld, [NeedsYou, Held], Some("NodesHeld"), [OfNode(Incident)];
     NodeUnjudged, [NeedsYou], Some("NodesHeld"), [];
     PodFitsNoNewNode, [NeedsYou], Some("NodesHeld"), [];
     NoLaunches, [NeedsYou], Some("ActionNeeded"), [];
@@ -87,7 +89,7 @@ problems! {
     Ungoverned, [NeedsYou], Some("ActionNeeded"), [];
 
     NotChecked, [Warnings], None, [];
-    NoReadyPod, [Warnings], None, [];
+    NoReadyPod, [Warnings], None, [OfPool(Incident)];
     ForcedSoon, [Warnings], None, [OfNode(NodeHeld)];
 
     AwaitingJobs, [Held], None, [];
@@ -99,12 +101,15 @@ problems! {
     PauseOverridden, [Notes], None, [];
     DisruptionBlocked, [Notes], None, [];
     BudgetKept, [Notes], None, [];
-    PaceLimited, [Notes], None, [];
+    PaceLimited, [Details], None, [];
     LabelWithoutEffect, [Notes], None, [];
 
     // A rotation in flight and the progress of a restart have their own fields in JSON.
     Rotation, [], None, [];
     Restart, [], None, [];
+    // Only the default screen summarizes the moved workloads of a NodePool. With a broken one, that is also an outage.
+    Incident, [], None, [];
+    Outage, [], None, [];
 }
 
 impl Kind {
@@ -143,7 +148,11 @@ impl Kind {
     }
 
     pub fn is_note(self) -> bool {
-        self.row().lists.contains(&List::Notes)
+        self.row().lists.contains(&List::Notes) || self.is_detail()
+    }
+
+    pub fn is_detail(self) -> bool {
+        self.row().lists.contains(&List::Details)
     }
 
     /// Whether an entry of the other kind about the same node or gate takes its place.

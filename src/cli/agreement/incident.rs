@@ -1,0 +1,152 @@
+//! What `status` says in an ordinary night, and while a node with a bad AMI breaks two StatefulSets.
+
+use chrono::TimeDelta;
+
+use super::*;
+use crate::{
+    fleet::{days, fleet, hours, merged},
+    rotation::report::problems,
+};
+
+const INDEFINITELY: &str = "9999-12-31T23:59:59Z";
+
+/// Returns the default screen with its number of words, which must not exceed `most`.
+#[track_caller]
+fn counted_screen(fleet: &Fleet, most: usize) -> String {
+    let text = status_in(Format::Table, fleet);
+    let words = text.split_whitespace().count();
+    assert!(words <= most, "{words} words:\n{text}");
+    format!("{text}({words} words)")
+}
+
+fn reasons_in(list: &str, fleet: &Fleet) -> Vec<String> {
+    let status: Value = status_in(Format::Json, fleet).parse().unwrap();
+    status[list].as_array().unwrap().iter().map(|note| note["reason"].as_str().unwrap().to_owned()).collect()
+}
+
+fn exported_reasons(fleet: &Fleet) -> Vec<&'static str> {
+    let pass = look(fleet, &Config { history: Some(Recording { last_look: None }), ..config() });
+    problems::reasons(&pass.view.pools["web"], &pass.decision.steps["web"], pass.now).into_iter().collect()
+}
+
+/// Nodes were replaced in the last window, and in this one.
+fn with_history(fleet: Fleet, pool: &str) -> Fleet {
+    let window = json!({"opensAt": ago(hours(97)), "closesAt": ago(hours(93)), "held": 0, "replaced": {"count": 3}});
+    let history = json!({"policy": "uid-weekly/1", "since": ago(hours(93)), "windows": [window], "current": {"replaced": {"count": 1}}});
+    fleet.change(Kind::NodePool, pool, |pool| pool.note(keys::HISTORY, history.to_string()))
+}
+
+/// The only Pod of `redis` and one of three of `db` have been crashing on `bad` for so long. Two due nodes run the others.
+fn crashing(age: TimeDelta) -> Fleet {
+    let waiting = json!({"reason": "CrashLoopBackOff", "message": "back-off 5m0s restarting failed container=app pod=app-0_shop"});
+    let container = json!([{"name": "app", "image": "", "imageID": "", "ready": false, "restartCount": 5, "state": {"waiting": waiting}}]);
+    let workloads = json!([[["shop", "StatefulSet", "redis", [1, ""]], 1], [["shop", "StatefulSet", "db", [1, ""]], 3]]);
+    let drain = json!({"since": ago(age + mins(2)), "ended": ago(age - mins(1)), "workloads": workloads});
+    let nodes = due().claim("c", |claim| claim).host("bad", |claim| claim.age(age + mins(1))).serving("node-a").serving("node-c");
+    let nodes = nodes.setting("replaceDrifted", json!(true)).budget("0");
+    let fleet = moved_to(nodes, "node-bad", |pod| pod.age(age).condition("Ready", "False").status("containerStatuses", container.clone()));
+    with_history(with_healthy_pods(fleet, 2).moved("web", "drains", json!({"old": drain})), "web")
+}
+
+/// Replaces the two moved Pods.
+fn moved_to(fleet: Fleet, node: &str, change: impl Fn(Object) -> Object) -> Fleet {
+    ["redis", "db"].into_iter().fold(fleet, |fleet, app| {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": app, "uid": app, "controller": true});
+        let metadata = json!({"metadata": {"labels": {"app": app}, "ownerReferences": [owner]}});
+        fleet.pod(&format!("{app}-0"), node, |pod| change(Object(merged(pod.0, &metadata))))
+    })
+}
+
+/// Sets the status of the PDB of `db`, which needs two Pods.
+fn with_healthy_pods(fleet: Fleet, healthy: u32) -> Fleet {
+    let exhausted = json!({"type": "DisruptionAllowed", "status": "False", "reason": "InsufficientPods", "message": "", "lastTransitionTime": ago(mins(8))});
+    let status = json!({"currentHealthy": healthy, "desiredHealthy": 2, "expectedPods": 3, "conditions": [exhausted]});
+    let mut fleet = Fleet { budgets: Vec::new(), ..fleet }.allowing(healthy - 2);
+    fleet.budgets[0] = merged(fleet.budgets[0].take(), &json!({"status": status}));
+    fleet
+}
+
+/// A pass has halted the NodePool ten minutes ago.
+fn halted() -> Fleet {
+    after_pass(crashing(mins(22)).when(now() - mins(10))).when(now())
+}
+
+fn pinned() -> Fleet {
+    after_pass(halted().note(keys::FREEZE, INDEFINITELY).change(Kind::NodeClaim, "bad", |claim| claim.drifted_since(mins(1))))
+}
+
+/// A pass has seen the two Pods start on this node, and they have just become Ready.
+fn ready_on(fleet: Fleet, node: &str) -> Fleet {
+    let starting = after_pass(moved_to(fleet, node, |pod| pod.age(mins(1)).condition("Ready", "False")));
+    let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": ago(secs(10))}]);
+    after_pass(with_healthy_pods(moved_to(starting, node, |pod| pod.age(mins(1)).status("conditions", ready.clone())), 3))
+}
+
+fn without_bad_node() -> Fleet {
+    halted().without(Kind::NodeClaim, "bad").without(Kind::Node, "node-bad").host("good", |claim| claim.age(mins(3)))
+}
+
+#[test]
+fn an_ordinary_night_of_two_nodepools_is_short() {
+    let stages = [
+        fleet().awaiting(mins(1)).placeholder("a", |pod| pod),
+        surged(mins(2)),
+        fleet().mirrored("a", mins(2)).claim("a", |claim| claim.state("draining").deleting(mins(2))),
+        fleet().note(keys::LAST_ROTATION_AT, ago(mins(1))),
+    ];
+    let screens = stages.map(|web| {
+        let both = web.claim("c", |claim| claim).other_pool("data", days(6));
+        let both = both.change(Kind::NodePool, "data", |pool| pool.note(keys::LAST_ROTATION_AT, ago(mins(4))));
+        counted_screen(&with_history(with_history(both, "web"), "data"), 80)
+    });
+    insta::assert_snapshot!(screens.join("\n\n-----\n"));
+}
+
+#[test]
+fn one_bad_node_is_one_entry_with_the_next_step_of_the_runbook() {
+    let requested = pinned().change(Kind::NodeClaim, "bad", |claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(1))));
+    let stages = [
+        ("before the halt", after_pass(crashing(mins(8)))),
+        ("halted", halted()),
+        ("frozen and pinned", pinned()),
+        ("requested", requested),
+        ("repaired", ready_on(without_bad_node(), "node-good")),
+    ];
+    insta::assert_snapshot!(stages.map(|(stage, fleet)| format!("----- {stage}\n{}", counted_screen(&fleet, 120))).join("\n\n"));
+}
+
+#[test]
+fn json_and_wide_keep_each_entry_and_a_node_with_a_hold_of_its_own_keeps_its_line() {
+    assert_eq!(reasons_in("needsYou", &halted()), ["NewNodesBad", "WorkloadNotBack", "WorkloadNotBack", "NodeHeld", "NodeHeld"]);
+    assert_eq!(status_in(Format::Wide, &halted()).matches("Action needed").count(), 5);
+    let protected = halted().change(Kind::Pod, "app-a", |pod| pod.note(keys::DO_NOT_DISRUPT, "true"));
+    let status = status_in(Format::Table, &protected);
+    assert!(status.contains("1 other node waits for this") && status.contains("Node node-a can't be drained"), "{status}");
+}
+
+#[test]
+fn a_repaired_workload_needs_no_action_and_predicts_no_expiration() {
+    let repaired = ready_on(without_bad_node(), "node-good");
+    assert_eq!(reasons_in("needsYou", &repaired), [""; 0]);
+    assert_eq!(exported_reasons(&repaired), [""; 0]);
+    assert_eq!(reasons_in("notes", &repaired), ["NodeHeld", "NodeHeld", "WorkloadNotBack", "WorkloadNotBack", "NewNodesBad"]);
+    assert!(screen(&repaired, "plan").contains("No node will expire"), "{}", screen(&repaired, "plan"));
+    assert!(screen(&halted(), "plan").contains("may expire"));
+}
+
+#[test]
+fn it_needs_action_while_its_bad_node_is_left_or_unknown_or_it_has_only_moved_back() {
+    let beside_bad_node = ready_on(halted().host("good", |claim| claim.age(mins(3))), "node-good");
+    let unrecorded = ready_on(with_history(without_bad_node(), "web"), "node-good");
+    for fleet in [ready_on(halted(), "node-bad"), beside_bad_node, unrecorded, ready_on(without_bad_node(), "node-c")] {
+        assert!(status_in(Format::Table, &fleet).starts_with("Action needed: web"), "{}", status_in(Format::Table, &fleet));
+        assert!(exported_reasons(&fleet).contains(&"NewNodesBad"));
+    }
+}
+
+#[test]
+fn a_request_behind_a_freeze_names_the_command_that_starts_it() {
+    let requested = due().note(keys::FREEZE, INDEFINITELY).old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(1))));
+    let answer = screen(&requested, "rotate");
+    assert!(answer.starts_with("node-a starts its rotation after `noderotation unfreeze web`."), "{answer}");
+}

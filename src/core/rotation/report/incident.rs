@@ -1,0 +1,163 @@
+//! Summarizes the unrecovered workloads and the halt of a NodePool for `status`: what is down, and the one thing to do.
+
+use std::{cmp::Reverse, collections::BTreeSet};
+
+use chrono::TimeDelta;
+
+use super::{estimate::Basis, problems::Kind};
+use crate::{
+    api::{
+        karpenter::{NodeClaim, NodePool},
+        keys,
+        meta::Stamp,
+        safe_text::first_of,
+        time::{Time, later, to_annotation},
+    },
+    rotation::{
+        context::PoolContext,
+        records::canary::{Cause, Halt},
+        recovery::{bookkeeping::describe_how_to_stop, progress, repair},
+        state::{Absence, Recovery, Stage},
+    },
+};
+
+/// The maximum number of workloads, and of nodes, in a summary.
+const NAMED: usize = 3;
+/// How far the alert on broken workloads looks back, in `kustomize/overlays/monitoring/rules.yaml`.
+const ALERT_LAG: TimeDelta = TimeDelta::minutes(5);
+
+pub struct Incident {
+    phase: Phase,
+    summary: String,
+    /// The Nodes with the remaining Ready Pods of its workloads.
+    serving: BTreeSet<String>,
+}
+
+#[derive(PartialEq, Eq)]
+enum Phase {
+    /// Its workloads still have time to start.
+    Late,
+    Broken,
+    Repaired,
+}
+
+impl Incident {
+    /// Returns the incident of a NodePool, if a moved workload is late, has no Ready Pod, or is broken.
+    pub fn of(basis: Basis<'_>, pool: &str) -> Option<Self> {
+        basis.in_pool(pool, |context| find(context, &progress::observe_again(context)))?
+    }
+
+    /// Returns its sentences, which begin with the name of the NodePool. Times are in RFC 3339.
+    pub fn summary(&self) -> &str {
+        &self.summary
+    }
+
+    pub fn has_broken_workload(&self) -> bool {
+        self.phase == Phase::Broken
+    }
+
+    pub fn is_repaired(&self) -> bool {
+        self.phase == Phase::Repaired
+    }
+
+    /// Whether this Node has a Ready Pod of one of its workloads.
+    pub fn holds(&self, node: &str) -> bool {
+        self.serving.contains(node)
+    }
+}
+
+/// Returns the command that ends the freeze of a NodePool.
+pub fn unfreeze_command(pool: &NodePool) -> String {
+    let argument = if pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some() { "--all" } else { &pool.metadata.name };
+    format!("noderotation unfreeze {argument}")
+}
+
+fn find(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Incident> {
+    let failing = failing_workloads(context, recovery);
+    let Some(worst) = failing.first() else {
+        let summary = describe_repair(context, recovery, repair::end(context, recovery)?);
+        return Some(Incident { phase: Phase::Repaired, summary, serving: BTreeSet::new() });
+    };
+    // Pods that only start say nothing about their node while others fail.
+    let alike = failing.iter().filter(|absence| absence.is_overdue() == worst.is_overdue());
+    let nodes = BTreeSet::from_iter(alike.filter_map(|absence| repair::failed_nodes(context, absence)).flatten());
+    let halt = recovery.canary.verdict.halt();
+    let next_step = if halt.is_some() || context.freeze() != Stamp::Absent {
+        describe_next_repair(context, halt, &nodes, worst)
+    } else if worst.is_overdue() {
+        describe_how_to_stop(context, recovery, worst)
+    } else {
+        format!("To stop further rotations: `noderotation freeze {}`.", context.name())
+    };
+    let state = if halt.is_some() { " is halted" } else { "" };
+    Some(Incident {
+        phase: if worst.is_overdue() { Phase::Broken } else { Phase::Late },
+        summary: format!("{}{state}: {}. {next_step}", context.name(), describe_failure(worst, &failing, &nodes, halt)),
+        serving: failing.iter().flat_map(|absence| absence.ready_nodes.clone()).collect(),
+    })
+}
+
+/// Returns each workload that isn't just starting another replica or repaired, once, and the worst first.
+fn failing_workloads<'a>(context: &PoolContext<'_>, recovery: &'a Recovery) -> Vec<&'a Absence> {
+    let mut failing = Vec::from_iter(&recovery.absent);
+    failing.retain(|absence| absence.stage > Stage::Starting || absence.ready_nodes.is_empty());
+    failing.retain(|absence| !repair::is_done(context, absence));
+    failing.sort_by_key(|absence| (Reverse(absence.is_overdue()), absence.recovers_at, absence.counts));
+    let mut seen = BTreeSet::new();
+    failing.retain(|absence| seen.insert(&absence.workload));
+    failing
+}
+
+/// Says which Pods aren't Ready, where, and why.
+fn describe_failure(worst: &Absence, failing: &[&Absence], nodes: &BTreeSet<String>, halt: Option<&Halt>) -> String {
+    let with_counts = |Absence { workload, counts, .. }: &&Absence| {
+        let counts = counts.map(|(ready, enough)| format!(" {ready}/{enough}")).unwrap_or_default();
+        format!("{}/{}{counts}", workload.namespace(), workload.name())
+    };
+    let workloads = first_of(failing.iter().map(with_counts), NAMED, [", "; 2]);
+    let place = if nodes.is_empty() { String::new() } else { format!(" on {}", first_of(nodes, NAMED, [", "; 2])) };
+    let symptom = match halt {
+        Some(Halt { cause: Cause::DaemonSet(_), why, .. }) => why,
+        Some(_) | None => worst.symptom.trim_end_matches('.'),
+    };
+    match worst.recovers_at {
+        _ if worst.counts.is_none() => format!("moved Pods can't be checked ({workloads}): {symptom}"),
+        Some(end) => format!("Pods have failed{place}, and are recovering until {} ({workloads})", to_annotation(end)),
+        None if worst.is_overdue() && !nodes.is_empty() => format!("Pods fail{place} ({workloads}): {symptom}"),
+        None => format!("moved Pods are not Ready yet{place} ({workloads}): {symptom}"),
+    }
+}
+
+/// Returns the next step of the runbook for a NodePool that is halted or frozen.
+fn describe_next_repair(context: &PoolContext<'_>, halt: Option<&Halt>, nodes: &BTreeSet<String>, worst: &Absence) -> String {
+    let pool = context.name();
+    let is_bad = |claim: &&NodeClaim| claim.node().is_some_and(|node| nodes.contains(node));
+    let bad = Vec::from_iter(context.view.claims.values().map(|claim| &**claim).filter(is_bad));
+    let waiting = Vec::from_iter(bad.iter().filter(|claim| !claim.is_leaving()));
+    if let Some(claim) = waiting.iter().find(|claim| !context.rules().is_asked_for(claim)) {
+        let rotate = format!("`noderotation rotate {}`", claim.node().unwrap_or_default());
+        let is_pinned = claim.drifted_at().is_some();
+        return match halt {
+            _ if is_pinned => format!("The AMI has changed, so run {rotate}."),
+            Some(_) if worst.is_overdue() && worst.recovers_at.is_none() => format!("Pin the last good AMI, then run {rotate}."),
+            Some(_) | None => format!("If the AMI is bad, pin a good one, then run {rotate}."),
+        };
+    }
+    if waiting.is_empty() {
+        format!("If that lasts, `noderotation status {pool} -o wide` names the Pods.")
+    } else if context.freeze() != Stamp::Absent {
+        format!("The repair starts after `{}`.", unfreeze_command(context.pool))
+    } else if context.window().is_none() && !waiting.iter().all(|claim| context.is_in_flight(&claim.metadata.name)) {
+        format!("To start the repair now, run `noderotation open {pool} --for 2h`.")
+    } else {
+        "Wait for the repair.".into()
+    }
+}
+
+/// Says until when a repaired NodePool is still halted, and its alert fires.
+fn describe_repair(context: &PoolContext<'_>, recovery: &Recovery, end: Time) -> String {
+    let rest = if recovery.canary.verdict.halt().is_some() { "its halt ends by" } else { "its Pods are watched until" };
+    let alert = Kind::WorkloadNotBack.alert().unwrap_or_default();
+    let [end, silent] = [end, later(end, ALERT_LAG)].map(to_annotation);
+    format!("{} has recovered, and {rest} {end}. The alert {alert} fires until {silent}.", context.name())
+}

@@ -28,6 +28,7 @@ use crate::{
 mod incident;
 mod limits;
 mod predictions;
+mod urgent_fix;
 
 /// What a reader takes from a text.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,8 +49,7 @@ const TODAY: &str = "Wed 2 Dec";
 
 /// The phrases that promise a replacement on the day that follows them.
 const DATED: [&str; 4] = ["replaced on ", "replaced by force on ", "replaced anyway from ", "replaced at the latest on "];
-const AT_ONCE: [&str; 5] =
-    ["replaced now", "replaced by force now", "replaced anyway, because", "starting the rotation", "Started the rotation"];
+const AT_ONCE: [&str; 4] = ["replaced now", "replaced anyway, because", "starting the rotation", "Started the rotation"];
 const UNDATED: [&str; 5] = ["can't be replaced", "starts its rotation after", "left to expire", "will expire on", "can be cordoned from"];
 const STOPPED: [&str; 3] = ["is blocked", "is cordoned, but", "is only cordoned"];
 
@@ -150,7 +150,7 @@ fn texts(fleet: &Fleet, config: &Config) -> (String, Vec<(&'static str, String)>
     let (of_nodes, forecasts) = look_closely(fleet, config);
     let claim = &of_nodes.view.claims["a"];
     let request =
-        claim.metadata.annotation(keys::ROTATE_REQUESTED).and_then(|_| rotate::describe_request(&of_nodes, &forecasts, claim).ok());
+        claim.metadata.annotation(keys::ROTATE_REQUESTED).and_then(|_| rotate::describe_request(&of_nodes, config, &forecasts, claim).ok());
     let others = vec![
         ("pass", Vec::from_iter(events.chain(details).chain(drain)).join("\n")),
         ("status", status::tests::screen(&of_status, &config_of_status, Format::Table)),

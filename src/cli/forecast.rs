@@ -35,7 +35,7 @@ pub enum Depth<'a> {
     All,
     /// This many nodes: requested ones, then by deadline.
     First(usize),
-    /// The NodeClaim with this name.
+    /// The NodeClaim with this name, and the requested ones that it may wait for.
     Only(&'a str),
     None,
 }
@@ -139,15 +139,16 @@ fn known_holds(basis: Basis<'_>) -> Holds {
     holds
 }
 
-/// Returns the names of the NodeClaims that `depth` selects: requested ones, then by deadline. Those being removed are skipped.
+/// Returns the names of the NodeClaims that `depth` selects: requested ones, then by deadline. Those being removed are
+/// skipped, unless a request may have overridden their hold.
 fn selected_claims<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth<'_>) -> Vec<String> {
-    let mut staying: Vec<&NodeClaim> = claims.filter(|claim| !claim.is_leaving()).collect();
     let is_unrequested = |claim: &NodeClaim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_none();
+    let mut staying = Vec::from_iter(claims.filter(|claim| !claim.is_leaving() || !is_unrequested(claim)));
     staying.sort_by_key(|claim| (is_unrequested(claim), claim.deadline().unwrap_or(Time::MAX_UTC), claim.metadata.creation_timestamp));
     match depth {
         Depth::All => {}
         Depth::First(count) => staying.truncate(count),
-        Depth::Only(name) => staying.retain(|claim| claim.metadata.name == name),
+        Depth::Only(name) => staying.retain(|claim| claim.metadata.name == name || !is_unrequested(claim)),
         Depth::None => staying.clear(),
     }
     staying.into_iter().map(|claim| claim.metadata.name.clone()).collect()

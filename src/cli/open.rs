@@ -121,14 +121,17 @@ pub async fn open(args: &OpenArgs, connection: &Connection) -> Result<String, Co
         return Err(with_nothing_changed(format!("no RotationPolicy governs {meant}, so a window would have no effect")).into());
     };
     let end = later(now, args.span);
-    let until = Calendar::for_pool(&view, &first.metadata.name, now).date_time_with_zone(end);
+    let calendar = Calendar::for_pool(&view, &first.metadata.name, now);
+    let until = calendar.date_time_with_zone(end);
     // A window that is already open keeps its start, so it remains one entry in the history.
     let start = |pool| open_window(pool, now).map(|open| open.start).filter(|start| end - *start <= one_off_window::LONGEST).unwrap_or(now);
     let windows = Vec::from_iter(pools.iter().map(|pool| (*pool, Occurrence { start: start(pool), end })));
-    let Outlook { replaced: going, obstacles } = outlook::predict(connection, &session, view.clone(), &windows).await;
+    let Outlook { replaced: going, obstacles, end: last, faster } = outlook::predict(connection, &session, view.clone(), &windows).await;
     let going = if going == 0 { "No node".into() } else { counted(going, "node", "nodes") };
-    let change = format!("{}: a one-off window will be open from now until {until}. {going} will be replaced in it.", list_pools(&pools));
-    args.confirmation.confirm(connection, &[vec![change], obstacles].concat().join("\n"))?;
+    let finish = last.map(|last| format!(" That is expected to finish around {}.", calendar.date_time(last))).unwrap_or_default();
+    let change =
+        format!("{}: a one-off window will be open from now until {until}. {going} will be replaced in it.{finish}", list_pools(&pools));
+    args.confirmation.confirm(connection, &[vec![change], obstacles, Vec::from_iter(faster)].concat().join("\n"))?;
     for (pool, window) in windows {
         write_window(connection, pool, window).await?;
     }

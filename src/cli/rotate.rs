@@ -25,8 +25,9 @@ use crate::{
     effect::Kind,
     pass::{Look, decide_with_facts},
     rotation::{
+        context::Config,
         decide::schedules,
-        report::estimate::{Fate, LastResort, Node, Obstacle},
+        report::estimate::{Basis, Fate, LastResort, Node, Obstacle},
     },
     view::View,
 };
@@ -90,7 +91,7 @@ pub async fn rotate(args: &RotateArgs, connection: &Connection) -> Result<String
     let mut look = decide_with_facts(&session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| shown.pool() == Some(pool));
     let forecasts = forecast::read(connection, &mut look, &config, |_| Depth::Only(name)).await;
-    let change = describe_request(&look, &forecasts, &shown).map_err(with_nothing_changed)?;
+    let change = describe_request(&look, &config, &forecasts, &shown).map_err(with_nothing_changed)?;
     args.confirmation
         .confirm_and_annotate(connection, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now))))
         .await?;
@@ -123,7 +124,7 @@ fn find_claim<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
 }
 
 /// Describes the effect of requesting this NodeClaim's rotation. The error says why the request would have no effect.
-pub(super) fn describe_request(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String, String> {
+pub(super) fn describe_request(look: &Look, config: &Config, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String, String> {
     let name = &claim.metadata.name;
     if claim.metadata.is_deleting() {
         return Err(format!("NodeClaim {name} is already being deleted"));
@@ -151,6 +152,11 @@ pub(super) fn describe_request(look: &Look, forecasts: &Forecasts, claim: &NodeC
         lines.push(format!("It is {}.", describe::explain(node, calendar)));
         lines.push(describe_override(held.last_resort));
     }
+    if describe::is_forced(node) {
+        let basis = Basis { view: &look.view, now: look.now, config, schedules: &schedules(&look.view, look.now) };
+        let remedy = basis.drain_remedy(claim).unwrap_or_else(|| "Delete the Pod once the drain has begun".into());
+        lines.push(format!("You can shorten that wait. {remedy}."));
+    }
     lines.extend((!node.is_checked).then(|| "Its Pods can't be read. If they hold the node, this request overrides the hold.".into()));
     let mut request = format!("This requests the rotation of NodeClaim {name} (NodePool {pool}, policy {policy})");
     if node.fate.start().is_some() {
@@ -169,8 +175,8 @@ fn describe_fate(node: &Node, calendar: Calendar) -> String {
         if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", describe::explain(node, calendar)) };
     match node.fate {
         Fate::Replaced(at) | Fate::LastChance(at) => {
-            let zone = if calendar.now < at { format!(" {}", calendar.zone) } else { String::new() };
-            calendar.localize_timestamps(&describe::outlook(node, calendar.now)) + &zone
+            let shown = time::later(at.max(calendar.now), node.grace_wait());
+            describe::outlook(node, calendar.now).replace(&to_annotation(shown), &calendar.date_time_with_zone(shown))
         }
         Fate::Leaving | Fate::Drifts => "will be replaced by Karpenter even without this request".into(),
         Fate::Expires(at) => format!("can't be replaced before it expires on {}{why}", calendar.date_time_with_zone(at)),
@@ -183,7 +189,8 @@ fn describe_fate(node: &Node, calendar: Calendar) -> String {
 fn describe_override(last_resort: LastResort) -> String {
     match last_resort {
         LastResort::Forced(grace) => format!(
-            "This request overrides the hold: Karpenter deletes any remaining Pods within {}, regardless of PodDisruptionBudgets and do-not-disrupt.",
+            "This request overrides the hold: the drain waits up to {} (terminationGracePeriod), and Karpenter then deletes the \
+             remaining Pods, regardless of PodDisruptionBudgets and do-not-disrupt.",
             time::duration_in_words(grace)
         ),
         LastResort::Drained | LastResort::OnRequest | LastResort::AfterJobs => {
@@ -202,8 +209,9 @@ mod tests {
     #[test]
     fn a_request_that_comes_to_nothing_says_why() {
         let look = look();
-        let text =
-            |name: &str| describe_request(&look, &forecast::from_complete_view(&look, &config()), find_claim(&look.view, name).unwrap());
+        let text = |name: &str| {
+            describe_request(&look, &config(), &forecast::from_complete_view(&look, &config()), find_claim(&look.view, name).unwrap())
+        };
         assert_eq!(text("node-batch-1").unwrap_err(), "NodeClaim batch-1 is already being rotated");
         assert!(text("alone-1").unwrap_err().starts_with("no RotationPolicy governs NodePool alone"));
         assert!(find_claim(&look.view, "nobody").is_none());

@@ -27,6 +27,7 @@ mod freezes;
 mod history;
 mod incidents;
 mod model;
+mod next_node;
 mod note;
 mod problems;
 mod rotations;

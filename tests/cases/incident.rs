@@ -88,8 +88,9 @@ fn a_drain_whose_pdb_may_recover_is_not_reported_early() {
 fn a_request_is_shown_with_the_time_that_rotate_has_promised() {
     let server = writable();
     let opens = in_hours(&server, 8);
-    server.run("rotate ip-db-1 --yes").exits(0).logs(&format!("ip-db-1 will be replaced by force on {opens}"));
-    server.run("status db").prints(&format!("A user has requested it, and it will be replaced by force on {opens}"));
+    let forced = in_hours(&server, 9);
+    server.run("rotate ip-db-1 --yes").exits(0).logs(&format!("ip-db-1 will be replaced by force on {forced}"));
+    server.run("status db").prints(&format!("A user has requested it, and it will be replaced by force on {forced}"));
     let day = opens.rsplit_once(' ').unwrap().0;
     server.run("plan db").prints(&format!("2 held nodes are drained by force, the first on {day}.")).prints("Waiting for the window: ");
     server.run("rotate ip-web-2 --yes").exits(0);

@@ -20,6 +20,7 @@ mod permissions;
 mod removal;
 mod tls_front;
 pub mod trial;
+mod urgent_fix;
 mod webhook;
 
 use std::{

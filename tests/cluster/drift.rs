@@ -75,7 +75,7 @@ async fn a_new_template_is_applied_in_the_window() {
     passes.until("the control is replaced", async || is_new("control").await).await;
     assert_eq!((chronicle.history().await.claims("web").len(), drifted(&passes, "web").await), (6, 6));
     let status = passes.says("status").await;
-    assert!(status.contains("0 of 6 nodes done") && status.contains("control-plane owns"), "{status}");
+    assert!(status.contains("0 of 6 nodes are up to date") && status.contains("control-plane owns"), "{status}");
     let metrics = passes.says("run --metrics-file -").await;
     assert!(metrics.contains(r#"_drift_not_held{nodepool="owned"} 1"#) && metrics.contains(r#"_due_by_drift{nodepool="web"} 6"#));
     assert_eq!(passes.pool("owned").await["spec"]["disruption"]["budgets"], json!([{"nodes": "100%"}]));

@@ -6,7 +6,7 @@ use crate::{
     api::{
         keys,
         state::Due,
-        time::{Time, later, to_annotation},
+        time::{Time, duration_in_words, later, to_annotation},
     },
     cli::{
         calendar::Calendar,
@@ -57,7 +57,10 @@ pub fn outlook(node: &Node, now: Time) -> String {
     let when = |at: Time| if at <= now { "now".into() } else { format!("on {}", to_annotation(at)) };
     match node.fate {
         Fate::Leaving => "is being replaced".into(),
-        Fate::LastChance(at) if is_forced(node) => format!("will be replaced by force {}", when(at)),
+        Fate::LastChance(at) if is_forced(node) => {
+            let wait = node.grace_wait();
+            format!("will be replaced by force {}, after its drain has waited {}", when(later(at.max(now), wait)), duration_in_words(wait))
+        }
         Fate::LastChance(at) if !is_requested && now < at => format!("will be replaced at the latest {}", when(at)),
         Fate::Replaced(at) if node.awaits_settling() => format!("will be replaced by {}", to_annotation(at)),
         Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced {}", when(at)),

@@ -1,7 +1,15 @@
 //! Predicts which nodes a one-off window will replace, using the same forecast as `plan`.
 
+use std::collections::BTreeSet;
+
 use crate::{
-    api::{karpenter::NodePool, keys, safe_text::first_of, time::Time},
+    api::{
+        karpenter::NodePool,
+        keys,
+        safe_text::first_of,
+        state::Due,
+        time::{Time, format_duration, later},
+    },
     cli::{
         connection::Connection,
         forecast::{self, Depth, Forecasts, describe},
@@ -9,10 +17,12 @@ use crate::{
     },
     kube::session::Session,
     pass::{Look, decide_with_facts},
+    policy::ReplacementMethod,
     rotation::{
         blockers::table::{BlockerCode, Ends},
+        context::{Config, LookAhead},
         decide::schedules,
-        report::estimate::{Fate, Node},
+        report::estimate::{Fate, Forecast, Node},
         step::Assessment,
     },
     schedule::{one_off_window, window::Occurrence},
@@ -31,6 +41,10 @@ pub struct Outlook {
     pub replaced: usize,
     /// Sentences that explain why a NodePool is blocked, why due nodes are not replaced, or that no node is due.
     pub obstacles: Vec<String>,
+    /// When the last of those rotations should end.
+    pub end: Option<Time>,
+    /// A sentence for each policy whose settings could be faster.
+    pub faster: BTreeSet<String>,
 }
 
 /// Predicts how many nodes the one-off `windows` would replace, and what would block the others. Nothing is written.
@@ -40,7 +54,7 @@ pub async fn predict(connection: &Connection, session: &Session, mut view: View,
     for (name, pool) in &mut view.pools {
         pool.metadata.annotations.extend(window_of(name).map(|window| (keys::OPEN.into(), one_off_window::annotation(window))));
     }
-    let config = connection.config(session).await;
+    let config = Config { look_ahead: LookAhead::OnlyPace, ..connection.config(session).await };
     let schedules = schedules(&view, session.clock().now());
     let mut look = decide_with_facts(session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| window_of(pool).is_some());
@@ -54,7 +68,7 @@ impl Outlook {
         let mut outlook = Self::default();
         for (name, end) in windows {
             match look.decision.steps.get(name).zip(forecasts.get(name)) {
-                Some((step, of_pool)) => outlook.add_pool(look, &step.assessment, &of_pool.nodes, end),
+                Some((step, of_pool)) => outlook.add_pool(look, &step.assessment, of_pool, end),
                 None => outlook
                     .obstacles
                     .push(format!("NodePool {name} can't be evaluated, so no rotation starts. Run `noderotation plan` to see why.")),
@@ -64,7 +78,7 @@ impl Outlook {
     }
 
     /// Adds one NodePool: counts the nodes whose rotation starts before `end`, and explains what blocks the others.
-    fn add_pool(&mut self, look: &Look, seen: &Assessment, nodes: &[Node], end: Time) {
+    fn add_pool(&mut self, look: &Look, seen: &Assessment, Forecast { nodes, rotation }: &Forecast, end: Time) {
         let (pool, calendar) = (&seen.pool, forecast::calendar(look));
         let is_due = |node: &&Node| node.fate != Fate::Leaving && node.due.is_some_and(|(_, since)| since < end);
         let goes = |node: &&Node| node.fate.start().is_some_and(|start| start < end);
@@ -74,6 +88,10 @@ impl Outlook {
             self.obstacles.push(describe_canary(look, pool, canary));
             return;
         }
+        let ends = going.iter().filter_map(|node| Some(later(node.fate.start()?, *rotation + node.grace_wait())));
+        self.end = self.end.max(ends.max());
+        let free = going.iter().chain(&staying).copied().filter(|node| matches!(node.fate, Fate::Replaced(_)));
+        self.faster.extend(describe_faster_settings(look, seen, &Vec::from_iter(free)));
         let is_usual = |code: BlockerCode| matches!(code.row().ends, Ends::Routinely | Ends::Soon);
         let gates = Vec::from_iter(seen.gates.iter().filter(|gate| !is_usual(gate.code)));
         self.obstacles.extend(
@@ -97,6 +115,30 @@ impl Outlook {
             None => {}
         }
     }
+}
+
+/// Names the settings that make these nodes wait for each other, or for the last rotation.
+fn describe_faster_settings(look: &Look, seen: &Assessment, nodes: &[&Node]) -> Option<String> {
+    let policy = look.view.policies.get(seen.policy.as_ref()?)?;
+    let (settings, derivation) = (&policy.settings, seen.derivation?);
+    let is_drift = |node: &&Node| matches!(node.due, Some((Due::Drift, _)));
+    let is_by_karpenter = settings.by == ReplacementMethod::Karpenter || (settings.drift_in_windows && nodes.iter().all(is_drift));
+    let (field, slots) = if is_by_karpenter { ("atOnce", settings.at_once) } else { ("maxSurge", settings.max_surge) };
+    // The canary is always replaced alone.
+    let lacks_slots = nodes.len() > slots.count_in(look.view.claims_of(&seen.pool).count()) + 1;
+    let meets_cooldown = nodes.len() + usize::from(seen.gates.iter().any(|gate| gate.code == BlockerCode::Cooldown)) > 1;
+    let mut changes = Vec::new();
+    if lacks_slots && !derivation.is_pace_limited {
+        changes.push(format!("raise surge.{field} (now {slots})"));
+    }
+    // The next pass is a minute away in any case.
+    if meets_cooldown && !is_by_karpenter && settings.cooldown_after.num_seconds() > 60 {
+        changes.push(format!("lower surge.cooldownAfter (now {})", format_duration(settings.cooldown_after)));
+    }
+    if changes.is_empty() {
+        return None;
+    }
+    Some(format!("To finish sooner, {} in RotationPolicy {}.", changes.join(" or "), policy.name))
 }
 
 /// Describes the node that a halted NodePool tries, and what is at stake.

@@ -1,10 +1,13 @@
 //! Collects each NodePool's history, and the progress of its restarts and drift replacements, for `status`.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use crate::{
     api::{
         history::{Gap, History, Rollout, RolloutKind, Tally, Window},
+        karpenter::NodeClaim,
         state::Due,
         time::{Time, later},
     },
@@ -16,6 +19,9 @@ use crate::{
     },
     view::View,
 };
+
+/// When Karpenter forces the drain of each held NodeClaim in flight.
+pub type ForcedEnds = BTreeMap<String, Time>;
 
 /// The recorded windows and missed passes of one NodePool.
 #[derive(Serialize)]
@@ -37,7 +43,10 @@ pub struct Progress {
     pub kind: RolloutKind,
     pub since: Time,
     pub nodes: usize,
+    /// The number of replacements. After a second AMI, their nodes are outdated again.
     pub done: usize,
+    /// The number of nodes that need no replacement now; `None` once it has ended.
+    pub up_to_date: Option<usize>,
     pub under_way: usize,
     /// The number of nodes that are not in progress, and for which the forecast has no replacement time.
     pub without_day: usize,
@@ -53,13 +62,17 @@ pub fn has_rollout(view: &View, pool: &str) -> bool {
 }
 
 /// Returns the history of each governed NodePool, and the progress of its restarts and drift replacements.
-pub fn collect(Look { view, decision, now }: &Look, forecasts: &Forecasts) -> (Vec<PoolHistory>, Vec<Progress>) {
+pub fn collect(
+    look @ Look { view, decision, .. }: &Look,
+    forecasts: &Forecasts,
+    forced_ends: &ForcedEnds,
+) -> (Vec<PoolHistory>, Vec<Progress>) {
     let mut pasts = Vec::new();
     let mut progress = Vec::new();
     for (pool, _) in decision.steps.iter().filter(|(_, step)| step.assessment.governed) {
         let history = view.pools.get(pool).and_then(|pool| History::of(&pool.metadata));
         let Some((History { windows, current, gaps, rollouts, .. }, forecast)) = history.zip(forecasts.get(pool)) else { continue };
-        progress.extend(rollouts.iter().map(|rollout| Progress::new(pool, rollout, view, forecast, *now)));
+        progress.extend(rollouts.iter().map(|rollout| Progress::new(look, pool, rollout, forecast, forced_ends)));
         pasts.push(PoolHistory { pool: pool.clone(), windows, current, gaps });
     }
     (pasts, progress)
@@ -68,14 +81,16 @@ pub fn collect(Look { view, decision, now }: &Look, forecasts: &Forecasts) -> (V
 impl Progress {
     /// Counts the finished and remaining nodes of a restart or drift replacement, and estimates its end from the
     /// forecast.
-    fn new(pool: &str, rollout: &Rollout, view: &View, forecast: &Forecast, now: Time) -> Self {
+    fn new(look @ Look { view, now, .. }: &Look, pool: &str, rollout: &Rollout, forecast: &Forecast, forced_ends: &ForcedEnds) -> Self {
         let goes_on = rollout.ended_at.is_none();
         let belongs = |node: &&Node| goes_on && view.claims.get(&node.claim).is_some_and(|claim| is_left(rollout, claim));
         let left: Vec<&Node> = forecast.nodes.iter().filter(belongs).collect();
+        // The wait of a held node counts as a later start.
         let start = |node: &&Node| match node.fate {
-            Fate::Leaving => node.hangs_on().is_none().then_some(now),
+            Fate::Leaving if let Some(end) = forced_ends.get(&node.claim).filter(|end| *end > now) => Some(*end),
+            Fate::Leaving => node.hangs_on().is_none().then_some(*now),
             Fate::Replaced(at) => Some(at),
-            Fate::LastChance(at) if matches!(node.due, Some((Due::Asked, _))) => Some(at),
+            Fate::LastChance(at) if matches!(node.due, Some((Due::Asked, _))) => Some(later(at, node.grace_wait())),
             Fate::LastChance(_) | Fate::Drifts | Fate::Expires(_) | Fate::Waits | Fate::Stays => None,
         };
         let without_day = left.iter().filter(|node| node.fate != Fate::Leaving && start(node).is_none()).count();
@@ -88,10 +103,23 @@ impl Progress {
             since: rollout.since,
             nodes,
             done: nodes.saturating_sub(if goes_on { left.len() } else { rollout.left as usize }),
+            up_to_date: goes_on.then(|| count_up_to_date(look, pool, rollout)),
             under_way: left.iter().filter(|node| node.fate == Fate::Leaving).count(),
             without_day,
             expected_end: last.map(|last| later(chrono::SubsecRound::trunc_subsecs(last, 0), forecast.rotation)),
             ended_at: rollout.ended_at,
         }
     }
+}
+
+/// Counts the nodes that a restart or drift doesn't have to replace. A replacement counts once its old node no longer does.
+fn count_up_to_date(Look { view, decision, .. }: &Look, pool: &str, rollout: &Rollout) -> usize {
+    let staying = view.claims_of(pool).filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting());
+    let current = Vec::from_iter(staying.filter(|claim| !is_left(rollout, claim)));
+    let is_counted = |old: &NodeClaim| is_left(rollout, old) || !old.metadata.is_deleting();
+    let flights =
+        decision.steps[pool].assessment.flights().filter(|flight| view.claims.get(&flight.claim).is_some_and(|old| is_counted(old)));
+    let starts = Vec::from_iter(flights.filter_map(|flight| flight.begun));
+    let replacements = current.iter().filter(|claim| starts.iter().any(|start| claim.metadata.creation_timestamp >= Some(*start)));
+    current.len() - replacements.count().min(starts.len())
 }

@@ -9,6 +9,7 @@ use super::{
     freezes::{self, FrozenPool},
     history::{self, PoolHistory, Progress},
     incidents::{self, Summary},
+    next_node,
     note::Note,
     problems,
 };
@@ -209,6 +210,7 @@ impl Status {
         let events = || steps.values().flat_map(Step::events).filter_map(|notice| Note::of_event(notice, forecasts, now));
         let mut notes = problems::requests(look, forecasts);
         notes.extend(events().filter(|note| note.reason.is_note() && !note.is_awaited));
+        notes.extend(next_node::notes(look, forecasts));
         // Without the Lease, the flags of the passes are unknown.
         if lease.is_ok() {
             notes.extend(label_without_effect(view, config));
@@ -225,9 +227,12 @@ impl Status {
         let governed = steps.iter().filter(|(_, step)| step.assessment.governed);
         let outcomes = governed.map(|(name, step)| PoolTotals::new(view, name, &step.assessment)).collect();
         let freezes = freezes::collect(look, &lease.clone().ok().flatten().unwrap_or_default(), now);
-        let (history, rollouts) = history::collect(look, forecasts);
+        let rotating = steps.iter().filter(|(_, step)| !step.assessment.in_flight.is_empty());
+        let forced_ends = rotating.flat_map(|(pool, _)| basis.forced_ends(pool)).collect();
+        let (history, rollouts) = history::collect(look, forecasts, &forced_ends);
         let mut problems = problems::find_all(look, forecasts, &freezes);
-        let entries = [problems.clone(), entries_in_progress(&in_flight, &rollouts)].concat();
+        problems.extend(problems::forced_in_flight(look, &forced_ends));
+        let entries = [problems.clone(), notes.clone(), entries_in_progress(&in_flight, &rollouts)].concat();
         problems.retain(|note| !note.is_replaced(&entries));
         notes.retain(|note| !note.is_replaced(&entries));
         let settling = steps.values().flat_map(Step::events).filter(|notice| notice.is_settling());

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
 
-use super::{freezes::FrozenPool, note::Note};
+use super::{freezes::FrozenPool, history::ForcedEnds, note::Note};
 use crate::{
     api::{
         safe_text::first_of,
-        state::Due,
+        state::{Due, State},
         time::{later, to_annotation},
     },
     cli::{
@@ -83,6 +83,23 @@ fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
             };
             let message = format!("NodeClaim {} {}{cancel}", node.claim, describe::outlook(node, look.now));
             notes.push(Note::new(pool, Kind::ForcedSoon, message).about(&node.claim));
+        }
+    }
+    notes
+}
+
+/// Returns a warning for each held node whose rotation has started, and whose drain has not.
+pub fn forced_in_flight(look: &Look, forced_ends: &ForcedEnds) -> Vec<Note> {
+    let mut notes = Vec::new();
+    for (pool, step) in &look.decision.steps {
+        for flight in step.assessment.in_flight.iter().filter(|flight| flight.state == State::Pending && flight.gate.is_none()) {
+            let Some(end) = forced_ends.get(&flight.claim) else { continue };
+            let message = format!(
+                "NodeClaim {} is held, so its drain will wait until Karpenter forces it around {}. To stop that: `noderotation abort {pool}`",
+                flight.claim,
+                to_annotation(*end)
+            );
+            notes.push(Note::new(pool, Kind::ForcedSoon, message).about(&flight.claim));
         }
     }
     notes

@@ -23,23 +23,25 @@ pub fn last_rollouts(status: &Status) -> impl Iterator<Item = &Progress> {
 
 /// Describes the progress or the end of a NodePool restart or drift replacement.
 pub fn describe_progress(rollout: &Progress, calendar: Calendar) -> Styled {
-    let Progress { nodes, done, under_way, without_day, .. } = *rollout;
-    let since = calendar.date_time(rollout.since);
+    let Progress { nodes, done, without_day, .. } = *rollout;
     let kind = match rollout.kind {
         RolloutKind::Restart => "Restart",
         RolloutKind::Drift => "Drift",
     };
-    let done_of = format!("{done} of {}", counted(nodes, "node", "nodes"));
     if let Some(ended) = rollout.ended_at {
-        let end = if done < nodes { "canceled" } else { "done" };
-        return Styled::plain(format!("{kind} from {since}: {end} on {}, {done_of}", calendar.date_time(ended)));
+        let (ended, all) = (calendar.date_time(ended), counted(nodes, "replacement", "replacements"));
+        let end =
+            if done < nodes { format!("canceled on {ended}, after {done} of {all}") } else { format!("done on {ended}, after {all}") };
+        return Styled::plain(format!("{kind} from {}: {end}", calendar.date_time(rollout.since)));
     }
+    let up_to_date = rollout.up_to_date.unwrap_or_default();
+    let all = counted(up_to_date + nodes - done, "node is", "nodes are");
     let end = match rollout.expected_end {
-        Some(end) => format!(", expected to finish around {}", calendar.date_time(end)),
+        Some(end) => format!(", expected to finish around {}", calendar.without_today(&calendar.date_time(end))),
         None if without_day > 0 => format!(", {without_day} not scheduled (run `noderotation nodes {}` to see why)", rollout.pool),
         None => String::new(),
     };
-    Styled::plain(format!("{kind} since {since}: {done_of} done, {under_way} in progress{end}"))
+    Styled::plain(format!("{kind}: {up_to_date} of {all} up to date{end}"))
 }
 
 /// Describes a rotation in flight: its node, its state, and what it is waiting for.

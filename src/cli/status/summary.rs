@@ -150,7 +150,10 @@ fn present_rows(status: &Status) -> Vec<(&str, Styled)> {
     let unfinished = last_rollouts(status).filter(|rollout| rollout.ended_at.is_none() && !has_outage(status, &rollout.pool));
     rows.extend(unfinished.map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
     let notes = status.notes.iter().filter(|note| !note.reason.needs_action() && status.shows(note));
-    rows.extend(notes.map(|note| (note.pool.as_str(), Styled::plain(status.localize_message(&note.message)))));
+    for note in notes {
+        let message = status.localize_message(&note.message);
+        rows.push((&note.pool, Styled::plain(if note.reason == Kind::NextNode { calendar.without_today(&message) } else { message })));
+    }
     rows.sort_by_key(|(pool, _)| *pool);
     rows
 }

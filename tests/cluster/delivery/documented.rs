@@ -87,6 +87,8 @@ impl Terminal {
         let claim = self.plane.node_claims_of("web").await.unwrap().remove(0);
         let node = claim.data["status"]["nodeName"].as_str().unwrap().to_owned();
         self.names = vec![("NAME", claim.metadata.name.unwrap()), ("NODE", node), ("POOL", "web".into()), ("COMMAND", "plan".into())];
+        let pod = self.run("kubectl get pods -o jsonpath={.items[0].metadata.name}").succeeded().stdout;
+        self.names.extend([("POD", pod), ("NAMESPACE", "default".into())]);
 
         let pass = self.run(&format!("noderotation run --log-format json --pushgateway {}", gateway.url())).succeeded();
         let log = pass.log.lines().map(|line| format!("2030-01-01T00:00:00Z stdout F {line}\n")).collect::<String>();
@@ -169,7 +171,7 @@ impl Terminal {
     /// Adds the actions of a person: says yes on the terminal, and ends commands that would go on. Also uses a free
     /// port.
     fn ready_to_run(&self, text: &str) -> String {
-        if ["freeze", "open", "close"].iter().any(|word| text.starts_with(&format!("noderotation {word}"))) {
+        if ["freeze", "open", "close", "rotate"].iter().any(|word| text.starts_with(&format!("noderotation {word}"))) {
             let quoted = text.replace('\'', r"'\''");
             return format!("echo y | script --quiet --return --command '{quoted}' /dev/null");
         }

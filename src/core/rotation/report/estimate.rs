@@ -143,6 +143,15 @@ impl Node {
         }
     }
 
+    /// Returns how long its drain waits for the Pods that hold it, until Karpenter deletes them.
+    #[doc(hidden)]
+    pub fn grace_wait(&self) -> TimeDelta {
+        match self.obstacle {
+            Some(Obstacle::Held(Held { last_resort: LastResort::Forced(grace), .. })) => grace,
+            _ => TimeDelta::zero(),
+        }
+    }
+
     /// Whether it is the node that a halted NodePool tries next.
     #[doc(hidden)]
     pub fn is_canary_of_halt(&self) -> bool {
@@ -203,6 +212,8 @@ struct Queued {
     is_held: bool,
     /// Whether it is neither requested, nor runs only the unready Pods of broken workloads.
     can_wait: bool,
+    /// How much longer than others it keeps its slot. At a last chance, a blocked drain releases the slot in time.
+    delay: TimeDelta,
     candidate: Candidate,
 }
 
@@ -237,7 +248,8 @@ fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -
             let from = earliest_start(context, claim, &node)?.max(slot_is_free);
             let from = if candidate.due == Due::Asked { from } else { halt_end.into_iter().fold(from, Time::max) };
             let can_wait = candidate.due != Due::Asked && !assessment.broken_nodes.contains(&candidate.node);
-            Some(Queued { index, from, is_held: node.obstacle.is_some(), can_wait, candidate })
+            let delay = if candidate.due == Due::Asked { node.grace_wait() } else { TimeDelta::zero() };
+            Some(Queued { index, from, is_held: node.obstacle.is_some(), can_wait, delay, candidate })
         }));
         nodes.push(node);
     }
@@ -394,7 +406,10 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
 fn first_start(context: &PoolContext<'_>, assessment: &Assessment, slot_time: TimeDelta) -> Time {
     let oldest = assessment.in_flight.first().filter(|_| assessment.in_flight.len() >= context.max_surge());
     let after_flight = oldest.map(|flight| later(flight.begun.unwrap_or(context.now), slot_time));
-    assessment.gates.iter().filter_map(|gate| gate.until).chain(after_flight).fold(context.now, Time::max)
+    // The first slot is free sooner unless all have a held node.
+    let after_hold =
+        oldest.and_then(|_| assessment.in_flight.iter().map(|flight| hanging::release_of_held(context, &flight.claim)).min()?);
+    assessment.gates.iter().filter_map(|gate| gate.until).chain(after_flight).chain(after_hold).fold(context.now, Time::max)
 }
 
 /// Assigns start times in the coming windows to the queued nodes, and returns them by node index. Each start goes to
@@ -415,14 +430,20 @@ fn assign_starts(
         let mut at = open.start;
         while at < open.end {
             while let Some(queued) = coming.pop_if(|queued| queued.from <= at) {
-                due.insert(((queued.is_held, queued.can_wait), urgency(&queued.candidate), queued.index, queued.candidate.deadline));
+                due.insert((
+                    (queued.is_held, queued.can_wait),
+                    urgency(&queued.candidate),
+                    queued.index,
+                    queued.delay,
+                    queued.candidate.deadline,
+                ));
             }
             let ready = later(at, derivation.provisioning_estimate());
             match due.pop_first() {
                 Some((.., Some(deadline))) if deadline <= ready => {}
-                Some((_, _, index, _)) => {
+                Some((_, _, index, delay, _)) => {
                     starts.insert(index, at);
-                    at = later(at, pace);
+                    at = later(at, pace + delay / i32::try_from(derivation.at_once).unwrap_or(1).max(1));
                 }
                 None => at = coming.last().map_or(open.end, |next| next.from),
             }

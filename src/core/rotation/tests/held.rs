@@ -51,7 +51,7 @@ fn a_node_that_karpenter_replaces_itself_is_left_alone() {
     let disrupted = |fleet: Fleet| {
         [fleet.clone().patch(Kind::Node, "node-a", taint.clone()), fleet.old_claim(|claim| claim.condition("DisruptionReason", "True"))]
     };
-    assert_eq!(disrupted(due()).map(|fleet| action(&fleet)), [IDLE; 2]);
+    assert_eq!(disrupted(due()).map(|fleet| action(&fleet)), ["idle: no node can start yet: Karpenter is replacing NodeClaim a", IDLE]);
     for fleet in disrupted(surged(mins(5))) {
         assert_tells(
             &fleet,

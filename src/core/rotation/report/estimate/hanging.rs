@@ -1,6 +1,6 @@
 //! Explains stuck drains in an estimate, whoever started them. Passes only watch the drains of rotations.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
@@ -12,7 +12,11 @@ use crate::{
     },
     candidates::{Rules, beyond_time_left},
     rotation::{
-        blockers::{remedy, urgency},
+        blockers::{
+            node,
+            pods::{self, Drainer},
+            remedy, urgency,
+        },
         context::PoolContext,
         drain,
     },
@@ -48,6 +52,39 @@ impl Basis<'_> {
         });
         needs
     }
+
+    /// Returns when Karpenter forces the drain of each held NodeClaim in flight, as far as its Pods have been read.
+    #[doc(hidden)]
+    pub fn forced_ends(self, pool: &str) -> BTreeMap<String, Time> {
+        let of_flights = |context: &PoolContext<'_>| {
+            context.anchored().filter_map(|claim| Some((claim.metadata.name.clone(), forced_end(context, claim)?))).collect()
+        };
+        self.in_pool(pool, of_flights).unwrap_or_default()
+    }
+
+    /// Returns advice on how to unblock the drain of this NodeClaim.
+    #[doc(hidden)]
+    pub fn drain_remedy(self, claim: &NodeClaim) -> Option<String> {
+        self.in_pool(claim.pool()?, |context| remedy::for_drain(context, claim))?
+    }
+}
+
+/// Returns when Karpenter forces the drain of a rotation that goes ahead despite a hold.
+fn forced_end(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
+    if !may_have_overridden_a_hold(context, claim) {
+        return None;
+    }
+    let hold = pods::hold(context, claim, Drainer::Pass).ok()??;
+    match LastResort::of(claim, hold.code) {
+        LastResort::Forced(grace) if !node::is_brief(context, claim, &hold) => claim.forced_at().or(Some(later(context.now, grace))),
+        _ => None,
+    }
+}
+
+/// Returns when such a rotation frees its slot.
+pub fn release_of_held(context: &PoolContext<'_>, claim: &str) -> Option<Time> {
+    let end = forced_end(context, context.claim(claim)?)?;
+    Some(first_backlog(context).into_iter().fold(end, Time::min))
 }
 
 /// Whether a rotation may have begun this drain despite a hold. The Pods of other drains aren't read until they are

@@ -95,6 +95,8 @@ problems! {
     AwaitingJobs, [Held], None, [];
     NextCanary, [Notes], None, [];
     Requested, [Notes], None, [Instead(NodeHeld), Instead(Rotation)];
+    NextNode, [Notes], None, [OfPool(Outage), OfPool(Unjudged), OfPool(Gate), OfPool(NodeNeedsRepair), OfPool(NoLaunches),
+        OfPool(QueryFailed), OfPool(PausedByQuery)];
     WindowOpened, [Notes], None, [];
     RestartPending, [Notes], None, [OfPool(Restart)];
     PausedByQuery, [Notes], None, [];

@@ -447,6 +447,7 @@ fn explain_idle(
         let detail = match (&budget_event, drifted.filter(|_| context.settings().drift_in_windows)) {
             (Some(event), _) => event.message.clone(),
             (None, Some(count)) => format!("drifted NodeClaims that are left to Karpenter: {count}"),
+            (None, None) if let Some(wait) = weightiest => format!("no node can start yet: {}", wait.detail),
             (None, None) => "no node is eligible for replacement".into(),
         };
         Command::new(Action::Idle, detail)

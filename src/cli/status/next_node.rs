@@ -1,0 +1,61 @@
+//! Says until when, and why, the due nodes of a NodePool wait in an open window.
+
+use super::note::Note;
+use crate::{
+    api::time::{format_duration, to_annotation},
+    cli::{
+        forecast::{self, Forecasts, describe},
+        screen::counted,
+    },
+    pass::Look,
+    rotation::{
+        blockers::table::BlockerCode,
+        report::{
+            estimate::{Fate, Node},
+            problems::Kind,
+        },
+        step::Step,
+    },
+};
+
+/// Returns a note for each NodePool with such nodes. A halt, a freeze and a hold have their own entries.
+pub fn notes(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+    let mut notes = Vec::new();
+    for (pool, step) in &look.decision.steps {
+        let seen = &step.assessment;
+        let is_frozen = seen.gates.iter().any(|gate| gate.code == BlockerCode::Frozen);
+        if seen.window.is_none() || seen.are_nodes_bad || is_frozen {
+            continue;
+        }
+        let problems = step.events().filter(|event| Kind::of(event).is_some_and(Kind::needs_action)).map(|event| event.claim());
+        let listed = Vec::from_iter(problems.chain(seen.flights().map(|flight| flight.claim.as_str())));
+        let mut waiting = Vec::from_iter(forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes));
+        waiting.retain(|node| node.due.is_some_and(|(_, since)| since <= look.now));
+        waiting.retain(|node| !matches!(node.fate, Fate::Leaving | Fate::Drifts) && !listed.contains(&node.claim.as_str()));
+        notes.extend(describe_wait(look, step, &waiting).map(|message| Note::new(pool, Kind::NextNode, message)));
+    }
+    notes
+}
+
+fn describe_wait(look: &Look, step: &Step, waiting: &[&Node]) -> Option<String> {
+    let seen = &step.assessment;
+    let first = waiting.first()?;
+    if step.start.is_some() {
+        return Some("Next node in the next pass".into());
+    }
+    let cooldown = format_duration(look.view.policies.get(seen.policy.as_ref()?)?.settings.cooldown_after);
+    let last_gate = seen.gates.iter().max_by_key(|gate| (gate.until.is_none(), gate.until));
+    let (preposition, why) = match last_gate {
+        _ if describe::shown_obstacle(first).is_some() => ("by", describe::explain(first, forecast::calendar(look))),
+        Some(gate) if gate.code == BlockerCode::Cooldown => ("at", format!("cooldownAfter {cooldown}")),
+        Some(gate) if gate.code == BlockerCode::Settling => ("by", "moved Pods are starting".into()),
+        Some(gate) => ("around", gate.detail.clone()),
+        None if seen.flights().next().is_some() => ("around", "no free slot".into()),
+        None if seen.candidates.is_empty() && seen.retry_count > 0 => ("at", "retryBackoff".into()),
+        None => ("around", step.detail.clone()),
+    };
+    Some(match first.fate.start() {
+        Some(start) if start > look.now => format!("Next node {preposition} {} ({why})", to_annotation(start)),
+        Some(_) | None => format!("{} ({why})", counted(waiting.len(), "due node waits", "due nodes wait")),
+    })
+}

@@ -155,11 +155,16 @@ fn generate(args: &InitArgs, found: FleetInput, progress: candidate::SearchProgr
     let of_copies = changes::unlabel_copies(&mut fleet.pools);
     let input = PolicyInput { windows: args.windows.clone(), max_age: args.max_age, existing };
     let progress = &|forecast: &str| progress(&format!("Forecast {forecast}"));
-    let mut best = search::find_best(&fleet, &input, progress)?;
+    // Most candidates have the same run without noderotation.
+    let first = search::first_scenario(&fleet, &input)?;
+    let (best, of_first) = side_by_side(|| search::find_best(&fleet, &input, progress), || first.play_without_passes());
+    let mut best = best?;
     best.changes.splice(..0, of_copies);
     let better = if best.is_safe() { None } else { windows::find_safe_windows(&fleet, &input, progress) };
     progress("without noderotation");
-    let (rollouts, forecast) = side_by_side(|| rollouts::compare(&best, progress), || best.complete_forecast());
+    let baseline = || if best.scenario.has_same_baseline(&first) { of_first } else { best.scenario.play_without_passes() };
+    let (rollouts, baseline) = side_by_side(|| rollouts::compare(&best, progress), baseline);
+    let forecast = best.complete_forecast(baseline);
     Ok(InitResult::new(best, Forecast { source, ..forecast }, better, rollouts, &input.existing))
 }
 

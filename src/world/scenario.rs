@@ -127,6 +127,15 @@ impl Scenario {
         self.play_pools(&self.rules(), None, &|_| ())
     }
 
+    /// Whether the run without noderotation is the same for another scenario of the same fleet.
+    pub(crate) fn has_same_baseline(&self, other: &Self) -> bool {
+        let inputs = |scenario: &Self| {
+            let of_pool = |Rule { open, derivation, .. }| (open, derivation.provisioning_estimate(), derivation.drain_estimate);
+            (scenario.seed, scenario.until, scenario.model.drift_at, Vec::from_iter(scenario.rules().into_iter().map(of_pool)))
+        };
+        inputs(self) == inputs(other)
+    }
+
     /// Builds a forecast from the run with noderotation alone, which decides the verdicts. All figures of the other run
     /// are zero.
     pub fn one_sided_forecast(&self, with: Vec<Played>) -> Forecast {

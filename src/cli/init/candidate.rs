@@ -32,6 +32,16 @@ const IMAGE_DAYS: (i64, i64) = (3, 30);
 /// A callback that displays a line of progress.
 pub type SearchProgress<'a> = &'a (dyn Fn(&str) + Sync);
 
+/// A candidate before its forecasts.
+pub struct Candidate {
+    policies: Vec<GeneratedPolicy>,
+    changes: Vec<PoolChange>,
+    /// The names of the suspended policies, which the scenario resumes.
+    suspended: Vec<String>,
+    pub scenario: Scenario,
+    image_at: Time,
+}
+
 /// A candidate's policies, the NodePool changes that they need, and their forecast results.
 pub struct EvaluatedCandidate {
     pub policies: Vec<GeneratedPolicy>,
@@ -62,10 +72,10 @@ impl EvaluatedCandidate {
         self.scores.iter().all(|score| score.verdict.trouble.is_none())
     }
 
-    /// Simulates the baseline without noderotation, and returns the complete forecast. Its verdicts cover the cases
+    /// Returns the complete forecast, with this run without noderotation. Its verdicts cover the cases
     /// with and without a new node image.
-    pub fn complete_forecast(&self) -> Forecast {
-        let mut forecast = self.scenario.forecast(self.played.clone(), self.scenario.play_without_passes());
+    pub fn complete_forecast(&self, baseline: Vec<Played>) -> Forecast {
+        let mut forecast = self.scenario.forecast(self.played.clone(), baseline);
         // Other settings for drift are not compared.
         forecast.drift.clear();
         forecast.pools.iter_mut().zip(&self.scores).for_each(|(pool, score)| pool.verdict = score.verdict.clone());
@@ -96,13 +106,8 @@ pub fn play_with_progress(scenario: &Scenario, progress: SearchProgress<'_>) -> 
     scenario.play_with_passes(&on_day)
 }
 
-/// Generates the policies for `chosen`, forecasts them with and without a new node image, and scores each NodePool.
-pub fn evaluate(
-    fleet: &Scenario,
-    chosen: &[Chosen],
-    input: &PolicyInput,
-    progress: SearchProgress<'_>,
-) -> Result<EvaluatedCandidate, String> {
+/// Generates the policies for `chosen`, and their scenario with a new node image.
+pub fn prepare(fleet: &Scenario, chosen: &[Chosen], input: &PolicyInput) -> Result<Candidate, String> {
     let policies = policies::generate(&Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool)), chosen, input);
     let mut scenario = Scenario { policies: policies.iter().map(parse_policy).collect::<Result<_, _>>()?, ..fleet.clone() };
     let resume = |policy: &mut Policy| std::mem::take(&mut policy.settings.suspend).then(|| policy.name.clone());
@@ -110,10 +115,21 @@ pub fn evaluate(
     let changes = apply_pool_changes(&mut scenario, &policies);
     let image_day = image_day(&scenario);
     scenario.until = later(scenario.from, TimeDelta::days(forecast_days(&scenario, image_day)));
-    // A new image replaces all nodes, which hides whether they would otherwise expire.
-    let calm = Scenario { seed: scenario.seed.wrapping_add(1), ..scenario.clone() };
     let image_at = time_outside_windows(&scenario, image_day);
     scenario.model.drift_at = Some(image_at);
+    Ok(Candidate { policies, changes, suspended, scenario, image_at })
+}
+
+/// Generates the policies for `chosen`, forecasts them with and without a new node image, and scores each NodePool.
+pub fn evaluate(
+    fleet: &Scenario,
+    chosen: &[Chosen],
+    input: &PolicyInput,
+    progress: SearchProgress<'_>,
+) -> Result<EvaluatedCandidate, String> {
+    let Candidate { policies, changes, suspended, scenario, image_at } = prepare(fleet, chosen, input)?;
+    // A new image replaces all nodes, which hides whether they would otherwise expire.
+    let calm = Scenario { seed: scenario.seed.wrapping_add(1), model: fleet.model.clone(), ..scenario.clone() };
     let (with_image, without_image) =
         side_by_side(|| SimulatedScenario::play(scenario, progress), || SimulatedScenario::play(calm, &|_| ()));
 

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::{
-    candidate::{EvaluatedCandidate, Score, SearchProgress, evaluate},
+    candidate::{EvaluatedCandidate, Score, SearchProgress, evaluate, prepare},
     choice::{self, Chosen, Concurrency},
     policies::PolicyInput,
 };
@@ -59,6 +59,12 @@ pub fn find_best(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchP
             return Ok(cache.evaluated.swap_remove(best).1);
         }
     }
+}
+
+/// Returns the scenario of the candidate with which the search begins.
+pub fn first_scenario(fleet: &Scenario, policy_input: &PolicyInput) -> Result<Scenario, String> {
+    let chosen = Vec::from_iter(initial_searches(fleet, policy_input)?.iter().map(|search| search.current));
+    Ok(prepare(fleet, &chosen, policy_input)?.scenario)
 }
 
 /// Returns whether the forecast keeps every node safe under the recommended concurrency settings or the fastest ones.

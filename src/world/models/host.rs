@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     api::{karpenter::NodeClaim, pod::Pod, shared::Shared, time::Time},
+    pods::fit::untolerated,
     world::size::Size,
 };
 
@@ -137,6 +138,8 @@ struct Sums {
     /// The total capacity of the hosts that are not being removed.
     staying: Size,
     budgeted: Budgeted,
+    /// The taints that all its hosts so far have had.
+    common_taints: Option<Vec<Taint>>,
 }
 
 /// The numbers of hosts that count for a NodePool's disruption budgets: those that are initialized and not terminating.
@@ -184,6 +187,11 @@ impl Hosts {
         self.pools.iter().flat_map(|sums| &sums.leaving).filter_map(|id| self.by_id.get(id))
     }
 
+    /// Whether all hosts of a NodePool have a taint that the Pod doesn't tolerate.
+    pub fn repel(&self, pool: usize, pod: &Pod) -> bool {
+        untolerated(self.pools[pool].common_taints.as_deref().unwrap_or_default(), Some(pod)).is_some()
+    }
+
     /// Returns a NodePool's schedulable hosts with at least `cpu` millicores free: the emptiest first, then the oldest.
     /// Hosts with a `PreferNoSchedule` taint come last.
     pub fn open(&self, pool: usize, cpu: i64) -> impl Iterator<Item = (u32, &Host)> {
@@ -207,6 +215,7 @@ impl Hosts {
 
     /// Adds a host and returns its ID.
     pub fn push(&mut self, host: Host) -> u32 {
+        self.pools[host.pool].common_taints.get_or_insert_with(|| host.taints.clone()).retain(|taint| host.taints.contains(taint));
         self.pools[host.pool].add(self.by_id.next_id(), Counted::from_host(&host));
         self.by_id.push(host)
     }

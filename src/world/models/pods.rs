@@ -38,7 +38,7 @@ pub struct Workload {
     pub moved_at: Option<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Owner {
     Workload(usize),
     /// The placeholder of this name.

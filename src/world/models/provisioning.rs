@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{
     ScheduledEvent, World,
     host::Host,
-    pods::{Phase, Pod},
+    pods::{Owner, Phase, Pod},
     shape::{Shape, label_requirement, preferred, required},
 };
 use crate::{
@@ -67,8 +67,10 @@ impl World {
         let mut taken: BTreeMap<u32, (Size, Vec<u32>)> = BTreeMap::new();
         let mut planned: Vec<PlannedNode> = Vec::new();
         let mut answered = Vec::new();
-        // Hosts that have rejected a Pod also reject the next Pod with the same constraints.
+        // Hosts that have rejected a Pod also reject later ones with the same constraints. Those are looked for in the
+        // previous Pod, and in the previous one of the same workload.
         let mut last: Option<(&Pod, u32)> = None;
+        let mut last_of_owner: BTreeMap<&Owner, (&Pod, u32)> = BTreeMap::new();
         for id in wanted {
             let Some(pod) = self.pods.get(&id).filter(|pod| !pod.ignored) else { continue };
             let request = pod.origin.request;
@@ -76,9 +78,11 @@ impl World {
                 let (sum, others) = taken.get(&id).map_or((Size::default(), &[][..]), |(sum, others)| (*sum, others));
                 request.fits(host.free() - sum) && self.may_run(pod, host) && !self.conflicts(pod, others)
             };
-            let first = last.filter(|(last, _)| last.origin.has_same_constraints(&pod.origin)).map_or(0, |(_, host)| host);
-            let fitting = pod.origin.pools.iter().filter_map(|pool| self.hosts.oldest(*pool, request.cpu, first, fits)).min();
+            let mut earlier = last.iter().chain(last_of_owner.get(&pod.owner));
+            let first = earlier.find(|(other, _)| other.origin.has_same_constraints(&pod.origin)).map_or(0, |(_, host)| *host);
+            let fitting = self.pools_with_hosts_for(pod).filter_map(|pool| self.hosts.oldest(pool, request.cpu, first, fits)).min();
             last = Some((pod, fitting.unwrap_or(u32::MAX)));
+            last_of_owner.extend(last.map(|last| (&pod.owner, last)));
             if let Some(host) = fitting {
                 let (sum, others) = taken.entry(host).or_default();
                 *sum += request;

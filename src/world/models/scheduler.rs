@@ -50,8 +50,8 @@ impl World {
             return Some(attracting);
         }
         let mut best = None;
-        for pool in &pod.origin.pools {
-            for (id, host) in self.hosts.open(*pool, pod.origin.request.cpu).filter(|(_, host)| self.is_room(host, pod)) {
+        for pool in self.pools_with_hosts_for(pod) {
+            for (id, host) in self.hosts.open(pool, pod.origin.request.cpu).filter(|(_, host)| self.is_room(host, pod)) {
                 let siblings = siblings(host);
                 let rank = (host.avoided, siblings, Reverse(host.free().cpu), id);
                 best = Some(best.map_or(rank, |best| rank.min(best)));
@@ -62,6 +62,11 @@ impl World {
             }
         }
         best.map(|(.., id)| id)
+    }
+
+    /// Returns the NodePools in which it is worth trying the Pod on each host.
+    pub(super) fn pools_with_hosts_for(&self, pod: &Pod) -> impl Iterator<Item = usize> {
+        pod.origin.pools.iter().copied().filter(|pool| !self.hosts.repel(*pool, &pod.origin.object))
     }
 
     /// Returns an untainted host with room for the Pod, whose placeholder has a preferred affinity to it.

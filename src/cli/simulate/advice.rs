@@ -191,6 +191,9 @@ pub fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> Nex
 
 /// Returns a step to add replicas, PDBs or topology spread, for the outages that rollouts can't prevent.
 fn prevent_other_outages(forecast: &Forecast) -> Option<NextStep> {
+    if forecast.is_example {
+        return None;
+    }
     let workloads = |remedy: Remedy| {
         let count = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == remedy).count();
         (count > 0).then(|| counted(count, "workload", "workloads"))

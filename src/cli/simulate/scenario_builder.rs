@@ -173,10 +173,12 @@ fn build_fleet(
         let lead = if args.cluster.fleet.files.is_empty() { "the fleet is an example" } else { "there is no NodePool in the input" };
         let grace = numbers.grace.as_deref().unwrap_or("none");
         assumed.push(format!(
-            "{lead}: nodes of all ages, expireAfter {}, terminationGracePeriod {grace}, {} Pods per node, PDBs with maxUnavailable {}",
+            "{lead}: nodes of all ages, expireAfter {}, terminationGracePeriod {grace}, {} Pods per node, PDBs with maxUnavailable {}, \
+             one single replica per NodePool",
             numbers.expire_after, numbers.pods_per_node, numbers.max_unavailable
         ));
         let mut pools = numbers.fleet(from);
+        invent::add_single_replicas(&mut pools);
         assumed.extend(labelled(invent::put_under(policies, &mut pools)));
         assumed.extend(
             invent::forbid_drift(policies, &mut pools)

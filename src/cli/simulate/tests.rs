@@ -79,10 +79,10 @@ fn json_has_the_documented_shape() {
 #[test]
 fn rare_windows_have_a_price_and_the_answer_ends_with_the_remedy() {
     let answer = |window| report(&small(&format!("--days 40 --window {window}"))).three_answers()[1..].join(" ");
-    insta::assert_snapshot!(answer("Wed,Sat 02:00-06:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. (Optional) Open a window every night, for 20 drains instead of 35.");
-    insta::assert_snapshot!(answer("daily 02:00-06:00 Europe/Berlin"), @"1.2 times the drains: 20 instead of 17. Generate policies for your own cluster. That changes nothing in it.");
+    insta::assert_snapshot!(answer("Wed,Sat 02:00-06:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. Outages: 12 (0 outside the windows) instead of 6 (6 outside the windows). (Optional) Open a window every night, for 20 drains instead of 35.");
+    insta::assert_snapshot!(answer("daily 02:00-06:00 Europe/Berlin"), @"1.2 times the drains: 20 instead of 17. Outages: 7 (0 outside the windows) instead of 6 (6 outside the windows). Generate policies for your own cluster. That changes nothing in it.");
     // One node expires before the first window opens at ten.
-    insta::assert_snapshot!(answer("Wed,Sat 10:00-12:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. Open a one-off window now, to replace the oldest nodes of data in time. (Optional) Open a window every day, for 20 drains instead of 35, and 0 expirations instead of 1.");
+    insta::assert_snapshot!(answer("Wed,Sat 10:00-12:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. Outages: 12 (0 outside the windows) instead of 6 (6 outside the windows). Open a one-off window now, to replace the oldest nodes of data in time. (Optional) Open a window every day, for 20 drains instead of 35, and 0 expirations instead of 1.");
 }
 
 #[test]

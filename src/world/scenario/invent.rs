@@ -141,6 +141,20 @@ impl Numbers {
     }
 }
 
+/// Turns one Pod of each example NodePool into a workload of its own, which is down in each drain.
+pub(crate) fn add_single_replicas(pools: &mut [PoolSpec]) {
+    let count = pools.len();
+    for (place, spec) in pools.iter_mut().enumerate() {
+        // Nodes of different ages get them.
+        let index = spec.workloads.len() * place / count;
+        let Some(donor) = spec.workloads.get_mut(index).filter(|workload| workload.replicas > 2) else { continue };
+        donor.replicas -= 1;
+        let name = format!("{}-single", spec.pool.metadata.name);
+        let single = WorkloadSpec { name, replicas: 1, max_unavailable: None, ..donor.clone() };
+        spec.workloads.insert(index, single);
+    }
+}
+
 /// Chooses the number and size of nodes for a NodePool of which none is known, with an explanation if its replicas or
 /// limits override `wanted`. Leaves room in the limits for one replacement node, unless Pods `overflow` to a
 /// lower-weight NodePool: then Karpenter fills it.

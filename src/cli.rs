@@ -19,7 +19,7 @@ mod completion;
 mod confirmation;
 #[cfg(feature = "cluster")]
 pub mod connection;
-mod exit;
+pub(crate) mod exit;
 #[cfg(feature = "cluster")]
 mod forecast;
 #[cfg(feature = "cluster")]
@@ -214,17 +214,7 @@ impl OnCluster {
 }
 
 #[cfg(feature = "cluster")]
-#[deprecated = "renamed to `connection`"]
-pub mod reach {
-    pub use crate::cli::connection::*;
-}
-
-impl Cli {
-    #[deprecated = "renamed to `parse_arguments`"]
-    pub fn typed() -> Self {
-        Self::parse_arguments()
-    }
-}
+pub use crate::compat::cli::*;
 
 #[cfg(test)]
 mod tests {

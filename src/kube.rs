@@ -38,10 +38,7 @@ pub use list::PAGE;
 #[cfg(test)]
 #[path = "../tests/fuzz/cases.rs"]
 mod fuzz;
-#[deprecated = "renamed to `prometheus`"]
-pub mod query {
-    pub use crate::kube::prometheus::*;
-}
+pub use crate::compat::kube::*;
 
 #[cfg(test)]
 mod tests;

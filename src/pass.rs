@@ -333,7 +333,4 @@ impl PassReport {
     }
 }
 
-#[deprecated = "renamed to `decide_with_facts`"]
-pub async fn decided(cluster: &impl Cluster, view: View, config: &Config, schedules: &Schedules) -> Look {
-    decide_with_facts(cluster, view, config, schedules).await
-}
+pub use crate::compat::pass::*;

@@ -246,25 +246,4 @@ impl From<Signal> for ExitCode {
     }
 }
 
-#[deprecated = "renamed to `Connection`"]
-pub type Reached = Connection;
-
-#[deprecated = "renamed to `ClusterAccessArgs`"]
-pub type ReachArgs = ClusterAccessArgs;
-
-#[deprecated = "renamed to `run_interactive`"]
-pub fn operate(command: impl AsyncFnOnce(&Stop) -> Result<ExitCode, CommandError>) -> ExitCode {
-    run_interactive(command)
-}
-
-impl Connection {
-    #[deprecated = "renamed to `unchecked_session`"]
-    pub fn unproven(&self) -> Session {
-        self.unchecked_session()
-    }
-
-    #[deprecated = "renamed to `preflight_error`"]
-    pub fn not_ready(&self, error: &Failure) -> CommandError {
-        self.preflight_error(error)
-    }
-}
+pub use crate::compat::cli_connection::*;

@@ -29,7 +29,4 @@ pub mod time;
 pub mod totals;
 pub mod zone;
 
-#[deprecated = "renamed to `safe_text`"]
-pub mod line {
-    pub use crate::api::safe_text::*;
-}
+pub use crate::compat::api::*;

@@ -216,7 +216,4 @@ impl fmt::Display for Effect {
     }
 }
 
-#[deprecated = "renamed to `apply_for_dry_run`"]
-pub fn rehearse(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
-    apply_for_dry_run(effect, fresh, pass)
-}
+pub use crate::compat::effect::*;

@@ -3,6 +3,7 @@
 
 pub mod api;
 pub mod candidates;
+mod compat;
 pub mod effect;
 pub mod headroom;
 pub mod pods;

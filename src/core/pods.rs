@@ -127,7 +127,4 @@ pub fn runs_to_completion(pod: &Pod) -> bool {
     is_owned_by(pod, "batch/v1", "Job") || matches!(policy, Some("Never" | "OnFailure"))
 }
 
-#[deprecated = "renamed to `will_be_recreated`"]
-pub fn comes_back(pod: &Pod) -> bool {
-    will_be_recreated(pod)
-}
+pub use crate::compat::pods::*;

@@ -225,5 +225,4 @@ impl Policy {
     }
 }
 
-#[deprecated = "renamed to `ReplacementMethod`"]
-pub use ReplacementMethod as Way;
+pub use crate::compat::policy::*;

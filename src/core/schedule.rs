@@ -8,12 +8,4 @@ pub mod missed_windows;
 pub mod one_off_window;
 pub mod window;
 
-#[deprecated = "renamed to `one_off_window`"]
-pub mod once {
-    pub use crate::schedule::one_off_window::*;
-}
-
-#[deprecated = "renamed to `missed_windows`"]
-pub mod settle {
-    pub use crate::schedule::missed_windows::*;
-}
+pub use crate::compat::schedule::*;

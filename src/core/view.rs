@@ -455,12 +455,4 @@ impl Missing {
     }
 }
 
-#[deprecated = "renamed to `DryRun`"]
-pub use DryRun as Rehearsal;
-
-impl View {
-    #[deprecated = "renamed to `dry_run`"]
-    pub fn rehearsal(&self, effect: Effect) -> Result<&Answer, Missing> {
-        self.dry_run(effect)
-    }
-}
+pub use crate::compat::view::*;

@@ -374,5 +374,4 @@ fn status_error(code: u16, headers: &HeaderMap, body: &[u8]) -> CallError {
     CallError::Status { code, words: one_line(&text).into_owned(), retry_after: seconds.map(Duration::from_secs) }
 }
 
-#[deprecated = "renamed to `SessionSettings`"]
-pub type Terms = SessionSettings;
+pub use crate::compat::kube_call::*;

@@ -101,18 +101,6 @@ impl Clock {
     }
 }
 
-impl Clock {
-    #[deprecated = "renamed to `update_from_date_header`"]
-    pub fn hear(&self, date: &str) {
-        self.update_from_date_header(date)
-    }
-
-    #[deprecated = "renamed to `skew`"]
-    pub fn apart(&self) -> TimeDelta {
-        self.skew()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

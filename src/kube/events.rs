@@ -188,15 +188,7 @@ fn truncate_at_char_boundary(text: &str, bytes: usize) -> &str {
     &text[..text.floor_char_boundary(bytes)]
 }
 
-#[deprecated = "renamed to `EventPublisher`"]
-pub type Teller = EventPublisher;
-
-impl EventPublisher {
-    #[deprecated = "renamed to `publish`"]
-    pub async fn tell(&self, api: &Api, notices: &[Notice]) {
-        self.publish(api, notices).await
-    }
-}
+pub use crate::compat::kube_events::*;
 
 #[cfg(test)]
 mod tests;

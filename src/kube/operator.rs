@@ -23,12 +23,6 @@ pub enum Written {
 }
 
 impl Session {
-    /// Sets an annotation on an object (`None` removes it), unless the object has changed since it was read as `seen`.
-    #[deprecated = "unused: the commands write all their annotations in one patch"]
-    pub async fn annotate(&self, target: &Target, seen: &Meta, key: &str, value: Option<&str>) -> Result<Written, Failure> {
-        self.annotate_all(target, seen, &[(key, value)]).await
-    }
-
     /// Sets or removes several annotations on the Lease in one patch, and returns the updated Lease.
     pub(crate) async fn annotate_lease_with_all(&self, annotations: &[(&str, Option<&str>)]) -> Result<Record, Failure> {
         lease::annotate_all(&self.api, annotations).await

@@ -216,5 +216,4 @@ impl Cluster for Session {
     }
 }
 
-#[deprecated = "renamed to `SessionSettings`"]
-pub type Terms = SessionSettings;
+pub use crate::compat::kube_session::*;

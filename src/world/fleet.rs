@@ -387,5 +387,4 @@ pub(super) fn seconds(count: i64) -> TimeDelta {
     TimeDelta::seconds(count)
 }
 
-#[deprecated = "renamed to `PodBehavior`"]
-pub type Habits = PodBehavior;
+pub use crate::compat::world_fleet::*;

@@ -154,8 +154,4 @@ impl fmt::Display for Event {
     }
 }
 
-#[deprecated = "renamed to `WorkloadOutage`"]
-pub type Gap = WorkloadOutage;
-
-#[deprecated = "renamed to `OutageCounts`"]
-pub type Gaps = OutageCounts;
+pub use crate::compat::world_history::*;

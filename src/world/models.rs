@@ -299,17 +299,7 @@ impl World {
     }
 }
 
-#[deprecated = "renamed to `pod_template`"]
-pub mod origin {
-    pub use crate::world::models::pod_template::*;
-}
-
-impl World {
-    #[deprecated = "renamed to `record_event`"]
-    pub fn tell(&mut self, host: u32, event: Event, detail: String) {
-        self.record_event(host, event, detail)
-    }
-}
+pub use crate::compat::world_models::*;
 
 #[cfg(test)]
 mod tests;

@@ -300,15 +300,7 @@ impl Scenario {
 
 #[cfg(test)]
 mod odd_pods;
-#[deprecated = "renamed to `periods`"]
-pub mod sum {
-    pub use crate::world::scenario::periods::*;
-}
-
-#[deprecated = "renamed to `outages`"]
-pub mod gaps {
-    pub use crate::world::scenario::outages::*;
-}
+pub use crate::compat::world_scenario::*;
 
 #[cfg(test)]
 mod tests;

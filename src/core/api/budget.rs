@@ -163,10 +163,3 @@ pub fn stretches(entries: &[Value], span: Range<Time>) -> Vec<Range<Time>> {
     }
     stretches
 }
-
-impl Nodes {
-    #[deprecated = "renamed to `count_in`"]
-    pub fn of(self, pool: usize) -> usize {
-        self.count_in(pool)
-    }
-}

@@ -316,5 +316,4 @@ impl Deployment {
     }
 }
 
-#[deprecated = "renamed to `MoveAnnotation`"]
-pub use MoveAnnotation as Wish;
+pub use crate::compat::api_deployment::*;

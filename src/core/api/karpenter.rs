@@ -373,15 +373,7 @@ impl NodeClaimSpec {
     }
 }
 
-#[deprecated = "renamed to `REPLACEMENT_TIMEOUT`"]
-pub const PATIENCE: TimeDelta = REPLACEMENT_TIMEOUT;
-
-impl NodePool {
-    #[deprecated = "renamed to `min_values`"]
-    pub fn choice(&self, key: &str) -> usize {
-        self.min_values(key)
-    }
-}
+pub use crate::compat::api_karpenter::*;
 
 #[cfg(test)]
 mod tests {

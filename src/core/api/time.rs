@@ -152,10 +152,7 @@ pub fn later(instant: Time, span: TimeDelta) -> Time {
     instant.checked_add_signed(span).unwrap_or(if span < TimeDelta::zero() { Time::MIN_UTC } else { Time::MAX_UTC })
 }
 
-#[deprecated = "renamed to `duration_in_words`"]
-pub fn words(span: TimeDelta) -> impl fmt::Display {
-    duration_in_words(span)
-}
+pub use crate::compat::api_time::*;
 
 #[cfg(test)]
 mod tests {

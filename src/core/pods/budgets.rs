@@ -133,7 +133,4 @@ pub(crate) fn exhausted_at(budget: &PodDisruptionBudget) -> Option<Time> {
     used_up.map(|condition| from_api(&condition.last_transition_time))
 }
 
-#[deprecated = "renamed to `in_namespace_of`"]
-pub fn beside<'a>(pod: &Pod, by_namespace: &'a BTreeMap<String, Budgets>) -> &'a Budgets {
-    in_namespace_of(pod, by_namespace)
-}
+pub use crate::compat::pods_budgets::*;

@@ -245,10 +245,4 @@ pub fn admits(operator: &str, values: &[String], value: Option<&String>) -> bool
     labels::admits(operator, values, value).unwrap_or(true)
 }
 
-#[deprecated = "renamed to `LabelRequirement`"]
-pub type Wish<'a> = LabelRequirement<'a>;
-
-#[deprecated = "renamed to `placement_obstacle`"]
-pub fn unwelcome(pod: &Pod, taints: &[Taint], is_met: impl Fn(&LabelRequirement<'_>) -> bool) -> Option<String> {
-    placement_obstacle(pod, taints, is_met)
-}
+pub use crate::compat::pods_fit::*;

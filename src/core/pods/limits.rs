@@ -89,12 +89,4 @@ fn entries(pod: &Pod) -> usize {
     values.chain(apart).chain(spread).chain(lists).sum()
 }
 
-#[deprecated = "renamed to `exceeded_by_pods`"]
-pub fn of_pods(pods: &[Pod]) -> Option<String> {
-    exceeded_by_pods(pods)
-}
-
-#[deprecated = "renamed to `exceeded_by_pdbs`"]
-pub fn of_budgets(pods: &[Pod], budgets: &BTreeMap<String, Budgets>) -> Option<String> {
-    exceeded_by_pdbs(pods, budgets)
-}
+pub use crate::compat::pods_limits::*;

@@ -147,10 +147,7 @@ pub fn pins_to_nodes(terms: &[NodeSelectorTerm], node: Option<&str>) -> bool {
     terms.peek().is_some() && terms.all(|term| term.match_fields.iter().chain(&term.match_expressions).flatten().any(names))
 }
 
-#[deprecated = "renamed to `pins_to_nodes`"]
-pub fn name_nodes(terms: &[NodeSelectorTerm], node: Option<&str>) -> bool {
-    pins_to_nodes(terms, node)
-}
+pub use crate::compat::pods_requests::*;
 
 #[cfg(test)]
 mod tests;

@@ -93,7 +93,4 @@ impl std::fmt::Display for Rules<'_> {
     }
 }
 
-#[deprecated = "renamed to `normalized_label`"]
-pub fn known_as(key: &str) -> &str {
-    normalized_label(key)
-}
+pub use crate::compat::pods_template::*;

@@ -118,7 +118,4 @@ fn describe_other_budgets(pool: &NodePool) -> &'static str {
     if budget::obstacle(pool).is_some() { "its other entries" } else { "the default {nodes: 10%}" }
 }
 
-#[deprecated = "renamed to `recommended_setting`"]
-pub fn choice(pool: &NodePool, by: ReplacementMethod) -> Setting {
-    recommended_setting(pool, by)
-}
+pub use crate::compat::policy_drift::*;

@@ -27,7 +27,4 @@ pub(super) mod urgency;
 pub(super) mod volumes;
 mod waiver;
 
-#[deprecated = "renamed to `ready_replicas`"]
-pub mod services {
-    pub use crate::rotation::blockers::ready_replicas::*;
-}
+pub use crate::compat::rotation_blockers::*;

@@ -446,7 +446,4 @@ fn exposed_pods(context: &PoolContext<'_>, workload: &Workload, pod: &Pod) -> Re
 /// The advice for a Deployment that has not opted in. Its strategy is unknown, because that needs further permissions.
 const ROLLOUTS: &str = "A Deployment with the strategy RollingUpdate can also move by a rollout (docs/workloads.md)";
 
-#[deprecated = "renamed to `expected_outages`"]
-pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
-    expected_outages(context, claim)
-}
+pub use crate::compat::rotation_rollouts::*;

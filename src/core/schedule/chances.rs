@@ -195,12 +195,5 @@ fn count_passes<'a>(open: impl Iterator<Item = &'a Occurrence>, now: Time, lates
     open / cadence.num_milliseconds().max(1)
 }
 
-impl Schedule {
-    #[deprecated = "renamed to `worst_creation_times`"]
-    pub fn unlucky_births(&self, now: Time) -> impl Iterator<Item = Time> {
-        self.worst_creation_times(now)
-    }
-}
-
 #[cfg(test)]
 mod tests;

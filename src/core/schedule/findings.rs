@@ -171,8 +171,7 @@ impl<'a> PoolCheck<'a> {
     }
 }
 
-#[deprecated = "renamed to `PoolCheck`"]
-pub type On<'a> = PoolCheck<'a>;
+pub use crate::compat::schedule_findings::*;
 
 #[cfg(test)]
 mod tests;

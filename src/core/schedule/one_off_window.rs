@@ -25,7 +25,4 @@ pub fn annotation(window: Occurrence) -> String {
     format!("{}/{}", to_annotation(window.start), to_annotation(window.end))
 }
 
-#[deprecated = "renamed to `read`"]
-pub fn of(pool: &Meta) -> Option<Occurrence> {
-    read(pool)
-}
+pub use crate::compat::schedule_one_off_window::*;

@@ -312,17 +312,5 @@ fn complete_occurrences(occurrences: &[Occurrence], from: Time, to: Time) -> &[O
     }
 }
 
-impl Schedule {
-    #[deprecated = "renamed to `from_settings`"]
-    pub fn under(settings: &Settings, now: Time) -> Self {
-        Self::from_settings(settings, now)
-    }
-
-    #[deprecated = "renamed to `with_blackouts`"]
-    pub fn without(self, blackouts: &[Blackout], now: Time) -> Self {
-        self.with_blackouts(blackouts, now)
-    }
-}
-
 #[cfg(test)]
 mod tests;

@@ -217,10 +217,3 @@ impl World {
         }
     }
 }
-
-impl World {
-    #[deprecated = "renamed to `record_notice`"]
-    pub fn hear(&mut self, notice: &Notice) {
-        self.record_notice(notice)
-    }
-}

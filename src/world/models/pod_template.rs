@@ -108,5 +108,4 @@ pub(super) fn pod_status(phase: &str, is_ready: bool, since: Time) -> PodStatus 
     PodStatus { phase: Some(phase.into()), conditions: Some(vec![ready].into()), ..PodStatus::default() }
 }
 
-#[deprecated = "renamed to `PodTemplate`"]
-pub type Origin = PodTemplate;
+pub use crate::compat::world_models_pod_template::*;

@@ -307,5 +307,4 @@ fn median_launch_time(claims: &[&Shared<NodeClaim>]) -> Option<TimeDelta> {
     starts.get(starts.len() / 2).map(|median| TimeDelta::seconds((median + 29) / 30 * 30))
 }
 
-#[deprecated = "renamed to `LifetimeOverrides`"]
-pub type Instead = LifetimeOverrides;
+pub use crate::compat::world_scenario_objects::*;

@@ -44,5 +44,4 @@ pub fn by_workload<'a>(pools: impl Iterator<Item = (&'a [Occurrence], [&'a [Work
     all.into_values().collect()
 }
 
-#[deprecated = "renamed to `WorkloadOutages`"]
-pub type WorkloadGaps = WorkloadOutages;
+pub use crate::compat::world_scenario_outages::*;

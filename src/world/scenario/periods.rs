@@ -108,10 +108,3 @@ impl Forecast {
         day.checked_sub_signed(TimeDelta::days(back)).unwrap_or(day)
     }
 }
-
-impl Tally {
-    #[deprecated = "renamed to `to_text`"]
-    pub fn words(&self) -> String {
-        self.to_text()
-    }
-}

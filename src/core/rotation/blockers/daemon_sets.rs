@@ -85,12 +85,4 @@ pub fn override_reason(
     Ok(None)
 }
 
-#[deprecated = "renamed to `override_reason`"]
-pub fn yields_to(
-    context: &PoolContext<'_>,
-    verdict: &Verdict,
-    claim: &NodeClaim,
-    (new, started): (&str, Time),
-) -> Result<Option<Urgency>, Missing> {
-    override_reason(context, verdict, claim, (new, started))
-}
+pub use crate::compat::rotation_blockers_daemon_sets::*;

@@ -246,7 +246,4 @@ impl ExamplePod<'_> {
     }
 }
 
-#[deprecated = "renamed to `colocation_blocker`"]
-pub fn gathering(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
-    colocation_blocker(context, claim, host)
-}
+pub use crate::compat::rotation_blockers_ready_replicas::*;

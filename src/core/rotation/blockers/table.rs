@@ -319,15 +319,3 @@ impl Check {
         BlockerCode::ALL.iter().any(|code| code.row().check == Some(self) && code.stops(act))
     }
 }
-
-impl BlockerCode {
-    #[deprecated = "renamed to `overridden_by`"]
-    pub fn yields_to(self) -> &'static [Urgency] {
-        self.overridden_by()
-    }
-
-    #[deprecated = "renamed to `override_effect`"]
-    pub fn then(self) -> Option<Then> {
-        self.override_effect()
-    }
-}

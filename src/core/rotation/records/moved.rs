@@ -149,11 +149,6 @@ impl Moved {
         self.drains.iter().map(|(claim, drained)| DRAIN + claim.len() + drained.bytes()).chain(broken.map(Watch::bytes)).sum()
     }
 
-    #[deprecated = "passes also report the workloads that this removes"]
-    pub fn fit(&mut self) {
-        self.make_room();
-    }
-
     /// Removes workloads that are not in a drain until the record fits its size limit, and returns those that were
     /// watched. Broken ones may never recover, so they get at most half of it.
     pub(crate) fn make_room(&mut self) -> Vec<Workload> {
@@ -196,13 +191,6 @@ impl Moved {
         }
         self.earlier.iter_mut().for_each(|earlier| earlier.in_doubt = false);
         self
-    }
-
-    /// Returns the workloads that were healthy before a drain, and have not been confirmed healthy since.
-    #[deprecated = "no rule needs this list"]
-    pub fn in_doubt(&self) -> impl Iterator<Item = &Workload> {
-        let earlier = self.earlier.iter().filter(|earlier| earlier.in_doubt).map(|earlier| &earlier.workload);
-        self.drains.values().flat_map(Drained::whole_before).chain(earlier)
     }
 }
 
@@ -247,5 +235,4 @@ impl Drained {
     }
 }
 
-#[deprecated = "renamed to `LegacyCanary`"]
-pub type Trial = LegacyCanary;
+pub use crate::compat::rotation_records_moved::*;

@@ -84,16 +84,6 @@ impl Planned {
         if let OnRefused::Instead(_, writes) = &self.on_refused { writes } else { &[] }
     }
 
-    /// Prepends `first` to the writes that are sent if this write is rejected, unless there are none.
-    #[deprecated(note = "pass all writes to `refused`")]
-    pub fn undo_first(&mut self, first: &[Self]) {
-        if let OnRefused::Instead(_, writes) = &mut self.on_refused
-            && !writes.is_empty()
-        {
-            writes.splice(..0, first.iter().cloned());
-        }
-    }
-
     /// Makes the write optional: a rejection records `event`, and the following writes are still sent.
     pub fn dispensable(self, event: Notice) -> Self {
         Self { on_refused: OnRefused::GoOn(event), ..self }

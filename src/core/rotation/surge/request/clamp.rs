@@ -98,13 +98,6 @@ pub fn clamp(wanted: Resources, allocatable: &Resources, daemonsets: &Resources)
     clamp
 }
 
-impl SurgeRequest {
-    #[deprecated = "renamed to `check_band`"]
-    pub fn judge_band(self, node: &Resources, allocatable: &Resources) -> Self {
-        self.check_band(node, allocatable)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

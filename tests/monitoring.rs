@@ -139,6 +139,15 @@ fn panels(dashboard: &Value) -> impl Iterator<Item = &Value> {
     dashboard["panels"].as_array().unwrap().iter().flat_map(|panel| panel["panels"].as_array().into_iter().flatten().chain([panel]))
 }
 
+/// A point of a week's graph stands for 10 to 30 passes.
+#[test]
+fn no_graph_shows_a_plain_gauge() {
+    let dashboard: Value = read(DASHBOARD).parse().unwrap();
+    let graphs = panels(&dashboard).filter(|panel| panel["type"] == "timeseries" || panel["type"] == "state-timeline");
+    let mut queries = graphs.flat_map(|panel| panel["targets"].as_array().unwrap()).map(|target| target["expr"].as_str().unwrap());
+    assert_eq!(queries.find(|query| !query.contains([' ', '['])), None);
+}
+
 /// Grafana merges values that are between the same thresholds.
 #[test]
 fn timelines_draw_0_and_1_differently() {

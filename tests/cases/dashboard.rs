@@ -57,7 +57,8 @@ fn assert_alarming(server: &Server, minutes: u32, expected: &[&str]) {
     let dashboard: Value = include_str!("../../kustomize/overlays/monitoring/dashboard.json").parse().unwrap();
     let (mut checks, mut titles) = (Vec::new(), Vec::new());
     for panel in dashboard["panels"].as_array().unwrap().iter().filter(|panel| panel["type"] != "row") {
-        let query = panel["targets"][0]["expr"].as_str().unwrap().replace("$cluster", ".*").replace("$nodepool", ".*");
+        let query =
+            panel["targets"][0]["expr"].as_str().unwrap().replace("$cluster", ".*").replace("$nodepool", ".*").replace("$__interval", "1m");
         checks.push(has_series(&query, true));
         let steps = panel["fieldConfig"]["defaults"]["thresholds"]["steps"].as_array().unwrap();
         assert_ne!(steps[0]["color"], "green", "Grafana gives this color to a panel without data");

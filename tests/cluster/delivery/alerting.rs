@@ -139,7 +139,10 @@ async fn dashboard(passes: &Passes, prometheus: &Prometheus) {
         .flat_map(|panel| panel["panels"].as_array().into_iter().flatten().chain([panel]))
         .flat_map(|panel| panel["targets"].as_array().into_iter().flatten().map(move |target| (&panel["title"], &target["expr"])))
         .map(|(title, expression)| {
-            (title.as_str().unwrap(), expression.as_str().unwrap().replace("$nodepool", ".*").replace("$cluster", ".*"))
+            (
+                title.as_str().unwrap(),
+                expression.as_str().unwrap().replace("$nodepool", ".*").replace("$cluster", ".*").replace("$__interval", "1m"),
+            )
         })
         .collect();
     assert!(queries.len() > 25);

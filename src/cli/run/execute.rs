@@ -215,7 +215,7 @@ async fn run_with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &
 fn late_pass_warning(elapsed: TimeDelta, cadence: TimeDelta) -> Option<String> {
     (elapsed / 2 > cadence.max(TimeDelta::minutes(1))).then(|| {
         let (elapsed, cadence) = (format_duration(TimeDelta::seconds(elapsed.num_seconds())), format_duration(cadence));
-        format!("{elapsed} elapsed between two passes, but --cadence is {cadence}: check the CronJob's schedule, and that no sidecar keeps Jobs running")
+        format!("{elapsed} elapsed between two passes, but --cadence is {cadence}: check the CronJob's schedule, and that its Pods start promptly")
     })
 }
 

@@ -46,6 +46,10 @@ impl Quantity {
         Self::saturated(i128::from(units) * UNIT)
     }
 
+    pub(crate) fn millis(millis: i64) -> Self {
+        Self(Self::units(millis).0 / 1000)
+    }
+
     /// Creates a quantity from nano-units, clamped to the range that Kubernetes supports.
     fn saturated(nanos: i128) -> Self {
         Self(nanos.clamp(-MAX, MAX))

@@ -65,7 +65,10 @@ pub fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, clai
 /// Builds a placeholder that requests more CPUs than the old node has, so that Karpenter launches a larger one.
 pub(in crate::rotation) fn larger_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
     sized(Reservation::WholeNode, context, claim, |mut request, old| {
-        request.request.0.insert("cpu".into(), Quantity::units(cpus(old).value().saturating_add(1)));
+        let whole = cpus(old).value();
+        // A node with two CPUs has less than two for Pods.
+        let more = if whole == 1 { Quantity::millis(100) } else { Quantity::units(1) };
+        request.request.0.insert("cpu".into(), Quantity::units(whole).saturating_add(more));
         request
     })
 }

@@ -27,6 +27,12 @@ fn the_attempt_asks_for_a_larger_node_and_deletes_the_small_one() {
 }
 
 #[test]
+fn a_node_with_one_cpu_asks_for_no_more_than_one_with_two_has() {
+    let small = full(mins(5)).patch(Kind::Node, "node-a", json!({"status": {"allocatable": {"cpu": "940m"}}}));
+    assert_eq!(requested(&small), resources(&[("cpu", "1100m")]));
+}
+
+#[test]
 fn a_node_with_enough_slots_gets_the_drain() {
     for fleet in [full(mins(5)), asking_for_larger(full(mins(5)))] {
         assert_eq!(only_step(&with_slots(fleet, "3")).action, Action::Drain);

@@ -74,7 +74,7 @@ impl Command {
         if self.page == Path::new("docs/uninstall.md") {
             return Some(RunBy::Removal);
         }
-        if begins(&["make test", "make -C noderotation test", "make verify", "make matrix PAIR=", "cargo test --"]) {
+        if begins(&["make test", "make verify", "make matrix PAIR=", "cargo test --"]) {
             return Some(RunBy::Itself);
         }
         if BY_NOBODY.contains(&self.text.as_str()) {

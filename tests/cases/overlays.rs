@@ -37,6 +37,13 @@ fn a_kustomization_with_patches_gets_one_warning_with_the_command_that_builds_it
 }
 
 #[test]
+fn each_field_that_changes_objects_gets_the_warning() {
+    for field in ["patches", "patchesStrategicMerge", "patchesJson6902", "replacements", "transformers"] {
+        with_overlay("check -f git", &format!("{field}: [a]")).exits(0).prints(BUILD);
+    }
+}
+
+#[test]
 fn a_field_at_the_wrong_level_is_reported_with_its_right_place() {
     let check = |spec: Value| {
         let mut pool = pool("web");

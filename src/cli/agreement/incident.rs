@@ -122,6 +122,7 @@ fn json_and_wide_keep_each_entry_and_a_node_with_a_hold_of_its_own_keeps_its_lin
     let protected = halted().change(Kind::Pod, "app-a", |pod| pod.note(keys::DO_NOT_DISRUPT, "true"));
     let status = status_in(Format::Table, &protected);
     assert!(status.contains("1 other node waits for this") && status.contains("Node node-a can't be drained"), "{status}");
+    assert_eq!(status.matches("can't be drained").count(), 1, "{status}");
 }
 
 #[test]

@@ -106,8 +106,11 @@ install() {
   create <<<'{"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "value": -10, "preemptionPolicy": "Never"}'
   # Helm leaves the CRD behind. Such a one has no label of ours, and stays.
   k get crd "$policies" >/dev/null 2>&1 || k create -f "$crd" --dry-run=client -o json | create
-  k wait --for=condition=Established "crd/$policies" >/dev/null
+  await is_crd_established || fail "The CRD $policies did not become Established."
 }
+
+# `kubectl wait` fails on a new CRD whose conditions are still null.
+is_crd_established() { [[ -n $(condition_message Established crd "$policies") ]]; }
 
 # No label of the original is copied, so no policy of the user's will ever select the copy by accident.
 start_pods() {

@@ -34,6 +34,10 @@ use serde_json::Value;
 
 use crate::shell::PROGRAM;
 
+/// Waits until all CRDs are served. The second command alone fails while a new CRD's conditions are null.
+const WAIT_FOR_CRDS: &str =
+    "kubectl wait --for='jsonpath={.status.conditions[0].type}' crd --all && kubectl wait --for=condition=Established crd --all";
+
 /// The project's folder.
 pub fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))

@@ -11,6 +11,7 @@ use tokio::{
 };
 
 use super::{
+    WAIT_FOR_CRDS,
     alerting::{NO_SUCCESS, quick_rules, scrape},
     blocks, root,
     tls_front::TlsFront,
@@ -91,7 +92,7 @@ impl Site {
         };
         symlink(root(), self.folder.join("noderotation")).unwrap();
         std::fs::write(self.folder.join("kustomization.yaml"), kustomization.replace("YOUR/REPOSITORY", REGISTRY)).unwrap();
-        self.run("kubectl apply --server-side -k . && kubectl wait --for=condition=Established crd --all");
+        self.run(&format!("kubectl apply --server-side -k . && {WAIT_FOR_CRDS}"));
         let recommended: Value = serde_yaml_ng::from_str(recommended).unwrap();
         let always = policy("")["spec"]["maintenanceWindows"].clone();
         self.plane.apply_objects(&[recommended.with("maintenanceWindows", always)]).await.unwrap();

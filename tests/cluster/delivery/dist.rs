@@ -6,6 +6,7 @@ use control_plane::{ControlPlane, Options};
 use serde_json::Value;
 
 use super::{
+    WAIT_FOR_CRDS,
     commands::{RunBy, of_page},
     list, root,
 };
@@ -40,7 +41,7 @@ async fn the_downloads_install_the_program_and_the_command() {
     }
     assert!(type_in("noderotation simulate").contains("Are all nodes replaced in a window, before they expire? Yes."));
 
-    type_in("kubectl apply --server-side -f install.yaml && kubectl wait --for=condition=Established crd/rotationpolicies.noderotation.io");
+    type_in(&format!("kubectl apply --server-side -f install.yaml && {WAIT_FOR_CRDS}"));
     let cronjob = list(&plane, &["cronjobs", "--all-namespaces"]).await.remove(0).to_string();
     assert!(cronjob.contains(concat!("noderotation:", env!("CARGO_PKG_VERSION"), "@sha256:")), "{cronjob}");
     plane.part_filled_fleet(&pool("web"), 1).await.unwrap();

@@ -11,7 +11,7 @@ use std::{
 use control_plane::{ControlPlane, Kubelet, Options, Pushgateway};
 
 use super::{
-    blocks,
+    WAIT_FOR_CRDS, blocks,
     commands::{Command, RunBy, commands},
     cronjob::as_in_pod,
     kustomizations::monitoring_crds,
@@ -75,7 +75,7 @@ impl Terminal {
         let mut shown = pages.iter().flat_map(|page| blocks(&root().join(page), "yaml")).filter(is_kustomization);
         std::fs::write(self.folder.path().join("kustomization.yaml"), shown.next().unwrap()).unwrap();
         self.run(&command.text).succeeded();
-        self.run("kubectl wait --for=condition=Established crd --all").succeeded();
+        self.run(WAIT_FOR_CRDS).succeeded();
     }
 
     /// Creates a Deployment, a Node, a policy, the objects of a pass, and a Job of the CronJob. Nothing is rotated.

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::{
+    WAIT_FOR_CRDS,
     commands::{RunBy, of_page},
     list, readers_folder, root,
 };
@@ -154,6 +155,26 @@ pub async fn assert_bears_interruptions(user: &User<'_>) {
     user.types(&user.clean_up).succeeded();
     user.assert_untouched().await;
     user.wait_for_the_garbage_collector().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_trial_waits_for_a_crd_that_has_no_conditions_yet() {
+    const CRD: &str = "crd/rotationpolicies.noderotation.io";
+    let plane = cluster().await;
+    let of_status = rule("UPDATE", "apiextensions.k8s.io", "customresourcedefinitions/status");
+    plane.apply_objects(&forbid_if("true", "no-status", of_status, "false")).await.unwrap();
+    let user = User::of(&plane);
+    let probe = "kubectl patch crd/nodepools.karpenter.sh --subresource=status --patch={} --dry-run=server";
+    plane.wait_for("the policy applies", LIMIT, async || Ok(user.types(probe).log.contains("kept by its owner"))).await.unwrap();
+
+    let allow_later = async {
+        user.types(&format!("kubectl wait --for=create {CRD} --timeout=2m")).succeeded();
+        user.types(&format!("kubectl get {CRD} -o json | jq -e '.status.conditions == null'")).succeeded();
+        user.types(&format!("(sleep 5; kubectl delete validatingadmissionpolicybinding no-status) & {WAIT_FOR_CRDS}")).succeeded();
+    };
+    let ((code, said), ()) = tokio::join!(user.signals("INT", "Starting two Pods"), allow_later);
+    assert_eq!(code, Some(130), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

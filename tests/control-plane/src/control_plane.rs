@@ -199,7 +199,10 @@ impl ControlPlane {
     /// Creates the CRDs in this folder, and waits until they are served.
     pub async fn install_crds(&self, folder: &Path) -> Result<(), Error> {
         self.run_kubectl(&["apply", "--server-side", "--validate=false", "-f", &folder.display().to_string()], "").await?;
-        self.run_kubectl(&["wait", "--for=condition=Established", "crd", "--all", "--timeout=30s"], "").await?;
+        // A wait for a condition fails while a new CRD's conditions are null.
+        for state in ["jsonpath={.status.conditions[0].type}", "condition=Established"] {
+            self.run_kubectl(&["wait", "--for", state, "crd", "--all", "--timeout=30s"], "").await?;
+        }
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use super::{
     launches::{self, UselessLaunches},
     phase::Rotation,
     placement, ready,
-    recreate::{add_placeholder, next_reservation},
+    recreate::{add_placeholder, next_reservation, whole_node_fits},
     replacement::{self, Replacement},
     rollback::{RollbackCause, rollback},
     rolled_out, turns, unscheduled,
@@ -32,7 +32,7 @@ use crate::{
             dry_run,
             pod::{PlaceholderState, placeholder_name, placeholder_of},
             request::Reservation,
-            size::{self, Sizing},
+            size,
         },
     },
     view::Missing,
@@ -231,12 +231,6 @@ fn reason_to_recreate(
         Some(why) if whole_node_fits(context, claim, size)? => Ok(Some((why, Reservation::WholeNode))),
         Some(_) | None => Ok(None),
     }
-}
-
-/// Returns whether a placeholder of this size can be enlarged to a whole node within the NodePool's limits.
-fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim, size: Reservation) -> Result<bool, Missing> {
-    Ok(size == Reservation::Pods
-        && matches!(size::surge_with_size(Reservation::WholeNode, context, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
 }
 
 /// Returns the next command while the placeholder is not scheduled: wait, enlarge it, or roll back. If Karpenter

@@ -65,3 +65,9 @@ pub fn add_placeholder(
         Some((why, Reservation::WholeNode)) => format!("{why}, so the placeholder is recreated with the size of a whole node"),
     }))
 }
+
+/// Returns whether a placeholder of this size can be enlarged to a whole node within the NodePool's limits.
+pub(super) fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim, size: Reservation) -> Result<bool, Missing> {
+    Ok(size == Reservation::Pods
+        && matches!(size::surge_with_size(Reservation::WholeNode, context, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
+}

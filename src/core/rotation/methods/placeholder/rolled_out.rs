@@ -5,17 +5,19 @@ use super::{
     ending::{Cancellation, cancel},
     handover::{is_disrupted, move_pods, with_room},
     phase::Rotation,
-    recreate::add_placeholder,
+    placement,
+    recreate::{add_placeholder, whole_node_fits},
     replacement, rolling_out,
 };
 use crate::{
+    api::karpenter::NodeClaim,
     rotation::{
-        blockers::{daemon_sets, overrides},
+        blockers::{daemon_sets, node, overrides, table::Act},
         context::PoolContext,
         records::canary::Verdict,
         rollouts::Record,
         step::{Command, Next, Wait},
-        surge::size,
+        surge::{request::Reservation, size},
     },
     view::Missing,
 };
@@ -59,16 +61,30 @@ fn drain_after_rollouts(
     mut next: Command,
 ) -> Result<Next, Missing> {
     let claim = rotation.claim;
-    let is_reserved = context.reserved_nodes(claim).any(|node| node == record.node);
-    let why = match replacement::why_unusable(context, claim, &record.node) {
-        Ok(None) if is_reserved => return drain_unless_broken(context, verdict, rotation, record, next),
-        Ok(why) => why.unwrap_or_else(|| "it is not reserved for this rotation".into()),
+    let again = match reason_to_start_over(context, claim, &record.node) {
+        Ok(Some(again)) => again,
+        Ok(None) => return drain_unless_broken(context, verdict, rotation, record, next),
         Err(missing) => return Ok(next.waiting(context.view.failure(missing)?).into()),
     };
     // Without the record, the first start time would time the attempt out.
     next.effects.extend([attempt::restart(context, claim), rolling_out::remove_record(context, claim)]);
-    let why = format!("Node {} can no longer run the Pods of the old node: {why}", record.node);
-    add_placeholder(context, rotation, Some((why, size::reservation(context))), next).map(Next::from)
+    add_placeholder(context, rotation, Some(again), next).map(Next::from)
+}
+
+/// Returns why the remaining Pods need another node than the replacement, and the size of its placeholder.
+fn reason_to_start_over(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<(String, Reservation)>, Missing> {
+    let unusable = |why: &str| (format!("Node {host} can no longer run the Pods of the old node: {why}"), size::reservation(context));
+    if let Some(why) = replacement::why_unusable(context, claim, host)? {
+        return Ok(Some(unusable(&why)));
+    }
+    if !context.reserved_nodes(claim).any(|node| node == host) {
+        return Ok(Some(unusable("it is not reserved for this rotation")));
+    }
+    // Another replica may have arrived during the rollouts.
+    match placement::objection_of_spread(context, claim, host)? {
+        Some(why) if whole_node_fits(context, claim, Reservation::Pods)? => Ok(Some((why, Reservation::WholeNode))),
+        Some(_) | None => Ok(None),
+    }
 }
 
 /// Returns the command that drains the old node after its rollouts, or waits if the replacement has broken meanwhile.
@@ -86,5 +102,9 @@ fn drain_unless_broken(
             None => return Ok(with_room(context, rotation, next)?.waiting(hold.detail).into()),
         }
     }
-    move_pods(context, rotation, &record.node, record.since, next)
+    let mut next = move_pods(context, rotation, &record.node, record.since, next)?;
+    if node::veto(context, claim, Act::Drain)?.is_none() {
+        next.command.events.extend(placement::override_event(context, claim, &record.node)?);
+    }
+    Ok(next)
 }

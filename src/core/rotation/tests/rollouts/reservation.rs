@@ -202,6 +202,17 @@ fn a_replacement_that_no_longer_fits_is_followed_by_a_full_placeholder_with_a_ne
 }
 
 #[test]
+fn replicas_stay_spread_if_one_has_arrived_on_the_replacement_during_the_rollouts() {
+    let fleet = reserved(rolled_out()).serving("node-a").serving("node-b");
+    assert_tells(&fleet, &["Node node-b would have all Ready Pods of", "with the size of a whole node"]);
+    assert!(created(&fleet).is_some());
+    let full = fleet.clone().patch(Kind::NodePool, "web", json!({"spec": {"limits": {"nodes": "1"}}}));
+    assert_eq!(created(&full), None);
+    assert_tells(&full, &["would have all Ready Pods of", "no other node is available"]);
+    assert_eq!(created(&fleet.host("c", |claim| claim).serving("node-c")), None, "a third replica runs elsewhere");
+}
+
+#[test]
 fn a_pass_that_died_after_removing_the_record_is_continued() {
     let fleet = with_intruder(reserved(rolled_out())).old_claim(|claim| claim.unnote(keys::ROLLOUTS));
     assert_in_order(&fleet, DELETES, CREATES);

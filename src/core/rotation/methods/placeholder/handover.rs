@@ -6,7 +6,7 @@ use super::{
     ending::{delete_claim, required_write},
     launches,
     phase::Rotation,
-    rolling_out, room,
+    placement, rolling_out, room,
 };
 use crate::{
     api::{
@@ -37,6 +37,7 @@ pub fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str,
         (None, Some(refusal)) => return Ok(with_room(context, rotation, next)?.waiting_on(refusal).into()),
         (None, None) => {}
     }
+    next.events.extend(placement::override_event(context, claim, node)?);
     let path = adopt_replacement(context, rotation, node, &mut next)?;
     let moving = rollouts::moving(context, claim)?;
     if !moving.is_empty() {

@@ -151,7 +151,7 @@ fn await_replacement(
     }
     let mut next = move_pods(context, rotation, &node, context.now, next)?;
     if veto.is_none() {
-        next.command.events.extend(overridden.into_iter().chain(placement::override_event(context, claim, &node)?));
+        next.command.events.extend(overridden);
     }
     Ok(next)
 }

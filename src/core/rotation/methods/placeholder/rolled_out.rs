@@ -12,7 +12,7 @@ use super::{
 use crate::{
     api::karpenter::NodeClaim,
     rotation::{
-        blockers::{daemon_sets, node, overrides, table::Act},
+        blockers::{daemon_sets, overrides},
         context::PoolContext,
         records::canary::Verdict,
         rollouts::Record,
@@ -102,9 +102,5 @@ fn drain_unless_broken(
             None => return Ok(with_room(context, rotation, next)?.waiting(hold.detail).into()),
         }
     }
-    let mut next = move_pods(context, rotation, &record.node, record.since, next)?;
-    if node::veto(context, claim, Act::Drain)?.is_none() {
-        next.command.events.extend(placement::override_event(context, claim, &record.node)?);
-    }
-    Ok(next)
+    move_pods(context, rotation, &record.node, record.since, next)
 }

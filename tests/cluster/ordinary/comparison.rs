@@ -124,7 +124,7 @@ async fn drift(passes: &Passes) {
     passes.kubectl(&format!("patch nodepool {POOL} --type=merge --patch={patch}")).await;
 }
 
-/// Runs passes seconds apart, but a minute apart during rollouts, when no placeholder keeps consolidation away.
+/// Runs passes seconds apart, but a minute apart during rollouts, so that consolidation has as much time as under the CronJob.
 async fn rotate(passes: &Passes) {
     passes.operator(&format!("rotate --yes --pool {POOL}")).await.succeeded();
     let is_rolling_out = |claim: &Value| annotation(claim, "rollouts").is_some() && !is_deleting(claim);

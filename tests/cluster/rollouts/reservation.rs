@@ -102,3 +102,21 @@ async fn a_replacement_that_no_longer_fits_after_the_rollouts_is_followed_by_one
     let (history, figures) = (benchmark.history().await, benchmark.figures("web").await);
     assert_eq!((figures.launches, history.claims_max("web"), history.ready_min("api")), (2, 3, 1), "{figures}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_replica_that_arrives_on_the_replacement_during_the_rollouts_is_not_joined_by_the_other() {
+    let passes = quick().await;
+    passes.launch(&pool("web"), &single("api", "web").cpu("5")).await;
+    passes.deploy(&Workload::new("pair", "web").cpu("500m").without_budget()).await;
+    passes.restart(by_placeholder("web")).await;
+    passes.until("the rollout has begun", async || moved_at(&passes, "api").await.is_some()).await;
+    passes.kubectl("scale deployment pair --replicas=2").await;
+    passes.kubectl("rollout status deployment pair").await;
+
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    passes.kubectl("rollout status deployment pair").await;
+    let pods = passes.items("/api/v1/namespaces/default/pods?labelSelector=app=pair").await;
+    let nodes = BTreeSet::from_iter(pods.iter().map(|pod| pod["spec"]["nodeName"].as_str().unwrap()));
+    assert_eq!((pods.len(), nodes.len()), (2, 2), "{nodes:?}");
+}

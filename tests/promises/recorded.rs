@@ -33,6 +33,13 @@ pub const VERDICTS: &str = "0c5f381a";
 /// broken workloads.
 pub const POSTPONED: &str = "0cffe563";
 
+/// It has a smaller placeholder during a rollout, a placeholder for a node with more CPUs, and a history with a held node
+/// and the node of a broken workload.
+pub const PROBLEMS: &str = "555a0967";
+
+/// All versions after those of [`VERSIONS`].
+pub const LATER_VERSIONS: [&str; 7] = [LATER, PARALLEL, CANARY, WATCHES, VERDICTS, POSTPONED, PROBLEMS];
+
 pub fn file(name: &str) -> String {
     std::fs::read_to_string(format!("tests/promises/{name}")).unwrap()
 }

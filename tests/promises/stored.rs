@@ -4,7 +4,9 @@ use chrono::TimeDelta;
 use noderotation::clock::wall;
 use serde_json::{Value, json};
 
-use crate::recorded::{CANARY, LATER, LEASE, PARALLEL, POSTPONED, Recorded, VERDICTS, VERSIONS, WATCHES, file, pool};
+use crate::recorded::{
+    CANARY, LATER, LATER_VERSIONS, LEASE, PARALLEL, POSTPONED, PROBLEMS, Recorded, VERDICTS, VERSIONS, WATCHES, file, pool,
+};
 
 /// The object of this pool in a list.
 fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
@@ -197,8 +199,44 @@ fn a_rollout_toward_a_tainted_replacement_goes_on_to_its_end() {
 }
 
 #[test]
+fn rotations_with_a_smaller_and_a_larger_placeholder_go_on_to_their_end() {
+    let cluster = Recorded::now(PROBLEMS);
+    let pools = ["smaller", "larger"];
+    let smaller = || cluster.server().get("/api/v1/namespaces/node-rotation-system/pods/noderotation-surge-smaller-42bcw").unwrap();
+    let before = smaller();
+    let log = cluster.ok("run --rollouts").log;
+    assert_eq!((pools.map(|pool| cluster.drains(pool)), smaller()), ([false, true], before), "{log}");
+
+    cluster.server().store(|store| store.objects.retain(|_, object| object["metadata"]["name"] != "rolling-586978cd79-s7sbk"));
+    let log = cluster.ok("run --rollouts").log;
+    assert!(cluster.drains("smaller"), "{log}");
+
+    for drained in pools.map(|pool| cluster.in_flight(pool).unwrap()) {
+        cluster.server().store(|store| store.objects.remove(&drained));
+    }
+    cluster.ok("run --rollouts");
+    assert!(cluster.server().store(|store| store.objects.values().all(|object| !object["metadata"].to_string().contains("io/surge-for"))));
+}
+
+#[test]
+fn the_unsolved_problems_of_a_history_are_taken_up() {
+    let cluster = Recorded::now(PROBLEMS);
+    // No search finds the held node again.
+    cluster.annotate(&pool("unsolved"), "freeze", Some("2999-01-01T00:00:00Z"));
+    let problems = || {
+        let history: Value = serde_json::from_str(&cluster.annotation(&pool("unsolved"), "history").unwrap()).unwrap();
+        ["blocked", "failedOn"].map(|field| history[field].as_object().unwrap().clone())
+    };
+    let before = problems();
+    for _ in 0..2 {
+        let pass = cluster.ok("run --rollouts --metrics-file -").prints(r#"noderotation_problem{nodepool="unsolved",reason="NodeHeld"} 1"#);
+        assert_eq!(problems(), before, "{}", pass.log);
+    }
+}
+
+#[test]
 fn each_pushed_series_goes_on_and_counters_keep_their_values() {
-    for version in VERSIONS.into_iter().chain([LATER, PARALLEL, CANARY, WATCHES, VERDICTS, POSTPONED]) {
+    for version in VERSIONS.into_iter().chain(LATER_VERSIONS) {
         let now = Recorded::now(version).ok("run --rollouts --metrics-file -").stdout;
         for line in file(&format!("stored/{version}.prom")).lines().filter(|line| !line.contains("HELP") && !line.contains("version=")) {
             let is_durable = line.starts_with("# TYPE") || line.contains("_total{") || line.starts_with("noderotation_duration_");

@@ -3,11 +3,15 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use crate::recorded::{LEASE, Recorded, VERSIONS, file, pool};
+use crate::recorded::{LATER_VERSIONS, LEASE, PROBLEMS, Recorded, VERSIONS, file, pool};
 use clap::CommandFactory;
 use noderotation::{
     CRD,
-    api::{events::REASONS, keys, time::parse_annotation},
+    api::{
+        events::REASONS,
+        keys,
+        time::{Time, parse_annotation},
+    },
     cli::{Cli, ExitCode},
     report::{log::FILTER_VARIABLE, metrics::METRICS},
     rotation::{blockers::table::BlockerCode, report::problems::Kind},
@@ -18,7 +22,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 /// The number of released lines, and their SHA-256. A release raises the number.
-const RELEASED: (usize, &str) = (1051, "c42d68d3fcc3c1227c2460f569c3e6e4c124b80f2408c19c6d9af4fd8cecc8fb");
+const RELEASED: (usize, &str) = (1763, "f1ca65b34757458fa891d0d33513f9fa3df15f8095a8d110bcbb3da90996aaf2");
 
 type Lines = BTreeSet<String>;
 
@@ -26,6 +30,13 @@ type Lines = BTreeSet<String>;
 fn no_released_line_is_changed_or_removed() {
     let released: String = file("surface.txt").split_inclusive('\n').take(RELEASED.0).collect();
     assert_eq!(format!("{:x}", Sha256::digest(released)), RELEASED.1, "put the line back, and keep what it names");
+}
+
+#[test]
+fn the_elements_of_each_json_array_are_listed() {
+    let text = file("surface.txt");
+    let arrays = text.lines().filter(|line| line.starts_with("json ")).filter_map(|line| line.strip_suffix(" array"));
+    assert_eq!(Vec::from_iter(arrays.filter(|array| !text.contains(&format!("{array}[]")))), [""; 0], "add an input that fills them");
 }
 
 #[test]
@@ -104,7 +115,16 @@ fn outputs() -> Lines {
         }
     };
     note(&Recorded::now(VERSIONS[0]), "run --log-format json");
-    let cluster = Recorded::at(VERSIONS[0], parse_annotation("2027-01-06T03:00:00Z").unwrap());
+    let now = parse_annotation("2027-01-06T03:00:00Z").unwrap();
+    for version in LATER_VERSIONS {
+        let cluster = Recorded::at(version, now);
+        ["plan -o json", "status -o json", "nodes -o json", "nodes --replaced -o json"].iter().for_each(|line| note(&cluster, line));
+    }
+    // A request for a held node gets a warning.
+    let cluster = Recorded::at(PROBLEMS, now);
+    cluster.annotate("/apis/karpenter.sh/v1/nodeclaims/unsolved-6rvcg", "rotate-requested", Some("2027-01-06T02:59:00Z"));
+    note(&cluster, "status -o json");
+    let cluster = Recorded::at(VERSIONS[0], now);
     for line in [
         "plan -o json",
         "status -o json",
@@ -112,6 +132,8 @@ fn outputs() -> Lines {
         "simulate -o json --from 2027-01-01 --days 20 --nodes 2 --pools 1 --drain 45m --policy tests/promises/policy.yaml",
         "check -o json --at 2027-01-01T00:00:00Z --expire-after 336h --nodes 500 tests/promises/policy.yaml",
         "check -o json --at 2027-01-01T00:00:00Z --expire-after 24h tests/promises/policy.yaml",
+        "simulate -o json --from 2027-01-01 --days 3 --nodes 2 --pools 1 --drift-at 2027-01-02T12:00:00Z",
+        "simulate -o json --from 2027-01-01 --days 3 --nodes 2 --filename tests/promises/troubled.yaml",
         "check missing.yaml",
         "plan missing",
         "plan --context missing",
@@ -123,12 +145,25 @@ fn outputs() -> Lines {
     cluster.annotate(&pool("frozen"), "freeze", Some("soon"));
     let policy = "/apis/noderotation.io/v1alpha1/rotationpolicies/failed";
     cluster.change(policy, |policy| policy["spec"]["nodePoolSelector"]["matchLabels"]["rotate"] = json!("expired"));
+    cluster.annotate(LEASE, "last-pass", Some(r#"{"endedAt": "2027-01-06T03:00:00Z", "exitCode": 1, "failed": ["ready"]}"#));
+    cluster.annotate(&pool("ready"), "history", Some(&full_history(now).to_string()));
     for renewed in ["2027-01-06T03:00:00Z", "2027-01-06T02:00:00Z"] {
         cluster.change(LEASE, |lease| lease["spec"] = json!({"holderIdentity": "a", "renewTime": renewed}));
         note(&cluster, "plan -o json");
         note(&cluster, "status -o json");
     }
     lines
+}
+
+/// Returns a history with an element in each list.
+fn full_history(now: Time) -> Value {
+    let mut tally = json!({"yielded": [{"claim": "old", "safeguard": "paused"}], "halted": true, "broken": ["Deployment shop/api"]});
+    for outcome in ["replaced", "failed", "aborted", "expired", "unseen", "forced"] {
+        tally[outcome] = json!({"count": 1, "claims": ["old"], "last": now});
+    }
+    let mut window = json!({"opensAt": now, "closesAt": now, "once": true, "held": 1});
+    json_patch::merge(&mut window, &tally);
+    json!({"policy": "", "since": now, "current": tally, "windows": [window], "gaps": [{"from": now, "to": now}]})
 }
 
 fn fields(path: &str, value: &Value, lines: &mut Lines) {

@@ -57,6 +57,8 @@ pub enum Defect {
     BlindToIncidents,
     /// It sees no workload, so neither their last Pods nor their hosts.
     BlindToWorkloads,
+    /// Its cooldown outlasts the night.
+    StopAfterOneNode,
 }
 
 /// Each with the name of its objection, and the seed at which the search begins. Some need rare troubles.
@@ -128,6 +130,7 @@ impl Defect {
             Self::IgnoreAtOnce => view.policies.values_mut().for_each(|policy| policy.settings.at_once = Nodes::Percent(100)),
             Self::BlindToIncidents => view.policies.values_mut().for_each(|policy| policy.settings.pause_while = None),
             Self::BlindToWorkloads => view.policies.values_mut().for_each(|policy| policy.settings.settle_timeout = TimeDelta::zero()),
+            Self::StopAfterOneNode => view.policies.values_mut().for_each(|policy| policy.settings.cooldown_after = TimeDelta::hours(12)),
             Self::IgnoreLimits => view.pools.values_mut().for_each(|pool| pool.spec.limits = None),
             Self::BelieveTheSurge => {
                 let hosts: Vec<(String, String)> =

@@ -22,6 +22,7 @@ use crate::{
     scenario::{Meddling, Scenario, begin, one_of, pool},
 };
 
+pub const AGE_THRESHOLD: TimeDelta = TimeDelta::hours(200);
 /// The CPUs of the instance types.
 const SIZES: [i64; 3] = [4, 8, 16];
 /// The millicores of one replica of a pair.
@@ -93,7 +94,7 @@ pub fn cluster(seed: u64, slots: u32) -> Scenario {
     scenario.policy = json!({
         "nodePoolSelector": {},
         "maintenanceWindows": [{"timezone": "UTC", "days": ["Mon-Sun"], "start": "02:00", "end": "11:00"}],
-        "ageThreshold": "200h",
+        "ageThreshold": format!("{}h", AGE_THRESHOLD.num_hours()),
         "replaceDrifted": true,
         "surge": {
             "maxSurge": slots,
@@ -108,7 +109,7 @@ pub fn cluster(seed: u64, slots: u32) -> Scenario {
 /// Makes all nodes of the first NodePool due, and lets Pods fail on the nodes that are launched before the pin.
 pub fn add_bad_ami(scenario: &mut Scenario, runbook: &Runbook, victims: Victims) {
     for node in &mut scenario.pools[0].nodes {
-        node.created -= TimeDelta::hours(200);
+        node.created -= AGE_THRESHOLD;
     }
     // A pin makes only the bad nodes drift.
     scenario.model.compares_hashes = false;

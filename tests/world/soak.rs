@@ -9,7 +9,7 @@ use std::ops::Deref;
 use crate::{
     defects::Defect,
     faulty_cluster::FaultyCluster,
-    judges::objections,
+    judges::{history::History, objections},
     ledger::{Ledger, anchor, history},
     noise::Kubelets,
     operator::Operator,
@@ -17,7 +17,6 @@ use crate::{
     rollout_troubles,
     scenario::{Meddling, Scenario, begin, policies},
 };
-use alone::Harm;
 use chrono::TimeDelta;
 use noderotation::{
     api::{
@@ -36,7 +35,6 @@ use noderotation::{
         run::tick,
     },
 };
-use scorecard::Score;
 use serde_json::json;
 
 /// The result of a simulated cluster.
@@ -51,8 +49,9 @@ pub struct Told {
     /// Each case that the judges of outcomes let pass, with its description.
     pub exceptions: Vec<(Exception, String)>,
     pub price: Price,
-    harm: Harm,
-    score: Score,
+    pub history: History,
+    /// The cluster at the end.
+    pub world: World,
     /// What each pass has pushed, with its time.
     pub pushed: Vec<(Time, Vec<PoolOutcome>)>,
 }
@@ -92,8 +91,6 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     let count = |event| cluster.world.borrow().history.iter().filter(|entry| entry.event == event).count();
     let price =
         Price { expired: count(Event::Expired), launched: count(Event::Launched), at_the_end: cluster.world.borrow().view.claims.len() };
-    let harm = Harm::of(&cluster.history.borrow(), &cluster.world.borrow());
-    let score = Score::of(&cluster.history.borrow(), &cluster.world.borrow(), &notices);
     if !ledger.wrong.is_empty() {
         ledger.log.extend(history(&cluster.world.borrow()));
     }
@@ -108,8 +105,8 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
         notices,
         exceptions,
         price,
-        harm,
-        score,
+        history: cluster.history.into_inner(),
+        world: cluster.world.into_inner(),
         pushed: cluster.pushed.into_inner(),
     }
 }

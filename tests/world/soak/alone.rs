@@ -9,7 +9,6 @@ use noderotation::{
     world::{
         fleet::{Placed, WorkloadSpec},
         history::Event,
-        models::World,
         size::Size,
     },
 };
@@ -17,7 +16,7 @@ use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::json;
 
-use super::play;
+use super::{Told, play};
 use crate::{
     jobs::add_runner,
     judges::{history::History, snapshot::Service},
@@ -26,12 +25,11 @@ use crate::{
 
 /// What the replacement of nodes has done to a cluster's workloads.
 #[derive(Debug, Default, Clone, Copy)]
-pub struct Harm {
+struct Harm {
     replaced: usize,
     outages: usize,
     /// The nodes on which Karpenter has ended protected Pods.
     forced: usize,
-    /// How often a deploy or a drain has ended with all replicas of a workload on one node.
     gathered: usize,
 }
 
@@ -43,13 +41,13 @@ pub fn outages(history: &History) -> usize {
 }
 
 impl Harm {
-    pub fn of(history: &History, world: &World) -> Self {
+    fn of(Told { history, world, .. }: &Told) -> Self {
         let count = |event| world.history.iter().filter(|entry| entry.event == event).count();
         Self {
             replaced: count(Event::Draining) + count(Event::Expired),
             outages: outages(history),
             forced: count(Event::Forced),
-            gathered: (0..history.moments[0].cluster.services.len()).map(|index| times_gathered(history, index)).sum(),
+            gathered: gathered(history),
         }
     }
 
@@ -61,6 +59,11 @@ impl Harm {
             gathered: self.gathered + other.gathered,
         }
     }
+}
+
+/// Returns how often a deploy or a drain has ended with all replicas of a workload on one node.
+pub fn gathered(history: &History) -> usize {
+    (0..history.moments[0].cluster.services.len()).map(|index| times_gathered(history, index)).sum()
 }
 
 fn times_gathered(history: &History, index: usize) -> usize {
@@ -115,8 +118,8 @@ fn passes_do_no_more_harm_than_karpenter_alone() {
     for seed in 0..seeds {
         let told = play(&scenario(seed), None, None);
         assert_eq!(told.wrong, [""; 0], "seed {seed}");
-        ours = ours.plus(told.harm);
-        alone = alone.plus(play(&without_passes(scenario(seed)), None, None).harm);
+        ours = ours.plus(Harm::of(&told));
+        alone = alone.plus(Harm::of(&play(&without_passes(scenario(seed)), None, None)));
     }
     println!("{seeds} worlds with passes: {ours:?}\n{seeds} worlds with Karpenter alone: {alone:?}");
     assert!(ours.replaced > 0 && alone.replaced > 0);

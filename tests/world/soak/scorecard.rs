@@ -5,30 +5,57 @@ use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
 use noderotation::{
-    api::{events::Reason, time::Time},
-    rotation::notice::Notice,
+    api::{events::Reason, karpenter::NodeClaim, time::Time},
     world::{history::Event, models::World},
 };
 
-use super::{alone::outages, play};
+use super::{
+    Told,
+    alone::{gathered, outages},
+    play,
+};
 use crate::{
-    judges::{history::History, snapshot::Pool},
-    mixed::{self, NIGHTS},
+    defects::Defect,
+    judges::{
+        history::History,
+        snapshot::{Pool, Snapshot},
+    },
+    mixed::{self, AGE_THRESHOLD, Situation, minute},
 };
 
 /// Clusters of 8 to 14 nodes, which a debug build plays in a minute. In two, only StatefulSets fail on the bad AMI.
-const SEEDS: [u64; 4] = [0, 10, 19, 29];
+const SEEDS: &[u64] = &[0, 10, 19, 29];
+
+/// The heading, situation, slots and seeds of each column.
+const COLUMNS: [(&str, Situation, u32, &[u64]); 7] = [
+    ("OneDueNode", Situation::OneDueNode, 1, SEEDS),
+    // No other node has room for the Pods of the due one.
+    ("NoRoom", Situation::OneDueNode, 1, &[7, 39, 50]),
+    ("NewAmi", Situation::NewAmi, 1, SEEDS),
+    ("NewAmi", Situation::NewAmi, 3, SEEDS),
+    ("BadAmi", Situation::BadAmi, 1, SEEDS),
+    ("BadAmi", Situation::BadAmi, 3, SEEDS),
+    // Only StatefulSets fail, and a canary has none.
+    ("PartlyBad", Situation::BadAmi, 10, &[4]),
+];
 
 /// The figures of one or more nights.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Score {
+    /// The nodes that are still due at the end.
+    pub nodes_left: usize,
+    /// From the opening of the window until the last due node is gone, or until the end if one is left.
+    time_to_finish: TimeDelta,
     outages: usize,
     /// The length of all outages.
     downtime: TimeDelta,
+    /// The most workloads without a Ready Pod at once.
+    most_down: usize,
+    gathered: usize,
     pods_moved: usize,
     launches: usize,
-    failed_attempts: usize,
-    expirations: usize,
+    pub failed_attempts: usize,
+    pub expirations: usize,
     /// The most nodes that were cordoned at once without being replaced.
     cordoned: usize,
     /// The longest time from the start of a rotation to its drain.
@@ -36,12 +63,16 @@ pub struct Score {
 }
 
 impl Score {
-    pub fn of(history: &History, world: &World, notices: &[Notice]) -> Self {
+    pub fn of(Told { history, world, notices, .. }: &Told) -> Self {
         let count = |event| world.history.iter().filter(|entry| entry.event == event).count();
         let pools = history.moments.iter().flat_map(|moment| &moment.cluster.pools);
         Self {
+            nodes_left: nodes_left(world),
+            time_to_finish: finish(world) - minute(0),
             outages: outages(history),
             downtime: downtime(history),
+            most_down: history.moments.iter().map(|moment| workloads_down(&moment.cluster)).max().unwrap_or_default(),
+            gathered: gathered(history),
             pods_moved: world.pools.iter().map(|pool| pool.moved.inside + pool.moved.outside).sum(),
             launches: count(Event::Launched),
             failed_attempts: notices.iter().filter(|notice| notice.is(Reason::RotationFailed)).count(),
@@ -53,8 +84,12 @@ impl Score {
 
     fn and(self, other: Self) -> Self {
         Self {
+            nodes_left: self.nodes_left + other.nodes_left,
+            time_to_finish: self.time_to_finish + other.time_to_finish,
             outages: self.outages + other.outages,
             downtime: self.downtime + other.downtime,
+            most_down: self.most_down.max(other.most_down),
+            gathered: self.gathered + other.gathered,
             pods_moved: self.pods_moved + other.pods_moved,
             launches: self.launches + other.launches,
             failed_attempts: self.failed_attempts + other.failed_attempts,
@@ -65,10 +100,14 @@ impl Score {
     }
 
     /// Returns the figures with their names, in the order of the table.
-    fn cells(self) -> [(&'static str, String); 8] {
+    fn cells(self) -> [(&'static str, String); 12] {
         [
+            ("nodes left", self.nodes_left.to_string()),
+            ("minutes to finish", self.time_to_finish.num_minutes().to_string()),
             ("outages", self.outages.to_string()),
             ("minutes down", self.downtime.num_minutes().to_string()),
+            ("most workloads down", self.most_down.to_string()),
+            ("gathered replicas", self.gathered.to_string()),
             ("Pods moved", self.pods_moved.to_string()),
             ("launches", self.launches.to_string()),
             ("failed attempts", self.failed_attempts.to_string()),
@@ -79,10 +118,26 @@ impl Score {
     }
 }
 
+fn nodes_left(world: &World) -> usize {
+    let is_old = |claim: &NodeClaim| minute(0) - claim.metadata.creation_timestamp.unwrap() >= AGE_THRESHOLD;
+    world.view.claims.values().filter(|claim| is_old(claim) || claim.drifted_at().is_some()).count()
+}
+
+fn finish(world: &World) -> Time {
+    match world.history.iter().rfind(|entry| entry.event == Event::Gone) {
+        Some(last) if nodes_left(world) == 0 => last.at,
+        Some(_) | None => world.now,
+    }
+}
+
+fn workloads_down(cluster: &Snapshot) -> usize {
+    cluster.services.iter().filter(|service| service.serving().next().is_none()).count()
+}
+
 fn downtime(history: &History) -> TimeDelta {
     let mut sum = TimeDelta::zero();
     for pair in history.moments.windows(2) {
-        let down = pair[0].cluster.services.iter().filter(|service| service.serving().next().is_none()).count();
+        let down = workloads_down(&pair[0].cluster);
         sum += (pair[1].cluster.now - pair[0].cluster.now) * i32::try_from(down).unwrap();
     }
     sum
@@ -113,24 +168,34 @@ fn longest_wait(history: &History) -> TimeDelta {
     longest
 }
 
-/// CONTRIBUTING.md says what to do if a figure changes.
+/// CONTRIBUTING.md says what to do if a figure changes. `--nocapture` shows the figures of each seed.
 #[test]
 fn mixed_clusters() {
-    let play_seeds = |(situation, slots)| {
-        let scores = SEEDS.map(|seed| {
-            let told = play(&mixed::night(seed, situation, slots), None, None);
-            assert_eq!(told.wrong, [""; 0], "seed {seed}, {situation:?}, {slots} slots");
-            told.score
+    let play_seeds = |(heading, situation, slots, seeds): (&str, Situation, u32, &[u64])| {
+        let scores = seeds.iter().map(|seed| {
+            let told = play(&mixed::night(*seed, situation, slots), None, None);
+            let (night, score) = (format!("{heading}, {slots} slots, seed {seed}"), Score::of(&told));
+            assert_eq!(told.wrong, [""; 0], "{night}");
+            println!("{night}: {}", score.cells().map(|(name, figure)| format!("{figure} {name}")).join(", "));
+            score
         });
-        scores.into_iter().fold(Score::default(), Score::and).cells()
+        scores.fold(Score::default(), Score::and).cells()
     };
     let columns =
-        std::thread::scope(|scope| NIGHTS.map(|night| scope.spawn(move || play_seeds(night))).map(|thread| thread.join().unwrap()));
-    let row = |name: &str, cells: [String; 6]| format!("{name:24}{}\n", cells.map(|cell| format!("{cell:>12}")).concat());
-    let mut table = row("", NIGHTS.map(|(situation, _)| format!("{situation:?}")));
-    table += &row("slots", NIGHTS.map(|(_, slots)| slots.to_string()));
+        std::thread::scope(|scope| COLUMNS.map(|column| scope.spawn(move || play_seeds(column))).map(|thread| thread.join().unwrap()));
+    let row = |name: &str, cells: [String; 7]| format!("{name:24}{}\n", cells.map(|cell| format!("{cell:>12}")).concat());
+    let mut table = row("", COLUMNS.map(|(heading, ..)| heading.into()));
+    table += &row("slots", COLUMNS.map(|(_, _, slots, _)| slots.to_string()));
     for (index, (name, _)) in columns[0].iter().enumerate() {
         table += &row(name, columns.each_ref().map(|column| column[index].1.clone()));
     }
     insta::assert_snapshot!(table);
+}
+
+#[test]
+fn a_stall_makes_it_worse() {
+    let night = mixed::night(SEEDS[0], Situation::NewAmi, 1);
+    let [sound, stalled] = [None, Some(Defect::StopAfterOneNode)].map(|defect| Score::of(&play(&night, defect, None)));
+    assert_eq!([sound.nodes_left, stalled.nodes_left], [0, night.pools[0].nodes.len() - 1]);
+    assert!(stalled.time_to_finish > sound.time_to_finish, "{stalled:?}");
 }

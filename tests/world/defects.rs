@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use crate::{
     canary::with_single_workloads,
+    mixed::{self, Situation, minute},
     operator::Operator,
+    outcomes::Exception,
     scenario::{Meddling, Scenario, begin, pool},
     soak::play,
 };
@@ -57,6 +59,8 @@ pub enum Defect {
     BlindToIncidents,
     /// It sees no workload, so neither their last Pods nor their hosts.
     BlindToWorkloads,
+    /// It skips the cooldown for every requested node.
+    TakeRequestsForRepairs,
     /// Its cooldown outlasts the night.
     StopAfterOneNode,
 }
@@ -131,6 +135,11 @@ impl Defect {
             Self::BlindToIncidents => view.policies.values_mut().for_each(|policy| policy.settings.pause_while = None),
             Self::BlindToWorkloads => view.policies.values_mut().for_each(|policy| policy.settings.settle_timeout = TimeDelta::zero()),
             Self::StopAfterOneNode => view.policies.values_mut().for_each(|policy| policy.settings.cooldown_after = TimeDelta::hours(12)),
+            Self::TakeRequestsForRepairs
+                if view.claims.values().any(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_some()) =>
+            {
+                view.policies.values_mut().for_each(|policy| policy.settings.cooldown_after = TimeDelta::zero());
+            }
             Self::IgnoreLimits => view.pools.values_mut().for_each(|pool| pool.spec.limits = None),
             Self::BelieveTheSurge => {
                 let hosts: Vec<(String, String)> =
@@ -274,4 +283,29 @@ fn each_judge_of_outages_catches_a_planted_defect() {
         (!is_caught).then(|| format!("{judge}: {sound:?} without the defect, {planted:?} with it"))
     });
     assert_eq!(Vec::from_iter(misjudged), [""; 0]);
+}
+
+#[test]
+fn an_unready_pod_that_no_rotation_has_moved_excuses_no_skipped_cooldown() {
+    let mut night = mixed::night(0, Situation::OneDueNode, 1);
+    night.policy["surge"]["cooldownAfter"] = json!("1h");
+    night.trouble = TimeDelta::hours(6);
+    let on_first_claim = format!("app-{}-0", night.pools[0].nodes.len() - 1);
+    night.meddling = vec![(minute(40), Meddling::Crash(on_first_claim, 5)), (minute(40), Meddling::Ask(0))];
+    assert_eq!(play(&night, None, None).wrong, [""; 0]);
+    let wrong = play(&night, Some(Defect::TakeRequestsForRepairs), None).wrong;
+    assert!(wrong.iter().any(|wrong| wrong.ends_with("web-0 behind the gate cooldown")), "{wrong:?}");
+}
+
+#[test]
+fn a_larger_host_excuses_nothing_without_a_placeholder_of_a_whole_node() {
+    let mut night = mixed::cluster(0, 1);
+    let spec = &mut night.pools[0];
+    spec.nodes.truncate(2);
+    spec.nodes[0].created -= mixed::AGE_THRESHOLD;
+    [spec.nodes[0].capacity, spec.nodes[1].capacity] = [spec.instances[0], spec.instances[2]];
+    spec.placed.retain(|placed| placed.workload.name == "pair-0");
+    assert!(play(&night, None, None).exceptions.iter().any(|(exception, _)| *exception == Exception::LargerHost));
+    let wrong = play(&night, Some(Defect::BlindToWorkloads), None).wrong;
+    assert!(wrong.iter().any(|wrong| wrong.starts_with("(gathering)")), "{wrong:?}");
 }

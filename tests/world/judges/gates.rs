@@ -3,7 +3,7 @@
 use super::{
     Ruling,
     history::{History, StartKind},
-    snapshot::{Origin, Pool, Snapshot},
+    snapshot::{Origin, Pool, Replica, Service, Snapshot},
 };
 use chrono::TimeDelta;
 use noderotation::{
@@ -12,6 +12,8 @@ use noderotation::{
         meta::Stamp,
         time::{Time, later},
     },
+    pods::workload::Workload,
+    rotation::records::moved::Moved,
     schedule::one_off_window,
 };
 
@@ -97,16 +99,31 @@ fn failure_pause(pool: &Pool, claim: &str, at: Time) -> Option<&'static str> {
     is_paused(pool, keys::LAST_FAILURE_AT, pool.settings()?.failure_pause, at).then_some("failure-pause")
 }
 
-/// The cooldown doesn't apply to a repair: a requested node that runs an unready Pod.
+/// The cooldown doesn't apply to a repair: a requested node that runs an unready Pod of a late or broken workload.
 fn cooldown(read: &Snapshot, pool: &Pool, claim: &str) -> Option<&'static str> {
     let requested = pool.claim(claim).filter(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_some());
-    let mut unready = read.services.iter().flat_map(|service| &service.pods).filter(|pod| pod.is_starting);
+    let mut unready = read.services.iter().flat_map(|service| late_pods(pool, service, read.now));
     if requested.is_some_and(|claim| unready.any(|pod| pod.node() == claim.node())) {
         return None;
     }
     // Several slots have a cooldown each, which the judge of rotations in flight counts.
     (pool.max_surge() == 1).then_some(())?;
     is_paused(pool, keys::LAST_ROTATION_AT, pool.settings()?.cooldown_after, read.now).then_some("cooldown")
+}
+
+/// Returns the unready Pods of a workload if a rotation has moved it, and it is late or broken.
+fn late_pods<'a>(pool: &Pool, service: &'a Service, now: Time) -> Vec<&'a Replica> {
+    let moved = Moved::of(&pool.object.metadata).unwrap_or_default();
+    let has_it = |workloads: &[(Workload, usize)]| workloads.iter().any(|(workload, _)| *workload == service.name);
+    let mut unready = service.pods.iter().filter(|pod| !pod.is_serving && !pod.is_ending);
+    let is_slow = unready.any(|pod| now - pod.object.metadata.creation_timestamp.unwrap() >= TimeDelta::minutes(2));
+    let is_late = is_slow || service.serving().count() * 2 <= service.wanted;
+    let is_moving = moved.drains.values().any(|drained| has_it(&drained.workloads) && (is_late || drained.is_canary));
+    let is_watched = moved.watches.iter().any(|watch| has_it(&watch.workloads) && (is_late || watch.is_broken()));
+    if !is_moving && !is_watched {
+        return Vec::new();
+    }
+    service.pods.iter().filter(|pod| pod.is_starting).collect()
 }
 
 fn is_paused(pool: &Pool, key: &str, length: TimeDelta, at: Time) -> bool {

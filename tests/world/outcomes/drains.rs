@@ -7,6 +7,7 @@ use noderotation::{
     api::{
         karpenter::NodeClaim,
         keys,
+        pod::Pod,
         state::retry_count,
         time::{Time, later},
     },
@@ -139,10 +140,16 @@ impl Drain<'_> {
         service.serving().any(|pod| pod.node() == Some(self.node()))
     }
 
+    pub fn placeholder(&self) -> Option<&Pod> {
+        if self.by != By::Pass {
+            return None;
+        }
+        self.pool.placeholders.iter().map(|pod| &**pod).find(|pod| claim_of(pod) == self.name())
+    }
+
     /// The Node of its placeholder.
     pub fn host(&self) -> Option<&str> {
-        let placeholder = self.pool.placeholders.iter().find(|pod| claim_of(pod) == self.name()).filter(|_| self.by == By::Pass)?;
-        placeholder.spec.as_ref()?.node_name.as_deref()
+        self.placeholder()?.spec.as_ref()?.node_name.as_deref()
     }
 
     /// Whether the open time before some deadline is just enough for this node, and for the due nodes that can go and end

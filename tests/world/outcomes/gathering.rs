@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use noderotation::api::{karpenter::NodeClaim, quantity::Resources};
+use noderotation::api::{karpenter::NodeClaim, keys, quantity::Resources};
 
 use super::{
     Case, Exception,
@@ -27,7 +27,7 @@ pub fn no_host_of_our_choice_gathers_a_service(history: &History, drains: &[Drai
                 (Exception::MergedByKarpenter, drain.by != By::Pass),
                 (Exception::MergedByScheduler, drain.host() != Some(node)),
                 (Exception::NoTimeForAnotherHost, drain.is_out_of_time(history) || drain.has_no_time_to_fail_again(history)),
-                (Exception::LargerHost, is_larger(drain, node)),
+                (Exception::LargerHost, is_larger(drain, node) && has_asked_for_whole_node(drain)),
                 (Exception::SettleTimeoutZero, drain.is_unguarded()),
             ]);
             cases.push(Case {
@@ -42,6 +42,10 @@ pub fn no_host_of_our_choice_gathers_a_service(history: &History, drains: &[Drai
 fn is_larger(drain: &Drain<'_>, host: &str) -> bool {
     let cpu = |claim: &NodeClaim| Resources::from_raw(&claim.status.allocatable).unwrap().get("cpu");
     drain.pool.claims().any(|claim| claim.node() == Some(host) && cpu(claim) > cpu(drain.claim))
+}
+
+fn has_asked_for_whole_node(drain: &Drain<'_>) -> bool {
+    drain.placeholder().is_some_and(|pod| pod.metadata.annotation(keys::RESERVATION).is_some())
 }
 
 fn nodes(service: &Service) -> BTreeSet<&str> {

@@ -8,7 +8,7 @@ use noderotation::{
         time::{Time, later},
     },
     world::{
-        fleet::{Placed, PoolSpec, WorkloadSpec},
+        fleet::{NodeSpec, Placed, PoolSpec, WorkloadSpec},
         models::pod_fault::{FaultyNodes, PodFault, Symptom},
         size::Size,
     },
@@ -68,9 +68,9 @@ pub fn night(seed: u64, situation: Situation, slots: u32) -> Scenario {
     let mut scenario = cluster(seed, slots);
     let rng = &mut Pcg64Mcg::seed_from_u64(seed ^ 0xBAD);
     match situation {
-        Situation::OneDueNode => expire_today(&mut scenario.pools[0]),
+        Situation::OneDueNode => expire_on_day(0, &mut scenario.pools[0].nodes[0]),
         Situation::NewAmi => {
-            expire_today(&mut scenario.pools[0]);
+            expire_on_day(0, &mut scenario.pools[0].nodes[0]);
             scenario.meddling.push((minute(-60), Meddling::NewAmiIn(0)));
         }
         Situation::BadAmi => {
@@ -85,11 +85,21 @@ pub fn night(seed: u64, situation: Situation, slots: u32) -> Scenario {
 /// Returns a cluster with the README's policy and a long window, in which no node is due yet. Its second NodePool has
 /// room, and stays as it is.
 pub fn cluster(seed: u64, slots: u32) -> Scenario {
+    cluster_of_at_most(30, seed, slots)
+}
+
+/// The same with at most so many nodes in the first NodePool.
+pub fn cluster_of_at_most(nodes: usize, seed: u64, slots: u32) -> Scenario {
     let rng = &mut Pcg64Mcg::seed_from_u64(seed ^ 0x313D);
     let mut other = pool("other", 1, "336h", Some("1h"), 0);
     other.workloads.truncate(1);
-    let mut scenario =
-        Scenario { seed, pools: vec![mixed_pool(rng), other], length: TimeDelta::hours(20), calm: false, ..Scenario::quiet() };
+    let mut scenario = Scenario {
+        seed,
+        pools: vec![mixed_pool(rng.random_range(8..=nodes), rng), other],
+        length: TimeDelta::hours(20),
+        calm: false,
+        ..Scenario::quiet()
+    };
     scenario.config.rollouts = true;
     scenario.policy = json!({
         "nodePoolSelector": {},
@@ -108,9 +118,7 @@ pub fn cluster(seed: u64, slots: u32) -> Scenario {
 
 /// Makes all nodes of the first NodePool due, and lets Pods fail on the nodes that are launched before the pin.
 pub fn add_bad_ami(scenario: &mut Scenario, runbook: &Runbook, victims: Victims) {
-    for node in &mut scenario.pools[0].nodes {
-        node.created -= AGE_THRESHOLD;
-    }
+    make_all_due(scenario);
     // A pin makes only the bad nodes drift.
     scenario.model.compares_hashes = false;
     match victims {
@@ -122,14 +130,20 @@ pub fn add_bad_ami(scenario: &mut Scenario, runbook: &Runbook, victims: Victims)
     }
 }
 
-/// Lets the first node expire at 14:00, so that this window is its last.
-fn expire_today(spec: &mut PoolSpec) {
-    spec.nodes[0].created = later(begin(), TimeDelta::hours(14 - 336));
+/// Makes all nodes of the first NodePool due, with several windows left.
+pub fn make_all_due(scenario: &mut Scenario) {
+    for node in &mut scenario.pools[0].nodes {
+        node.created -= AGE_THRESHOLD;
+    }
+}
+
+/// Lets a node expire at 14:00, so that the window of that day is its last. The first day is 0.
+pub fn expire_on_day(day: i64, node: &mut NodeSpec) {
+    node.created = later(begin(), TimeDelta::days(day) + TimeDelta::hours(14 - 336));
 }
 
 /// Builds a NodePool whose nodes are 30 to 80% full, the oldest first. Each shares a pair with the next.
-fn mixed_pool(rng: &mut Pcg64Mcg) -> PoolSpec {
-    let count = rng.random_range(8..=30);
+fn mixed_pool(count: usize, rng: &mut Pcg64Mcg) -> PoolSpec {
     let mut spec = pool("web", count, "336h", Some("1h"), 1);
     spec.pool.spec.disruption = json!({"budgets": [{"nodes": "0", "reasons": ["Drifted"]}, {"nodes": "100%"}]});
     spec.instances = SIZES.map(|cpus| Size::instance(cpus, cpus * 4)).into();

@@ -25,6 +25,8 @@ pub trait Operator {
     /// Scales a workload of a pool. Surplus Pods of a Deployment end in their grace: first those that are not Ready, then the
     /// youngest. Of a StatefulSet the Pods with the highest ordinals end, and their volumes stay.
     fn scale(&mut self, pool: usize, index: usize, replicas: u32);
+    /// Adds replicas to a Deployment that has no rollout in progress.
+    fn scale_up(&mut self, workload: &str, more: u32);
     /// Replaces all Pods of a workload: by a rolling update if it is a Deployment, and otherwise all at once.
     fn deploy(&mut self, index: usize);
     /// Sets (`Some`) or removes (`None`) an annotation of a workload's Pod on this Node, if there is one.
@@ -87,6 +89,16 @@ impl Operator for World {
                 self.add_replica(index, &template);
             }
             resume_rollout(self, index);
+        }
+        self.ask_karpenter();
+        self.note_change();
+    }
+
+    fn scale_up(&mut self, workload: &str, more: u32) {
+        let index = index_of(self, workload);
+        let template = self.workloads[index].template.clone();
+        for _ in 0..more {
+            self.add_replica(index, &template);
         }
         self.ask_karpenter();
         self.note_change();

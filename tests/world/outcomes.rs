@@ -3,7 +3,7 @@
 
 mod alerts;
 mod canary;
-mod drains;
+pub mod drains;
 mod gathering;
 mod halt;
 mod jobs;

@@ -107,6 +107,8 @@ pub enum Meddling {
     DeletePod(usize),
     /// Scales the workload of this index.
     Scale(usize, u32),
+    /// Adds so many replicas to this Deployment.
+    ScaleUp(&'static str, u32),
     /// Deploys a new version of the workload of this index.
     Deploy(usize),
     /// Sets or removes do-not-disrupt on a workload's Pod on the Node of this index.

@@ -1,6 +1,7 @@
 //! Plays one simulated cluster with its faults and its operator, and lets all judges read its history.
 
 mod alone;
+mod pairs;
 mod scorecard;
 mod seeds;
 
@@ -276,6 +277,7 @@ impl Player<'_> {
             }
             Meddling::Heal(pod) => self.cluster.world.borrow_mut().set_ready(pod, true),
             Meddling::RefusePods(ref workload) => self.cluster.world.borrow_mut().refuse_pods_of(workload),
+            Meddling::ScaleUp(workload, more) => self.cluster.world.borrow_mut().scale_up(workload, more),
             Meddling::NewAmiIn(pool) => self.cluster.world.borrow_mut().change_template(pool),
             Meddling::Follow(ref runbook) => runbook.follow(&mut self.cluster.world.borrow_mut()),
             Meddling::ReplacePool => self.cluster.history.borrow_mut().wipe(),

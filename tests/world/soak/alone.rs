@@ -16,7 +16,7 @@ use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::json;
 
-use super::{Told, play};
+use super::{Told, play, seeds::number};
 use crate::{
     jobs::add_runner,
     judges::{history::History, snapshot::Service},
@@ -113,7 +113,7 @@ fn without_passes(mut scenario: Scenario) -> Scenario {
 /// It plays a tenth of `NODEROTATION_SEEDS`.
 #[test]
 fn passes_do_no_more_harm_than_karpenter_alone() {
-    let seeds = std::env::var("NODEROTATION_SEEDS").ok().and_then(|seeds| seeds.parse::<u64>().ok()).map_or(4, |seeds| (seeds / 10).max(4));
+    let seeds = number("NODEROTATION_SEEDS").map_or(4, |seeds| (seeds / 10).max(4));
     let (mut ours, mut alone) = (Harm::default(), Harm::default());
     for seed in 0..seeds {
         let told = play(&scenario(seed), None, None);

@@ -59,6 +59,11 @@ struct Sums {
     prices: BTreeMap<Theme, BTreeMap<u64, Price>>,
 }
 
+/// Returns the number in this environment variable.
+pub fn number(name: &str) -> Option<u64> {
+    std::env::var(name).ok()?.parse().ok()
+}
+
 fn judge_names() -> impl Iterator<Item = &'static str> {
     judges::JUDGES.iter().map(|(name, _)| *name).chain(outcomes::JUDGES.iter().map(|(name, _)| *name))
 }
@@ -129,7 +134,6 @@ fn play_with_its_log(seed: u64) {
 /// `NODEROTATION_SEED`: only this one, with its log.
 #[test]
 fn invariants_hold_in_every_world() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     if let Some(seed) = number("NODEROTATION_SEED") {
         return play_with_its_log(seed);
     }

@@ -8,6 +8,7 @@ use crate::{
         safe_text::first_of,
     },
     cli::screen::counted,
+    rotation::blockers::table::BlockerCode,
 };
 
 /// The maximum number of names in one part of the summary.
@@ -54,8 +55,13 @@ fn describe_broken(pools: &[PoolOutcomes<'_>]) -> Option<String> {
 /// Returns `None` if there are none.
 fn describe_overrides(pools: &[PoolOutcomes<'_>]) -> Option<String> {
     let all = pools.iter().flat_map(|pool| pool.tally.yielded.iter().rev());
-    let named = Vec::from_iter(all.map(|Yield { claim, safeguard }| format!("{claim} ({safeguard})")));
+    let named = Vec::from_iter(all.map(|Yield { claim, safeguard }| format!("{claim} ({})", label(safeguard))));
     (!named.is_empty()).then(|| format!("a safeguard was overridden for {}", first_of(named, NAMED, [", "; 2])))
+}
+
+/// Returns the label of the blocker with this stored name.
+fn label(name: &str) -> &str {
+    BlockerCode::ALL.iter().find(|code| code.row().name == name).map_or(name, |code| code.label())
 }
 
 /// Returns the tallies of expired nodes: those that a pass saw expire, and those that probably expired during missed

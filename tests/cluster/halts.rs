@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 
 use crate::{
     chronicle::Chronicle,
-    incident::assert_status_begins_with,
+    incident::{assert_status_begins_with, pods_that_are_ready},
     passes::Passes,
     policy::{With, by_placeholder, now},
-    pools::{name, pool},
+    pools::{is_deleting, name, pool},
     recovery::{are_new_pods_spoilt, spoil_new_pods_if},
     rollouts,
 };
@@ -180,4 +180,37 @@ async fn moving_the_failing_pods_back_to_old_nodes_does_not_end_the_halt() {
     passes.keep_running(OBSERVED / 2).await;
     assert_eq!(passes.count("RotationStarted").await, 1);
     assert_status_begins_with(&passes, &["New nodes appear to be unhealthy", "Their Pods now run on old nodes"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn with_six_slots_an_ami_that_passes_the_canary_takes_two_workloads_down_before_the_alert() {
+    let passes = Passes::quick().await;
+    passes.launch(&pool("web"), &Workload::new("robust", "web").cpu("5").without_budget()).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    passes.launch_singles("web", 6).await;
+    spoil_new_pods_if(&passes, "request.namespace == 'default' && object.metadata.?labels.?app.orValue('') != 'robust'").await;
+    passes.restart(by_placeholder("web").with("surge.maxSurge", 6).with("surge.settleTimeout", "2m")).await;
+    // A real pass comes a minute after the last, when Karpenter has long evicted the Pod.
+    let count_down = async || {
+        passes.wait_for("the drains end", async || !passes.claims("web").await.iter().any(is_deleting)).await;
+        pods_that_are_ready(&passes, false).await.len()
+    };
+
+    passes.until("two workloads are down", async || count_down().await >= 2).await;
+    for command in ["status", "plan", "nodes"] {
+        let screen = passes.says(command).await;
+        println!("{screen}");
+        assert!(!screen.contains("canary") && (command != "status" || screen.contains("default/web-")), "{screen}");
+    }
+    let mut down = 0;
+    let has_alerted = async || {
+        let has_alerted = passes.count("WorkloadNotBack").await > 0;
+        if !has_alerted {
+            down = count_down().await;
+        }
+        has_alerted
+    };
+    passes.until("the alert fires", has_alerted).await;
+    assert_eq!(down, 2);
 }

@@ -12,6 +12,7 @@ pub(super) mod last_resort;
 pub(super) mod launches;
 pub(super) mod marks;
 pub(super) mod node;
+pub(super) mod outages;
 pub(super) mod overrides;
 pub(super) mod pause;
 pub(super) mod pods;

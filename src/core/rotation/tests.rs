@@ -42,6 +42,7 @@ mod marks;
 mod max_age;
 mod new_nodes;
 mod operator_controls;
+mod outages;
 mod pause;
 mod pending;
 mod phases;

@@ -84,7 +84,6 @@ fn a_healthy_new_ami_or_a_restart_lets_no_node_expire() {
 }
 
 #[test]
-#[should_panic = "stay down"]
 fn with_one_slot_or_ten_a_partly_bad_ami_takes_down_the_workloads_of_at_most_three_nodes() {
     let found = objections(worlds::with_partly_bad_ami, &[0, 1], |one, ten| {
         let too_many = [one, ten].map(nodes_of_lost_workloads).into_iter().filter(|nodes| nodes.len() > 3);

@@ -84,7 +84,8 @@ pub fn override_event_because(context: &PoolContext<'_>, claim: &NodeClaim, safe
     let is_pause = matches!(code, BlockerCode::Paused | BlockerCode::QueryFailed);
     let reason = if is_pause { Reason::PauseOverridden } else { Reason::SafeguardYielded };
     let name = &claim.metadata.name;
-    let message = format!("NodeClaim {name} is replaced although a safeguard ({code}) applies, because {why}. Overridden: {detail}.");
+    let label = code.label();
+    let message = format!("NodeClaim {name} is replaced although a safeguard ({label}) applies, because {why}. Overridden: {detail}.");
     context.notice(reason, message).on_part_of(name, code).explaining(*code)
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     blocker::{Blocker, Blockers},
-    canary, gates, marks, node, overrides, pause,
+    canary, gates, marks, node, outages, overrides, pause,
     table::{Act, BlockerCode},
     unrecovered_workloads,
 };
@@ -60,6 +60,7 @@ pub fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result<PoolSt
         // With marks, a drain that is recovering occupies only its own slot.
         all.0.extend(unrecovered_workloads::settling_gate(&state.recovery));
     }
+    all.0.extend(outages::blocker(context, &state.recovery)?);
     if is_repair {
         of_each_node.0.extend(
             all.0.extract_if(.., |gate| matches!(gate.code, BlockerCode::Cooldown | BlockerCode::Settling | BlockerCode::TimeToAct)),

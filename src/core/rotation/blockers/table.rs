@@ -284,6 +284,18 @@ blockers! {
 }
 
 impl BlockerCode {
+    /// Several drains have left workloads without a Ready Pod. This borrows a row, because the exported enum can't grow.
+    pub(crate) const WORKLOADS_DOWN: Self = Self::CanaryPending;
+
+    /// Returns its name for people. The stored name of a borrowed row describes only one of its causes.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::CanaryPending => "the wait for the outcome of earlier drains",
+            Self::DaemonSetNotReady => "the wait for a healthy new node",
+            _ => self.row().name,
+        }
+    }
+
     /// Whether this kind of blocker prevents the action.
     pub fn stops(self, act: Act) -> bool {
         self.row().stops.contains(&act)

@@ -7,7 +7,12 @@ use crate::{
     candidates::{Bucket, Census},
     policy::ReplacementMethod,
     rotation::{
-        blockers::{blocker::Blocker, canary::halt_gate, pool, table::Act},
+        blockers::{
+            blocker::Blocker,
+            canary::halt_gate,
+            pool,
+            table::{Act, Shown},
+        },
         context::PoolContext,
         records::canary::Verdict,
         recovery::canary::next_retry,
@@ -92,7 +97,10 @@ pub fn build(
 fn gate_of(context: &PoolContext<'_>, state: &PoolState, flight: &InFlight) -> Option<Blocker> {
     let claim = context.claim(&flight.claim).filter(|claim| !claim.is_leaving() && flight.state != State::Draining)?;
     match flight.by {
-        ReplacementMethod::Placeholder => pool::first_blocking(context, claim, state.stopping(Act::Drain)).ok()?.cloned(),
+        ReplacementMethod::Placeholder => {
+            let gates = state.stopping(Act::Drain).filter(|blocker| blocker.code.row().shown == Shown::Gate);
+            pool::first_blocking(context, claim, gates).ok()?.cloned()
+        }
         ReplacementMethod::Karpenter => state.blockers.against_marks().cloned(),
     }
 }

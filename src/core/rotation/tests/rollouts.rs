@@ -36,6 +36,11 @@ pub fn rolling(since: TimeDelta) -> Fleet {
     rolling_after(Fleet::opting_in, since)
 }
 
+/// The rollout has moved its Pod, so the drain can begin.
+pub fn rolled_out_within(since: TimeDelta) -> Fleet {
+    rolling(since).change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)))
+}
+
 fn rolling_after(opting_in: fn(Fleet, &str) -> Fleet, since: TimeDelta) -> Fleet {
     let mut fleet = recorded_after(opting_in, since);
     let stamp = typed::<Deployment>(&fleet.get(Kind::Deployment, "a")).spec.template.stamp(now() - since);

@@ -67,9 +67,14 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
     };
     next.effects.extend(host.filter(|host| host.metadata.name != *name).map(note));
     if let Some(gate) = gate {
-        let next = with_room(context, rotation, next)?;
+        let mut next = with_room(context, rotation, next)?;
         let times_out = to_annotation(later(started, timeout));
-        let state = if node::is_brief(context, claim, gate) { "is waiting".into() } else { format!("is blocked ({})", gate.code) };
+        let state = if node::is_brief(context, claim, gate) {
+            next.wait = Wait::until(context.horizon());
+            "is waiting".into()
+        } else {
+            format!("is blocked ({})", gate.code)
+        };
         return Ok(next.waiting(format!("the drain of {name} {state}: {}; the attempt times out at {times_out}", gate.detail)).into());
     }
     if let Some(record) = record {

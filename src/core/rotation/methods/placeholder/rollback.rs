@@ -25,7 +25,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            daemon_sets, node,
+            daemon_sets, node, outages,
             table::{Act, Check},
         },
         context::PoolContext,
@@ -65,8 +65,7 @@ pub fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: Rollb
         return Ok(cancel(context, claim, Cancellation::StillHeld(&hold)));
     }
     if let RollbackCause::Timeout { gate, .. } = cause
-        && record.is_none()
-        && let Some(hold) = awaited_workload(context, claim, gate)?
+        && let Some(hold) = awaited_workload(context, rotation, gate)?
     {
         // The new node is kept for the next attempt, which starts as soon as the wait is over.
         return Ok(cancel(context, claim, Cancellation::WaitingForWorkload(&hold)));
@@ -158,15 +157,31 @@ fn has_unfinished_rollout(context: &PoolContext<'_>, rotation: &Rotation<'_>) ->
 
 /// Returns the blocker if the replacement is Ready, and the drain only waits for Pods elsewhere or for something brief.
 /// The attempt itself has not failed then.
-fn awaited_workload(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Option<Blocker>, Missing> {
-    if !matches!(replacement::find_state(context, claim)?, Replacement::Ready(_)) {
+fn awaited_workload(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Option<Blocker>, Missing> {
+    let claim = rotation.claim;
+    if !context.view.or_default(is_only_drain_left(context, rotation))? {
         return Ok(None);
     }
-    if let Some(brief) = gate.filter(|gate| node::is_brief(context, claim, gate)) {
-        return Ok(Some(brief.clone()));
+    match gate {
+        Some(brief) if node::is_brief(context, claim, brief) => return Ok(Some(brief.clone())),
+        Some(_) if rotation.rollouts().is_some() => return Ok(None),
+        Some(_) | None => {}
     }
     let is_for_workload = |hold: &Blocker| matches!(hold.code.row().check, Some(Check::Workloads | Check::Services));
-    Ok(node::veto(context, claim, Act::Drain)?.filter(|hold| is_for_workload(hold) || node::is_brief(context, claim, hold)))
+    Ok(match node::veto(context, claim, Act::Drain)? {
+        Some(hold) if is_for_workload(&hold) || node::is_brief(context, claim, &hold) => Some(hold),
+        None if gate.is_none() => outages::recent_blocker(context, claim),
+        Some(_) | None => None,
+    })
+}
+
+/// Whether the replacement is Ready, and all rollouts that have begun have finished.
+fn is_only_drain_left(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
+    let claim = rotation.claim;
+    let Some(record) = rotation.rollouts() else { return Ok(matches!(replacement::find_state(context, claim)?, Replacement::Ready(_))) };
+    Ok(record.staying(context, claim)?.is_empty()
+        && replacement::why_unusable(context, claim, &record.node)?.is_none()
+        && daemon_sets::hold_of_broken_node(context, claim, &record.node)?.is_none())
 }
 
 /// Returns two messages for a rollback: the description of the action, and the reason for the failure.
@@ -209,7 +224,7 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
             let timeout = format_duration(*after);
             (
                 format!("the drain of NodeClaim {name} was still blocked after readyTimeout {timeout}"),
-                format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.code, gate.detail),
+                format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.code.label(), gate.detail),
             )
         }
         RollbackCause::Timeout { after, .. } => {

@@ -15,9 +15,8 @@ fn ready() -> Fleet {
     surged(mins(5)).opting_in("a")
 }
 
-/// The rollout has moved its Pod, so the drain can begin.
 fn rolled_out() -> Fleet {
-    rolling(mins(1)).change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)))
+    rolled_out_within(mins(1))
 }
 
 fn with_smaller(fleet: Fleet, change: impl FnOnce(Object) -> Object) -> Fleet {

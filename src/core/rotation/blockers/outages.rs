@@ -1,0 +1,62 @@
+//! Keeps parallel drains from widening an outage. An AMI may break only some workloads, so the canary can pass, and a
+//! workload only counts as broken after `settleTimeout`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{blocker::Blocker, table::BlockerCode};
+use crate::{
+    api::{
+        karpenter::NodeClaim,
+        safe_text::{NAMED, first_of},
+    },
+    pods::workload::Workload,
+    rotation::{context::PoolContext, drain, recovery::workload_status::WorkloadStatus, state::Recovery},
+    view::Missing,
+};
+
+/// The number of drains with a workload that is down, from which all other nodes wait.
+const MOST_DRAINS: usize = 2;
+
+/// Returns the blocker of a NodePool in which too many drains each have a workload without a Ready Pod. A halted
+/// NodePool has its own rules.
+pub fn blocker(context: &PoolContext<'_>, recovery: &Recovery) -> Result<Option<Blocker>, Missing> {
+    if recovery.canary.verdict.halt().is_some() {
+        return Ok(None);
+    }
+    let down = down_by_drain(context, recovery)?;
+    if down.len() < MOST_DRAINS {
+        return Ok(None);
+    }
+    let workloads = first_of(BTreeSet::from_iter(down.values()), NAMED, [", "; 2]);
+    let detail = format!("{} drains have left {workloads} without a Ready Pod", down.len());
+    Ok(Some(Blocker::new(BlockerCode::WORKLOADS_DOWN, detail)))
+}
+
+/// Returns the blocker that this node may have waited for until this pass. No pass stores it, but the last one was
+/// watching enough other drains.
+pub fn recent_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
+    let moved = &context.stored.moved;
+    let recorded = moved.drains.keys().chain(moved.watches.iter().map(|watch| &watch.claim));
+    let others = BTreeSet::from_iter(recorded.filter(|name| **name != claim.metadata.name && context.view.has_drain_begun(name)));
+    (others.len() >= MOST_DRAINS).then(|| Blocker::new(BlockerCode::WORKLOADS_DOWN, "other drains went first until readyTimeout"))
+}
+
+/// Returns one workload without a Ready Pod for each drain that has one. Broken workloads and overlong drains don't
+/// count, because they could stall the NodePool.
+fn down_by_drain<'a>(context: &PoolContext<'_>, recovery: &'a Recovery) -> Result<BTreeMap<&'a String, &'a Workload>, Missing> {
+    let absent = recovery.absent.iter().filter(|absence| absence.is_down && absence.ready_nodes.is_empty());
+    let mut down = Vec::from_iter(absent.map(|absence| (&absence.claim, &absence.workload)));
+    // A StatefulSet has no absence while its old Pod terminates.
+    for (claim, drained) in recovery.moved.drains.iter().filter(|(claim, _)| context.view.has_drain_begun(claim)) {
+        for (workload, _) in drained.workloads.iter() {
+            let status = context.view.or_default(WorkloadStatus::read(context, workload))?;
+            if status.is_some_and(|status| status.ready() == 0) {
+                down.push((claim, workload));
+            }
+        }
+    }
+    let broken = BTreeSet::from_iter(recovery.overdue().map(|absence| &absence.workload));
+    down.retain(|(_, workload)| !broken.contains(workload));
+    down.retain(|(claim, _)| !context.claim(claim).is_some_and(|old| drain::is_overlong(context, old)));
+    Ok(down.into_iter().collect())
+}

@@ -75,7 +75,6 @@ fn objection_if_more(what: &str, without: usize, with: usize) -> Option<String> 
 }
 
 #[test]
-#[should_panic = "expires"]
 fn a_healthy_new_ami_or_a_restart_lets_no_node_expire() {
     let found = objections(worlds::with_more_due_nodes, &[6, 8], |without, with| {
         expired(with).difference(&expired(without)).map(|claim| format!("{claim} expires")).collect()

@@ -61,10 +61,10 @@ pub enum Then {
     Lifted,
     /// The node is replaced after all unblocked nodes, with a placeholder or a mark.
     GoesLast,
-    /// The node is replaced last, and with a placeholder, because Karpenter would drain it without a replacement. The
+    /// The node is replaced with a placeholder, because Karpenter would drain it without a replacement. The
     /// drain waits for its Pods, which end by themselves.
     AwaitsPods,
-    /// The node is replaced last and with a placeholder, but only a `terminationGracePeriod` ends the drain. Without
+    /// The node is replaced with a placeholder, but only a `terminationGracePeriod` ends the drain. Without
     /// one, the node is only cordoned.
     NeedsGrace,
 }
@@ -288,6 +288,7 @@ impl BlockerCode {
     pub(crate) const WORKLOADS_DOWN: Self = Self::CanaryPending;
 
     /// Returns its name for people. The stored name of a borrowed row describes only one of its causes.
+    #[doc(hidden)]
     pub fn label(self) -> &'static str {
         match self {
             Self::CanaryPending => "the wait for the outcome of earlier drains",

@@ -31,7 +31,10 @@ pub fn has_waited_two_windows(context: &PoolContext<'_>, claim: &NodeClaim) -> b
 
 /// Whether the last window in which this node can be replaced before its deadline has opened.
 pub fn is_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    last_chance(context, claim).is_some_and(|last| last <= context.now)
+    let Some(latest) = context.rules().latest_start(claim) else { return false };
+    // Each search asks this for all candidates, and most have many windows left.
+    let has_later_window = !context.schedule.always_open && context.schedule.next_start(context.now).is_some_and(|next| next <= latest);
+    !has_later_window && last_chance(context, claim).is_some_and(|last| last <= context.now)
 }
 
 /// Returns the start of the last window in which a rotation can finish before the NodeClaim's deadline, or now if no

@@ -14,9 +14,9 @@ use crate::{
         state::Due,
         time::{Time, later},
     },
-    candidates::{Candidate, Rules, is_opted_out, urgency},
+    candidates::{Candidate, Rules, is_opted_out},
     headroom,
-    policy::{ReplacementMethod, Settings, drift::is_forbidden},
+    policy::{ReplacementMethod, drift::is_forbidden},
     rotation::{
         blockers::{
             blocker::Blocker,
@@ -34,9 +34,11 @@ use crate::{
 
 mod hanging;
 mod holds;
+mod queue;
 mod retry;
 
 use holds::{HoldCheck, check_hold};
+use queue::{Queued, assign_starts};
 
 pub use crate::rotation::blockers::last_resort::LastResort;
 
@@ -203,20 +205,6 @@ impl Basis<'_> {
     }
 }
 
-/// A node that gets a rotation if a window has time for it.
-struct Queued {
-    /// Its index in the forecast's nodes.
-    index: usize,
-    /// The earliest time at which its rotation can start.
-    from: Time,
-    is_held: bool,
-    /// Whether it is neither requested, nor runs only the unready Pods of broken workloads.
-    can_wait: bool,
-    /// How much longer than others it keeps its slot. At a last chance, a blocked drain releases the slot in time.
-    delay: TimeDelta,
-    candidate: Candidate,
-}
-
 /// Estimates what happens to each node: first without any rotation, and then with starts assigned to the coming
 /// windows.
 fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -> Forecast {
@@ -247,9 +235,7 @@ fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -
             let slot_is_free = if is_left_to_karpenter { context.now } else { slot_is_free? };
             let from = earliest_start(context, claim, &node)?.max(slot_is_free);
             let from = if candidate.due == Due::Asked { from } else { halt_end.into_iter().fold(from, Time::max) };
-            let can_wait = candidate.due != Due::Asked && !assessment.broken_nodes.contains(&candidate.node);
-            let delay = if candidate.due == Due::Asked { node.grace_wait() } else { TimeDelta::zero() };
-            Some(Queued { index, from, is_held: node.obstacle.is_some(), can_wait, delay, candidate })
+            Some(Queued::new(context, assessment, (index, &node), candidate, from))
         }));
         nodes.push(node);
     }
@@ -410,46 +396,6 @@ fn first_start(context: &PoolContext<'_>, assessment: &Assessment, slot_time: Ti
     let after_hold =
         oldest.and_then(|_| assessment.in_flight.iter().map(|flight| hanging::release_of_held(context, &flight.claim)).min()?);
     assessment.gates.iter().filter_map(|gate| gate.until).chain(after_flight).chain(after_hold).fold(context.now, Time::max)
-}
-
-/// Assigns start times in the coming windows to the queued nodes, and returns them by node index. Each start goes to
-/// the most urgent node that is due by then.
-fn assign_starts(
-    context: &PoolContext<'_>,
-    settings: &Settings,
-    derivation: &Derivation,
-    from: Time,
-    queue: &[Queued],
-) -> BTreeMap<usize, Time> {
-    let mut coming: Vec<&Queued> = queue.iter().collect();
-    coming.sort_by_key(|queued| std::cmp::Reverse(queued.from));
-    let mut due = BTreeSet::new();
-    let mut starts = BTreeMap::new();
-    for open in context.open_from(from) {
-        let pace = derivation.throughput(settings, settings.by).interval(open.end - open.start);
-        let mut at = open.start;
-        while at < open.end {
-            while let Some(queued) = coming.pop_if(|queued| queued.from <= at) {
-                due.insert((
-                    (queued.is_held, queued.can_wait),
-                    urgency(&queued.candidate),
-                    queued.index,
-                    queued.delay,
-                    queued.candidate.deadline,
-                ));
-            }
-            let ready = later(at, derivation.provisioning_estimate());
-            match due.pop_first() {
-                Some((.., Some(deadline))) if deadline <= ready => {}
-                Some((_, _, index, delay, _)) => {
-                    starts.insert(index, at);
-                    at = later(at, pace + delay / i32::try_from(derivation.at_once).unwrap_or(1).max(1));
-                }
-                None => at = coming.last().map_or(open.end, |next| next.from),
-            }
-        }
-    }
-    starts
 }
 
 /// Returns why a queued node got no start before its deadline: no window opens in time, a gate lasts too long, or the

@@ -16,7 +16,7 @@ use crate::{
             last_moment, node, overrides,
             pods::{self, Drainer},
             table::{Act, BlockerCode, Check, Shown, Then, Urgency},
-            volumes,
+            urgency, volumes,
         },
         context::PoolContext,
         methods::{karpenter, placeholder},
@@ -227,19 +227,27 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Tries the free, the crowded and the held nodes, each once all before them are known. Returns the finding about the
-    /// crowded ones.
+    /// Tries the nodes that need this window, and then the others, each group once all before it are known. Returns the
+    /// finding about the crowded ones.
     fn try_all_nodes(&mut self) -> Result<Option<Finding>, Missing> {
-        self.try_free_nodes()?;
+        let (urgent, others) = select::candidates(self.context, self.state).into_iter().partition(|selected| self.is_urgent(*selected));
+        self.try_free_nodes(urgent)?;
         let finding = self.try_crowded_nodes()?;
+        self.try_held_nodes_at_last_chance()?;
+        self.try_free_nodes(others)?;
         self.try_held_nodes()?;
         Ok(finding)
     }
 
-    /// Tries to start each candidate in order. It sets aside held nodes, and nodes with rollouts that placeholders lack
+    /// Whether a node is requested, runs only the Pods of broken workloads, or has no later window.
+    fn is_urgent(&self, Selected { candidate, claim }: Selected<'_>) -> bool {
+        candidate.due == Due::Asked || self.state.recovery.is_broken(&candidate.node) || urgency::is_last_chance(self.context, claim)
+    }
+
+    /// Tries to start these candidates in order. It sets aside held nodes, and nodes with rollouts that placeholders lack
     /// the time for, to be tried later.
-    fn try_free_nodes(&mut self) -> Result<(), Missing> {
-        self.try_each(select::candidates(self.context, self.state), |search, selected| search.try_either_way(selected, Turn::Free))
+    fn try_free_nodes(&mut self, candidates: Vec<Selected<'a>>) -> Result<(), Missing> {
+        self.try_each(candidates, |search, selected| search.try_either_way(selected, Turn::Free))
     }
 
     /// Tries to start the nodes whose Pods move by a rollout when placeholders can't replace all of them in time, and
@@ -273,7 +281,22 @@ impl<'a> Search<'a> {
         self.to_mark.len() + self.state.marks.marked().filter(|mark| !matches!(mark.phase, Phase::Draining { .. })).count()
     }
 
-    /// Tries to start the nodes whose holds are overridden. A large NodePool always has free nodes in flight, so held
+    /// Tries to start the held nodes that would expire if nodes with a later window filled this one, as after a new AMI.
+    fn try_held_nodes_at_last_chance(&mut self) -> Result<(), Missing> {
+        // A placeholder would take the place of the marks of urgent free nodes.
+        if !self.to_mark.is_empty() {
+            return Ok(());
+        }
+        let context = self.context;
+        let moves_up = |(Selected { claim, .. }, _): &mut (Selected<'a>, Blocker)| {
+            overrides::has_urgency(context, claim, Urgency::LastChance) == Ok(true)
+                && node::moves_up_at_last_chance(context, claim) == Ok(true)
+        };
+        let held = Vec::from_iter(self.held.extract_if(.., moves_up));
+        self.try_each(held, |search, (selected, hold)| search.try_held(selected, &hold))
+    }
+
+    /// Tries to start the other nodes whose holds are overridden. A large NodePool always has free nodes in flight, so held
     /// ones only wait until a slot is left over.
     fn try_held_nodes(&mut self) -> Result<(), Missing> {
         if !self.to_mark.is_empty() && self.slots.free_marks() == 0 {

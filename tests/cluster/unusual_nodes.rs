@@ -10,7 +10,7 @@ use crate::{
     pools::{is_deleting, name, pool},
 };
 
-async fn patch_status(passes: &Passes, node: &str, status: Value) {
+pub async fn patch_status(passes: &Passes, node: &str, status: Value) {
     let patch = format!("--patch={}", json!({"status": status}));
     passes.plane.run_kubectl(&["patch", "node", node, "--subresource=status", &patch], "").await.unwrap();
 }

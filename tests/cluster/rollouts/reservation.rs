@@ -6,6 +6,7 @@ use crate::{
     installed::deploy_stateful,
     recovery::spoil_new_pods_if,
     surge::benchmark::Benchmark,
+    unusual_nodes::patch_status,
 };
 
 async fn quick() -> Passes {
@@ -119,4 +120,27 @@ async fn a_replica_that_arrives_on_the_replacement_during_the_rollouts_is_not_jo
     let pods = passes.items("/api/v1/namespaces/default/pods?labelSelector=app=pair").await;
     let nodes = BTreeSet::from_iter(pods.iter().map(|pod| pod["spec"]["nodeName"].as_str().unwrap()));
     assert_eq!((pods.len(), nodes.len()), (2, 2), "{nodes:?}");
+}
+
+/// Runs passes until `api` has moved by its rollout, and no further one. Returns the replacement Node.
+async fn until_rolled_out(passes: &Passes) -> String {
+    let old = passes.only_claim("web").await;
+    passes.until("the rollout has begun", async || moved_at(passes, "api").await.is_some()).await;
+    passes.kubectl("rollout status deployment api").await;
+    passes.node(&name(&passes.newcomer("web", &old).await.unwrap())).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_replacement_that_is_not_ready_after_the_rollouts_fails_the_attempt_without_a_drain() {
+    let passes = quick().await;
+    launch_both(&passes).await;
+    passes.restart(by_placeholder("web").with("surge.readyTimeout", "60s")).await;
+    let node = until_rolled_out(&passes).await;
+    passes.kubectl(&format!("label node {node} {NEVER_READY_LABEL}=true")).await;
+    patch_status(&passes, &node, json!({"conditions": [{"type": "Ready", "status": "False"}]})).await;
+
+    passes.until("the attempt ends", async || passes.outcomes("web").await != json!({})).await;
+    assert_eq!(passes.outcomes("web").await, json!({"failure": 1}));
+    passes.told_once("RotationFailed", &format!("{node} is not Ready")).await;
 }

@@ -6,6 +6,7 @@ use super::{
     pods::{self, Drainer},
     ready_replicas,
     table::{Shown, Then, Urgency},
+    urgency,
 };
 use crate::{
     api::{karpenter::NodeClaim, time::Time},
@@ -22,6 +23,11 @@ const MAX_NODES_CHECKED: usize = 100;
 pub fn has_come(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let Some(start) = context.rules().start_before_expiry(claim) else { return Ok(false) };
     Ok(Some(start) <= excess_nodes(context)?.until)
+}
+
+/// Whether this node has no time for an attempt that fails: it is in its last one, or at its last moment.
+pub fn must_succeed(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    Ok(urgency::is_last_attempt(context, claim) || has_come(context, claim)?)
 }
 
 /// Returns how many nodes would expire if the NodePool waited any longer, and the start deadline up to which nodes are

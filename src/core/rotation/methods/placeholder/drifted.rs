@@ -13,7 +13,7 @@ use crate::{
     effect::{ClaimWrite, Effect},
     pods::{is_ready, workload::Workload},
     rotation::{
-        blockers::{last_moment, urgency},
+        blockers::last_moment,
         context::PoolContext,
         recovery::progress,
         state::{Absence, Stage},
@@ -26,7 +26,7 @@ use crate::{
 fn find<'a>(context: &PoolContext<'a>, rotation: &Rotation<'_>) -> Result<Option<&'a NodeClaim>, Missing> {
     let host = rotation.replacement.as_ref().and_then(|node| context.claim_on(node));
     let Some(host) = host.filter(|host| host.drifted_at().is_some()) else { return Ok(None) };
-    let is_out_of_time = urgency::is_last_attempt(context, rotation.claim) || last_moment::has_come(context, rotation.claim)?;
+    let is_out_of_time = last_moment::must_succeed(context, rotation.claim)?;
     Ok((!is_out_of_time).then_some(host))
 }
 

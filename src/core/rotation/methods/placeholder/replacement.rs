@@ -90,6 +90,20 @@ pub fn why_unusable(context: &PoolContext<'_>, claim: &NodeClaim, node: &str) ->
     reason_pods_do_not_fit(context, claim, host)
 }
 
+/// Returns a message if this Node is NotReady or under pressure, and not being deleted.
+pub fn why_unhealthy(context: &PoolContext<'_>, node: &str) -> Result<Option<String>, Missing> {
+    let Some(host) = context.view.node(node)? else { return Ok(None) };
+    if host.metadata.is_deleting() || context.claim_on(node).is_none_or(|claim| claim.metadata.is_deleting()) {
+        return Ok(None);
+    }
+    if !host.is_ready() {
+        return Ok(Some(format!("the replacement Node {node} is not Ready")));
+    }
+    let is_of_condition = |key: &&String| key.strip_prefix("node.kubernetes.io/").is_some_and(|condition| condition != "unschedulable");
+    let taint = host.spec.taints.iter().map(|taint| &taint.key).find(is_of_condition);
+    Ok(taint.map(|key| format!("the replacement Node {node} has the taint {key}")))
+}
+
 /// Returns why the old node's Pods can't run on `host`; `None` if they can.
 fn reason_pods_do_not_fit(context: &PoolContext<'_>, claim: &NodeClaim, host: &Node) -> Result<Option<String>, Missing> {
     let Some(old) = claim.node() else { return Ok(None) };

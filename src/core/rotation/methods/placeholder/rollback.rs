@@ -180,6 +180,7 @@ fn is_only_drain_left(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Res
     let claim = rotation.claim;
     let Some(record) = rotation.rollouts() else { return Ok(matches!(replacement::find_state(context, claim)?, Replacement::Ready(_))) };
     Ok(record.staying(context, claim)?.is_empty()
+        && replacement::why_unhealthy(context, &record.node)?.is_none()
         && replacement::why_unusable(context, claim, &record.node)?.is_none()
         && daemon_sets::hold_of_broken_node(context, claim, &record.node)?.is_none())
 }
@@ -207,6 +208,11 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     let rejected = context.view.or_default(Missing::all(rejected))?.into_iter().flatten().next();
     let is_unusable = matches!(replacement, Replacement::Misfit(_) | Replacement::AwaitingDaemonSets(..));
     let missing = match replacement {
+        _ if let Some(record) = rotation.rollouts()
+            && let Some(why) = context.view.or_default(replacement::why_unhealthy(context, &record.node))? =>
+        {
+            why
+        }
         _ if is_rolling_out => "its rollouts had started, but its drain had not".into(),
         Replacement::Awaited(_) if let Some(observed) = unscheduled::describe_late_node(context, claim) => observed,
         Replacement::Awaited(why) if let (Some(pod), PlaceholderState::Unbound) = (pod, &state) => {

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     api::karpenter::NodeClaim,
     rotation::{
-        blockers::{daemon_sets, overrides},
+        blockers::{daemon_sets, last_moment, overrides},
         context::PoolContext,
         records::canary::Verdict,
         rollouts::Record,
@@ -61,6 +61,12 @@ fn drain_after_rollouts(
     mut next: Command,
 ) -> Result<Next, Missing> {
     let claim = rotation.claim;
+    // The rolled Pods may have brought it down, and another node would have the same AMI.
+    if let Some(why) = context.view.or_default(replacement::why_unhealthy(context, &record.node))?
+        && !last_moment::must_succeed(context, claim)?
+    {
+        return Ok(with_room(context, rotation, next)?.waiting(why).into());
+    }
     let again = match reason_to_start_over(context, claim, &record.node) {
         Ok(Some(again)) => again,
         Ok(None) => return drain_unless_broken(context, verdict, rotation, record, next),

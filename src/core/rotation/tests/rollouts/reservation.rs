@@ -200,6 +200,45 @@ fn a_replacement_that_no_longer_fits_is_followed_by_a_full_placeholder_with_a_ne
     assert_eq!(created(&with_intruder(reserved(rolling(mins(1))))), None, "during the rollouts");
 }
 
+fn not_ready(fleet: Fleet) -> Fleet {
+    fleet.change(Kind::Node, "node-b", |node| node.condition("Ready", "False"))
+}
+
+fn with_taint(fleet: Fleet, condition: &str) -> Fleet {
+    let taints = json!([{"key": format!("node.kubernetes.io/{condition}"), "effect": "NoSchedule"}]);
+    fleet.pod("db", "node-a", |pod| pod).change(Kind::Node, "node-b", |node| node.spec("taints", taints))
+}
+
+fn starts_over(fleet: &Fleet) -> bool {
+    created(fleet).is_some_and(|pod| pinned_node(&pod).is_none())
+}
+
+#[test]
+fn the_attempt_waits_for_a_replacement_that_is_not_ready_or_under_pressure_and_its_failure_names_it() {
+    let under_pressure = |fleet| with_taint(fleet, "disk-pressure");
+    for (spoil, why) in
+        [(not_ready as fn(Fleet) -> Fleet, "is not Ready"), (under_pressure, "has the taint node.kubernetes.io/disk-pressure")]
+    {
+        let why = format!("the replacement Node node-b {why}");
+        assert_tells(&spoil(reserved(rolled_out())), &[&why]);
+        assert_silent_about(&spoil(reserved(rolled_out())), &[DELETES, CREATES, "delete claim a"]);
+        assert_tells(&spoil(rolled_out_within(mins(16))), &["RotationFailed", &why]);
+    }
+}
+
+#[test]
+fn it_starts_over_if_that_node_is_deleted_or_cordoned_or_no_time_is_left() {
+    let fleet = || not_ready(reserved(rolled_out()));
+    for (case, fleet) in [
+        ("deleted", fleet().change(Kind::NodeClaim, "b", |claim| claim.deleting(secs(5)))),
+        ("cordoned", with_taint(reserved(rolled_out()), "unschedulable")),
+        ("last attempt", fleet().old_claim(|claim| claim.age(days(13))).surge("retryBackoff", json!("5h"))),
+        ("last moment", fleet().old_claim(|claim| claim.age(days(14) - mins(20)))),
+    ] {
+        assert!(starts_over(&fleet), "{case}");
+    }
+}
+
 #[test]
 fn replicas_stay_spread_if_one_has_arrived_on_the_replacement_during_the_rollouts() {
     let fleet = reserved(rolled_out()).serving("node-a").serving("node-b");

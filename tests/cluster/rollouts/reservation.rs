@@ -144,3 +144,21 @@ async fn a_replacement_that_is_not_ready_after_the_rollouts_fails_the_attempt_wi
     assert_eq!(passes.outcomes("web").await, json!({"failure": 1}));
     passes.told_once("RotationFailed", &format!("{node} is not Ready")).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn after_a_scale_up_has_preempted_the_smaller_placeholder_another_node_comes_before_the_drain() {
+    let passes = quick().await;
+    launch_both(&passes).await;
+    let old = passes.only_claim("web").await;
+    passes.restart(by_placeholder("web")).await;
+    until_rolled_out(&passes).await;
+    passes.deploy(&Workload::new("scaled", "web").cpu("4").without_budget()).await;
+    assert_eq!(passes.placeholders().await, [""; 0]);
+
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    passes.kubectl("rollout status statefulset db").await;
+    let db = passes.read("/api/v1/namespaces/default/pods/db-0").await;
+    assert_eq!(db["spec"]["nodeName"], chronicle.history().await.surge_node("web", &old));
+}

@@ -108,7 +108,6 @@ fn with_slow_pods_ten_slots_are_no_worse_than_one() {
 }
 
 #[test]
-#[should_panic = "room that is taken"]
 fn beside_scale_ups_each_drain_has_room_and_the_nodes_are_replaced() {
     let found = objections(worlds::with_scale_ups, &[0, 1], |without, with| {
         let crowded = drains::of(&with.history).into_iter().filter(lacks_room);

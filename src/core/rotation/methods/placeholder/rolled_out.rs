@@ -7,7 +7,7 @@ use super::{
     phase::Rotation,
     placement,
     recreate::{add_placeholder, whole_node_fits},
-    replacement, rolling_out,
+    replacement, rolling_out, room,
 };
 use crate::{
     api::karpenter::NodeClaim,
@@ -85,6 +85,9 @@ fn reason_to_start_over(context: &PoolContext<'_>, claim: &NodeClaim, host: &str
     }
     if !context.reserved_nodes(claim).any(|node| node == host) {
         return Ok(Some(unusable("it is not reserved for this rotation")));
+    }
+    if let Some(why) = room::lack(context, claim, host)? {
+        return Ok(Some(unusable(&why)));
     }
     // Another replica may have arrived during the rollouts.
     match placement::objection_of_spread(context, claim, host)? {

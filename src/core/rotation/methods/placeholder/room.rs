@@ -1,5 +1,5 @@
 //! Keeps the replacement's room from the first rollout until the drain, by a smaller placeholder in place of the first.
-//! Neither the rollouts nor the drain depend on it.
+//! Neither the rollouts nor the drain need it, as long as the room is there.
 
 use super::phase::Rotation;
 use crate::{
@@ -57,6 +57,20 @@ pub fn reserve(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Reco
         Err(why) => next.events.push(unreserved(&why)),
     }
     Ok(())
+}
+
+/// Returns what the Node `host` lacks for the Pods that the drain would evict, unless the smaller placeholder has kept their room.
+pub fn lack(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
+    let (view, namespace) = (context.view, &context.config.placeholder.namespace);
+    let smaller = PlaceholderState::of(smaller_placeholder_of(view, &claim.metadata.name));
+    if matches!(smaller, PlaceholderState::Bound { .. } | PlaceholderState::Running { .. }) {
+        return Ok(None);
+    }
+    let (Some(old), Some(node)) = (view.node(claim.node().unwrap_or_default())?, view.node(host)?) else { return Ok(None) };
+    let mut evicted = fit::moving(view.pods_of_claim(claim)?, claim, old);
+    evicted.retain(|pod| !pod.metadata.is_deleting());
+    let staying = fit::staying(view.pods_on(host)?, namespace);
+    Ok(["cpu", "memory"].into_iter().find_map(|resource| fit::lack_of(resource, &evicted, node, &staying)))
 }
 
 /// Returns the smaller placeholder for the Pods that are on the old node now, or why there is none.

@@ -240,6 +240,22 @@ fn it_starts_over_if_that_node_is_deleted_or_cordoned_or_no_time_is_left() {
 }
 
 #[test]
+fn it_starts_over_if_a_scale_up_has_taken_the_room_but_not_for_a_missing_placeholder_alone() {
+    // The rolled Pod has 1 of the 4 CPUs. Its predecessor is terminating, and needs none.
+    for (resource, needed, fitting, too_much) in [("cpu", "2", "1", "1100m"), ("memory", "6Gi", "2Gi", "3Gi")] {
+        let beside = |amount: &str| {
+            let fleet = rolled_out().patch(Kind::Node, "node-b", json!({"status": {"allocatable": {"memory": "8Gi"}}}));
+            let fleet = fleet.pod("db", "node-a", |pod| pod.requesting(json!({resource: needed})));
+            let fleet = fleet.pod("scaled", "node-b", |pod| pod.requesting(json!({resource: amount})));
+            let preempted = with_smaller(fleet.clone(), |pod| pod.on("node-b").phase("Running").deleting(secs(1)));
+            [with_smaller(fleet.clone(), |pod| pod), preempted, fleet]
+        };
+        assert_eq!(beside(too_much).map(|fleet| starts_over(&fleet)), [true; 3], "{resource}");
+        assert_eq!(beside(fitting).map(|fleet| only_step(&fleet).action), [Action::Drain; 3], "{resource}");
+    }
+}
+
+#[test]
 fn replicas_stay_spread_if_one_has_arrived_on_the_replacement_during_the_rollouts() {
     let fleet = reserved(rolled_out()).serving("node-a").serving("node-b");
     assert_tells(&fleet, &["Node node-b would have all Ready Pods of", "with the size of a whole node"]);

@@ -162,3 +162,14 @@ async fn after_a_scale_up_has_preempted_the_smaller_placeholder_another_node_com
     let db = passes.read("/api/v1/namespaces/default/pods/db-0").await;
     assert_eq!(db["spec"]["nodeName"], chronicle.history().await.surge_node("web", &old));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_quota_accepts_the_smaller_placeholder_of_a_node_whose_pods_all_roll() {
+    let passes = quick().await;
+    passes.kubectl(&format!("create quota cpu --namespace={NAMESPACE} --hard=requests.cpu=100")).await;
+    passes.launch(&pool("web"), &single("api", "web")).await;
+    passes.restart(by_placeholder("web")).await;
+    until_rolled_out(&passes).await;
+    assert_eq!((passes.placeholders().await.len(), passes.count("SurgeUnreserved").await), (1, 0));
+}

@@ -19,7 +19,7 @@ use crate::{
         karpenter::{Node, NodeClaim},
         keys,
         pod::Pod,
-        quantity::UnreadableQuantity,
+        quantity::{Quantity, UnreadableQuantity},
     },
     pods::{fit::anti_affinity, limits},
     rotation::context::PoolContext,
@@ -33,7 +33,11 @@ pub fn build(
     evicted: &[Pod],
     rolled: &[&Deployment],
 ) -> Result<Pod, UnreadableQuantity> {
-    let request = request(Reservation::Pods, claim, old, evicted, context.claims)?.request;
+    let mut request = request(Reservation::Pods, claim, old, evicted, context.claims)?.request;
+    // A ResourceQuota on a resource rejects Pods that don't request it.
+    for (resource, least) in [("cpu", Quantity::millis(1)), ("memory", Quantity::units(1 << 20))] {
+        request.0.insert(resource.into(), request.get(resource).max(least));
+    }
     let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &request, only_on(replacement));
     select_os(&mut pod, old);
     if let Some(affinity) = pod.spec.as_mut().and_then(|spec| spec.affinity.as_mut()) {

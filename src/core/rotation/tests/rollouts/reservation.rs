@@ -69,10 +69,11 @@ fn the_placeholder_shrinks_after_the_record_and_before_the_rollout() {
 }
 
 #[test]
-fn it_requests_only_what_the_drain_will_evict_even_if_that_is_nothing() {
-    let cpu = |fleet: &Fleet| spec(&created(fleet).unwrap())["containers"][0]["resources"]["requests"]["cpu"].clone();
-    assert_eq!(cpu(&ready().pod("db", "node-a", |pod| pod.requesting(json!({"cpu": "700m"})))), "700m");
-    assert_eq!(cpu(&ready()), Value::Null);
+fn it_requests_what_the_drain_will_evict_and_at_least_enough_for_a_quota() {
+    let requests = |fleet: &Fleet| spec(&created(fleet).unwrap())["containers"][0]["resources"]["requests"].clone();
+    let of_db = json!({"cpu": "700m", "memory": "1Gi"});
+    assert_eq!(requests(&ready().pod("db", "node-a", |pod| pod.requesting(of_db.clone()))), of_db);
+    assert_eq!(requests(&ready()), json!({"cpu": "1m", "memory": "1Mi"}));
 }
 
 #[test]

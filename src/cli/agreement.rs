@@ -13,7 +13,7 @@ use super::{
 use crate::{
     api::keys,
     effect::{Fresh, Kind, Target, Verdict, apply},
-    fleet::{Fleet, Object, ago, config, due, mins, now, secs, surged, troubles},
+    fleet::{Fleet, ago, config, due, mins, now, secs, surged, troubles},
     pass::Look,
     rotation::{
         blockers::table::BlockerCode,
@@ -222,8 +222,7 @@ fn each_fact_stands_once_and_in_plain_words() {
 
 #[test]
 fn status_names_the_pod_slots_that_a_failed_attempt_has_lacked() {
-    let larger = |pod: Object| pod.note(keys::RESERVATION, keys::WHOLE_NODE).requesting(json!({"cpu": "5"}));
-    let full = surged(mins(5)).change(Kind::Pod, "noderotation-surge-a", larger).pod("second", "node-a", |pod| pod);
+    let full = surged(mins(16)).pod("second", "node-a", |pod| pod);
     let full = full.patch(Kind::Node, "node-b", json!({"status": {"allocatable": {"pods": "1"}}}));
     let status = screen(&after_pass(full), "status");
     assert!(status.contains("The attempt on node-a failed") && status.contains("only 1 of its 1 Pod slots are free"), "{status}");

@@ -5,6 +5,7 @@ use noderotation::api::keys;
 use serde_json::{Value, json};
 
 use crate::{
+    chronicle::Chronicle,
     passes::Passes,
     policy::{With, by_placeholder},
     pools::{is_deleting, name, pool},
@@ -91,19 +92,27 @@ async fn no_drain_begins_toward_a_node_that_eks_reports_as_broken() {
     assert_eq!(passes.count("NewNodesBad").await, 0);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn a_full_node_with_a_pending_daemonset_pod_is_replaced_by_a_larger_one() {
-    let passes = Passes::quick().await;
+fn tiny(name: &str) -> Workload {
+    Workload::new(name, "web").without_budget().cpu("10m")
+}
+
+/// Launches a node whose Pod slots are all taken, in a NodePool that also allows a larger type. Returns its NodeClaim.
+async fn launch_full_node(passes: &Passes) -> String {
     let requirements = json!([
         {"key": keys::INSTANCE_TYPE_LABEL, "operator": "In", "values": ["c-1x-amd64-linux", "c-4x-amd64-linux"]},
         {"key": keys::CAPACITY_TYPE_LABEL, "operator": "In", "values": ["on-demand"]},
     ]);
     // The smaller type has 16 Pod slots.
-    let tiny = |name| Workload::new(name, "web").without_budget().cpu("10m");
     passes.install(&pool("web").node_spec("requirements", requirements)).await;
     passes.deploy(&tiny("web").replicas(16)).await;
-    let old = passes.only_claim("web").await;
+    passes.only_claim("web").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_full_node_with_a_pending_daemonset_pod_is_replaced() {
+    let passes = Passes::quick().await;
+    launch_full_node(&passes).await;
     let mut agent = tiny("agent").objects().remove(0);
     json_patch::merge(&mut agent, &json!({"kind": "DaemonSet", "spec": {"replicas": null}}));
     passes.apply(&[agent]).await;
@@ -111,6 +120,20 @@ async fn a_full_node_with_a_pending_daemonset_pod_is_replaced_by_a_larger_one() 
 
     passes.until_totals(&[("web", json!({"success": 1}))]).await;
     passes.kubectl("rollout status deployment web").await;
-    passes.wait_for("the small nodes are gone", async || passes.claims("web").await.len() == 1).await;
-    assert_eq!(passes.newcomer("web", &old).await.unwrap()["metadata"]["labels"][keys::INSTANCE_TYPE_LABEL], "c-4x-amd64-linux");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_pod_that_visits_the_replacement_of_a_full_node_only_delays_the_drain() {
+    let passes = Passes::quick().await;
+    let old = launch_full_node(&passes).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.restart(by_placeholder("web")).await;
+
+    until_new_node(&passes, &old, async |_| passes.deploy(&tiny("visitor").cpu("0")).await).await;
+    assert_drain_waits(&passes, &old, "Pod slots").await;
+    passes.keep_running(15).await;
+    passes.kubectl("delete deployment visitor").await;
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    assert_eq!(chronicle.history().await.claims("web").len(), 2);
 }

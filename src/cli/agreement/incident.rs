@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 
 use super::*;
 use crate::{
-    fleet::{days, fleet, hours, merged},
+    fleet::{Object, days, fleet, hours, merged},
     rotation::report::problems,
 };
 

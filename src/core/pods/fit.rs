@@ -23,11 +23,13 @@ use crate::api::{
 /// and `namespace` is noderotation's.
 pub fn misfit(moving: &[&Pod], host: &Node, there: &[Pod], namespace: &str) -> Option<String> {
     let there = staying(there, namespace);
-    if let Some(why) = lack_of_slots(moving, host, &there) {
-        return Some(why);
-    }
+    lack_of_slots(moving.len(), host, &there).or_else(|| first_refusal(moving, host, &there))
+}
+
+/// Returns the first of the `moving` Pods that can't run on `host` beside the Pods `there`, with the reason.
+pub(crate) fn first_refusal(moving: &[&Pod], host: &Node, there: &[&Pod]) -> Option<String> {
     moving.iter().find_map(|pod| {
-        let why = refusal(pod, host, &host.spec.taints, &there).or_else(|| skew(pod, moving, &there))?;
+        let why = refusal(pod, host, &host.spec.taints, there).or_else(|| skew(pod, moving, there))?;
         Some(format!("Pod {} {why}", pod_name(pod)))
     })
 }
@@ -37,12 +39,11 @@ pub(crate) fn staying<'a>(there: &'a [Pod], namespace: &str) -> Vec<&'a Pod> {
     there.iter().filter(|pod| !is_completed(pod) && !is_placeholder(pod, namespace)).collect()
 }
 
-/// Returns a message if `host` has too few Pod slots for the `moving` Pods beside the `staying` ones.
-pub(crate) fn lack_of_slots(moving: &[&Pod], host: &Node, staying: &[&Pod]) -> Option<String> {
+/// Returns a message if `host` has too few Pod slots for so many `moving` Pods beside the `staying` ones.
+pub(crate) fn lack_of_slots(moving: usize, host: &Node, staying: &[&Pod]) -> Option<String> {
     let slots = Resources::from_raw(&host.status.allocatable).map_or(0, |allocatable| allocatable.get("pods").value());
     let free = usize::try_from(slots).unwrap_or_default().saturating_sub(staying.len());
-    (slots > 0 && moving.len() > free)
-        .then(|| format!("{} Pods must move, but only {free} of its {slots} Pod slots are free", moving.len()))
+    (slots > 0 && moving > free).then(|| format!("{moving} Pods must move, but only {free} of its {slots} Pod slots are free"))
 }
 
 /// Returns a message if `host` has less of a resource than the `moving` Pods request beside the `staying` ones.

@@ -61,7 +61,6 @@ mod failed;
 pub mod flight;
 mod gone;
 mod handover;
-mod larger_node;
 mod launches;
 mod other_rotations;
 mod pending;

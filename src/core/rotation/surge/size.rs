@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::{
     affinity::{Dropped, affinity},
     labels::{self, InstanceChoice, ZoneRequirement},
-    pod::{keep_apart, placeholder, placeholder_of, select_os},
+    pod::{keep_apart, placeholder, select_os},
     request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
 };
 use crate::{
@@ -14,15 +14,11 @@ use crate::{
         karpenter::{Node, NodeClaim},
         keys,
         pod::Pod,
-        quantity::{Quantity, Resources, UnreadableQuantity},
+        quantity::UnreadableQuantity,
         shared::Shared,
     },
     headroom::{Doubt, doubts, headroom},
-    pods::{
-        fit::moving,
-        is_daemonset, pinned_node,
-        requests::{effective_requests, requests},
-    },
+    pods::{fit::moving, is_daemonset, pinned_node, requests::requests},
     rotation::{context::PoolContext, notice::Notice},
     view::{Missing, NO_NODE},
 };
@@ -59,38 +55,6 @@ pub fn reservation(context: &PoolContext<'_>) -> Reservation {
 /// Builds the placeholder for a NodeClaim, with this size. One that would request less than the Pods need gets a whole
 /// node, because it would otherwise fit on a node that has no room for them.
 pub fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
-    sized(reservation, context, claim, |request, _| request)
-}
-
-/// Builds a placeholder that requests more CPUs than the old node has, so that Karpenter launches a larger one.
-pub(in crate::rotation) fn larger_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
-    sized(Reservation::WholeNode, context, claim, |mut request, old| {
-        let whole = cpus(old).value();
-        // A node with two CPUs has less than two for Pods.
-        let more = if whole == 1 { Quantity::millis(100) } else { Quantity::units(1) };
-        request.request.0.insert("cpu".into(), Quantity::units(whole).saturating_add(more));
-        request
-    })
-}
-
-/// Whether the placeholder of this NodeClaim is such a larger one.
-pub(in crate::rotation) fn asks_for_larger_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    let Some(placeholder) = placeholder_of(context.view, &claim.metadata.name) else { return Ok(false) };
-    let old = context.view.node(claim.node().unwrap_or_default())?.map_or(Quantity::ZERO, cpus);
-    Ok(old.is_positive() && effective_requests(placeholder).is_ok_and(|request| request.get("cpu") > old))
-}
-
-fn cpus(node: &Node) -> Quantity {
-    Resources::from_raw(&node.status.allocatable).unwrap_or_default().get("cpu")
-}
-
-/// Builds the placeholder with this size, after `adjust` has changed its request.
-fn sized(
-    reservation: Reservation,
-    context: &PoolContext<'_>,
-    claim: &NodeClaim,
-    adjust: fn(SurgeRequest, &Node) -> SurgeRequest,
-) -> Result<Sizing, Missing> {
     let Some(name) = claim.node() else { return Ok(Sizing::Failed(format!("NodeClaim {} has no Node", claim.metadata.name))) };
     let (node, pods) = Missing::both(context.view.node(name), context.view.pods_on(name))?;
     let Some(node) = node else { return Ok(Sizing::Failed(format!("Node {name} of NodeClaim {} no longer exists", claim.metadata.name))) };
@@ -107,7 +71,7 @@ fn sized(
         Ok(clamp) if reservation == Reservation::Pods && (clamp.falls_short() || requests_unknown(claim, node, &pods)) => {
             return surge_with_size(Reservation::WholeNode, context, claim);
         }
-        clamp => clamp.and_then(|clamp| build_surge(reservation, &adjust(clamp, node), zone, context, claim, node, &pods)),
+        clamp => clamp.and_then(|clamp| build_surge(reservation, &clamp, zone, context, claim, node, &pods)),
     };
     Ok(surge.map_or_else(|error| Sizing::Failed(format!("can't size a placeholder in NodePool {}: {error}", context.name())), Sizing::Done))
 }

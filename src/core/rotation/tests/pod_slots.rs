@@ -4,54 +4,39 @@ use super::{
     unknown_resources::{on_whole_node, requested},
     *,
 };
+use crate::view::NO_NODE;
 
 /// A DaemonSet has one of the two slots of the new node, and two Pods must move.
 fn full(since: TimeDelta) -> Fleet {
     let fleet = on_whole_node(since).pod("second", "node-a", |pod| pod).agent("node-b", "True");
-    with_slots(fleet, "2")
+    with_slots(fleet, "node-b", "2")
         .change(Kind::NodeClaim, "b", |claim| claim.spec("requirements", json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}])))
 }
 
-fn with_slots(fleet: Fleet, slots: &str) -> Fleet {
-    fleet.patch(Kind::Node, "node-b", json!({"status": {"allocatable": {"pods": slots}}}))
+fn with_slots(fleet: Fleet, node: &str, slots: &str) -> Fleet {
+    fleet.patch(Kind::Node, node, json!({"status": {"allocatable": {"pods": slots}}}))
 }
 
-fn asking_for_larger(fleet: Fleet) -> Fleet {
-    fleet.change(Kind::Pod, "noderotation-surge-a", |pod| pod.requesting(json!({"cpu": "5"})))
-}
-
-#[test]
-fn the_attempt_asks_for_a_larger_node_and_deletes_the_small_one() {
-    assert_eq!(requested(&full(mins(5))), resources(&[("cpu", "5")]));
-    assert_tells(&full(mins(5)), &["only 1 of its 2 Pod slots are free, so the placeholder is recreated for a larger node", "reap"]);
+fn with_pending_agent(fleet: Fleet) -> Fleet {
+    let pinned = json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["node-a"]}]});
+    let unbound = |pod: Object| pod.phase("Pending").on(NO_NODE).spec("affinity", requiring(&[pinned]));
+    fleet.agent("node-a", "False").change(Kind::Pod, "agent-node-a", unbound)
 }
 
 #[test]
-fn a_node_with_one_cpu_asks_for_no_more_than_one_with_two_has() {
-    let small = full(mins(5)).patch(Kind::Node, "node-a", json!({"status": {"allocatable": {"cpu": "940m"}}}));
-    assert_eq!(requested(&small), resources(&[("cpu", "1100m")]));
+fn the_drain_waits_for_a_free_slot_and_asks_for_no_other_node() {
+    let told = check(&with_slots(full(mins(5)), "node-a", "2"));
+    assert!(told.contains("only 1 of its 2 Pod slots are free") && !told.contains("create the placeholder"), "{told}");
+    assert_eq!(only_step(&with_slots(full(mins(5)), "node-b", "3")).action, Action::Drain);
+    assert_tells(&full(mins(16)), &["RotationFailed", "only 1 of its 2 Pod slots are free"]);
 }
 
 #[test]
-fn a_node_with_enough_slots_gets_the_drain() {
-    for fleet in [full(mins(5)), asking_for_larger(full(mins(5)))] {
-        assert_eq!(only_step(&with_slots(fleet, "3")).action, Action::Drain);
-    }
-}
-
-#[test]
-fn if_the_larger_node_lacks_slots_too_the_attempt_fails_at_once() {
-    assert_tells(
-        &asking_for_larger(full(mins(5))),
-        &["web: rollback", "RotationFailed", "even the larger node node-b has too few Pod slots"],
-    );
-}
-
-#[test]
-fn if_no_larger_node_comes_the_failure_names_the_slots() {
-    let waiting = fleet().awaiting(mins(16)).placeholder("a", |pod| pod.note(keys::RESERVATION, keys::WHOLE_NODE));
-    assert_tells(&asking_for_larger(waiting.clone()), &["RotationFailed", "too few Pod slots: allow a larger instance type"]);
-    assert!(!check(&waiting).contains("Pod slots"));
+fn one_slot_is_excused_for_each_daemonset_pod_that_is_pending_for_a_full_old_node() {
+    let with_old_slots = |slots| with_slots(with_pending_agent(full(mins(5))), "node-a", slots);
+    let two_too_few = with_old_slots("2").pod("visitor", "node-b", |pod| pod);
+    let actions = [with_old_slots("2"), with_old_slots("3"), two_too_few].map(|fleet| only_step(&fleet).action);
+    assert_eq!(actions, [Action::Drain, Action::AwaitSurge, Action::AwaitSurge]);
 }
 
 #[test]

@@ -5,7 +5,6 @@ use super::{
     abandon, attempt, drifted,
     ending::{Cancellation, cancel},
     handover::{await_end_of_hold, is_disrupted, move_pods, with_room},
-    larger_node,
     launches::{self, UselessLaunches},
     phase::Rotation,
     placement, ready,
@@ -137,11 +136,6 @@ fn await_replacement(
             }
         }
         Replacement::Misfit(why) => {
-            if size == Reservation::WholeNode
-                && let Some(command) = larger_node::next_command(context, rotation, &next)?
-            {
-                return Ok(command.into());
-            }
             return Ok(reject_host(context, rotation, size, &why, &next)?.unwrap_or_else(|| next.waiting(why)).into());
         }
         Replacement::Awaited(why) => return Ok(next.waiting(why).into()),

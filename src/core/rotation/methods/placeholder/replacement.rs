@@ -16,6 +16,7 @@ use crate::{
         surge::{
             pod::{PlaceholderState, placeholder_of},
             request::unknown_to_karpenter,
+            size,
         },
     },
     view::Missing,
@@ -109,12 +110,18 @@ fn reason_pods_do_not_fit(context: &PoolContext<'_>, claim: &NodeClaim, host: &N
     let Some(old) = claim.node() else { return Ok(None) };
     let pods = Missing::both(context.view.pods_on(old), context.view.pods_on(&host.metadata.name));
     let (old, (pods, there)) = Missing::both(context.view.node(old), pods)?;
-    let misfit = || {
-        let (old, namespace) = (old?, &context.config.placeholder.namespace);
-        let moving = fit::moving(pods, claim, old);
-        // The placeholder shows that the host has room for all other resources.
-        let lack = |resource: &String| fit::lack_of(resource, &moving, host, &fit::staying(there, namespace));
-        fit::misfit(&moving, host, there, namespace).or_else(|| unknown_to_karpenter(claim, old).iter().find_map(lack))
-    };
-    Ok(pods.excess().or_else(|| there.excess()).map(str::to_owned).or_else(misfit))
+    if let Some(excess) = pods.excess().or_else(|| there.excess()) {
+        return Ok(Some(excess.into()));
+    }
+    let Some(old) = old else { return Ok(None) };
+    let namespace = &context.config.placeholder.namespace;
+    let (moving, staying) = (fit::moving(pods, claim, old), fit::staying(there, namespace));
+    // DaemonSets get their slots first on a new node, so no node of this size has enough if they lack one on the old node.
+    let is_full = fit::lack_of_slots(1, old, &fit::staying(pods, namespace)).is_some();
+    let excused = if is_full { size::pending_daemonset_pods(context, claim)?.len() } else { 0 };
+    // The placeholder shows that the host has room for all other resources.
+    let lack = |resource: &String| fit::lack_of(resource, &moving, host, &staying);
+    Ok(fit::lack_of_slots(moving.len().saturating_sub(excused), host, &staying)
+        .or_else(|| fit::first_refusal(&moving, host, &staying))
+        .or_else(|| unknown_to_karpenter(claim, old).iter().find_map(lack)))
 }

@@ -34,7 +34,6 @@ use crate::{
         surge::{
             affinity,
             pod::{PlaceholderState, placeholder_name, placeholder_of},
-            size,
         },
     },
     view::{Missing, NOMINATED, PodEvent},
@@ -192,15 +191,8 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     let pod = placeholder_of(context.view, name);
     let state = PlaceholderState::of(pod);
     let is_full = state == PlaceholderState::Unbound && pod.is_some_and(affinity::is_reserved);
-    let hint = if is_full {
-        ". A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too"
-    } else if pod.is_some_and(|pod| pod.metadata.annotation(keys::RESERVATION).is_some())
-        && context.view.or_default(size::asks_for_larger_node(context, claim))?
-    {
-        ". A new node of the old size has too few Pod slots: allow a larger instance type in the NodePool, or raise maxPods"
-    } else {
-        ""
-    };
+    let hint =
+        if is_full { ". A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too" } else { "" };
     let replacement = replacement::find_state(context, claim)?;
     let is_rolling_out = rotation.rollouts().is_some();
     let waits_only_for_gate = is_rolling_out || pod.is_none() || matches!(replacement, Replacement::Ready(_));

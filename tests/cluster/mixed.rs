@@ -13,6 +13,7 @@ use crate::{
     policy::{With, by_placeholder},
     pools::{name, pool},
     recovery::spoil_new_pods_if,
+    unusual_nodes::patch_status,
 };
 
 /// Returns a NodePool of nodes with 4 or 16 CPUs, in which Karpenter replaces no drifted node.
@@ -96,4 +97,35 @@ async fn the_repair_of_two_nodes_keeps_a_replica_of_a_slow_workload_that_runs_on
     request_bad_nodes_and_resume(&passes).await;
     passes.until("both bad nodes are gone", async || passes.claims("web").await.iter().all(|claim| !bad.contains(&name(claim)))).await;
     assert_eq!(chronicle.history().await.ready_min("shop"), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn larger_nodes_whose_devices_are_in_use_are_not_cordoned() {
+    let passes = Passes::quick().await;
+    passes.launch(&of_two_sizes(), &single("small", "3")).await;
+    let small = passes.only_claim("web").await;
+    let small_node = passes.node(&small).await;
+    passes.deploy(&single("large", "9").replicas(5)).await;
+    let offer_devices = async || {
+        let device = json!({"example.com/fuse": "1"});
+        for node in passes.items("/api/v1/nodes?labelSelector=karpenter.sh/initialized").await {
+            if node["status"]["allocatable"]["example.com/fuse"].is_null() {
+                patch_status(&passes, &name(&node), json!({"capacity": device, "allocatable": device})).await;
+            }
+        }
+    };
+    passes.plane.wait_for_claims("web", 6, "Initialized").await.unwrap();
+    offer_devices().await;
+    passes.deploy(&single("mounter", "100m").device("example.com/fuse", 1).replicas(6)).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.apply(&[by_placeholder("web")]).await;
+    passes.request(&small).await;
+
+    let is_replaced = async || {
+        offer_devices().await;
+        passes.claim(&small).await.is_none()
+    };
+    passes.until("the small node is replaced", is_replaced).await;
+    assert_eq!(cordoned_nodes(&chronicle.history().await), [small_node.as_str()].into());
 }

@@ -4,14 +4,19 @@
 use crate::{
     api::{
         events::Reason,
-        karpenter::NodeClaim,
+        karpenter::{Node, NodeClaim},
         keys::{self, CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL},
         pod::Pod,
+        state::retry_count,
     },
-    pods::{fit::spreads_over_zones, requests::moves, required_terms},
+    pods::{
+        fit::{admits, spreads_over_zones},
+        requests::moves,
+        required_terms,
+    },
     policy::Settings,
     rotation::{
-        blockers::{overrides, table::Urgency},
+        blockers::{last_moment, overrides, table::Urgency},
         context::PoolContext,
         notice::Notice,
     },
@@ -58,6 +63,14 @@ pub fn zone_requirement(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Po
     } else {
         ZoneRequirement::ByPolicy
     })
+}
+
+/// Whether an attempt can insist on the old instance type: it is the first, a retry is in time, and the NodePool still
+/// allows such nodes.
+pub(super) fn may_require_type(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> Result<bool, Missing> {
+    let mut requirements = context.pool.spec.template.spec.requirements.iter();
+    let is_allowed = requirements.all(|rule| admits(&rule.operator, &rule.values, node.metadata.labels.get(rule.key.as_str())));
+    Ok(is_allowed && retry_count(&claim.metadata) == 0 && !last_moment::must_succeed(context, claim)?)
 }
 
 /// Returns the label keys to require and to prefer for the replacement of this NodeClaim.

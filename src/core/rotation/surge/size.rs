@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::{
     affinity::{Dropped, affinity},
-    labels::{self, InstanceChoice, ZoneRequirement},
+    labels::{self, InstanceChoice, WantedLabels},
     pod::{keep_apart, placeholder, select_os},
     request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
 };
@@ -67,13 +67,26 @@ pub fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, clai
     let pods: Cow<'_, [Pod]> =
         if pending.is_empty() && counted.len() == pods.len() { pods[..].into() } else { counted.into_iter().cloned().collect() };
     let zone = labels::zone_requirement(context, claim, &pods)?;
+    let has_unknown = requests_unknown(claim, node, &pods);
+    // The placeholder would fit on each larger node whose devices are in use, and each would be cordoned in turn.
+    let required = (has_unknown && labels::may_require_type(context, claim, node)?).then_some(keys::INSTANCE_TYPE_LABEL);
     let surge = match request::request(reservation, claim, node, &pods, context.claims) {
-        Ok(clamp) if reservation == Reservation::Pods && (clamp.falls_short() || requests_unknown(claim, node, &pods)) => {
+        Ok(clamp) if reservation == Reservation::Pods && (clamp.falls_short() || has_unknown) => {
             return surge_with_size(Reservation::WholeNode, context, claim);
         }
-        clamp => clamp.and_then(|clamp| build_surge(reservation, &clamp, zone, context, claim, node, &pods)),
+        clamp => clamp.and_then(|clamp| {
+            let mut wanted = labels::wanted_labels(context.settings(), claim, instance_choice(reservation, &clamp, &pods), zone);
+            wanted.required.extend(required);
+            build_surge(reservation, &clamp, &wanted, context, claim, node, &pods)
+        }),
     };
     Ok(surge.map_or_else(|error| Sizing::Failed(format!("can't size a placeholder in NodePool {}: {error}", context.name())), Sizing::Done))
+}
+
+/// Returns the old instance type if the request alone doesn't describe an instance that fits these Pods.
+fn instance_choice(reservation: Reservation, clamp: &SurgeRequest, pods: &[Pod]) -> InstanceChoice {
+    let is_vague = reservation == Reservation::WholeNode || request::is_crowded(&clamp.request, pods.len());
+    if is_vague { InstanceChoice::SameType } else { InstanceChoice::Cheapest }
 }
 
 /// Whether these Pods request a resource that the placeholder leaves out, because Karpenter doesn't know it.
@@ -94,7 +107,7 @@ pub fn pending_daemonset_pods<'a>(context: &PoolContext<'a>, claim: &NodeClaim) 
 fn build_surge(
     reservation: Reservation,
     clamp: &SurgeRequest,
-    zone: ZoneRequirement,
+    wanted: &WantedLabels<'_>,
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     node: &Node,
@@ -103,10 +116,7 @@ fn build_surge(
     // Without limits, the NodeClaims needn't be read.
     let claims = if context.pool.spec.limits.is_some() { context.claims } else { &[] };
     let shortfall: Vec<String> = headroom(context.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
-    // The request alone doesn't describe an instance that fits these Pods.
-    let is_vague = reservation == Reservation::WholeNode || request::is_crowded(&clamp.request, pods.len());
-    let instance = if is_vague { InstanceChoice::SameType } else { InstanceChoice::Cheapest };
-    let affinity = affinity(context.pool, claim, node, &labels::wanted_labels(context.settings(), claim, instance, zone), pods);
+    let affinity = affinity(context.pool, claim, node, wanted, pods);
     let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
     select_os(&mut pod, node);
     if context.has_several() {

@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::{
-    api::quantity::Resources,
+    api::{pod::Pod, quantity::Resources},
     effect::{Effect, PlaceholderWrite},
-    pods::requests::effective_requests,
+    pods::{requests::effective_requests, required_terms},
 };
 
 const DRAINS: &str = "delete claim a";
@@ -19,13 +19,17 @@ fn using(fleet: Fleet, resource: &str, amount: &str) -> Fleet {
     offering(fleet, "node-a", resource, amount).change(Kind::Pod, "app-a", |pod| pod.requesting(json!({"cpu": "1", resource: amount})))
 }
 
-/// Returns what the placeholder that the pass creates requests.
-pub fn requested(fleet: &Fleet) -> Resources {
-    let request = only_step(fleet).writes().find_map(|planned| match &planned.effect {
-        Effect::Placeholder(PlaceholderWrite::Create { pod, .. }) => effective_requests(pod).ok(),
+fn created(fleet: &Fleet) -> Pod {
+    let pod = only_step(fleet).writes().find_map(|planned| match &planned.effect {
+        Effect::Placeholder(PlaceholderWrite::Create { pod, .. }) => Some(Pod::clone(pod)),
         _ => None,
     });
-    request.unwrap()
+    pod.unwrap()
+}
+
+/// Returns what the placeholder that the pass creates requests.
+pub fn requested(fleet: &Fleet) -> Resources {
+    effective_requests(&created(fleet)).unwrap()
 }
 
 /// The placeholder of a whole node runs on the new node `b`.
@@ -65,4 +69,25 @@ fn the_drain_waits_until_the_replacement_has_enough_of_it_free() {
 fn the_failure_names_it() {
     let never = using(on_whole_node(mins(16)), "example.com/fuse", "2");
     assert_tells(&never, &["RotationFailed", "they request 2 of example.com/fuse, and it has 0 free"]);
+}
+
+#[test]
+fn only_a_first_attempt_with_time_requires_the_old_type_and_only_while_the_nodepool_allows_it() {
+    let typed = due().change(Kind::Node, "node-a", |node| node.label(keys::INSTANCE_TYPE_LABEL, "small").label("size", "4"));
+    let typed = typed.old_claim(|claim| claim.label(keys::INSTANCE_TYPE_LABEL, "small"));
+    let allowing = |size: &str| {
+        using(typed.clone(), "example.com/fuse", "1")
+            .template(json!({"requirements": [{"key": "size", "operator": "In", "values": [size]}]}))
+    };
+    let requires_type = |fleet: &Fleet| json!(required_terms(&created(fleet))).to_string().contains(keys::INSTANCE_TYPE_LABEL);
+    assert!(requires_type(&allowing("4")));
+    for (case, fleet) in [
+        ("no device", typed.clone().surge("wholeNodeReservation", json!(true))),
+        ("other sizes", allowing("8")),
+        ("retry", allowing("4").old_claim(|claim| claim.failed(hours(5)))),
+        ("last attempt", allowing("4").old_claim(|claim| claim.age(days(13))).surge("retryBackoff", json!("5h"))),
+        ("last moment", allowing("4").old_claim(|claim| claim.age(days(14) - mins(20)))),
+    ] {
+        assert!(!requires_type(&fleet), "{case}");
+    }
 }

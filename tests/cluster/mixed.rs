@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::{
     chronicle::{Chronicle, History},
     incident::{follow_runbook, pin_good_ami, pods_that_are_ready, request_bad_nodes_and_resume},
+    installed::deploy_stateful,
     passes::Passes,
     policy::{With, by_placeholder},
     pools::{name, pool},
@@ -128,4 +129,24 @@ async fn larger_nodes_whose_devices_are_in_use_are_not_cordoned() {
     };
     passes.until("the small node is replaced", is_replaced).await;
     assert_eq!(cordoned_nodes(&chronicle.history().await), [small_node.as_str()].into());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn no_pod_moves_to_a_drifted_node_whose_only_pod_has_failed_since_a_scale_up() {
+    let passes = Passes::quick().await;
+    passes.install(&of_two_sizes()).await;
+    deploy_stateful(&passes, &single("db", "3")).await;
+    let small = passes.only_claim("web").await;
+    spoil_new_pods_if(&passes, "request.namespace == 'default'").await;
+    passes.apply(&single("large", "9").objects()).await;
+    passes.plane.wait_for_claims("web", 2, "Initialized").await.unwrap();
+    let bad = passes.node(&name(&passes.newcomer("web", &small).await.unwrap())).await;
+    pin_good_ami(&passes).await;
+    passes.apply(&[by_placeholder("web")]).await;
+    passes.request(&small).await;
+
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    passes.kubectl("rollout status statefulset db").await;
+    assert_ne!(passes.read("/api/v1/namespaces/default/pods/db-0").await["spec"]["nodeName"], bad);
 }

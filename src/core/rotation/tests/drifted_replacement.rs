@@ -97,8 +97,9 @@ fn a_larger_host_whose_ami_may_be_withdrawn_is_cordoned() {
     let for_placeholder = json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}]);
     let of_earlier_attempt = |claim: Object| claim.age(mins(14)).spec("requirements", for_placeholder);
     for (fleet, why) in [
-        (on_older_host(surged(mins(5))).agent("node-b", "True"), "is empty"),
-        (on_host_in_use().change(Kind::Pod, "healthy", |pod| pod.deleting(secs(-20))), "is empty"),
+        (on_older_host(surged(mins(5))).agent("node-b", "True"), "runs no Ready Pod"),
+        (on_host_in_use().change(Kind::Pod, "healthy", |pod| pod.deleting(secs(-20))), "runs no Ready Pod"),
+        (on_host_in_use().change(Kind::Pod, "healthy", |pod| pod.condition("Ready", "False")), "runs no Ready Pod"),
         (with_moved_pod(on_host_in_use(), mins(14), mins(5)), "runs a failing Pod of StatefulSet shop/db"),
         (with_moved_pod(on_host_in_use(), mins(11), mins(11)), "runs a failing Pod of StatefulSet shop/db"),
         (on_host_in_use().surge("maxSurge", json!(2)).change(Kind::NodeClaim, "b", of_earlier_attempt), "was launched for this attempt"),

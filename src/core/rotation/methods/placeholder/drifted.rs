@@ -49,8 +49,8 @@ pub fn reason_to_reject(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> R
         Err(missing) => return context.view.failure(missing).map(|_| None),
     };
     let (name, namespace) = (&rotation.claim.metadata.name, &context.config.placeholder.namespace);
-    if pods.iter().all(|pod| pod.metadata.is_deleting() || ready::is_disposable(pod, name, namespace)) {
-        return describe("is empty");
+    if pods.iter().all(|pod| pod.metadata.is_deleting() || !is_ready(pod) || ready::is_disposable(pod, name, namespace)) {
+        return describe("runs no Ready Pod of a workload");
     }
     match failing_workload(context, host, pods)? {
         Some(workload) => describe(&format!("runs a failing Pod of {workload}")),

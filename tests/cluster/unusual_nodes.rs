@@ -38,9 +38,9 @@ async fn assert_drain_waits(passes: &Passes, old: &str, words: &str) {
 #[ignore = "make verify"]
 async fn a_terminating_pod_holds_its_node_only_if_it_outlasts_the_drain() {
     let passes = Passes::quick().await;
-    for (name, grace) in [("function", 540), ("worker", 43_200)] {
+    for (name, grace) in [("function", 540), ("worker", 3000)] {
         let workload = Workload::new(name, name).without_budget().pod_spec("terminationGracePeriodSeconds", json!(grace));
-        passes.launch(&pool(name), &workload.pod_annotation(DELAY_ANNOTATION, "9m")).await;
+        passes.launch(&pool(name).termination_grace_period("1h"), &workload.pod_annotation(DELAY_ANNOTATION, "9m")).await;
         passes.kubectl(&format!("scale deployment {name} --replicas=0")).await;
         passes.restart(by_placeholder(name).with("surge.drainTimeout", "1h")).await;
     }

@@ -378,10 +378,13 @@ impl<'a> PoolContext<'a> {
         later(self.now, self.config.cadence)
     }
 
-    /// Returns the period of a drain that begins now: until Karpenter ends it by force, or it counts as stuck.
+    /// Returns the expected period of a drain that begins now. It ends earlier if Karpenter ends the drain by force, or
+    /// it counts as stuck.
     pub(super) fn drain_period(&self, claim: &NodeClaim) -> Range<Time> {
+        // Functions that scale to zero can take this long to terminate, and a node may always have one that does.
+        let expected = self.derivation.drain_estimate.max(TimeDelta::minutes(10));
         let longest = claim.spec.grace().into_iter().fold(self.settings().drain_timeout, TimeDelta::min);
-        self.now..later(self.now, longest)
+        self.now..later(self.now, expected.min(longest))
     }
 
     /// Returns the end of a pause of this length that started at the time in the NodePool's annotation `key`; `None` if

@@ -73,15 +73,20 @@ fn a_pod_that_stops_slowly_is_reported_and_holds_its_node_while_it_stops() {
 }
 
 #[test]
-fn a_terminating_pod_holds_its_node_only_if_it_outlasts_the_grace_period_of_the_node_or_the_drain_timeout() {
+fn a_terminating_pod_holds_its_node_only_if_it_outlasts_a_usual_drain() {
     let is_held = |fleet: Fleet, minutes_left: i64| {
         let stopping = json!({"metadata": {"deletionTimestamp": ago(mins(-minutes_left)), "deletionGracePeriodSeconds": 43200}});
         check(&app(fleet, stopping)).contains("Pod shop/app-a: terminating since")
     };
     let with_grace = |grace: Value| two().old_claim(|claim| claim.spec("terminationGracePeriod", grace));
-    for (fleet, limit) in
-        [(two(), 60), (with_grace(json!("20m")), 20), (with_grace(Value::Null), 60), (two().surge("drainTimeout", json!("30m")), 30)]
-    {
+    for (fleet, limit) in [
+        (two(), 10),
+        (two().surge("drainEstimate", json!("1m")), 10),
+        (two().surge("drainEstimate", json!("30m")), 30),
+        (with_grace(json!("5m")), 5),
+        (with_grace(Value::Null), 10),
+        (two().surge("drainTimeout", json!("7m")), 7),
+    ] {
         assert_eq!([limit, limit + 1].map(|left| is_held(fleet.clone(), left)), [false, true], "{limit}");
     }
 }

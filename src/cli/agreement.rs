@@ -27,6 +27,7 @@ use crate::{
 
 mod incident;
 mod limits;
+mod order;
 mod predictions;
 mod urgent_fix;
 

@@ -11,7 +11,7 @@ use crate::{
     incident::{follow_runbook, pin_good_ami, pods_that_are_ready, request_bad_nodes_and_resume},
     installed::deploy_stateful,
     passes::Passes,
-    policy::{With, by_placeholder},
+    policy::{With, by_placeholder, ending, minute_after},
     pools::{name, pool},
     recovery::spoil_new_pods_if,
     unusual_nodes::patch_status,
@@ -31,6 +31,11 @@ fn single(name: &str, cpu: &str) -> Workload {
     Workload::new(name, "web").cpu(cpu).without_budget()
 }
 
+async fn publish_new_ami(passes: &Passes) {
+    passes.kubectl(r#"patch nodepool web --type=merge --patch={"spec":{"template":{"metadata":{"labels":{"ami":"new"}}}}}"#).await;
+    passes.wait_for("all have drifted", async || passes.claims("web").await.iter().all(|claim| has_condition(claim, "Drifted"))).await;
+}
+
 fn cordoned_nodes(history: &History) -> BTreeSet<&str> {
     history.of("Node").filter(|node| node.object["spec"]["unschedulable"] == true).map(|node| node.name()).collect()
 }
@@ -44,8 +49,7 @@ async fn a_healthy_new_ami_cordons_only_the_node_that_is_replaced() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     passes.deploy(&single("large", "9").replicas(4)).await;
     let chronicle = Chronicle::begin(&passes.plane);
-    passes.kubectl(r#"patch nodepool web --type=merge --patch={"spec":{"template":{"metadata":{"labels":{"ami":"new"}}}}}"#).await;
-    passes.wait_for("all have drifted", async || passes.claims("web").await.iter().all(|claim| has_condition(claim, "Drifted"))).await;
+    publish_new_ami(&passes).await;
     passes.apply(&[by_placeholder("web").with("replaceDrifted", true).with("surge.cooldownAfter", "1h")]).await;
 
     passes.until_totals(&[("web", json!({"success": 1}))]).await;
@@ -149,4 +153,21 @@ async fn no_pod_moves_to_a_drifted_node_whose_only_pod_has_failed_since_a_scale_
     passes.until_totals(&[("web", json!({"success": 1}))]).await;
     passes.kubectl("rollout status statefulset db").await;
     assert_ne!(passes.read("/api/v1/namespaces/default/pods/db-0").await["spec"]["nodeName"], bad);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn after_a_new_ami_a_held_node_in_its_last_window_goes_before_the_young_ones() {
+    let passes = Passes::quick().await;
+    let web = pool("web").budget("0").termination_grace_period("45s");
+    passes.launch(&web.clone().expire_after("12h"), &single("held", "5").pod_annotation(keys::DO_NOT_DISRUPT, "true")).await;
+    let held = passes.only_claim("web").await;
+    passes.install(&web).await;
+    passes.launch_singles("web", 3).await;
+    publish_new_ami(&passes).await;
+    passes.apply(&[ending(by_placeholder("web").with("replaceDrifted", true), minute_after(1800))]).await;
+
+    assert_eq!(passes.told_as_json("nodes").await["nodes"][0]["claim"], held);
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    assert_eq!(passes.claim(&held).await, None);
 }

@@ -1,12 +1,19 @@
-//! Fifteen of 26 nodes carry a database that no budget lets go. Karpenter ends none of the eleven others.
+//! Held nodes and free ones don't make each other expire.
 
 use std::collections::BTreeSet;
 
-use crate::scenario::{Scenario, pool};
+use chrono::TimeDelta;
 use noderotation::world::{
     fleet::{Placed, PoolSpec, WorkloadSpec},
     history::Event,
     size::Size,
+};
+use serde_json::{Value, json};
+
+use crate::{
+    mixed::{self, expire_on_day, minute},
+    scenario::{Meddling, Scenario, begin, pool},
+    soak::play,
 };
 
 const NODES: usize = 26;
@@ -33,6 +40,7 @@ fn fleet(name: &str, grace: Option<&str>) -> PoolSpec {
     PoolSpec { workloads: Vec::new(), placed, ..spec }
 }
 
+/// Fifteen of 26 nodes run a database whose PDB allows no eviction.
 #[test]
 #[ignore = "make verify"]
 fn nodes_that_cannot_be_drained_cost_the_others_nothing() {
@@ -46,5 +54,35 @@ fn nodes_that_cannot_be_drained_cost_the_others_nothing() {
         let (expired, forced, gone) = (of(Event::Expired), of(Event::Forced), of(Event::Gone));
         let others: Vec<&&str> = expired.difference(&forced).filter(|claim| gone.contains(*claim)).collect();
         assert!(others.is_empty(), "{pool}: {others:?}");
+    }
+}
+
+/// All nodes drift before the last chance of a held one. Two others expire, or reach `maxAge`, a day after it.
+#[test]
+fn with_one_slot_a_grace_period_of_a_day_delays_a_new_ami_but_no_node_gets_too_old() {
+    for (max_age, lifetime) in [(Value::Null, "336h"), (json!("336h"), "720h")] {
+        let mut spec = pool("web", 10, lifetime, Some("24h"), 0);
+        let mut scenario = Scenario { length: TimeDelta::days(3), trouble: TimeDelta::days(4), ..mixed::cluster(0, 1) };
+        spec.pool.spec.disruption = scenario.pools[0].pool.spec.disruption.clone();
+        spec.nodes[0].expire_after = Some("336h".into());
+        spec.nodes.iter_mut().zip([1, 2, 2]).for_each(|(node, day)| expire_on_day(day, node));
+        // Each Pod needs a node of its own, so the protected one can't hold another old node afterwards.
+        let large = WorkloadSpec { request: Size::pod(5000, 1024), ..WorkloadSpec::default() };
+        let nodes = Vec::from_iter(spec.nodes.iter().map(|node| node.node.clone()));
+        spec.workloads.clear();
+        spec.placed = vec![
+            Placed { workload: WorkloadSpec { name: "holding".into(), is_protected: true, ..large.clone() }, nodes: nodes[..1].to_vec() },
+            Placed { workload: WorkloadSpec { name: "web".into(), replicas: 9, ..large }, nodes: nodes[1..].to_vec() },
+        ];
+        scenario.pools = vec![spec];
+        scenario.policy["maintenanceWindows"][0]["end"] = json!("03:00");
+        json_patch::merge(&mut scenario.policy, &json!({"ageThreshold": null, "maxAge": max_age}));
+        scenario.meddling.push((minute(-60), Meddling::NewAmiIn(0)));
+
+        let told = play(&scenario, None, None);
+        assert_eq!(told.wrong, [""; 0], "maxAge {max_age}");
+        let drains = told.world.history.iter().filter(|entry| matches!(entry.event, Event::Draining | Event::Expired));
+        let days = BTreeSet::from_iter(drains.take(3).map(|entry| (entry.claim.as_str(), (entry.at - begin()).num_days())));
+        assert_eq!(days, [("web-0", 0), ("web-1", 1), ("web-2", 1)].into(), "maxAge {max_age}");
     }
 }

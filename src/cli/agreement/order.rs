@@ -1,0 +1,49 @@
+//! The place of a held node among the others, in a pass and on the screens.
+
+use super::*;
+use crate::fleet::{days, hours, losing, overdue};
+
+/// This is the last window of `a`. The free node `b` has later ones.
+fn last_window() -> Fleet {
+    due().old_claim(|claim| claim.age(days(13))).claim("b", |claim| claim)
+}
+
+fn held() -> Fleet {
+    last_window().budgeted()
+}
+
+#[test]
+fn a_node_that_its_own_pods_hold_goes_before_those_with_a_later_window() {
+    let request = |fleet: Fleet, name| fleet.change(Kind::NodeClaim, name, |claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(1))));
+    let without_grace = |fleet: Fleet| fleet.old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null));
+    let for_a_while = last_window().change(Kind::Pod, "app-a", |pod| pod.note(keys::DO_NOT_DISRUPT, "900h"));
+    let at_last_moment = |fleet: Fleet| fleet.old_claim(|claim| claim.age(days(14) - mins(40)));
+    for (case, fleet, first) in [
+        ("a PDB", held(), "a"),
+        ("a protection that ends", without_grace(for_a_while), "a"),
+        ("a drain that never ends", without_grace(held()), "b"),
+        ("requested before its last chance", request(held().old_claim(|claim| claim.age(days(7))), "a"), "b"),
+        ("a broken workload", at_last_moment(last_window().half_down().serving("node-other").drained("other", 3, overdue())), "b"),
+        ("a missing Pod too", at_last_moment(held().serving("node-a").unready("node-z", hours(1))), "b"),
+        ("the other's last chance", held().change(Kind::NodeClaim, "b", |claim| claim.age(days(12))), "b"),
+        ("the other is requested", request(held(), "b"), "b"),
+        ("a repair", losing(held().claim("bad", |claim| claim), &["one"]).alerted_earlier(), "bad"),
+    ] {
+        let start = look(&fleet, &config()).decision.steps.remove("web").unwrap().start;
+        assert_eq!(start.unwrap().candidate.claim, first, "{case}");
+        assert_eq!(look_closely(&fleet, &config()).1["web"].nodes[0].claim, first, "{case}");
+    }
+}
+
+#[test]
+fn the_screens_show_that_a_long_grace_period_delays_the_other_nodes() {
+    for (grace, forced, day) in [("1h", "Wed 2 Dec 04:00", TODAY), ("24h", "Thu 3 Dec 03:00", "Sat 5 Dec")] {
+        let fleet = held().old_claim(|claim| claim.spec("terminationGracePeriod", json!(grace)));
+        for text in ["nodes", "plan"].map(|source| screen(&fleet, source)) {
+            let rows = Vec::from_iter(text.lines().filter(|line| line.starts_with("node-a  ") || line.starts_with("node-b  ")));
+            assert!(rows[0].starts_with("node-a") && rows[0].contains(TODAY) && rows[1].contains(day), "{text}");
+        }
+        let status = screen(&fleet, "status");
+        assert!(status.contains(&format!("node-a will be replaced by force on {forced}")), "{status}");
+    }
+}

@@ -56,6 +56,9 @@ mod value_parsers;
 
 pub use exit::ExitCode;
 use exit::print;
+#[cfg(feature = "cluster")]
+#[doc(hidden)]
+pub use status::default_status_screen;
 
 /// Replaces Karpenter nodes before they expire, inside maintenance windows.
 ///

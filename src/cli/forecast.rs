@@ -167,7 +167,6 @@ pub fn calendar(Look { view, decision, now }: &Look) -> Calendar {
     Calendar { now: *now, zone: policy.map(|policy| policy.settings.zone()).unwrap_or_default() }
 }
 
-#[cfg(test)]
 /// Returns the forecasts from the Nodes and Pods that the View already contains.
 pub fn from_complete_view(look: &Look, config: &Config) -> Forecasts {
     let basis = Basis { view: &look.view, now: look.now, config, schedules: &schedules(&look.view, look.now) };

@@ -17,7 +17,8 @@ use super::{
 use crate::{
     api::keys,
     cluster::Cluster,
-    kube::stop::Stop,
+    kube::{lease::Record, stop::Stop},
+    pass::Look,
     rotation::context::{Config, LookAhead},
     view::Need,
 };
@@ -181,6 +182,18 @@ pub fn render(status: &Status, format: Format, screen: Screen, formatter: TimeFo
         Format::Wide if screen.headers => summary::full_headline(status, screen) + "\n" + &wide::render(status, screen, formatter),
         Format::Wide => wide::render(status, screen, formatter),
     }
+}
+
+/// Renders the default screen in a pipe, right after a pass, for tests on simulated clusters.
+#[doc(hidden)]
+pub fn default_status_screen(look: &Look, config: &Config) -> String {
+    summary::render(&after_pass(look, config), Screen { width: None, height: None, color: false, headers: true })
+}
+
+/// Builds the status from what a decision has read, as if a pass had just released the Lease.
+fn after_pass(look: &Look, config: &Config) -> Status {
+    let lease = Record::read(&serde_json::json!({"spec": {"holderIdentity": "", "renewTime": look.now}}));
+    Status::new(look, &forecast::from_complete_view(look, config), Ok(Some(lease)), config)
 }
 
 #[cfg(test)]

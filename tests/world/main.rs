@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test ends where something is not as it should be")]
 
 mod admission;
+mod advice;
 mod alerts;
 mod breakpoint;
 mod broken;

@@ -30,7 +30,7 @@ use crate::{
 const NODES: usize = 8;
 /// For how many minutes after the pin the operator watches the NodePool `web`.
 const ATTENTION: i64 = 90;
-const INDEFINITELY: &str = "2099-01-01T00:00:00Z";
+pub const INDEFINITELY: &str = "2099-01-01T00:00:00Z";
 
 /// An operator who follows the runbook.
 #[derive(Debug, Clone, PartialEq)]

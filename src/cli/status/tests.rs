@@ -28,9 +28,7 @@ fn rendered(status: &Status, format: Format, screen: Screen) -> String {
 
 /// The output in a pipe, while passes are running.
 pub fn screen(look: &Look, config: &Config, format: Format) -> String {
-    let spec = json!({"holderIdentity": "", "renewTime": look.now});
-    let status = Status::new(look, &forecast::from_complete_view(look, config), Ok(Some(Record::read(&json!({"spec": spec})))), config);
-    rendered(&status, format, Screen { width: None, ..SCREEN })
+    rendered(&after_pass(look, config), format, Screen { width: None, ..SCREEN })
 }
 
 #[test]

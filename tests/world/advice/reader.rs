@@ -1,0 +1,49 @@
+//! Carries out each command and step on a screen. It only uses the true cause where a sentence has a condition.
+
+use noderotation::{
+    api::{keys, time::to_annotation},
+    effect::Kind,
+    world::models::World,
+};
+
+use super::trouble::{Trouble, down};
+use crate::{operator::Operator, runbook::INDEFINITELY};
+
+pub fn follow(screen: &str, trouble: &mut Trouble, world: &mut World) {
+    for sentence in screen.lines().flat_map(|line| line.split(". ")) {
+        let commands = Vec::from_iter(sentence.split('`').skip(1).step_by(2).filter(|code| code.contains(' ')));
+        let pins = sentence.split(' ').any(|word| word.eq_ignore_ascii_case("pin"));
+        if (commands.is_empty() && !pins) || !applies(sentence, trouble, world) {
+            continue;
+        }
+        if pins {
+            trouble.pin(world);
+        }
+        commands.into_iter().for_each(|command| run(command, world));
+    }
+}
+
+fn applies(sentence: &str, trouble: &Trouble, world: &World) -> bool {
+    match sentence.split_once(", ").unwrap_or_default().0 {
+        "If the AMI is bad" => trouble.cause.is_bad_ami(),
+        "If that lasts" => true,
+        "Once the cause is resolved" => down(world).is_empty(),
+        condition if condition.starts_with("If ") => panic!("unknown condition: {sentence}"),
+        _ => true,
+    }
+}
+
+fn run(command: &str, world: &mut World) {
+    match Vec::from_iter(command.split(' '))[..] {
+        ["noderotation", "freeze", pool] => world.annotate(Kind::NodePool, pool, keys::FREEZE, Some(INDEFINITELY)),
+        ["noderotation", "unfreeze", pool] => world.annotate(Kind::NodePool, pool, keys::FREEZE, None),
+        ["noderotation", "rotate", node] => {
+            let (claim, _) = world.view.claims.iter().find(|(name, claim)| *name == node || claim.node() == Some(node)).unwrap();
+            world.annotate(Kind::NodeClaim, &claim.clone(), keys::ROTATE_REQUESTED, Some(&to_annotation(world.now)));
+        }
+        ["noderotation", "status" | "nodes" | "plan", ..] | ["kubectl", "describe", ..] => {}
+        ["kubectl", "patch", "deployment", ..] => {}
+        ["kubectl", "label", "namespace", namespace, "noderotation.io/move-"] => drop(world.rollout_namespaces.remove(namespace)),
+        _ => panic!("unknown command: {command}"),
+    }
+}

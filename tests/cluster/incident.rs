@@ -172,8 +172,8 @@ async fn the_runbook_brings_both_workloads_back_from_a_bad_ami_without_a_cooldow
     passes.apply(&[by_placeholder("web").with("surge.settleTimeout", "20s").with("surge.cooldownAfter", "10m")]).await;
 
     pin_good_ami(&passes).await;
-    passes.until("the pin is noticed", async || passes.operator("status").await.stdout.contains("AMI has changed")).await;
-    assert_status_begins_with(&passes, &["web is halted", "so run `noderotation rotate"]);
+    passes.good_pass().await;
+    assert_status_begins_with(&passes, &["web is halted", "pin a good one, then run `noderotation rotate"]);
 
     request_bad_nodes_and_resume(&passes).await;
     passes.until("the first bad node is replaced", async || passes.totals("web").await["success"] == 3).await;
@@ -195,18 +195,19 @@ async fn one_bad_node_has_one_short_entry_from_its_first_pod_until_it_is_repaire
     let assert_short = |words: &[&str]| {
         let screen = assert_status_begins_with(&passes, words);
         assert!(screen.split_whitespace().count() <= 120 && screen.matches("Action needed").count() <= 1);
+        Vec::from_iter(screen.split_whitespace()).join(" ")
     };
     passes.restart(by_placeholder("web").with("surge.settleTimeout", "90s")).await;
     passes.until_totals(&[("web", json!({"success": 1}))]).await;
     assert_short(&["default/redis 0/1, default/postgres 2/3", "noderotation freeze web"]);
     passes.until("the NodePool halts", async || passes.count("NewNodesBad").await > 0).await;
-    assert_short(&["web is halted", "Pin the last good AMI", "2 other nodes wait for this"]);
+    assert!(assert_short(&["web is halted", "pin a good one"]).contains("2 other nodes wait for this"));
 
     follow_runbook(&passes, "freeze", "");
     pin_good_ami(&passes).await;
     passes.good_pass().await;
     let bad = pods_that_are_ready(&passes, false).await[0]["spec"]["nodeName"].as_str().unwrap().to_owned();
-    assert_short(&["The AMI has changed", &bad]);
+    assert_short(&["pin a good one", &bad]);
     follow_runbook(&passes, "rotate", &bad);
     assert_short(&["The repair starts after `noderotation unfreeze web`"]);
     follow_runbook(&passes, "unfreeze", "");
@@ -216,7 +217,7 @@ async fn one_bad_node_has_one_short_entry_from_its_first_pod_until_it_is_repaire
     passes.until("both workloads are back", async || pods_that_are_ready(&passes, true).await.len() == 4).await;
     let metrics = passes.says("run --metrics-file -").await;
     assert!(!metrics.contains("noderotation_problem{"), "{metrics}");
-    assert_short(&["No action needed. web has recovered, and its halt ends by"]);
+    assert_short(&["No action needed. web is recovering: if its Pods stay Ready, its halt ends by"]);
     passes.operator("status --exit-code").await.succeeded();
     assert!(passes.says("plan").await.contains("No node will expire"));
 }

@@ -108,7 +108,6 @@ fn with_an_ami_that_breaks_some_pods() {
 }
 
 #[test]
-#[should_panic(expected = "the advice takes")]
 fn with_a_pod_on_an_old_node_whose_database_fails() {
     assert_advice_helps(Cause::DatabaseFails);
 }

@@ -110,7 +110,9 @@ fn one_bad_node_is_one_entry_with_the_next_step_of_the_runbook() {
         ("halted", halted()),
         ("frozen and pinned", pinned()),
         ("requested", requested),
-        ("repaired", ready_on(without_bad_node(), "node-good")),
+        ("Ready on the same node", ready_on(halted(), "node-bad")),
+        ("Ready on another node with the same AMI", ready_on(without_bad_node(), "node-good")),
+        ("repaired", ready_on(without_bad_node().old_claim(|claim| claim.drifted_since(mins(4))), "node-good")),
     ];
     insta::assert_snapshot!(stages.map(|(stage, fleet)| format!("----- {stage}\n{}", counted_screen(&fleet, 120))).join("\n\n"));
 }
@@ -150,4 +152,20 @@ fn a_request_behind_a_freeze_names_the_command_that_starts_it() {
     let requested = due().note(keys::FREEZE, INDEFINITELY).old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(1))));
     let answer = screen(&requested, "rotate");
     assert!(answer.starts_with("node-a starts its rotation after `noderotation unfreeze web`."), "{answer}");
+}
+
+#[test]
+fn the_youngest_node_with_failing_pods_is_named_although_an_older_one_has_drifted() {
+    let fleet = halted().old_claim(|claim| claim.drifted_since(hours(3))).change(Kind::Pod, "redis-0", |pod| pod.on("node-a"));
+    let status = status_in(Format::Table, &fleet);
+    assert!(status.contains("If the AMI is bad, pin a good one, then run `noderotation rotate node-bad`"), "{status}");
+}
+
+#[test]
+fn an_image_that_cannot_be_pulled_is_named_before_the_ami() {
+    let waiting = json!({"reason": "ImagePullBackOff", "message": "Back-off pulling image \"example.com/redis:7\""});
+    let fleet = halted().change(Kind::Pod, "redis-0", |pod| pod.status("containerStatuses", json!([{"state": {"waiting": waiting}}])));
+    for status in [Format::Table, Format::Wide].map(|format| status_in(format, &fleet)) {
+        assert!(status.contains("Check that the container image example.com/redis:7 can be pulled. If the AMI is bad"), "{status}");
+    }
 }

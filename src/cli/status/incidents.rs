@@ -44,6 +44,8 @@ pub fn summarize(basis: Basis<'_>, problems: &[Note], repaired: &[Note]) -> Vec<
         entries.push(entry(Kind::Incident));
         if incident.has_broken_workload() {
             entries.push(entry(Kind::Outage));
+            let failed = basis.view.claims_of(pool).filter(|claim| claim.node().is_some_and(|node| incident.has_failed_on(node)));
+            entries.extend(failed.map(|claim| entry(Kind::Outage).about(&claim.metadata.name)));
         }
         let hidden = Vec::from_iter(problems.iter().filter(|note| note.is_hidden(&entries)));
         if hidden.is_empty() && !repaired.iter().any(|note| note.is_hidden(&entries)) {

@@ -141,11 +141,8 @@ pub fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     for pool in look.decision.steps.keys() {
         let nodes = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes);
         for node in nodes.clone().filter(|node| node.is_canary_of_halt()) {
-            notes.push(Note::new(
-                pool,
-                Kind::NextCanary,
-                format!("NodeClaim {} {}, as a canary", node.claim, describe::outlook(node, look.now)),
-            ));
+            let message = format!("NodeClaim {} {}, as a canary", node.claim, describe::outlook(node, look.now));
+            notes.push(Note::new(pool, Kind::NextCanary, message).about(&node.claim));
         }
         for node in nodes.filter(|node| matches!(node.due, Some((Due::Asked, _)))) {
             let outlook = describe::after_freeze(look, pool, node).unwrap_or_else(|| describe::outlook(node, look.now));

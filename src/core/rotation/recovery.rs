@@ -11,6 +11,7 @@
 //! | [`new_nodes`] | Checks that workloads and DaemonSets run on new nodes |
 //! | [`bookkeeping`] | Plans the writes of the record, and the Events |
 
+pub(super) mod advice;
 pub mod baseline;
 pub mod bookkeeping;
 pub mod canary;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{baseline, canary, repair, time_to_act};
+use super::{advice, baseline, canary, repair, time_to_act};
 use crate::{
     api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, meta::Stamp, safe_text::first_of, time::to_annotation},
     effect::PoolWrite,
@@ -57,17 +57,18 @@ fn describe_broken(context: &PoolContext<'_>, recovery: &Recovery, absence: &Abs
         return format!("{}.", absence.message);
     }
     let holds = if absence.ready_nodes.is_empty() { "" } else { " Nodes that run its Ready Pods are held until they are about to expire." };
-    format!("{}. {}{holds}", absence.message, describe_next_step(context, recovery, absence))
+    let image = advice::check_image(&absence.message).map(|check| format!("{check}. ")).unwrap_or_default();
+    format!("{}. {image}{}{holds}", absence.message, describe_next_step(context, recovery, absence))
 }
 
 /// Returns what a user can do about a broken workload: stop rotations, or replace its node once they are stopped.
 fn describe_next_step(context: &PoolContext<'_>, recovery: &Recovery, absence: &Absence) -> String {
     if recovery.canary.verdict.halt().is_some() || context.freeze() != Stamp::Absent {
-        let node = absence.unready_nodes.first().map_or("NODE", String::as_str);
-        if context.claim_on(node).is_some_and(|claim| context.rules().is_asked_for(claim)) {
-            return format!("The replacement of Node {node} has been requested.");
-        }
-        return format!("If the AMI is bad, pin a good one, and run `noderotation rotate {node}`.");
+        let is_requested = |node: &&String| context.claim_on(node).is_some_and(|claim| context.rules().is_asked_for(claim));
+        return match absence.unready_nodes.iter().find(is_requested) {
+            Some(node) => format!("The replacement of Node {node} has been requested."),
+            None => advice::replace_node(context, &[absence]).unwrap_or_else(|| format!("{}.", advice::PIN)),
+        };
     }
     describe_how_to_stop(context, recovery, absence)
 }
@@ -85,13 +86,15 @@ pub fn describe_how_to_stop(context: &PoolContext<'_>, recovery: &Recovery, abse
 /// Builds the `NewNodesBad` Event of a halted NodePool.
 fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> Notice {
     if let Some(end) = repair::end(context, recovery) {
-        let message = format!("The workloads have been repaired, and the halt ends by {} if they stay Ready.", to_annotation(end));
+        let message = format!("The workloads are recovering, and the halt ends by {} if they stay Ready.", to_annotation(end));
         return context.notice(Reason::NewNodesBad, message).explaining(BlockerCode::Settling);
     }
     if canary::may_ami_have_changed(context, halt) {
         let when = if context.freeze() == Stamp::Absent { "" } else { " after the freeze" };
-        let message =
-            format!("The template or AMI has changed, so one node tests it as a canary{when}. The NodePool halted because {}.", halt.why);
+        let message = format!(
+            "The template or AMI may have changed, so one node tests it as a canary{when}. The NodePool halted because {}.",
+            halt.why
+        );
         return context.notice(Reason::NewNodesBad, message);
     }
     let recovered_at = recovery.overdue().map(|absence| absence.recovers_at).collect::<Option<Vec<_>>>();

@@ -16,7 +16,7 @@ use crate::{
     rotation::{
         context::PoolContext,
         records::canary::{Cause, Halt},
-        recovery::{bookkeeping::describe_how_to_stop, progress, repair},
+        recovery::{advice, bookkeeping::describe_how_to_stop, canary, progress, repair},
         state::{Absence, Recovery, Stage},
     },
 };
@@ -31,6 +31,8 @@ pub struct Incident {
     summary: String,
     /// The Nodes with the remaining Ready Pods of its workloads.
     serving: BTreeSet<String>,
+    /// The Nodes on which its Pods fail, or have failed.
+    failed: BTreeSet<String>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -38,6 +40,8 @@ enum Phase {
     /// Its workloads still have time to start.
     Late,
     Broken,
+    /// Its Pods are Ready on other nodes, but the NodePool is halted, and those have the same AMI.
+    Recovering,
     Repaired,
 }
 
@@ -60,6 +64,10 @@ impl Incident {
         self.phase == Phase::Repaired
     }
 
+    pub fn has_failed_on(&self, node: &str) -> bool {
+        self.failed.contains(node)
+    }
+
     /// Whether this Node has a Ready Pod of one of its workloads.
     pub fn holds(&self, node: &str) -> bool {
         self.serving.contains(node)
@@ -74,16 +82,18 @@ pub fn unfreeze_command(pool: &NodePool) -> String {
 
 fn find(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Incident> {
     let failing = failing_workloads(context, recovery);
+    let halt = recovery.canary.verdict.halt();
     let Some(worst) = failing.first() else {
         let summary = describe_repair(context, recovery, repair::end(context, recovery)?);
-        return Some(Incident { phase: Phase::Repaired, summary, serving: BTreeSet::new() });
+        let phase = if halt.is_none_or(|halt| canary::may_ami_have_changed(context, halt)) { Phase::Repaired } else { Phase::Recovering };
+        return Some(Incident { phase, summary, serving: BTreeSet::new(), failed: BTreeSet::new() });
     };
     // Pods that only start say nothing about their node while others fail.
-    let alike = failing.iter().filter(|absence| absence.is_overdue() == worst.is_overdue());
-    let nodes = BTreeSet::from_iter(alike.filter_map(|absence| repair::failed_nodes(context, absence)).flatten());
-    let halt = recovery.canary.verdict.halt();
+    let alike = Vec::from_iter(failing.iter().copied().filter(|absence| absence.is_overdue() == worst.is_overdue()));
+    let nodes = BTreeSet::from_iter(alike.iter().filter_map(|absence| repair::failed_nodes(context, absence)).flatten());
+    let image = advice::check_image(&worst.message).map(|check| format!("{check}. ")).unwrap_or_default();
     let next_step = if halt.is_some() || context.freeze() != Stamp::Absent {
-        describe_next_repair(context, halt, &nodes, worst)
+        advice::replace_node(context, &alike).unwrap_or_else(|| describe_wait(context, &nodes, worst))
     } else if worst.is_overdue() {
         describe_how_to_stop(context, recovery, worst)
     } else {
@@ -92,8 +102,9 @@ fn find(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Incident> {
     let state = if halt.is_some() { " is halted" } else { "" };
     Some(Incident {
         phase: if worst.is_overdue() { Phase::Broken } else { Phase::Late },
-        summary: format!("{}{state}: {}. {next_step}", context.name(), describe_failure(worst, &failing, &nodes, halt)),
+        summary: format!("{}{state}: {}. {image}{next_step}", context.name(), describe_failure(worst, &failing, &nodes, halt)),
         serving: failing.iter().flat_map(|absence| absence.ready_nodes.clone()).collect(),
+        failed: nodes,
     })
 }
 
@@ -128,22 +139,15 @@ fn describe_failure(worst: &Absence, failing: &[&Absence], nodes: &BTreeSet<Stri
     }
 }
 
-/// Returns the next step of the runbook for a NodePool that is halted or frozen.
-fn describe_next_repair(context: &PoolContext<'_>, halt: Option<&Halt>, nodes: &BTreeSet<String>, worst: &Absence) -> String {
+/// Returns what a halted or frozen NodePool waits for if no further node must be requested.
+fn describe_wait(context: &PoolContext<'_>, nodes: &BTreeSet<String>, worst: &Absence) -> String {
     let pool = context.name();
     let is_bad = |claim: &&NodeClaim| claim.node().is_some_and(|node| nodes.contains(node));
-    let bad = Vec::from_iter(context.view.claims.values().map(|claim| &**claim).filter(is_bad));
-    let waiting = Vec::from_iter(bad.iter().filter(|claim| !claim.is_leaving()));
-    if let Some(claim) = waiting.iter().find(|claim| !context.rules().is_asked_for(claim)) {
-        let rotate = format!("`noderotation rotate {}`", claim.node().unwrap_or_default());
-        let is_pinned = claim.drifted_at().is_some();
-        return match halt {
-            _ if is_pinned => format!("The AMI has changed, so run {rotate}."),
-            Some(_) if worst.is_overdue() && worst.recovers_at.is_none() => format!("Pin the last good AMI, then run {rotate}."),
-            Some(_) | None => format!("If the AMI is bad, pin a good one, then run {rotate}."),
-        };
-    }
-    if waiting.is_empty() {
+    let bad = context.view.claims.values().map(|claim| &**claim).filter(is_bad);
+    let waiting = Vec::from_iter(bad.filter(|claim| !claim.is_leaving() && context.rules().is_asked_for(claim)));
+    if waiting.is_empty() && worst.recovers_at.is_some() {
+        "Check that they stay Ready.".into()
+    } else if waiting.is_empty() {
         format!("If that lasts, `noderotation status {pool} -o wide` names the Pods.")
     } else if context.freeze() != Stamp::Absent {
         format!("The repair starts after `{}`.", unfreeze_command(context.pool))
@@ -156,8 +160,8 @@ fn describe_next_repair(context: &PoolContext<'_>, halt: Option<&Halt>, nodes: &
 
 /// Says until when a repaired NodePool is still halted, and its alert fires.
 fn describe_repair(context: &PoolContext<'_>, recovery: &Recovery, end: Time) -> String {
-    let rest = if recovery.canary.verdict.halt().is_some() { "its halt ends by" } else { "its Pods are watched until" };
+    let rest = if recovery.canary.verdict.halt().is_some() { "its halt ends by" } else { "their watch ends by" };
     let alert = Kind::WorkloadNotBack.alert().unwrap_or_default();
     let [end, silent] = [end, later(end, ALERT_LAG)].map(to_annotation);
-    format!("{} has recovered, and {rest} {end}. The alert {alert} fires until {silent}.", context.name())
+    format!("{} is recovering: if its Pods stay Ready, {rest} {end}. The alert {alert} fires until {silent}.", context.name())
 }

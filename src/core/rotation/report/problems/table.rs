@@ -93,7 +93,7 @@ problems! {
     ForcedSoon, [Warnings], None, [OfNode(NodeHeld)];
 
     AwaitingJobs, [Held], None, [];
-    NextCanary, [Notes], None, [];
+    NextCanary, [Notes], None, [OfNode(Outage)];
     Requested, [Notes], None, [Instead(NodeHeld), Instead(Rotation)];
     NextNode, [Notes], None, [OfPool(Outage), OfPool(Unjudged), OfPool(Gate), OfPool(NodeNeedsRepair), OfPool(NoLaunches),
         OfPool(QueryFailed), OfPool(PausedByQuery)];

@@ -1,0 +1,27 @@
+//! Says what to do about Pods that fail. No pass knows their cause, or whether a user has pinned an AMI: after a new one,
+//! every good node has drifted too.
+
+use crate::rotation::{context::PoolContext, state::Absence};
+
+/// The step that must come before any `rotate`, which would otherwise move more Pods to the bad AMI.
+pub const PIN: &str = "If the AMI is bad, pin a good one";
+/// The reasons of a container that waits for its image (`pkg/kubelet/images/types.go` in Kubernetes).
+const PULL_ERRORS: [&str; 4] = ["ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "InvalidImageName"];
+
+/// Returns a sentence without its period if this text quotes a kubelet that can't pull a container image.
+pub fn check_image(text: &str) -> Option<String> {
+    let (_, message) = PULL_ERRORS.iter().find_map(|reason| text.split_once(reason))?;
+    let name = message.split('"').nth(1).map(|image| format!(" {image}")).unwrap_or_default();
+    Some(format!("Check that the container image{name} can be pulled"))
+}
+
+/// Returns the sentence that names the next node to replace: the youngest on which a Pod of these workloads fails now. A
+/// Pod on an older node may only fail because another workload does.
+pub fn replace_node(context: &PoolContext<'_>, workloads: &[&Absence]) -> Option<String> {
+    let has_failing_pod =
+        |node: &str| workloads.iter().any(|absence| absence.recovers_at.is_none() && absence.failing_nodes.contains(node));
+    let failing = context.view.claims.values().filter(|claim| claim.node().is_some_and(has_failing_pod));
+    let unrequested = failing.filter(|claim| !claim.is_leaving() && !context.rules().is_asked_for(claim));
+    let node = unrequested.max_by_key(|claim| claim.metadata.creation_timestamp)?.node()?;
+    Some(format!("{PIN}, then run `noderotation rotate {node}`."))
+}

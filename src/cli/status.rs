@@ -24,6 +24,7 @@ use crate::{
 };
 
 mod clusters;
+mod failed_rollouts;
 mod freezes;
 mod history;
 mod incidents;

@@ -175,7 +175,9 @@ fn a_failed_rollout_is_reported_during_the_backoff_and_until_its_owner_opts_out(
     });
     change(&server, CLAIM, json!({"metadata": {"annotations": annotations}}));
     pass(&server, Window::Open);
-    assert_needs_you(&server, &["produced no Ready Pod", "noderotation.io/move: evict", "Recreate", "kubectl label namespace shop"]);
+    assert_needs_you(&server, &["produced no Ready Pod"]);
+    server.run("status").never_says("kubectl label");
+    server.run("status -o wide").prints("stays down").prints("move: evict").prints("Recreate").prints("kubectl label namespace shop");
     change(&server, DEPLOYMENT, json!({"spec": {"strategy": {"type": "Recreate"}}}));
     server.run("status --exit-code").exits(0);
 }

@@ -97,7 +97,6 @@ fn assert_advice_helps(cause: Cause) {
 }
 
 #[test]
-#[should_panic(expected = "the advice takes")]
 fn with_an_ami_that_breaks_all_pods() {
     assert_advice_helps(Cause::AmiBreaksAll);
 }
@@ -118,7 +117,6 @@ fn with_a_missing_container_image() {
 }
 
 #[test]
-#[should_panic(expected = "the advice takes")]
 fn with_a_bad_deploy() {
     assert_advice_helps(Cause::BadDeploy);
 }
@@ -126,4 +124,21 @@ fn with_a_bad_deploy() {
 #[test]
 fn with_instances_that_never_join() {
     assert_advice_helps(Cause::InstancesNeverJoin);
+}
+
+#[test]
+fn a_failing_rollout_is_reported_once_and_briefly_and_promises_no_end() {
+    let trouble = Trouble { cause: Cause::AmiBreaksAll, pinned_at: None };
+    let mut night = trouble.night(0, true);
+    let mut screens = String::new();
+    for count in 0..=28 {
+        advance(&night, &trouble, count);
+        pass(&mut night);
+        if [12, 28].contains(&count) {
+            let screen = status(&night);
+            assert!(screen.split_whitespace().count() <= 120, "{screen}");
+            screens += &format!("----- minute {count}\n{screen}");
+        }
+    }
+    insta::assert_snapshot!(screens);
 }

@@ -169,3 +169,19 @@ fn an_image_that_cannot_be_pulled_is_named_before_the_ami() {
         assert!(status.contains("Check that the container image example.com/redis:7 can be pulled. If the AMI is bad"), "{status}");
     }
 }
+
+#[test]
+fn failed_rollouts_of_several_nodes_have_one_entry_and_each_keeps_its_hold_in_json() {
+    let cause = json!({"attempt": 1, "kind": "rollout", "why": "its new Pod crashes"});
+    let fleet = ["a", "c"].into_iter().fold(fleet(), |fleet, name| {
+        let failed = |claim: Object| claim.failed(mins(45)).note(keys::ROLLOUTS_FAILED, format!("shop/{name}"));
+        fleet.claim(name, |claim| failed(claim).note(keys::FAILED_ATTEMPT, cause.to_string())).opting_in_by_label(name)
+    });
+    let status = counted_screen(&fleet, 120);
+    assert_eq!(
+        ["Action needed", "Pod crashes", "Rollouts from 1 other node"].map(|words| status.matches(words).count()),
+        [1; 3],
+        "{status}"
+    );
+    assert_eq!(reasons_in("needsYou", &fleet), ["NodeHeld"; 2]);
+}

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::note::Note;
 use crate::{
     api::{
         history::{Gap, History, Rollout, RolloutKind, Tally, Window},
@@ -16,6 +17,7 @@ use crate::{
     rotation::report::{
         estimate::{Fate, Forecast, Node},
         history::rollouts::is_left,
+        problems::Kind,
     },
     view::View,
 };
@@ -50,7 +52,7 @@ pub struct Progress {
     pub under_way: usize,
     /// The number of nodes that are not in progress, and for which the forecast has no replacement time.
     pub without_day: usize,
-    /// When the last node should be replaced. `None` if it has ended, or if a node has no replacement time.
+    /// When the last node should be replaced. `None` if it has ended, a node has no replacement time, or a Deployment's rollout fails.
     pub expected_end: Option<Time>,
     pub ended_at: Option<Time>,
 }
@@ -66,13 +68,20 @@ pub fn collect(
     look @ Look { view, decision, .. }: &Look,
     forecasts: &Forecasts,
     forced_ends: &ForcedEnds,
+    problems: &[Note],
 ) -> (Vec<PoolHistory>, Vec<Progress>) {
     let mut pasts = Vec::new();
     let mut progress = Vec::new();
     for (pool, _) in decision.steps.iter().filter(|(_, step)| step.assessment.governed) {
         let history = view.pools.get(pool).and_then(|pool| History::of(&pool.metadata));
         let Some((History { windows, current, gaps, rollouts, .. }, forecast)) = history.zip(forecasts.get(pool)) else { continue };
-        progress.extend(rollouts.iter().map(|rollout| Progress::new(look, pool, rollout, forecast, forced_ends)));
+        for rollout in &rollouts {
+            let mut one = Progress::new(look, pool, rollout, forecast, forced_ends);
+            if problems.iter().any(|note| note.reason == Kind::RolloutFailed && note.pool == *pool) {
+                one.expected_end = None;
+            }
+            progress.push(one);
+        }
         pasts.push(PoolHistory { pool: pool.clone(), windows, current, gaps });
     }
     (pasts, progress)

@@ -6,6 +6,7 @@ use chrono::{SubsecRound, TimeDelta};
 use serde::Serialize;
 
 use super::{
+    failed_rollouts,
     freezes::{self, FrozenPool},
     history::{self, PoolHistory, Progress},
     incidents::{self, Summary},
@@ -68,7 +69,7 @@ pub struct Status {
     pub outcomes: Vec<PoolTotals>,
     /// NodePool problems that persist until a user acts, the most serious first.
     pub needs_you: Vec<Note>,
-    /// Moved workloads that have no Ready Pod yet, and drains that will soon be forced. They don't set the exit code.
+    /// Moved workloads that have no Ready Pod yet, failing rollouts, and drains that will soon be forced. They don't set the exit code.
     pub warnings: Vec<Note>,
     /// The progress of NodePool restarts and drift replacements.
     pub rollouts: Vec<Progress>,
@@ -215,13 +216,6 @@ impl Status {
         if lease.is_ok() {
             notes.extend(label_without_effect(view, config));
         }
-        let mut failed = Vec::new();
-        for (name, step) in steps {
-            let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));
-            let claims =
-                view.claims_of(name).filter(|claim| step.assessment.in_flight.iter().all(|flight| flight.claim != claim.metadata.name));
-            failed.extend(claims.filter_map(|claim| FailedClaim::from_claim(view.pools.get(name)?, claim, policy, now, config)));
-        }
         let held = events().filter(|note| note.reason.is_hold());
         let held = held.map(|note| HeldClaim { pool: note.pool, claim: note.claim, why: note.message }).collect();
         let governed = steps.iter().filter(|(_, step)| step.assessment.governed);
@@ -229,15 +223,17 @@ impl Status {
         let freezes = freezes::collect(look, &lease.clone().ok().flatten().unwrap_or_default(), now);
         let rotating = steps.iter().filter(|(_, step)| !step.assessment.in_flight.is_empty());
         let forced_ends = rotating.flat_map(|(pool, _)| basis.forced_ends(pool)).collect();
-        let (history, rollouts) = history::collect(look, forecasts, &forced_ends);
         let mut problems = problems::find_all(look, forecasts, &freezes);
         problems.extend(problems::forced_in_flight(look, &forced_ends));
+        failed_rollouts::add(look, basis, &mut problems, &mut notes);
+        let (history, rollouts) = history::collect(look, forecasts, &forced_ends, &problems);
         let entries = [problems.clone(), notes.clone(), entries_in_progress(&in_flight, &rollouts)].concat();
         problems.retain(|note| !note.is_replaced(&entries));
         notes.retain(|note| !note.is_replaced(&entries));
         let settling = steps.values().flat_map(Step::events).filter(|notice| notice.is_settling());
         let repaired = Vec::from_iter(settling.filter_map(|notice| Note::of_event(notice, forecasts, now)));
-        let incidents = incidents::summarize(basis, &problems, &repaired);
+        let mut incidents = incidents::summarize(basis, &problems, &repaired);
+        incidents.extend(failed_rollouts::summarize(&problems));
         let (warnings, needs_you): (Vec<_>, Vec<_>) = problems.into_iter().partition(|note| note.reason.is_warning());
         let mut not_back = Vec::from_iter(needs_you.iter().chain(&repaired).filter(|note| note.reason.is_outage()).cloned());
         not_back.sort_by_key(|note| note.reason == Kind::DrainForced);
@@ -247,7 +243,7 @@ impl Status {
             passes: Passes::from_lease(lease, now, config.cadence),
             not_back,
             in_flight,
-            failed,
+            failed: failed_claims(look, now, config),
             held,
             notes,
             needs_you,
@@ -292,6 +288,18 @@ impl Status {
         }
         text
     }
+}
+
+/// Returns the NodeClaims whose last attempt has failed, and that are not in flight again.
+fn failed_claims(Look { view, decision, .. }: &Look, now: Time, config: &Config) -> Vec<FailedClaim> {
+    let mut failed = Vec::new();
+    for (name, step) in &decision.steps {
+        let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));
+        let claims =
+            view.claims_of(name).filter(|claim| step.assessment.in_flight.iter().all(|flight| flight.claim != claim.metadata.name));
+        failed.extend(claims.filter_map(|claim| FailedClaim::from_claim(view.pools.get(name)?, claim, policy, now, config)));
+    }
+    failed
 }
 
 /// Returns an entry without a message for each rotation in flight, and for each unfinished restart.

@@ -162,7 +162,9 @@ fn present_rows(status: &Status) -> Vec<(&str, Styled)> {
 fn past_rows(status: &Status) -> Vec<(&str, Styled)> {
     let calendar = status.calendar;
     let mut rows = Vec::new();
-    for failed in status.failed.iter().filter(|failed| failed.state == State::Failed && failed.attempts > 0).take(NAMED) {
+    let is_in_headline = |claim: &str| status.warnings.iter().any(|note| note.reason == Kind::RolloutFailed && note.claim == claim);
+    let failed = status.failed.iter().filter(|failed| failed.state == State::Failed && failed.attempts > 0);
+    for failed in failed.filter(|failed| !is_in_headline(&failed.claim)).take(NAMED) {
         let again =
             failed.backoff_until.map(|until| format!(", and is not retried before {}", calendar.date_time(until))).unwrap_or_default();
         let attempts = counted(failed.attempts as usize, "failed attempt", "failed attempts");
@@ -170,7 +172,8 @@ fn past_rows(status: &Status) -> Vec<(&str, Styled)> {
         rows.push((failed.pool.as_str(), Styled(format!("{node} has {attempts}{again}"), Tone::Warning)));
     }
     for totals in &status.outcomes {
-        let failure = totals.last_failure.as_ref().and_then(|failure| describe_last_failure(status, &totals.pool, failure));
+        let failure = totals.last_failure.as_ref().filter(|failure| !is_in_headline(&failure.claim));
+        let failure = failure.and_then(|failure| describe_last_failure(status, &totals.pool, failure));
         rows.extend(failure.map(|sentence| (totals.pool.as_str(), sentence)));
     }
     let is_recent = |rollout: &&Progress| rollout.ended_at.is_some_and(|at| status.now - at < RECENT);

@@ -4,6 +4,8 @@ pub(super) mod assessment;
 pub(super) mod drain_warnings;
 pub mod estimate;
 pub(super) mod events;
+#[doc(hidden)]
+pub mod failed_rollouts;
 pub mod force;
 pub mod history;
 #[doc(hidden)]

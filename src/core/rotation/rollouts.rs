@@ -308,7 +308,8 @@ pub(super) fn known_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         |opted: &OptedIn<'_>, why: String| Blocker { remedy: remedy(context, opted), ..Blocker::new(BlockerCode::NoRollout, why) };
     if let Some(opted) = first_failed(context, claim)? {
         let why = format!("the rollout of {} produced no Ready Pod, so only the old Pod is serving", opted.workload);
-        return Ok(Some(no_rollout(&opted, why)));
+        let remedy = "Its Event RolloutFailed has the cause".to_owned();
+        return Ok(Some(Blocker { remedy: Some(remedy), ..Blocker::new(BlockerCode::NoRollout, why) }));
     }
     // With a record, the rollouts in progress are noderotation's own.
     if Record::of(context, claim).is_some() {
@@ -331,7 +332,16 @@ fn remedy(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Option<String> {
             keys::BY_EVICTION
         )
     };
-    best_effort::ways_to_opt_out(opted).or_else(|| is_rejected(context, opted).then(allow_write))
+    is_rejected(context, opted).then(allow_write)
+}
+
+/// Returns a Deployment whose failed or impossible rollout holds this node.
+pub(super) fn holding<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Option<OptedIn<'a>>, Missing> {
+    if let Some(failed) = first_failed(context, claim)? {
+        return Ok(Some(failed));
+    }
+    let mut all = opted_in_with_obstacles(context, claim)?.into_iter();
+    Ok(all.find(|(_, obstacle)| matches!(obstacle, Some(Obstacle::Passing(_)))).map(|(opted, _)| opted))
 }
 
 /// Returns whether this pass has seen the API server reject the dry run of a rollout on this node.

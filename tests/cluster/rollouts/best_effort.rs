@@ -139,10 +139,11 @@ async fn a_new_pod_that_is_not_ready_holds_the_node_until_one_of_the_offered_rem
     passes.until_totals(&held.map(|case| (case, json!({"failure": 1})))).await;
     until_replaced_without_a_failure(&passes, &["unlabeled"]).await;
     passes.idle(2).await;
-    let needs = needs_you(&passes).await;
+    let (needs, wide) = (needs_you(&passes).await, passes.says("status --rollouts -o wide").await);
+    assert_eq!(needs.iter().filter(|need| need.contains("produced no Ready Pod")).count(), held.len(), "{needs:?}");
     for case in held {
-        let offers = |need: &String| ["move: evict", "Recreate", &format!("label namespace {case} ")].iter().all(|way| need.contains(way));
-        assert!(needs.iter().any(offers) && passes.anchor(case).await.is_none(), "{case}: {needs:?}");
+        let offers = |line: &str| ["move: evict", "Recreate", &format!("label namespace {case} ")].iter().all(|way| line.contains(way));
+        assert!(wide.lines().any(offers) && passes.anchor(case).await.is_none(), "{case}: {wide}");
     }
 
     let evict = json!({"spec": {"template": {"metadata": {"annotations": {keys::MOVE: keys::BY_EVICTION}}}}});

@@ -42,8 +42,6 @@ fn run(command: &str, world: &mut World) {
             world.annotate(Kind::NodeClaim, &claim.clone(), keys::ROTATE_REQUESTED, Some(&to_annotation(world.now)));
         }
         ["noderotation", "status" | "nodes" | "plan", ..] | ["kubectl", "describe", ..] => {}
-        ["kubectl", "patch", "deployment", ..] => {}
-        ["kubectl", "label", "namespace", namespace, "noderotation.io/move-"] => drop(world.rollout_namespaces.remove(namespace)),
         _ => panic!("unknown command: {command}"),
     }
 }

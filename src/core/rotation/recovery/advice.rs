@@ -1,7 +1,10 @@
 //! Says what to do about Pods that fail. No pass knows their cause, or whether a user has pinned an AMI: after a new one,
 //! every good node has drifted too.
 
-use crate::rotation::{context::PoolContext, state::Absence};
+use crate::{
+    pods::workload::Unready,
+    rotation::{context::PoolContext, state::Absence},
+};
 
 /// The step that must come before any `rotate`, which would otherwise move more Pods to the bad AMI.
 pub const PIN: &str = "If the AMI is bad, pin a good one";
@@ -24,4 +27,17 @@ pub fn replace_node(context: &PoolContext<'_>, workloads: &[&Absence]) -> Option
     let unrequested = failing.filter(|claim| !claim.is_leaving() && !context.rules().is_asked_for(claim));
     let node = unrequested.max_by_key(|claim| claim.metadata.creation_timestamp)?.node()?;
     Some(format!("{PIN}, then run `noderotation rotate {node}`."))
+}
+
+/// Whether a Pod does more than start slowly: it has crashed, or can't get its image.
+pub fn is_failing(pod: &Unready) -> bool {
+    pod.lost_at.is_some() || pod.reason.starts_with("CrashLoopBackOff") || check_image(&pod.reason).is_some()
+}
+
+/// Says where and why the new Pod of a rollout isn't Ready, and what to do.
+pub fn about_new_pod(new: &Unready) -> String {
+    let Some(node) = &new.node else { return format!("its new {new}") };
+    let symptom = new.reason.split(": ").next().unwrap_or_default();
+    let step = check_image(&new.reason).unwrap_or_else(|| PIN.into());
+    format!("its new Pod {} is not Ready on Node {node}: {symptom}. {step}", new.pod)
 }

@@ -7,7 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
-use super::repairs;
+use super::{
+    failed_rollouts::{self, FailedRollouts},
+    repairs,
+};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -194,6 +197,12 @@ impl Basis<'_> {
     /// Estimates when and how each node of the assessed NodePool will be replaced.
     pub fn forecast(self, assessment: &Assessment, holds: &Holds) -> Forecast {
         self.in_pool(&assessment.pool, |context| forecast(context, assessment, holds)).unwrap_or_default()
+    }
+
+    /// Returns the rollouts of this NodePool that need attention, as far as their Pods have been read.
+    #[doc(hidden)]
+    pub fn failed_rollouts(self, pool: &str) -> FailedRollouts {
+        self.in_pool(pool, failed_rollouts::find).and_then(Result::ok).unwrap_or_default()
     }
 
     /// Calls `answer` with the context of this NodePool. Returns `None` if the NodePool doesn't exist.

@@ -1,6 +1,6 @@
 //! Previews what blocks the next candidates, even while no rotation can start.
 
-use super::{drain_warnings, repairs};
+use super::{drain_warnings, failed_rollouts, repairs};
 use crate::{
     api::karpenter::NodeClaim,
     candidates::Census,
@@ -59,7 +59,10 @@ pub fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
         }
     }
     preview.events.extend(repairs::events(context)?);
-    if context.config.look_ahead != LookAhead::Everywhere {
+    if context.config.look_ahead == LookAhead::Everywhere {
+        // This requests the facts from which `status` reports them.
+        failed_rollouts::find(context)?;
+    } else {
         let outages = Missing::all(claims.iter().map(|claim| context.view.or_default(rollouts::expected_outages(context, claim))))?;
         preview.events.extend(outages.into_iter().flatten());
     }

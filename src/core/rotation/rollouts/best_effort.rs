@@ -102,13 +102,14 @@ pub fn has_opted_out(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Result<b
     Ok(by_owner || !labeled.contains(opted.workload.namespace()))
 }
 
-/// Returns the remedy for a node that this Deployment holds; `None` if it has opted in by its own annotation.
+/// Says how to end the hold of this Deployment, and at what risk; `None` if it has opted in by its own annotation.
 pub fn ways_to_opt_out(opted: &OptedIn<'_>) -> Option<String> {
     (opted.opt_in() == OptIn::Label).then(|| {
         format!(
-            "Fix the Deployment, or allow its Pod to be evicted: add {key}: {} to the annotations of its Pod template, which restarts \
-             the Pod, or run `kubectl patch deployment {} -n {namespace} --type=merge -p '{RECREATE}'`, or `kubectl label namespace \
-             {namespace} {key}-`",
+            "Without a rollout, {} loses its old Pod, and stays down unless a new one becomes Ready. To accept that risk, add \
+             {key}: {} to the annotations of its Pod template, which restarts the Pod, or run `kubectl patch deployment {} -n \
+             {namespace} --type=merge -p '{RECREATE}'`, or `kubectl label namespace {namespace} {key}-`",
+            opted.workload,
             keys::BY_EVICTION,
             shell_word(opted.workload.name()),
             namespace = opted.workload.namespace(),

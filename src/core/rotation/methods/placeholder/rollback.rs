@@ -79,10 +79,13 @@ pub fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: Rollb
     let mut next = Command::new(Action::Rollback, detail);
     // If the NodeClaim is being deleted or has left `pending`, this write fails and nothing is changed.
     next.effects.push(begin(context, claim, &[State::Pending]));
+    let is_reported = failure.is_some() || next_retry_count(&claim.metadata) >= REPEATED;
     next.effects.extend(failure.map(|failure| failure.note));
     next.effects.extend(rolling_out::revert_rollouts(context, claim)?);
     next.effects.extend(store_cause(context, rotation, &why));
-    next.effects.extend(store_repeated_cause(context, rotation, &why)?);
+    if is_reported {
+        next.effects.extend(store_cause_on_claim(context, rotation, &why)?);
+    }
     let has_new_node = context.claims.iter().any(|new_claim| ready::came_after(new_claim, started) && new_claim.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);
@@ -122,14 +125,13 @@ fn store_cause(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str) ->
     Some(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteFailure { claim: name.clone(), record })))
 }
 
-/// Returns the write that stores on the NodeClaim why its attempts keep failing, for `status`; `None` for its first
-/// failure, or if the cause is already stored.
-fn store_repeated_cause(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str) -> Result<Option<Planned>, Missing> {
+/// Returns the write that stores on the NodeClaim why its attempt has failed, for `status`; `None` if that is stored.
+fn store_cause_on_claim(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str) -> Result<Option<Planned>, Missing> {
     let claim = rotation.claim;
     let attempt = next_retry_count(&claim.metadata);
     // A repeated rollback has already removed the evidence, so the first cause is kept.
     let is_noted = FailedAttempt::read(&claim.metadata).is_some_and(|stored| stored.attempt == attempt);
-    if attempt < REPEATED || is_noted {
+    if is_noted {
         return Ok(None);
     }
     let placeholder = placeholder_of(context.view, &claim.metadata.name);

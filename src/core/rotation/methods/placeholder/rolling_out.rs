@@ -18,6 +18,7 @@ use crate::{
     rotation::{
         blockers::{overrides, table::BlockerCode},
         context::PoolContext,
+        recovery::advice,
         rollouts::{
             self, OptedIn, Record,
             best_effort::{self, Abandoned, Abandonment, Deploy},
@@ -223,16 +224,15 @@ pub fn find_failure(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: 
         return Ok(None);
     }
     let event = |pod: &OptedIn<'_>| {
-        let remedy = best_effort::ways_to_opt_out(pod).map(|remedy| format!(". {remedy}")).unwrap_or_default();
-        let message = format!(
-            "{} keeps its old Pod, and its node is not drained, because {}{remedy}",
-            pod.workload,
-            why_unfinished(context, pod, record)?
-        );
+        let why = why_unfinished(context, pod, record)?;
+        let message = format!("{} keeps its old Pod until the node's last attempt, because {why}", pod.workload);
         Ok(pod.notice(context, Reason::RolloutFailed, message))
     };
     let events = Missing::all(pods.iter().map(event))?;
-    let why = first_of(BTreeSet::from_iter(events.iter().map(|event| &event.message)), NAMED, ["; "; 2]);
+    let mut why = events.iter().map(|event| &event.message).min().cloned().unwrap_or_default();
+    if events.len() > 1 {
+        why += &format!(". In all, {} rollouts have failed", events.len());
+    }
     Ok(Some(FailedRollouts {
         note: store_as_failed(context, claim, &pods.iter().map(OptedIn::name).collect()).on_landed(OnLanded::Events(events)),
         why,
@@ -272,9 +272,7 @@ fn why_unfinished(context: &PoolContext<'_>, pod: &OptedIn<'_>, record: &Record)
         return Ok(format!("its new Pod can't be created: {}", failure.message));
     }
     Ok(match replicas {
-        Some(replicas) if let Some(new) = replicas.unready_since(record.since).max() => {
-            format!("its new Pod {} is not Ready: {}", new.pod, new.reason)
-        }
+        Some(replicas) if let Some(new) = replicas.unready_since(record.since).max() => advice::about_new_pod(new),
         Some(replicas) if replicas.ready_pods() > pod.pods.len() => "its new Pod has not been Ready for spec.minReadySeconds".into(),
         Some(_) | None => "no new Pod was found; a full ResourceQuota can cause this".into(),
     })

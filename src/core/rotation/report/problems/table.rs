@@ -76,7 +76,7 @@ problems! {
     Postponed, [NeedsYou], Some("Postponed"), [];
     NodeTooOld, [NeedsYou], Some("NodeTooOld"), [];
     NodeNeedsRepair, [NeedsYou], Some("NeedsRepair"), [];
-    NodeHeld, [NeedsYou, Held], Some("NodesHeld"), [OfNode(Incident)];
+    NodeHeld, [NeedsYou, Held], Some("NodesHeld"), [OfNode(Incident), OfNode(FailedRollouts)];
     NodeUnjudged, [NeedsYou], Some("NodesHeld"), [];
     PodFitsNoNewNode, [NeedsYou], Some("NodesHeld"), [];
     NoLaunches, [NeedsYou], Some("ActionNeeded"), [];
@@ -90,13 +90,14 @@ problems! {
 
     NotChecked, [Warnings], None, [];
     NoReadyPod, [Warnings], None, [OfPool(Incident)];
+    RolloutFailed, [Warnings], None, [OfPool(FailedRollouts)];
     ForcedSoon, [Warnings], None, [OfNode(NodeHeld)];
 
     AwaitingJobs, [Held], None, [];
     NextCanary, [Notes], None, [OfNode(Outage)];
     Requested, [Notes], None, [Instead(NodeHeld), Instead(Rotation)];
     NextNode, [Notes], None, [OfPool(Outage), OfPool(Unjudged), OfPool(Gate), OfPool(NodeNeedsRepair), OfPool(NoLaunches),
-        OfPool(QueryFailed), OfPool(PausedByQuery)];
+        OfPool(QueryFailed), OfPool(PausedByQuery), OfPool(FailedRollouts)];
     WindowOpened, [Notes], None, [];
     RestartPending, [Notes], None, [OfPool(Restart)];
     PausedByQuery, [Notes], None, [];
@@ -104,6 +105,7 @@ problems! {
     DisruptionBlocked, [Notes], None, [];
     BudgetKept, [Notes], None, [];
     PaceLimited, [Details], None, [];
+    RolloutOptOut, [Details], None, [];
     LabelWithoutEffect, [Notes], None, [];
 
     // A rotation in flight and the progress of a restart have their own fields in JSON.
@@ -112,6 +114,8 @@ problems! {
     // Only the default screen summarizes the moved workloads of a NodePool. With a broken one, that is also an outage.
     Incident, [], None, [];
     Outage, [], None, [];
+    // It also summarizes the failed rollouts of a NodePool.
+    FailedRollouts, [], None, [];
 }
 
 impl Kind {

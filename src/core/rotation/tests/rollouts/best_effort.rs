@@ -203,10 +203,10 @@ fn each_deployment_is_judged_separately() {
 #[test]
 fn a_new_pod_that_is_not_ready_holds_the_node_until_somebody_opts_out() {
     let ways_out = ["noderotation.io/move: evict", "Recreate", "kubectl label namespace shop noderotation.io/move-"];
-    assert_tells(&rolling_by_label(mins(16)), &ways_out);
+    assert_silent_about(&rolling_by_label(mins(16)), &ways_out);
     let failed = due_by_label().old_claim(|claim| claim.failed(mins(45)).note(keys::ROLLOUTS_FAILED, "shop/a"));
     assert_tells(&failed, &["web: idle:", "produced no Ready Pod"]);
-    assert_tells(&failed, &ways_out);
+    assert_silent_about(&failed, &ways_out);
     assert_tells(&failed.clone().deployment(json!({"spec": {"paused": true}})), &["web: idle:"]);
     for opted_out in opting_out(&failed) {
         assert_tells(&opted_out, &["web: start:"]);
@@ -267,7 +267,7 @@ fn our_own_rollout_never_counts_as_a_deploy_of_the_owner() {
     let template = json!({"metadata": {"annotations": {keys::MOVED_AT: stamp}}});
     let left_behind = due_by_label().deployment(json!({"spec": {"template": template}, "status": {"replicas": 2}}));
     for fleet in [left_behind.clone(), past_progress_deadline(left_behind, days(2))] {
-        assert_tells(&fleet, &["web: idle:", "NodeHeld", "noderotation.io/move: evict"]);
+        assert_tells(&fleet, &["web: idle:", "NodeHeld", "another rollout is in progress"]);
     }
 }
 
@@ -276,7 +276,10 @@ fn a_pod_whose_successor_was_not_ready_in_an_earlier_window_is_not_evicted_for_a
     let failed_before =
         |fleet: Fleet| fleet.old_claim(|claim| claim.note(keys::FAILED_AT, ago(days(3))).note(keys::ROLLOUTS_FAILED, "shop/a"));
     assert!(step_with_rejected_write(failed_before(due_by_label())).start.is_none());
-    assert_tells(&failed_before(past_progress_deadline(due_by_label(), days(1))), &["web: idle:", "NodeHeld", "Recreate"]);
+    assert_tells(
+        &failed_before(past_progress_deadline(due_by_label(), days(1))),
+        &["web: idle:", "NodeHeld", "another rollout is in progress"],
+    );
     let quota_full = pod_rejected(rolling_by_label(mins(5)), mins(5), FULL_QUOTA);
     for fleet in [quota_full, reverted(Fleet::opting_in_by_label)] {
         assert_silent_about(&failed_before(fleet), &[ABANDONED, RESTORES]);

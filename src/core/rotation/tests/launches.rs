@@ -150,3 +150,16 @@ fn a_placeholder_that_fits_no_node_leaves_room_for_a_daemon_set_that_is_pending_
         assert!(!told.contains("DaemonSet Pods that are Pending"), "{told}");
     }
 }
+
+#[test]
+fn a_failed_attempt_gives_the_age_of_its_last_instance_that_never_joined_however_young_it_is() {
+    for (timeout, age) in [(15, 14), (20, 5), (30, 1), (40, 10)] {
+        let fleet = fleet().surge("readyTimeout", json!(format!("{timeout}m"))).awaiting(mins(timeout + 1)).placeholder("a", |pod| pod);
+        let unjoined = |claim: Object| {
+            let claim = claim.age(mins(age)).spec("requirements", json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}]));
+            claim.status("nodeName", Value::Null).status("conditions", json!([{"type": "Launched", "status": "True"}]))
+        };
+        let why = format!("never joined the cluster: NodeClaim b was launched, but its Node has not registered after {age}m");
+        assert_tells(&fleet.host("b", unjoined).without(Kind::Node, "node-b"), &["RotationFailed", &why]);
+    }
+}

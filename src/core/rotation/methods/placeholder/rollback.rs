@@ -201,6 +201,7 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     let rejected = rotation.rejected_hosts.iter().map(|node| daemon_sets::hold(context, claim, node));
     let rejected = context.view.or_default(Missing::all(rejected))?.into_iter().flatten().next();
     let is_unusable = matches!(replacement, Replacement::Misfit(_) | Replacement::AwaitingDaemonSets(..));
+    let has_waited_for_node = state == PlaceholderState::Unbound && *cause != RollbackCause::Operator;
     let missing = match replacement {
         _ if let Some(record) = rotation.rollouts()
             && let Some(why) = context.view.or_default(replacement::why_unhealthy(context, &record.node))? =>
@@ -208,6 +209,7 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
             why
         }
         _ if is_rolling_out => "its rollouts had started, but its drain had not".into(),
+        Replacement::Awaited(_) if has_waited_for_node && let Some(why) = unscheduled::describe_unjoined_node(context, claim) => why,
         Replacement::Awaited(_) if let Some(observed) = unscheduled::describe_late_node(context, claim) => observed,
         Replacement::Awaited(why) if let (Some(pod), PlaceholderState::Unbound) = (pod, &state) => {
             context.view.or_default(unscheduled::warning(context, claim, pod))?.unwrap_or(why)

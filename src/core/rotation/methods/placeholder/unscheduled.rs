@@ -17,6 +17,7 @@ use crate::{
 /// How long Karpenter gets to react to a placeholder. It records an Event within seconds, whether or not it can launch
 /// a node (`pkg/controllers/provisioning/scheduling/events.go`).
 pub const SILENCE: TimeDelta = TimeDelta::minutes(2);
+const BOOT_CHECKS: &str = "the instance's boot log, IAM role and network";
 const SCHEDULER: &str = "default-scheduler";
 /// The reason of Karpenter's Event about a launch without capacity (`pkg/controllers/nodeclaim/lifecycle/events.go`).
 const NO_CAPACITY: &str = "InsufficientCapacityError";
@@ -85,15 +86,29 @@ pub(super) fn describe_late_node(context: &PoolContext<'_>, claim: &NodeClaim) -
         let condition = new_claim.status.conditions.iter().find(|condition| condition.kind == lacking)?;
         Some(eviction::describe_condition(new_claim, condition))
     };
-    unregistered_node_message(context, claim).or_else(|| early_launches(context, claim).find_map(describe))
+    match early_launches(context, claim).find(|new_claim| is_unregistered(new_claim)) {
+        Some(late) => Some(format!("NodeClaim {} was launched, but its Node has not registered. Check {BOOT_CHECKS}", late.metadata.name)),
+        None => early_launches(context, claim).find_map(describe),
+    }
 }
 
-/// Returns a message about an instance of this attempt that has not joined the cluster within half of `readyTimeout`.
-/// Karpenter reports nothing about it.
-fn unregistered_node_message(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
-    let mut launched = early_launches(context, claim).filter(|new_claim| new_claim.is("Launched"));
-    let name = &launched.find(|new_claim| !new_claim.is("Registered") && new_claim.node().is_none())?.metadata.name;
-    Some(format!("NodeClaim {name} was launched, but its Node has not registered. Check the instance's boot log, IAM role and network"))
+/// Returns the message for a failed attempt whose last instance has not joined the cluster. It may be young, because
+/// Karpenter replaces such a NodeClaim after 15 minutes (`pkg/controllers/nodeclaim/lifecycle/liveness.go`).
+pub(super) fn describe_unjoined_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
+    let launched = launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata));
+    let last =
+        &launched.filter(|new_claim| is_unregistered(new_claim)).max_by_key(|new_claim| new_claim.metadata.creation_timestamp)?.metadata;
+    let age = format_duration(TimeDelta::seconds((context.now - last.creation_timestamp?).num_seconds()));
+    Some(format!(
+        "its last instance never joined the cluster: NodeClaim {} was launched, but its Node has not registered after {age}. Unless it is \
+         only late, check {BOOT_CHECKS}",
+        last.name
+    ))
+}
+
+/// Whether an instance was launched, and has no Node. Karpenter reports nothing about it.
+fn is_unregistered(new_claim: &NodeClaim) -> bool {
+    new_claim.is("Launched") && !new_claim.is("Registered") && new_claim.node().is_none()
 }
 
 /// Returns the NodeClaims of this attempt that are older than half of `readyTimeout`.

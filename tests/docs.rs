@@ -315,7 +315,8 @@ fn the_recommended_policy_is_that_of_init() {
     init.env_clear().args(["init", "--window", "daily 01:00-05:00 Europe/Berlin", "--nodes", "5", "-o", "json", "-f"]).arg(pool.path());
     let answer: Value = serde_json::from_slice(&init.output().unwrap().stdout).unwrap();
     assert_eq!(json!([block("README.md", "# policies.yaml")]), answer["policies"]);
-    assert_eq!(block("README.md", "reasons: [Drifted]"), answer["changes"][0]["patch"]);
+    let manifest: Value = serde_yaml_ng::from_str(answer["changes"][0]["manifest"].as_str().unwrap()).unwrap();
+    assert_eq!(block("README.md", "reasons: [Drifted]"), manifest);
 
     let policies = json!({"by-placeholder": answer["policies"][0]["spec"]});
     assert_eq!(block("docs/install.md", "# values.yaml")["policies"], policies);

@@ -3,6 +3,7 @@
 #
 #   spec:
 #     disruption:
+#       consolidateAfter: 0s  # or keep yours
 #       budgets:
 #         - {nodes: "0", reasons: [Drifted]}
 #         - {nodes: 10%}

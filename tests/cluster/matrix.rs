@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     chronicle::Chronicle,
+    delivery::{blocks, root},
     passes::Passes,
     policy::{With, by_placeholder, policy},
     pools::{allow, fill, fill_and_stall, is_deleting, pool},
@@ -20,6 +21,7 @@ const POD_READY_DELAY: Duration = Duration::from_secs(2);
 async fn nodes_are_replaced_rolled_back_expired_and_blocked_on_this_pair_of_versions() {
     let passes = Passes::start(Options { pod_ready_delay: POD_READY_DELAY, ..Options::default() }).await;
     let plane = &passes.plane;
+    create_nodepools_as_advised(&passes).await;
     let [replaced, blocked, failed, expired] = ["replaced", "blocked", "failed", "expired"].map(pool);
     let expired = expired.expire_after("2m").termination_grace_period("30s");
     let (replaced, blocked, ..) = tokio::join!(
@@ -55,6 +57,25 @@ async fn nodes_are_replaced_rolled_back_expired_and_blocked_on_this_pair_of_vers
     passes.until_totals(&expected).await;
     passes.assert_settled(&expected).await;
     passes.assert_rights_sufficed();
+}
+
+/// Adds the lines of README and of each step of `init` to a manifest without `disruption`, and creates that NodePool.
+async fn create_nodepools_as_advised(passes: &Passes) {
+    let mut plain = pool("advised").objects().remove(1);
+    plain["spec"].as_object_mut().unwrap().remove("disruption");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, plain.to_string()).unwrap();
+    let mut init = passes.with_its_rights("init --nodes 2 -o json");
+    let answer = init.args(["--window", "daily 01:00-05:00", "-f"]).arg(file.path()).output().await.unwrap();
+    let answer: Value = serde_json::from_slice(&answer.stdout).unwrap();
+    let [change, offer] = ["changes", "offers"].map(|list| answer[list][0]["manifest"].as_str().unwrap().to_owned());
+    let of_readme = blocks(&root().join("README.md"), "yaml").into_iter().find(|block| block.contains("budgets:")).unwrap();
+    for lines in [of_readme, change, offer] {
+        let mut manifest = plain.clone();
+        json_patch::merge(&mut manifest, &serde_yaml_ng::from_str(&lines).unwrap());
+        passes.plane.run_kubectl(&["create", "--filename=-"], &manifest.to_string()).await.unwrap();
+        passes.kubectl("delete nodepool advised").await;
+    }
 }
 
 /// A policy that replaces a NodeClaim only on request, so that replacements are not replaced, too.

@@ -27,8 +27,6 @@ use crate::{
     },
 };
 
-const NO_BUDGETS: &str = "spec:\n  disruption:\n    # no budgets";
-
 /// A change to one NodePool, as manifest lines and as patches.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -72,7 +70,10 @@ impl PoolChange {
     fn with_managed_budgets(pool: &NodePool, purpose: Purpose, others: Vec<Value>, cost: String) -> Self {
         let budgets = Value::from_iter(others.into_iter().chain([budget::for_drift(Nodes::Count(0))]));
         let afterwards = json!([{"op": "replace", "path": "/spec/disruption/budgets", "value": budgets}]);
-        Self { patch_afterwards: Some(afterwards), ..Self::new(pool, purpose, NO_BUDGETS.into(), merge_patch(&budgets), cost) }
+        Self {
+            patch_afterwards: Some(afterwards),
+            ..Self::new(pool, purpose, disruption_yaml(pool, "# no budgets"), merge_patch(&budgets), cost)
+        }
     }
 }
 
@@ -129,7 +130,7 @@ fn forbid_drift(pool: &mut NodePool) -> PoolChange {
     let budgets = without_drift(pool);
     let cost = "Adding this disruption budget causes no drift. If you ever remove the policy, remove the budget too, or drifted nodes \
                 are never replaced.";
-    let change = PoolChange::new(pool, Purpose::BlockDrift, budgets_yaml(&budgets), merge_patch(&json!(budgets)), cost.into());
+    let change = PoolChange::new(pool, Purpose::BlockDrift, budgets_yaml(pool, &budgets), merge_patch(&json!(budgets)), cost.into());
     let addition = json!([{"op": "add", "path": "/spec/disruption/budgets/0", "value": budgets[0]}]);
     pool.spec.disruption["budgets"] = budgets.into();
     PoolChange { addition: Some(addition), ..change }
@@ -188,7 +189,7 @@ pub fn restrict_consolidation(pool: &NodePool, settings: &Settings, schedule: &S
     let addition = new.iter().map(|entry| json!({"op": "add", "path": "/spec/disruption/budgets/-", "value": entry})).collect();
     Some(PoolChange {
         addition: Some(addition),
-        ..PoolChange::new(pool, Purpose::ScheduleConsolidation, budgets_yaml(&all), merge_patch(&json!(all)), cost.into())
+        ..PoolChange::new(pool, Purpose::ScheduleConsolidation, budgets_yaml(pool, &all), merge_patch(&json!(all)), cost.into())
     })
 }
 
@@ -210,9 +211,16 @@ pub fn raise_limits(pool: &NodePool, nodes: usize, pools: &[&NodePool]) -> Optio
 }
 
 /// Renders budget entries as the `spec.disruption.budgets` section of a manifest.
-fn budgets_yaml(budgets: &[Value]) -> String {
+fn budgets_yaml(pool: &NodePool, budgets: &[Value]) -> String {
     let lines: String = budgets.iter().map(|entry| format!("\n      - {}", flow_yaml(entry))).collect();
-    format!("spec:\n  disruption:\n    budgets:{lines}")
+    disruption_yaml(pool, &format!("budgets:{lines}"))
+}
+
+/// Renders `spec.disruption` with these lines. Up to Karpenter 1.14, the CRD requires `consolidateAfter` in it, and only
+/// has a default for the whole section.
+fn disruption_yaml(pool: &NodePool, lines: &str) -> String {
+    let consolidate_after = one_line(pool.spec.disruption["consolidateAfter"].as_str().unwrap_or("0s"));
+    format!("spec:\n  disruption:\n    consolidateAfter: {consolidate_after}\n    {lines}")
 }
 
 /// Returns the JSON merge patch that sets a NodePool's `spec.disruption.budgets`.

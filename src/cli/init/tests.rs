@@ -13,6 +13,7 @@ mod fallback;
 mod jobs;
 mod search;
 mod seeded;
+mod steps;
 
 const NIGHTS: &str = "daily 01:00-05:00 Europe/Berlin";
 

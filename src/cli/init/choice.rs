@@ -98,10 +98,10 @@ pub fn describe_concurrency(chosen: &[Chosen]) -> String {
     Vec::from_iter(fields.map(|(field, values)| format!("{field} {}", values.join("/")))).join(", ")
 }
 
-/// Returns how many nodes the NodePool's budgets without a schedule or reasons allow at a time, but at least one.
+/// Returns how many nodes the NodePool's budgets for all reasons and hours allow at a time, but at least one.
 pub fn general_budget(pool: &NodePool, nodes: usize) -> usize {
     let mut entries = budget::of_others(pool);
-    entries.retain(|entry| entry["reasons"].is_null() && entry["schedule"].is_null());
+    entries.retain(|entry| budget::has_all_reasons(entry) && entry["schedule"].is_null());
     budget::allowed(&entries, nodes, Time::UNIX_EPOCH).max(1)
 }
 

@@ -73,15 +73,20 @@ fn default() -> &'static [Value] {
     &*DEFAULT
 }
 
-/// Returns whether the list is the default of the CRD. A version of the CRD may also fill in all `reasons`, which means the same.
+/// Returns whether the list is the default of the CRD.
 fn is_default(entries: &[Value]) -> bool {
     let [Value::Object(entry)] = entries else { return false };
-    let mut entry = entry.clone();
-    let has_all_reasons = entry.remove("reasons").is_none_or(|reasons| {
-        let listed = reasons.as_array().map(Vec::as_slice).unwrap_or_default();
-        ["Underutilized", "Empty", DRIFTED].iter().all(|reason| listed.contains(&json!(reason)))
-    });
-    has_all_reasons && [Value::Object(entry)] == default()
+    let mut without_reasons = entry.clone();
+    without_reasons.remove("reasons");
+    has_all_reasons(&entries[0]) && [Value::Object(without_reasons)] == default()
+}
+
+/// Whether an entry limits every kind of disruption. The CRD of Karpenter 1.16 fills in `reasons` if they are omitted.
+#[doc(hidden)]
+pub fn has_all_reasons(entry: &Value) -> bool {
+    entry["reasons"]
+        .as_array()
+        .is_none_or(|listed| ["Underutilized", "Empty", DRIFTED].iter().all(|reason| listed.contains(&json!(reason))))
 }
 
 /// A parsed NodePool disruption budget.

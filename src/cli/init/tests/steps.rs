@@ -12,3 +12,12 @@ fn each_manifest_with_budgets_keeps_consolidate_after() {
         }
     }
 }
+
+#[test]
+fn a_budget_that_lists_all_reasons_is_a_general_one() {
+    let general = |reasons: Value| {
+        let pool = pool("web", 1, 5, &with_budgets(json!([{"nodes": "1", "reasons": reasons}, {"nodes": "5"}]))).remove(0);
+        choice::general_budget(&serde_json::from_value(pool).unwrap(), 100)
+    };
+    assert_eq!([Value::Null, json!(["Empty", "Drifted", "Underutilized"]), json!(["Empty", "Underutilized"])].map(general), [1, 1, 5]);
+}

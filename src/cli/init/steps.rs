@@ -9,10 +9,13 @@ use super::{
     changes::{PoolChange, Purpose},
     windows,
 };
-use crate::cli::simulate::{
-    advice::{self, list_pools},
-    command_line::{CommandLine, shell_words},
-    step::{Detail, NextStep, Priority},
+use crate::{
+    api::events::Reason,
+    cli::simulate::{
+        advice::{self, list_pools},
+        command_line::{CommandLine, shell_words},
+        step::{Detail, NextStep, Priority},
+    },
 };
 
 /// The file name that the printed commands use for the policies.
@@ -28,15 +31,32 @@ pub fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<NextStep> {
     if let Some(windows) = &answer.better_windows {
         return vec![use_other_windows(windows, command)];
     }
-    let mut steps = Vec::from_iter((!answer.is_safe).then(|| {
-        NextStep::required(
-            "Raise expireAfter or maxAge, or relax the PDBs that slow down the drains. Even a daily 12-hour window is not enough.",
-        )
-    }));
+    let mut steps = if answer.is_safe { Vec::new() } else { make_safe(answer) };
     steps.extend(installation(answer));
     steps.extend(answer.rollouts.iter().map(|rollouts| advice::enable_rollouts(forecast, &rollouts.namespaces)));
     steps.extend(pool_change_steps(&answer.offers));
     steps.extend(advice::steps(forecast, command));
+    steps
+}
+
+/// Returns the steps for NodePools that no windows make safe.
+fn make_safe(answer: &InitResult) -> Vec<NextStep> {
+    let of_limits = [Reason::InsufficientHeadroom, Reason::HeadroomDoubtful].map(|reason| reason.about().name);
+    let unsafe_pools = answer.forecast.pools.iter().filter(|pool| answer.troubles.contains_key(&pool.name));
+    let full = unsafe_pools.filter(|pool| pool.conditions.iter().any(|condition| of_limits.contains(&condition.reason)));
+    let full = Vec::from_iter(full.map(|pool| pool.name.as_str()));
+    let mut steps = Vec::new();
+    if !full.is_empty() {
+        let pools = list_pools(&full);
+        steps.push(NextStep::required(format!(
+            "Raise spec.limits of {pools} by one node, to make room for a replacement. Then run init again."
+        )));
+    }
+    if full.len() < answer.troubles.len() || full.is_empty() {
+        steps.push(NextStep::required(
+            "Raise expireAfter or maxAge, or relax the PDBs that slow down the drains. Even a daily 12-hour window is not enough.",
+        ));
+    }
     steps
 }
 

@@ -21,3 +21,15 @@ fn a_budget_that_lists_all_reasons_is_a_general_one() {
     };
     assert_eq!([Value::Null, json!(["Empty", "Drifted", "Underutilized"]), json!(["Empty", "Underutilized"])].map(general), [1, 1, 5]);
 }
+
+#[test]
+fn a_nodepool_that_is_limited_to_one_gpu_is_told_to_raise_that_and_it_helps() {
+    let with_gpus = |limit: &str| {
+        let spec = json!({"limits": {"nvidia.com/gpu": limit}, "template": {"spec": {"expireAfter": "168h"}}});
+        let pool = json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": "gpu"}, "spec": spec});
+        init(&[pool], NIGHTS)
+    };
+    let report = report(&with_gpus("1"));
+    assert!(report.contains("1. Raise spec.limits of gpu by one node") && !report.contains("Raise expireAfter"), "{report}");
+    assert!(with_gpus("2").is_safe);
+}

@@ -146,7 +146,7 @@ fn a_node_that_anybody_deleted_and_whose_drain_hangs_is_reported_with_its_pod() 
         .exits(1)
         .prints("Action needed: db: Node ip-db-1 has been draining since Wed 23 Dec 22:00, and is blocked: ")
         .prints("shop/db-1")
-        .prints("0 of 1 node is up to date\n");
+        .prints("1 of 2 nodes replaced\n");
     server.run("nodes db-1").prints("its drain is blocked").prints("shop/db-1");
 }
 

@@ -204,7 +204,7 @@ async fn a_restart_stops_at_the_end_of_a_window_and_in_a_freeze() {
     passes.says("plan web").await;
     passes.says("freeze web --for 1h --yes").await;
     let before = rest().await.len();
-    assert!(passes.says("status").await.contains(&format!("{before} of 20 nodes are up to date")));
+    assert!(passes.says("status").await.contains(&format!("{before} of 20 nodes replaced")));
     assert!(passes.restart(by_karpenter("web", 8)).await.contains("will be replaced again"));
     passes.says("unfreeze web --yes").await;
     passes.until_restarted("web").await;

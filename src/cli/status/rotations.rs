@@ -35,13 +35,17 @@ pub fn describe_progress(rollout: &Progress, calendar: Calendar) -> Styled {
         return Styled::plain(format!("{kind} from {}: {end}", calendar.date_time(rollout.since)));
     }
     let up_to_date = rollout.up_to_date.unwrap_or_default();
-    let all = counted(up_to_date + nodes - done, "node is", "nodes are");
+    let count = match rollout.kind {
+        // A restart may bring the same AMI again.
+        RolloutKind::Restart => format!("{done} of {} replaced", counted(nodes, "node", "nodes")),
+        RolloutKind::Drift => format!("{up_to_date} of {} up to date", counted(up_to_date + nodes - done, "node is", "nodes are")),
+    };
     let end = match rollout.expected_end {
         Some(end) => format!(", expected to finish around {}", calendar.without_today(&calendar.date_time(end))),
         None if without_day > 0 => format!(", {without_day} not scheduled (run `noderotation nodes {}` to see why)", rollout.pool),
         None => String::new(),
     };
-    Styled::plain(format!("{kind}: {up_to_date} of {all} up to date{end}"))
+    Styled::plain(format!("{kind}: {count}{end}"))
 }
 
 /// Describes a rotation in flight: its node, its state, and what it is waiting for.

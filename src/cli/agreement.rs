@@ -29,6 +29,7 @@ mod incident;
 mod limits;
 mod order;
 mod predictions;
+mod sentences;
 mod urgent_fix;
 
 /// What a reader takes from a text.

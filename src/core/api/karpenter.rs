@@ -269,6 +269,16 @@ impl NodePool {
         let requirements = self.spec.template.spec.requirements.iter().filter(|requirement| requirement.key == key);
         requirements.filter_map(|requirement| requirement.min_values).max().unwrap_or_default()
     }
+
+    /// Returns when the NodePool should be Ready again, if Karpenter has only just begun to reconcile an edit of it or of
+    /// its NodeClass.
+    #[doc(hidden)]
+    pub fn reconciling_until(&self, now: Time) -> Option<Time> {
+        let ready =
+            self.status.conditions.iter().find(|condition| condition.kind == "Ready" && condition.reason == "ReconcilingDependents")?;
+        let until = later(ready.last_transition_time?, TimeDelta::minutes(2));
+        (now < until).then_some(until)
+    }
 }
 
 impl NodeClaim {

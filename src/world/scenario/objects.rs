@@ -266,6 +266,9 @@ impl Objects {
             pool.spec.disruption["budgets"] = budgets;
         }
         pool.metadata.annotations.retain(|key, _| !is_rotation_state(key));
+        if pool.reconciling_until(from).is_some() {
+            pool.status.conditions.clear();
+        }
         let all: Vec<&Shared<NodeClaim>> = self.claims.values().filter(|claim| claim.pool() == Some(&pool.metadata.name)).collect();
         let living = all.iter().filter(|claim| !has_expired(claim, from));
         let given: Vec<GivenNode> =

@@ -16,7 +16,7 @@ fn each_manifest_with_budgets_keeps_consolidate_after() {
 #[test]
 fn a_budget_that_lists_all_reasons_is_a_general_one() {
     let general = |reasons: Value| {
-        let pool = pool("web", 1, 5, &with_budgets(json!([{"nodes": "1", "reasons": reasons}, {"nodes": "5"}]))).remove(0);
+        let pool = pool("web", 1, 5, &with_budgets(json!([{"nodes": "1", "reasons": reasons}, {"nodes": "5"}]))).pop().unwrap();
         choice::general_budget(&serde_json::from_value(pool).unwrap(), 100)
     };
     assert_eq!([Value::Null, json!(["Empty", "Drifted", "Underutilized"]), json!(["Empty", "Underutilized"])].map(general), [1, 1, 5]);
@@ -32,4 +32,12 @@ fn a_nodepool_that_is_limited_to_one_gpu_is_told_to_raise_that_and_it_helps() {
     let report = report(&with_gpus("1"));
     assert!(report.contains("1. Raise spec.limits of gpu by one node") && !report.contains("Raise expireAfter"), "{report}");
     assert!(with_gpus("2").is_safe);
+}
+
+#[test]
+fn a_forecast_assumes_that_a_nodepool_which_was_just_edited_becomes_ready() {
+    let ready =
+        json!({"type": "Ready", "status": "Unknown", "reason": "ReconcilingDependents", "lastTransitionTime": "2026-11-30T23:59:50Z"});
+    let fleet = pool("web", 2, 5, &json!({"status": {"conditions": [ready]}}));
+    assert!(try_init(&fleet, &["--from", "2026-12-01T00:00:00Z", "--window", NIGHTS]).unwrap().is_safe);
 }

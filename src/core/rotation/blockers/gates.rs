@@ -45,10 +45,8 @@ pub fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -
     }
     if let Some(ready) = context.pool.status.conditions.iter().find(|condition| condition.kind == "Ready" && condition.status != "True") {
         let message = with_colons(&[&ready.reason, &ready.message]);
-        gates.push(Blocker::new(
-            BlockerCode::PoolNotReady,
-            format!("the NodePool is not Ready, so Karpenter can't launch nodes for it ({message})"),
-        ));
+        let detail = format!("the NodePool is not Ready, so Karpenter can't launch nodes for it ({message})");
+        gates.push(Blocker { until: context.pool.reconciling_until(context.now), ..Blocker::new(BlockerCode::PoolNotReady, detail) });
     }
     if let Some(replicas) = context.pool.spec.replicas {
         let code = Code::StaticNodePool.name();

@@ -126,12 +126,14 @@ pub async fn open(args: &OpenArgs, connection: &Connection) -> Result<String, Co
     // A window that is already open keeps its start, so it remains one entry in the history.
     let start = |pool| open_window(pool, now).map(|open| open.start).filter(|start| end - *start <= one_off_window::LONGEST).unwrap_or(now);
     let windows = Vec::from_iter(pools.iter().map(|pool| (*pool, Occurrence { start: start(pool), end })));
-    let Outlook { replaced: going, obstacles, end: last, faster } = outlook::predict(connection, &session, view.clone(), &windows).await;
+    let outlook = outlook::predict(connection, &session, view.clone(), &windows).await;
+    let faster = outlook.describe_faster_settings();
+    let Outlook { replaced: going, obstacles, end: last, .. } = outlook;
     let going = if going == 0 { "No node".into() } else { counted(going, "node", "nodes") };
     let finish = last.map(|last| format!(" That is expected to finish around {}.", calendar.date_time(last))).unwrap_or_default();
     let change =
         format!("{}: a one-off window will be open from now until {until}. {going} will be replaced in it.{finish}", list_pools(&pools));
-    args.confirmation.confirm(connection, &[vec![change], obstacles, Vec::from_iter(faster)].concat().join("\n"))?;
+    args.confirmation.confirm(connection, &[vec![change], obstacles, faster].concat().join("\n"))?;
     for (pool, window) in windows {
         write_window(connection, pool, window).await?;
     }

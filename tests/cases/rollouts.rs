@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::{
     program::{POLICY, fed},
     reading::governed,
+    server::LEASE,
 };
 
 /// The most Pods that are down at once when the only node goes. It has both Pods of a Deployment.
@@ -49,7 +50,11 @@ fn status_reports_a_label_that_has_no_effect_because_passes_lack_the_component()
     server.run("run --scheduled").exits(0);
     server.run("status").never_says("has no effect");
 
-    let server = server.with([json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})]);
+    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata});
+    let fresh = governed(wall()).with([namespace.clone()]);
+    fresh.cluster.store(|store| store.objects.remove(LEASE));
+    fresh.run("status").prints("no pass has run yet").never_says("has no effect");
+    let server = server.with([namespace]);
     server.run("status").prints("noderotation.io/move=rollout has no effect in shop").prints("component `rollouts`");
     server.run("run --scheduled --rollouts").exits(0);
     server.run("status").never_says("has no effect");

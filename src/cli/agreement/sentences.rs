@@ -1,6 +1,10 @@
 //! Sentences that only appear where they are true.
 
 use super::*;
+use crate::{
+    cli::open::outlook::Outlook,
+    fleet::{days, hours},
+};
 
 #[test]
 fn a_nodepool_that_has_just_begun_to_reconcile_keeps_its_gate_but_needs_no_action() {
@@ -12,4 +16,46 @@ fn a_nodepool_that_has_just_begun_to_reconcile_keeps_its_gate_but_needs_no_actio
         assert_eq!(look(&fleet, &config()).decision.steps["web"].action, Action::Gated);
         assert_eq!(screen(&fleet, "status").starts_with("Action needed"), needs_action, "{reason}, {seconds}");
     }
+}
+
+#[test]
+fn slots_are_only_called_full_if_they_are() {
+    let says_so =
+        |slots: u32| screen(&surged(mins(2)).claim("c", |claim| claim).surge("maxSurge", json!(slots)), "status").contains("no free slot");
+    assert_eq!([1, 3].map(says_so), [true, false]);
+}
+
+fn with_history(fleet: Fleet, pool: &str, windows: Value, current: Value) -> Fleet {
+    let history = json!({"policy": "uid-weekly/1", "since": ago(mins(5)), "windows": windows, "current": current});
+    fleet.change(Kind::NodePool, pool, |pool| pool.note(keys::HISTORY, history.to_string()))
+}
+
+#[test]
+fn a_window_that_only_an_idle_nodepool_has_recorded_is_not_that_of_the_others() {
+    let window = json!({"opensAt": ago(hours(1)), "closesAt": ago(mins(5)), "held": 0});
+    let fleet = with_history(due().other_pool("idle", mins(20)), "idle", json!([window]), json!({}));
+    let status = screen(&with_history(fleet, "web", json!([]), json!({"replaced": {"count": 2}})), "status");
+    assert!(status.contains("Last window of idle,") && status.contains("So far: 2 nodes replaced (web)"), "{status}");
+}
+
+#[test]
+fn an_overridden_safeguard_with_several_causes_names_none_of_them() {
+    let yielded = [BlockerCode::CanaryPending, BlockerCode::DaemonSetNotReady].map(|code| json!({"claim": "old", "safeguard": code}));
+    let status = screen(&with_history(due(), "web", json!([]), json!({"yielded": yielded})), "status");
+    assert!(status.contains("a safeguard was overridden") && !status.contains("canary") && !status.contains("DaemonSet"), "{status}");
+}
+
+#[test]
+fn open_has_one_line_about_the_speed_of_a_policy_with_several_nodepools() {
+    let fleet = due().claim("c", |claim| claim).claim("d", |claim| claim).other_pool("data", days(6));
+    let look = look(&fleet.change(Kind::NodePool, "data", |pool| pool.note(keys::LAST_ROTATION_AT, ago(mins(1)))), &config());
+    let outlook = Outlook::of(&look, &forecast::from_complete_view(&look, &config()), ["web", "data"].map(|pool| (pool, now() + hours(3))));
+    assert_eq!(outlook.describe_faster_settings().len(), 1);
+}
+
+#[test]
+fn a_terminating_pod_is_not_called_a_job() {
+    let stopping = json!({"creationTimestamp": ago(hours(1)), "deletionTimestamp": ago(mins(-50)), "deletionGracePeriodSeconds": 3600});
+    let nodes = screen(&due().patch(Kind::Pod, "app-a", json!({"metadata": stopping})), "nodes");
+    assert!(nodes.contains("when its terminating Pods are gone") && !nodes.contains("Jobs"), "{nodes}");
 }

@@ -92,11 +92,11 @@ fn open_says_when_it_finishes_and_only_names_settings_that_are_faster() {
     };
     let four = drifted(&["a", "c", "d", "e"]);
     let advice = "To finish sooner, raise surge.maxSurge (now 1) or lower surge.cooldownAfter (now 10m) in RotationPolicy weekly.";
-    assert_eq!(Vec::from_iter(outlook(&four).faster), [advice]);
+    assert_eq!(outlook(&four).describe_faster_settings(), [advice]);
     for (setting, value) in [("maxSurge", json!(3)), ("cooldownAfter", json!("1m"))] {
         let faster = outlook(&four.clone().surge(setting, value));
         assert!(faster.end.unwrap() < outlook(&four).end.unwrap());
-        assert!(!faster.faster.first().unwrap().contains(setting), "{:?}", faster.faster);
+        assert!(!faster.describe_faster_settings()[0].contains(setting), "{setting}");
     }
-    assert!(outlook(&drifted(&["a"])).faster.is_empty());
+    assert!(outlook(&drifted(&["a"])).describe_faster_settings().is_empty());
 }

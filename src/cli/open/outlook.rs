@@ -1,6 +1,6 @@
 //! Predicts which nodes a one-off window will replace, using the same forecast as `plan`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     api::{
@@ -43,8 +43,8 @@ pub struct Outlook {
     pub obstacles: Vec<String>,
     /// When the last of those rotations should end.
     pub end: Option<Time>,
-    /// A sentence for each policy whose settings could be faster.
-    pub faster: BTreeSet<String>,
+    /// The changes that would make each policy faster.
+    faster: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// Predicts how many nodes the one-off `windows` would replace, and what would block the others. Nothing is written.
@@ -77,6 +77,14 @@ impl Outlook {
         outlook
     }
 
+    /// Returns a sentence for each policy whose settings could be faster.
+    pub fn describe_faster_settings(&self) -> Vec<String> {
+        let describe = |(policy, changes): (&String, &BTreeSet<String>)| {
+            format!("To finish sooner, {} in RotationPolicy {policy}.", Vec::from_iter(changes.iter().rev().cloned()).join(" or "))
+        };
+        self.faster.iter().map(describe).collect()
+    }
+
     /// Adds one NodePool: counts the nodes whose rotation starts before `end`, and explains what blocks the others.
     fn add_pool(&mut self, look: &Look, seen: &Assessment, Forecast { nodes, rotation }: &Forecast, end: Time) {
         let (pool, calendar) = (&seen.pool, forecast::calendar(look));
@@ -91,7 +99,9 @@ impl Outlook {
         let ends = going.iter().filter_map(|node| Some(later(node.fate.start()?, *rotation + node.grace_wait())));
         self.end = self.end.max(ends.max());
         let free = going.iter().chain(&staying).copied().filter(|node| matches!(node.fate, Fate::Replaced(_)));
-        self.faster.extend(describe_faster_settings(look, seen, &Vec::from_iter(free)));
+        if let Some((policy, changes)) = faster_settings(look, seen, &Vec::from_iter(free)) {
+            self.faster.entry(policy).or_default().extend(changes);
+        }
         let is_usual = |code: BlockerCode| matches!(code.row().ends, Ends::Routinely | Ends::Soon);
         let gates = Vec::from_iter(seen.gates.iter().filter(|gate| !is_usual(gate.code)));
         self.obstacles.extend(
@@ -117,8 +127,8 @@ impl Outlook {
     }
 }
 
-/// Names the settings that make these nodes wait for each other, or for the last rotation.
-fn describe_faster_settings(look: &Look, seen: &Assessment, nodes: &[&Node]) -> Option<String> {
+/// Returns the policy, and the changes to its settings that make these nodes wait for each other, or for the last rotation.
+fn faster_settings(look: &Look, seen: &Assessment, nodes: &[&Node]) -> Option<(String, Vec<String>)> {
     let policy = look.view.policies.get(seen.policy.as_ref()?)?;
     let (settings, derivation) = (&policy.settings, seen.derivation?);
     let is_drift = |node: &&Node| matches!(node.due, Some((Due::Drift, _)));
@@ -138,7 +148,7 @@ fn describe_faster_settings(look: &Look, seen: &Assessment, nodes: &[&Node]) -> 
     if changes.is_empty() {
         return None;
     }
-    Some(format!("To finish sooner, {} in RotationPolicy {}.", changes.join(" or "), policy.name))
+    Some((policy.name.clone(), changes))
 }
 
 /// Describes the node that a halted NodePool tries, and what is at stake.

@@ -83,7 +83,7 @@ pub fn render_pools(plan: &Plan, screen: Screen) -> String {
     let row = |pool: &PoolPlan| {
         let oldest = pool.ends.nodes.iter().map(|node| node.created).min();
         let mut next = describe_next(pool, plan.calendar);
-        next.extend(describe_findings(pool));
+        next.extend(describe_findings(pool, plan.now));
         let tone = next.iter().map(|Styled(_, tone)| *tone).max().unwrap_or(Tone::Plain);
         let next: Vec<String> = next.into_iter().map(|Styled(sentence, _)| sentence).collect();
         vec![
@@ -154,12 +154,14 @@ fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
 }
 
 /// Returns a phrase that names the NodePool's findings (configuration problems) and the command that explains them, or
-/// `None` if it has none. `PaceLimited` is quoted in full.
-fn describe_findings(pool: &PoolPlan) -> Option<Styled> {
-    if let Some(limit) = pool.findings.iter().find(|finding| finding.code == Code::PaceLimited) {
+/// `None` if it has none. `PaceLimited` is quoted in full, and only while a node is due.
+fn describe_findings(pool: &PoolPlan, now: Time) -> Option<Styled> {
+    let is_any_due = pool.ends.nodes.iter().any(|node| node.due.is_some_and(|(_, since)| since <= now));
+    let (limit, others): (Vec<_>, Vec<_>) = pool.findings.iter().partition(|finding| finding.code == Code::PaceLimited);
+    if is_any_due && let Some(limit) = limit.first() {
         return Some(Styled(format!("{} (run `noderotation plan {}` for all findings)", limit.message, pool.name), Tone::Warning));
     }
-    let names: Vec<&str> = pool.findings.iter().map(|finding| finding.code.name()).collect();
+    let names: Vec<&str> = others.iter().map(|finding| finding.code.name()).collect();
     (!names.is_empty()).then(|| Styled(format!("{} (run `noderotation plan {}` for details)", names.join(", "), pool.name), Tone::Warning))
 }
 

@@ -8,6 +8,7 @@ use crate::{
     fixture,
     pass::Look,
     rotation::decide::{decide, schedules},
+    schedule::findings::{Code, Finding},
 };
 
 const SCREEN: Screen = Screen { width: Some(120), height: None, color: false, headers: true };
@@ -108,4 +109,13 @@ fn ec2_node_names_stay_whole_at_80_columns() {
             assert_eq!(text.matches(NODE).count(), unwrapped.matches(NODE).count(), "{text}");
         }
     }
+}
+
+#[test]
+fn a_limit_of_the_pace_is_only_in_the_table_while_a_node_is_due() {
+    let mut plan = plan(None);
+    plan.pools.iter_mut().for_each(|pool| pool.findings = vec![Finding { code: Code::PaceLimited, message: "bottleneck".into() }]);
+    assert!(summary::render_pools(&plan, SCREEN).contains("bottleneck"));
+    plan.pools.iter_mut().flat_map(|pool| &mut pool.ends.nodes).for_each(|node| node.due = None);
+    assert!(!summary::render_pools(&plan, SCREEN).contains("bottleneck"));
 }

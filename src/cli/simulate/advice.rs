@@ -198,7 +198,7 @@ fn prevent_other_outages(forecast: &Forecast) -> Option<NextStep> {
         let count = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == remedy).count();
         (count > 0).then(|| counted(count, "workload", "workloads"))
     };
-    let replica = workloads(Remedy::Replica).map(|workloads| format!("add a replica to {workloads}"));
+    let replica = workloads(Remedy::Replica).map(|workloads| format!("add a replica to {workloads} where volumes allow that"));
     let spread = workloads(Remedy::Spread).map(|workloads| format!("add a PDB or a topology spread to {workloads}"));
     let changes = Vec::from_iter(replica.into_iter().chain(spread)).join(", and ");
     (!changes.is_empty()).then(|| NextStep::optional(format!("To prevent outages, {changes}. Add `-o wide` to list them.")))

@@ -123,6 +123,7 @@ impl<'a> ForecastReport<'a> {
                 format!("label its namespace {}={}", keys::MOVE, keys::BY_ROLLOUT)
             }
             Remedy::Rollout if !self.forecast.has_rollouts => "install the component `rollouts`".into(),
+            Remedy::Replica if gaps.kind == "Deployment" => "add a replica, if its volumes allow that".into(),
             Remedy::Rollout | Remedy::Replica => "add a replica".into(),
             Remedy::Spread => "add a PDB or a topology spread".into(),
         }

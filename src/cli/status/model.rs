@@ -212,8 +212,8 @@ impl Status {
         let mut notes = problems::requests(look, forecasts);
         notes.extend(events().filter(|note| note.reason.is_note() && !note.is_awaited));
         notes.extend(next_node::notes(look, forecasts));
-        // Without the Lease, the flags of the passes are unknown.
-        if lease.is_ok() {
+        // Until a pass has ended, its flags are unknown.
+        if matches!(lease, Ok(Some(Record { last: Some(_), .. }))) {
             notes.extend(label_without_effect(view, config));
         }
         let held = events().filter(|note| note.reason.is_hold());

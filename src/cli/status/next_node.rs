@@ -45,12 +45,14 @@ fn describe_wait(look: &Look, step: &Step, waiting: &[&Node]) -> Option<String> 
     }
     let cooldown = format_duration(look.view.policies.get(seen.policy.as_ref()?)?.settings.cooldown_after);
     let last_gate = seen.gates.iter().max_by_key(|gate| (gate.until.is_none(), gate.until));
+    let (flights, slots) = (seen.flights().count(), usize::try_from(seen.derivation?.at_once).ok()?);
     let (preposition, why) = match last_gate {
         _ if describe::shown_obstacle(first).is_some() => ("by", describe::explain(first, forecast::calendar(look))),
         Some(gate) if gate.code == BlockerCode::Cooldown => ("at", format!("cooldownAfter {cooldown}")),
         Some(gate) if gate.code == BlockerCode::Settling => ("by", "moved Pods are starting".into()),
         Some(gate) => ("around", gate.detail.clone()),
-        None if seen.flights().next().is_some() => ("around", "no free slot".into()),
+        None if flights > 0 && flights >= slots => ("around", "no free slot".into()),
+        None if flights > 0 => ("around", "waiting for earlier rotations".into()),
         None if seen.candidates.is_empty() && seen.retry_count > 0 => ("at", "retryBackoff".into()),
         None => ("around", step.detail.clone()),
     };

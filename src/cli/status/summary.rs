@@ -205,16 +205,23 @@ fn describe_history(status: &Status) -> Vec<Styled> {
     }
     let mut lines = Vec::new();
     for ((opens, closes), pools) in &last {
-        let names =
-            if last.len() > 1 { format!(" of {}", first_of(pools.iter().map(|of| of.pool), NAMED, [", "; 2])) } else { String::new() };
+        let names = if pools.len() < status.history.len() {
+            format!(" of {}", first_of(pools.iter().map(|of| of.pool), NAMED, [", "; 2]))
+        } else {
+            String::new()
+        };
         let mut windows = status.history.iter().filter_map(|past| past.windows.last());
         let once = if windows.any(|window| window.once && window.closes_at == *closes) { " (one-off)" } else { "" };
         let lead = format!("Last window{names}{once}, {}", calendar.time_range(*opens, *closes));
         lines.push(describe_outcomes(&lead, pools, calendar).unwrap_or(Styled::plain(format!("{lead}: no node was replaced."))));
     }
-    let current = Vec::from_iter(status.history.iter().map(|past| (&past.pool, current_outcomes(status, past))));
-    let since = Vec::from_iter(current.iter().map(|(pool, tally)| PoolOutcomes { pool, tally, held: 0 }));
-    lines.extend(describe_outcomes(if last.is_empty() { "So far" } else { "Since then" }, &since, calendar));
+    // A NodePool records its window only when its last rotation has ended.
+    let (with_window, without): (Vec<_>, Vec<_>) = status.history.iter().partition(|past| !past.windows.is_empty());
+    for (lead, histories) in [("Since then", with_window), ("So far", without)] {
+        let current = Vec::from_iter(histories.into_iter().map(|past| (&past.pool, current_outcomes(status, past))));
+        let outcomes = Vec::from_iter(current.iter().map(|(pool, tally)| PoolOutcomes { pool, tally, held: 0 }));
+        lines.extend(describe_outcomes(lead, &outcomes, calendar));
+    }
     let gaps = status.history.iter().flat_map(|past| &past.gaps).filter(|gap| status.now - gap.to < RECENT);
     let gaps: Vec<&Gap> = BTreeSet::from_iter(gaps).into_iter().rev().collect();
     if !gaps.is_empty() {

@@ -28,7 +28,10 @@ fn each_workload_with_an_outage_is_listed_with_the_remedy_that_fits_it() {
     let report = report(&forecast);
     let [_, cost, steps] = report.three_answers();
     assert!(cost.ends_with("Outages: 3 (0 outside the windows) instead of 3 (3 outside the windows)."), "{cost}");
-    assert!(steps.contains("by a rollout") && steps.contains("add a replica to 1 workload, and add a PDB"), "{steps}");
+    assert!(
+        steps.contains("by a rollout") && steps.contains("add a replica to 1 workload where volumes allow that, and add a PDB"),
+        "{steps}"
+    );
     let outputs = [summary(&forecast), text::wide(&report, PIPE), html::page(&report, None)];
     assert!(outputs[2].find("StatefulSet shop/db") < outputs[2].find("<svg"), "they stand beside their count");
     assert_eq!(outputs.map(|output| output.contains("StatefulSet shop/db")), [false, true, true]);

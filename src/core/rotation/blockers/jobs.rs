@@ -49,3 +49,11 @@ pub fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> 
         has_run_out: claim.metadata.stamp(keys::BACKED_OFF_AT).time() > Some(first_window_end),
     })
 }
+
+/// Returns what ends the hold of such a node. Pods that terminate slowly hold it in the same way as Jobs.
+pub fn describe_end(context: &PoolContext<'_>, claim: &NodeClaim) -> &'static str {
+    match pods::blocking_pods(context, claim, Drainer::Pass) {
+        Ok(Ok(blocking)) if blocking.held.iter().all(|held| held.pod.metadata.is_deleting()) => "its terminating Pods are gone",
+        _ => "its Jobs have finished",
+    }
+}

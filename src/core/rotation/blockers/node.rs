@@ -229,13 +229,18 @@ fn will_drain_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Bl
 
 /// Returns the message about a node that waits for its turn to be cordoned for its Jobs.
 fn describe_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, cordon_at: Time) -> String {
-    format!("{NODE_OF_CLAIM} {} can't be drained now: {}; {}.", claim.metadata.name, hold.detail, describe_cordon(context, cordon_at))
+    format!(
+        "{NODE_OF_CLAIM} {} can't be drained now: {}; {}.",
+        claim.metadata.name,
+        hold.detail,
+        describe_cordon(context, claim, cordon_at)
+    )
 }
 
 /// Returns the phrase that says when a node is cordoned for its Jobs.
-pub fn describe_cordon(context: &PoolContext<'_>, cordon_at: Time) -> String {
+pub fn describe_cordon(context: &PoolContext<'_>, claim: &NodeClaim, cordon_at: Time) -> String {
     let when = if cordon_at <= context.now { "after the other due nodes".into() } else { format!("from {} on", to_annotation(cordon_at)) };
-    format!("it will be replaced when its Jobs have finished, and cordoned {when} if it keeps getting new ones")
+    format!("it will be replaced when {}, and cordoned {when} if it keeps getting new ones", jobs::describe_end(context, claim))
 }
 
 /// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do. Commands

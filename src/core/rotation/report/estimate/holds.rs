@@ -34,8 +34,10 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         return Ok(HoldCheck::Free);
     }
     let cordon = match node::planned_cordon(context, claim, &hold) {
-        _ if is_awaiting_jobs(context, claim) => Some("it is cordoned, and will be replaced when its Jobs have finished".into()),
-        cordon_at => cordon_at.map(|cordon_at| node::describe_cordon(context, cordon_at)),
+        _ if is_awaiting_jobs(context, claim) => {
+            Some(format!("it is cordoned, and will be replaced when {}", jobs::describe_end(context, claim)))
+        }
+        cordon_at => cordon_at.map(|cordon_at| node::describe_cordon(context, claim, cordon_at)),
     };
     if let Some(cordon) = cordon {
         return Ok(HoldCheck::Held(Held { why: format!("{}; {cordon}", hold.detail), last_resort: LastResort::AfterJobs }));

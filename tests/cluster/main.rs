@@ -9,6 +9,7 @@
 
 mod administrator;
 mod admission;
+mod advice;
 mod agreement;
 mod audit;
 mod aws;

@@ -31,7 +31,7 @@ fn single(name: &str, cpu: &str) -> Workload {
     Workload::new(name, "web").cpu(cpu).without_budget()
 }
 
-async fn publish_new_ami(passes: &Passes) {
+pub async fn publish_new_ami(passes: &Passes) {
     passes.kubectl(r#"patch nodepool web --type=merge --patch={"spec":{"template":{"metadata":{"labels":{"ami":"new"}}}}}"#).await;
     passes.wait_for("all have drifted", async || passes.claims("web").await.iter().all(|claim| has_condition(claim, "Drifted"))).await;
 }
@@ -168,6 +168,8 @@ async fn after_a_new_ami_a_held_node_in_its_last_window_goes_before_the_young_on
     passes.apply(&[ending(by_placeholder("web").with("replaceDrifted", true), minute_after(1800))]).await;
 
     assert_eq!(passes.told_as_json("nodes").await["nodes"][0]["claim"], held);
-    passes.until_totals(&[("web", json!({"success": 1}))]).await;
-    assert_eq!(passes.claim(&held).await, None);
+    let draining = async || passes.claims("web").await.into_iter().find(|claim| claim["metadata"]["deletionTimestamp"].is_string());
+    passes.until("a drain begins", async || draining().await.is_some()).await;
+    assert_eq!(draining().await.unwrap()["metadata"]["name"], held);
+    passes.until("the held node is gone", async || passes.claim(&held).await.is_none()).await;
 }

@@ -9,7 +9,10 @@ use super::{
     urgency,
 };
 use crate::{
-    api::{karpenter::NodeClaim, time::Time},
+    api::{
+        karpenter::NodeClaim,
+        time::{Time, later},
+    },
     candidates::{Excess, beyond_time_left},
     rotation::context::PoolContext,
     view::Missing,
@@ -28,6 +31,18 @@ pub fn has_come(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Mi
 /// Whether this node has no time for an attempt that fails: it is in its last one, or at its last moment.
 pub fn must_succeed(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     Ok(urgency::is_last_attempt(context, claim) || has_come(context, claim)?)
+}
+
+/// Whether the remaining windows are only just enough to replace the due nodes before `maxAge`. Nodes that no window can
+/// reach in time don't count, because a held one may stay forever.
+pub fn has_come_for_max_age(context: &PoolContext<'_>) -> bool {
+    let Some((census, max_age)) = context.census.as_ref().zip(context.settings().max_age) else { return false };
+    let Some(open) = context.schedule.open_from(context.now).next() else { return false };
+    let created = context.claims.iter().filter(|claim| census.is_waiting(claim)).filter_map(|claim| claim.metadata.creation_timestamp);
+    let mut latest_starts = Vec::from_iter(created.map(|created| later(created, max_age - context.derivation.t_rot_est)));
+    latest_starts.retain(|latest| open.start <= *latest);
+    latest_starts.sort();
+    beyond_time_left(&context.rules(), &context.derivation, &latest_starts).nodes > 0
 }
 
 /// Returns how many nodes would expire if the NodePool waited any longer, and the start deadline up to which nodes are

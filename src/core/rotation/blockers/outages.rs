@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{blocker::Blocker, table::BlockerCode};
+use super::{blocker::Blocker, last_moment, table::BlockerCode};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -18,13 +18,13 @@ use crate::{
 const MOST_DRAINS: usize = 2;
 
 /// Returns the blocker of a NodePool in which too many drains each have a workload without a Ready Pod. A halted
-/// NodePool has its own rules.
+/// NodePool has its own rules. This is the only safeguard that slows healthy nodes enough to make them exceed `maxAge`.
 pub fn blocker(context: &PoolContext<'_>, recovery: &Recovery) -> Result<Option<Blocker>, Missing> {
     if recovery.canary.verdict.halt().is_some() {
         return Ok(None);
     }
     let down = down_by_drain(context, recovery)?;
-    if down.len() < MOST_DRAINS {
+    if down.len() < MOST_DRAINS || last_moment::has_come_for_max_age(context) {
         return Ok(None);
     }
     let workloads = first_of(BTreeSet::from_iter(down.values()), NAMED, [", "; 2]);

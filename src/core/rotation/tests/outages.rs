@@ -60,6 +60,12 @@ fn a_request_and_the_last_moment_override_it_and_the_event_names_the_workloads()
 }
 
 #[test]
+fn it_does_not_apply_at_the_last_moment_before_max_age_but_before_and_after_that() {
+    let at_age = |age| action_of(&two_down(surged(mins(5)).old_claim(|claim| claim.age(age))).setting("maxAge", json!("10d")));
+    assert_eq!([days(9), days(10) - mins(20), days(10) + mins(1)].map(at_age), [Action::AwaitSurge, Action::Drain, Action::AwaitSurge]);
+}
+
+#[test]
 fn a_settle_timeout_of_zero_turns_it_off() {
     assert_eq!(action_of(&two_down(surged(mins(5))).surge("settleTimeout", json!("0s"))), Action::Drain);
 }

@@ -37,6 +37,7 @@ mod rollout_troubles;
 mod runbook;
 mod scenario;
 mod served;
+mod slow_replicas;
 mod soak;
 mod surge;
 mod together;

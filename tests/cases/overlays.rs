@@ -37,6 +37,22 @@ fn a_kustomization_with_patches_gets_one_warning_with_the_command_that_builds_it
 }
 
 #[test]
+fn a_flux_kustomization_with_patches_gets_the_warning_with_the_command_of_flux() {
+    let flux = |patches: Value| {
+        let (metadata, spec) = (json!({"name": "pools", "namespace": "ops"}), json!({"path": "/git", "patches": patches}));
+        json!({"apiVersion": "kustomize.toolkit.fluxcd.io/v1", "kind": "Kustomization", "metadata": metadata, "spec": spec}).to_string()
+    };
+    let (patched, plain) = (flux(json!([{"patch": "a"}])), flux(json!([])));
+    let build = "`flux build kustomization pools -n ops --path git --kustomization-file 'git/my staging/kustomization.yaml' --dry-run`";
+    for command in COMMANDS {
+        let said = with_overlay(&format!("{command} -f git"), &patched).exits(0).to_string();
+        assert_eq!(said.matches(build).count(), 1, "{said}");
+        with_overlay(&format!("{command} -f git"), &plain).exits(0).never_says("flux build");
+    }
+    with_overlay("check -f git -o json", &patched).prints("PatchesNotApplied").prints("spec.patches");
+}
+
+#[test]
 fn each_field_that_changes_objects_gets_the_warning() {
     for field in ["patches", "patchesStrategicMerge", "patchesJson6902", "replacements", "transformers"] {
         with_overlay("check -f git", &format!("{field}: [a]")).exits(0).prints(BUILD);

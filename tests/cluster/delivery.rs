@@ -12,6 +12,7 @@ mod documented;
 mod gitops;
 mod guides;
 mod helm;
+mod installation;
 pub mod kustomizations;
 mod migration;
 mod nightly;

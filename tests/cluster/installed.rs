@@ -20,7 +20,7 @@ async fn start() -> Passes {
 }
 
 /// A folder with the README's kustomization.
-fn as_in_readme() -> tempfile::TempDir {
+pub fn as_in_readme() -> tempfile::TempDir {
     let kustomization = blocks(&root().join("README.md"), "yaml").into_iter().find(|block| block.contains("kind: Kustomization"));
     let folder = over("base");
     std::fs::write(folder.path().join("kustomization.yaml"), kustomization.unwrap()).unwrap();

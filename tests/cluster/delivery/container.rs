@@ -11,9 +11,8 @@ use tokio::{
 };
 
 use super::{
-    WAIT_FOR_CRDS,
     alerting::{NO_SUCCESS, quick_rules, scrape},
-    blocks, root,
+    blocks, installation, root,
     tls_front::TlsFront,
     webhook::Webhook,
 };
@@ -92,10 +91,10 @@ impl Site {
         };
         symlink(root(), self.folder.join("noderotation")).unwrap();
         std::fs::write(self.folder.join("kustomization.yaml"), kustomization.replace("YOUR/REPOSITORY", REGISTRY)).unwrap();
-        self.run(&format!("kubectl apply --server-side -k . && {WAIT_FOR_CRDS}"));
         let recommended: Value = serde_yaml_ng::from_str(recommended).unwrap();
         let always = policy("")["spec"]["maintenanceWindows"].clone();
-        self.plane.apply_objects(&[recommended.with("maintenanceWindows", always)]).await.unwrap();
+        std::fs::write(self.folder.join("policies.yaml"), recommended.with("maintenanceWindows", always).to_string()).unwrap();
+        self.run(&installation::script());
         self.until("a pass has read the policy", &format!("{POLICIES}/{POLICY}"), |policy| has_condition(policy, "Ready")).await;
     }
 

@@ -11,9 +11,10 @@ use std::{
 use control_plane::{ControlPlane, Kubelet, Options, Pushgateway};
 
 use super::{
-    WAIT_FOR_CRDS, blocks,
+    blocks,
     commands::{Command, RunBy, commands},
     cronjob::as_in_pod,
+    installation,
     kustomizations::monitoring_crds,
     readers_folder, root,
 };
@@ -41,7 +42,7 @@ async fn every_documented_command_works() {
     let mut terminal = Terminal::start(&gateway).await;
     let all: BTreeSet<Command> = commands(&root()).into_iter().filter(|command| command.run_by() == Some(RunBy::ControlPlane)).collect();
     let (installing, others): (Vec<Command>, Vec<Command>) = all.into_iter().partition(|command| command.text.contains(" apply "));
-    assert!(installing.iter().any(|command| command.page == Path::new("README.md")));
+    terminal.install(&Command { text: installation::script(), page: "README.md".into() });
     for command in &installing {
         terminal.install(command);
     }
@@ -75,7 +76,6 @@ impl Terminal {
         let mut shown = pages.iter().flat_map(|page| blocks(&root().join(page), "yaml")).filter(is_kustomization);
         std::fs::write(self.folder.path().join("kustomization.yaml"), shown.next().unwrap()).unwrap();
         self.run(&command.text).succeeded();
-        self.run(WAIT_FOR_CRDS).succeeded();
     }
 
     /// Creates a Deployment, a Node, a policy, the objects of a pass, and a Job of the CronJob. Nothing is rotated.

@@ -7,7 +7,7 @@ use control_plane::{ControlPlane, Options, Pool, has_condition};
 use serde_json::{Value, json};
 
 use super::{
-    WAIT_FOR_CRDS, blocks,
+    blocks,
     commands::{RunBy, of_page},
     readers_folder, root,
 };
@@ -41,7 +41,7 @@ async fn a_new_ami_waits_for_the_window_and_no_guide_undoes_another() {
     let hours = format!("{}-{} UTC", opens.format("%R"), (opens + TimeDelta::hours(4)).format("%R"));
     for command in of_page(&root(), "README.md", RunBy::ControlPlane) {
         let command = command.replace("01:00-05:00 Europe/Berlin", &hours).replace("POOL", POOL);
-        bash(&plane, folder.path(), &format!("{command}; {WAIT_FOR_CRDS}")).succeeded();
+        bash(&plane, folder.path(), &command).succeeded();
     }
     let reader = Reader { passes: Passes::on(plane).await, folder };
 

@@ -9,6 +9,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use super::{
     WAIT_FOR_CRDS,
     commands::{RunBy, of_page},
+    installation::stall_new_crds,
     list, readers_folder, root,
 };
 use crate::{
@@ -162,11 +163,8 @@ pub async fn assert_bears_interruptions(user: &User<'_>) {
 async fn the_trial_waits_for_a_crd_that_has_no_conditions_yet() {
     const CRD: &str = "crd/rotationpolicies.noderotation.io";
     let plane = cluster().await;
-    let of_status = rule("UPDATE", "apiextensions.k8s.io", "customresourcedefinitions/status");
-    plane.apply_objects(&forbid_if("true", "no-status", of_status, "false")).await.unwrap();
+    stall_new_crds(&plane).await;
     let user = User::of(&plane);
-    let probe = "kubectl patch crd/nodepools.karpenter.sh --subresource=status --patch={} --dry-run=server";
-    plane.wait_for("the policy applies", LIMIT, async || Ok(user.types(probe).log.contains("kept by its owner"))).await.unwrap();
 
     let allow_later = async {
         user.types(&format!("kubectl wait --for=create {CRD} --timeout=2m")).succeeded();

@@ -1,10 +1,11 @@
 //! What someone sees who watches Prometheus instead of `status`.
 
-use std::{fs, process::Command};
+mod panels;
 
 use control_plane::Pushgateway;
 use serde_json::{Value, json};
 
+use self::panels::Monitoring;
 use crate::{
     large::{NIGHTS, all_due, close_window},
     manual::{annotate, halted},
@@ -13,6 +14,8 @@ use crate::{
 };
 
 const PROBLEMS: &str = "Problems, by reason";
+const PAUSED: &str = "Paused NodePools";
+const LAST_PASS: &str = "Since the last successful pass";
 
 /// A night under `replaceDrifted`, with the budget that it needs.
 fn healthy() -> Server {
@@ -28,6 +31,36 @@ fn without_budget() -> Server {
     server
 }
 
+fn suspended() -> Server {
+    let server = healthy();
+    change(&server, NIGHTS, json!({"spec": {"suspend": true}}));
+    server
+}
+
+/// A healthy day on which a user has run this command.
+fn after_command(line: &str) -> Server {
+    let server = healthy();
+    close_window(&server);
+    server.run("run").exits(0);
+    server.run(line).exits(0);
+    server
+}
+
+/// The only due node has a Pod that can't be evicted.
+fn held() -> Server {
+    all_due(Server::healthy(), &["web"], 1).with([json!({
+        "apiVersion": "v1", "kind": "Pod",
+        "metadata": {"name": "db", "namespace": "shop", "annotations": {"karpenter.sh/do-not-disrupt": "true"}},
+        "spec": {"nodeName": "ip-web-0", "containers": [{"name": "main"}]},
+        "status": {"phase": "Running"},
+    })])
+}
+
+/// Each pass fails, because a NodePool can't be read.
+fn failing() -> Server {
+    healthy().with([json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": "other"}, "spec": 1})])
+}
+
 fn set_budget(server: &Server, budget: Value) {
     change(server, &format!("{POOLS}/web"), json!({"spec": {"disruption": {"budgets": [budget]}}}));
 }
@@ -41,53 +74,49 @@ fn reasons(metrics: &str) -> Vec<&str> {
     problems.map(|line| line.split_once("reason=\"").unwrap().1.split('"').next().unwrap()).collect()
 }
 
-/// Checks that each panel of the first screen has data so many minutes after a pass, and that only these aren't green.
-fn assert_alarming(server: &Server, minutes: u32, expected: &[&str]) {
-    let metrics = metrics_of_pass(server);
-    let series = metrics.lines().filter(|line| line.starts_with("noderotation_")).map(|line| line.rsplit_once(' ').unwrap());
-    let series = Vec::from_iter(series.map(|(name, value)| (name, value.parse::<f64>().unwrap())));
-    let (_, pushed_at) = series.iter().find(|(name, _)| name.starts_with("noderotation_pass_success_timestamp")).unwrap();
-    // promtool's clock starts at 0.
-    let shifted = |name: &str, value: f64| if name.contains("_timestamp") && value > 0.0 { value - pushed_at } else { value };
-    let input = series.iter().map(|(name, value)| json!({"series": name, "values": format!("{}x60", shifted(name, *value))}));
-    let has_series = |query: &str, has_any: bool| {
-        let samples = Vec::from_iter(has_any.then(|| json!({"labels": "{}", "value": 1})));
-        json!({"expr": format!("group({query})"), "eval_time": format!("{minutes}m"), "exp_samples": samples})
-    };
-    let dashboard: Value = include_str!("../../kustomize/overlays/monitoring/dashboard.json").parse().unwrap();
-    let (mut checks, mut titles) = (Vec::new(), Vec::new());
-    for panel in dashboard["panels"].as_array().unwrap().iter().filter(|panel| panel["type"] != "row") {
-        let query =
-            panel["targets"][0]["expr"].as_str().unwrap().replace("$cluster", ".*").replace("$nodepool", ".*").replace("$__interval", "1m");
-        checks.push(has_series(&query, true));
-        let steps = panel["fieldConfig"]["defaults"]["thresholds"]["steps"].as_array().unwrap();
-        assert_ne!(steps[0]["color"], "green", "Grafana gives this color to a panel without data");
-        if let Some([green, next]) = steps.windows(2).find(|steps| steps[0]["color"] == "green") {
-            let title = panel["title"].as_str().unwrap();
-            let not_green = format!("({query}) < {} or ({query}) >= {}", green["value"], next["value"]);
-            checks.push(has_series(&not_green, expected.contains(&title)));
-            titles.push(title);
-        }
+#[tokio::test]
+#[ignore = "make verify"]
+async fn the_first_screen_looks_healthy_only_in_a_healthy_night() {
+    let monitoring = Monitoring::start().await;
+    let by_day = healthy();
+    close_window(&by_day);
+    for (cluster, server, expected) in [
+        ("night", healthy(), &[][..]),
+        ("day", by_day, &[]),
+        ("suspended", suspended(), &[PAUSED]),
+        ("frozen", after_command("freeze web --for 1h --yes"), &[PAUSED]),
+        ("all-frozen", after_command("freeze --all --for 1h --yes"), &[PAUSED]),
+        ("halted", halted(healthy()), &[PROBLEMS, "Halted NodePools", "Broken workloads"]),
+        ("held", held(), &[PROBLEMS]),
+        ("without-budget", without_budget(), &[PROBLEMS]),
+        ("failing", failing(), &[LAST_PASS]),
+    ] {
+        monitoring.run_pass(cluster, &server).await;
+        assert_eq!(monitoring.alarming_tiles(cluster, 0).await, expected, "{cluster}");
     }
-    assert!(expected.iter().all(|title| titles.contains(title)), "{titles:?}");
-    let file = tempfile::NamedTempFile::new().unwrap();
-    let test = json!({"interval": "1m", "input_series": Vec::from_iter(input), "promql_expr_test": checks});
-    fs::write(&file, json!({"tests": [test]}).to_string()).unwrap();
-    let output = Command::new("promtool").args(["test", "rules"]).arg(file.path()).output();
-    let output = output.expect("promtool is missing: `make tools` installs it");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    assert_eq!(monitoring.alarming_tiles("night", 20).await, [LAST_PASS]);
+    assert_eq!(monitoring.alarming_tiles("frozen", 90).await, [LAST_PASS], "the freeze has ended");
+}
+
+#[tokio::test]
+#[ignore = "make verify"]
+async fn panels_count_rotating_nodepools_and_held_due_nodes_and_list_only_blocked_nodepools() {
+    let monitoring = Monitoring::start().await;
+    let rotating = all_due(Server::healthy(), &["api", "web"], 3);
+    rotating.run("run").exits(0);
+    for (cluster, server) in [("rotating", rotating), ("held", held()), ("suspended", suspended())] {
+        monitoring.run_pass(cluster, &server).await;
+    }
+    assert_eq!(monitoring.values("Due nodes", "held").await, [1.0]);
+    assert_eq!(monitoring.values("Rotating NodePools", "rotating").await, [2.0]);
+    assert_eq!(monitoring.values("Rotating NodePools", "held").await, [0.0]);
+    assert_eq!(monitoring.values("Blocked NodePools", "rotating|held|suspended").await, [1.0]);
 }
 
 #[test]
-#[ignore = "make verify"]
-fn the_first_screen_looks_healthy_only_in_a_healthy_night() {
-    let by_day = healthy();
-    close_window(&by_day);
-    assert_alarming(&by_day, 1, &[]);
-    assert_alarming(&healthy(), 1, &[]);
-    assert_alarming(&halted(healthy()), 1, &[PROBLEMS, "Halted NodePools", "Broken workloads"]);
-    assert_alarming(&without_budget(), 1, &[PROBLEMS]);
-    assert_alarming(&healthy(), 20, &["Since the last successful pass"]);
+fn one_missed_window_is_not_green() {
+    let panel = panels::titled("Windows missed in the last 30 days");
+    assert_eq!([0.0, 1.0].map(|missed| panels::color(panel, missed)), ["green", "orange"]);
 }
 
 #[test]
@@ -130,8 +159,7 @@ async fn a_solved_problem_leaves_a_real_pushgateway_even_if_the_pass_fails() {
         let pass = format!("run --pushgateway {} {flags}", gateway.url());
         without_budget().run(&pass).exits(0);
         assert_eq!(reasons(&gateway.metrics().await.unwrap()), ["DriftBudgetMissing"]);
-        let unreadable = json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": "other"}, "spec": 1});
-        healthy().with([unreadable]).run(&pass).exits(1);
+        failing().run(&pass).exits(1);
         assert_eq!(reasons(&gateway.metrics().await.unwrap()), [""; 0]);
     }
 }

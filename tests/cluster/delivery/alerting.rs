@@ -152,7 +152,8 @@ async fn dashboard(passes: &Passes, prometheus: &Prometheus) {
         assert_eq!(passes.pass().await.code, Some(0));
         let mut empty = Vec::new();
         for (title, expression) in queries {
-            let found = prometheus.query(&expression).await.unwrap();
+            // A final filter hides the series of healthy NodePools.
+            let found = prometheus.query(expression.trim_end_matches(" > 0")).await.unwrap();
             let labelled = found.iter().all(|series| series["metric"]["cluster"] == "blue");
             assert!(labelled, "{title}: {expression} loses the cluster's name: {found:?}");
             if found.is_empty() {

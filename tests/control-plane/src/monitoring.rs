@@ -58,6 +58,12 @@ impl Prometheus {
         Self::configured(&configuration, rules).await
     }
 
+    /// One that only scrapes a Pushgateway.
+    pub async fn scraping(gateway: &Pushgateway) -> Result<Self, Error> {
+        let scrape = format!("{{job_name: pushed, honor_labels: true, static_configs: [{{targets: ['127.0.0.1:{}']}}]}}", gateway.0.port);
+        Self::configured(&format!("global: {{scrape_interval: 1s}}\nscrape_configs: [{scrape}]\n"), "").await
+    }
+
     /// One that only evaluates rules.
     pub async fn alone(rules: &str) -> Result<Self, Error> {
         Self::configured("global: {evaluation_interval: 1s}\nrule_files: [rules.yaml]\n", rules).await

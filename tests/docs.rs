@@ -180,6 +180,7 @@ fn every_link_that_was_printed_leads_to_its_answer() {
     let printed = [
         "docs/by-karpenter.md",
         "docs/commands.md",
+        "docs/gitops.md#after-a-rollout",
         "docs/guides/new-image.md",
         "docs/install.md",
         "docs/one-replica.md",

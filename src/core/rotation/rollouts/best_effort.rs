@@ -43,9 +43,11 @@ impl Abandonment {
     /// Returns the reason as a phrase for an Event about the Deployment.
     pub fn describe(self) -> String {
         match self {
-            Self::Reverted => {
-                format!("its Pod template doesn't keep {}: a tool reverts the annotation, or the API server rejects it", keys::MOVED_AT)
-            }
+            Self::Reverted => format!(
+                "its Pod template doesn't keep {}: a tool reverts the annotation, or the API server rejects it. With Argo CD, sync with \
+                 ServerSideApply=true, or omit an empty annotations key from the Pod template (docs/gitops.md#after-a-rollout)",
+                keys::MOVED_AT
+            ),
             Self::QuotaFull => "a full ResourceQuota blocks its new Pod".into(),
             Self::OptedOut => "it has opted out of rollouts".into(),
         }

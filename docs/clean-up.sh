@@ -5,6 +5,13 @@ set -euo pipefail
 
 has() { kubectl get "$1" -o go-template="{{range \$key, \$value := .metadata.annotations}}{{if eq \$key \"$2\"}}={{\$value}}{{end}}{{end}}"; }
 
+# Placeholders are in the namespace of the installation, which can have any name.
+kubectl get pods --all-namespaces -l noderotation.io/surge-for -o json |
+  jq --raw-output '.items[].metadata | select((.name | startswith("noderotation-surge-")) and .annotations["noderotation.io/surge-for"])
+    | "\(.namespace) \(.name)"' |
+  while read -r namespace pod; do
+    kubectl delete pod --namespace "$namespace" "$pod" --ignore-not-found
+  done
 for node in $(kubectl get nodes -l noderotation.io/marked=true -o name); do
   if [ "$(has "$node" noderotation.io/cordoned)" = "=true" ]; then
     kubectl uncordon "$node"

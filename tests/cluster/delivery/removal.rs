@@ -7,15 +7,16 @@ use super::{blocks, kustomizations::over, list, root};
 use crate::{
     passes::{NAMESPACE, Passes, annotation},
     policy::{With, by_karpenter, policy},
-    pools::pool,
+    pools::{large, pool},
     shell::bash,
 };
 
 /// The commands of `docs/uninstall.md`.
-struct Documented {
+pub struct Documented {
     policies: String,
+    pub policies_left: String,
     /// Commands that list marked Nodes, and rotations in flight.
-    left: [String; 2],
+    pub left: [String; 2],
     held_drift: String,
     rest: String,
     clean_up: String,
@@ -23,11 +24,11 @@ struct Documented {
     own_changes: String,
 }
 
-fn documented() -> Documented {
-    let all: [String; 7] = blocks(&root().join("docs/uninstall.md"), "sh").try_into().expect("seven blocks: a new one has to be run here");
-    let [policies, left, held_drift, rest, _by_helm, clean_up, own_changes] = all;
+pub fn documented() -> Documented {
+    let all: [String; 8] = blocks(&root().join("docs/uninstall.md"), "sh").try_into().expect("eight blocks: a new one has to be run here");
+    let [policies, policies_left, left, held_drift, rest, _by_helm, clean_up, own_changes] = all;
     let left: Vec<String> = left.lines().map(str::to_owned).collect();
-    Documented { policies, left: left.try_into().expect("two lines"), held_drift, rest, clean_up, own_changes }
+    Documented { policies, policies_left, left: left.try_into().expect("two lines"), held_drift, rest, clean_up, own_changes }
 }
 
 /// Runs a command as a person would, in the folder of their kustomization.
@@ -57,7 +58,7 @@ async fn waits(passes: &Passes) {
 }
 
 /// All objects of the program that are left, as `Kind name`. Annotations on other objects are not included.
-async fn installed(passes: &Passes) -> Vec<String> {
+pub async fn installed(passes: &Passes) -> Vec<String> {
     let kinds = "namespaces,clusterroles,clusterrolebindings,roles,rolebindings,priorityclasses,customresourcedefinitions,cronjobs,jobs,pods,leases,serviceaccounts,\
                  validatingadmissionpolicies,validatingadmissionpolicybindings";
     let objects = list(&passes.plane, &[kinds, "--all-namespaces"]).await;
@@ -83,7 +84,7 @@ async fn the_program_can_be_removed_during_rotations_without_leftovers() {
         assert!(left.iter().any(|item| item.ends_with(key)), "{key}: {left:#?}");
     }
 
-    let Documented { policies, left: [marked, anchored], rest, clean_up, .. } = documented();
+    let Documented { policies, policies_left, left: [marked, anchored], rest, clean_up, .. } = documented();
     // Immediately, as on the page.
     shell(&passes, &rest);
     assert_eq!(installed(&passes).await, Vec::<String>::new());
@@ -97,7 +98,9 @@ async fn the_program_can_be_removed_during_rotations_without_leftovers() {
     passes.plane.kubeconfig_for(NAMESPACE, "noderotation").await.unwrap();
     passes.apply(&[policy("web")]).await;
     waits(&passes).await;
+    assert_ne!(shell(&passes, &policies_left), "");
     shell(&passes, &policies);
+    assert_eq!(shell(&passes, &policies_left), "");
     assert_ne!(shell(&passes, &marked), "");
     assert_ne!(shell(&passes, &anchored), "");
     let settled = async || shell(&passes, &marked).is_empty() && shell(&passes, &anchored).is_empty();
@@ -105,6 +108,27 @@ async fn the_program_can_be_removed_during_rotations_without_leftovers() {
     shell(&passes, &rest);
     assert_eq!(installed(&passes).await, Vec::<String>::new());
     assert_eq!(passes.leftovers().await, Vec::<String>::new());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_script_deletes_placeholders_and_no_other_pod() {
+    let passes = Passes::quick().await;
+    passes.launch(&pool("web"), &large("web", 1)).await;
+    passes.plane.hold_new_nodes().unwrap();
+    passes.apply(&[policy("web")]).await;
+    waits(&passes).await;
+    let placeholder = format!("pod/{}\n", passes.placeholders().await[0]);
+    let [label, annotation] = ["labels", "annotations"].map(|flag| format!("--{flag}=noderotation.io/surge-for=web"));
+    for similar in
+        [format!("debug {label} {annotation}"), format!("noderotation-surge-a {label}"), format!("noderotation-surge-b {annotation}")]
+    {
+        passes.kubectl(&format!("run {similar} --image=none")).await;
+    }
+    let pods = async || passes.kubectl("get pods --all-namespaces -o name").await;
+    let before = pods().await;
+    shell(&passes, &documented().clean_up);
+    assert_eq!(pods().await, before.replace(&placeholder, ""));
 }
 
 #[tokio::test(flavor = "multi_thread")]

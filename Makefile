@@ -106,6 +106,11 @@ kill: ## Kill passes on a real control plane at KILLS=500 random moments; every 
 matrix: ## Test each pair of Karpenter and Kubernetes versions; PAIR=1.0.8/1.31.0 tests one
 	@tests/tools/matrix $(PAIR)
 
+.PHONY: argo-cd
+argo-cd: ## Install, rotate and uninstall under real Argo CD, without a network; ONLY=chart or kustomize runs a part
+	@$(call install,iproute2:ip git:git)
+	@tests/tools/argo-cd $(ONLY)
+
 .PHONY: aws
 aws: ## Test on Karpenter's AWS provider, without a network; ONLY=cases, seeded or trial runs a part
 	@$(call install,iproute2:ip unzip:unzip)

@@ -18,7 +18,7 @@ mod migration;
 mod nightly;
 mod page;
 mod permissions;
-mod removal;
+pub mod removal;
 mod tls_front;
 pub mod trial;
 mod urgent_fix;

@@ -1,4 +1,4 @@
-//! Helm and OpenTofu, which `tests/tools/deploy-tools` installs.
+//! Argo CD, Helm, kustomize and OpenTofu, which `tests/tools/deploy-tools` installs.
 
 use std::{path::PathBuf, process::Command};
 

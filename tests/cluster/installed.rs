@@ -28,7 +28,7 @@ pub fn as_in_readme() -> tempfile::TempDir {
 }
 
 /// An empty Node that Karpenter doesn't manage. Passes prefer it.
-fn unmanaged_node(name: &str) -> Value {
+pub fn unmanaged_node(name: &str) -> Value {
     let labels = json!({"kubernetes.io/os": "linux", "kubernetes.io/hostname": name});
     json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels, "annotations": {"kwok.x-k8s.io/node": "fake"}}})
 }

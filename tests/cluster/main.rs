@@ -11,6 +11,7 @@ mod administrator;
 mod admission;
 mod advice;
 mod agreement;
+mod argo_cd;
 mod audit;
 mod aws;
 mod basics;

@@ -44,7 +44,7 @@ async fn deployment(passes: &Passes, name: &str) -> Value {
     passes.read(&format!("/apis/apps/v1/namespaces/default/deployments/{name}")).await
 }
 
-async fn moved_at(passes: &Passes, name: &str) -> Option<String> {
+pub async fn moved_at(passes: &Passes, name: &str) -> Option<String> {
     deployment(passes, name).await["spec"]["template"]["metadata"]["annotations"][keys::MOVED_AT].as_str().map(str::to_owned)
 }
 

@@ -196,7 +196,7 @@ impl ControlPlane {
         Ok(())
     }
 
-    /// Creates the CRDs in this folder, and waits until they are served.
+    /// Creates the CRDs in this folder or file, and waits until they are served.
     pub async fn install_crds(&self, folder: &Path) -> Result<(), Error> {
         self.run_kubectl(&["apply", "--server-side", "--validate=false", "-f", &folder.display().to_string()], "").await?;
         // A wait for a condition fails while a new CRD's conditions are null.

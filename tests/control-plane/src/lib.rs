@@ -39,6 +39,7 @@
 //! The KWOK provider never refuses a launch for lack of capacity, because it treats every offering as available.
 //! [`Options::provider`] runs one that does.
 
+mod argo_cd;
 mod audit;
 mod components;
 mod control_plane;
@@ -61,6 +62,7 @@ mod until_signal;
 mod wait;
 mod watch;
 
+pub use argo_cd::ArgoCd;
 pub use audit::{ACCOUNT, Request};
 pub use control_plane::ControlPlane;
 pub use error::{Attempt, Error};

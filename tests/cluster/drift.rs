@@ -78,7 +78,7 @@ async fn a_new_template_is_applied_in_the_window() {
     assert!(status.contains("0 of 6 nodes are up to date") && status.contains("control-plane owns"), "{status}");
     let metrics = passes.says("run --metrics-file -").await;
     assert!(metrics.contains(r#"_drift_not_held{nodepool="owned"} 1"#) && metrics.contains(r#"_due_by_drift{nodepool="web"} 6"#));
-    assert_eq!(passes.pool("owned").await["spec"]["disruption"]["budgets"], json!([{"nodes": "100%"}]));
+    assert_eq!(passes.budgets("owned").await, json!([{"nodes": "100%"}]));
 
     passes.apply(&[ending(in_windows("web"), minute_after(1800))]).await;
     passes.until_totals(&[("web", json!({"success": 6}))]).await;

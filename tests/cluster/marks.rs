@@ -94,7 +94,7 @@ async fn karpenter_replaces_marked_nodes_behind_our_budget() {
     let status: Value = serde_json::from_str(&passes.says("status -o json").await).unwrap();
     assert_eq!([&status["inFlight"][0]["by"], &status["inFlight"][0]["reason"]], ["Karpenter", "restart"]);
     assert_eq!(
-        passes.pool("web").await["spec"]["disruption"]["budgets"],
+        passes.budgets("web").await,
         json!([{"nodes": "10%"}, {"nodes": "1", "reasons": ["Drifted"], "schedule": "* * * * *", "duration": "7997h37m0s"}])
     );
     passes.plane.start_karpenter().unwrap();

@@ -19,8 +19,13 @@ impl Passes {
         self.plane.run_kubectl(arguments, input).await.unwrap();
     }
 
-    async fn budgets(&self, pool: &str) -> Value {
-        self.pool(pool).await["spec"]["disruption"]["budgets"].take()
+    /// Returns the NodePool's budgets, without the `reasons` that the CRD of Karpenter 1.16 fills in.
+    pub async fn budgets(&self, pool: &str) -> Value {
+        let mut budgets = self.pool(pool).await["spec"]["disruption"]["budgets"].take();
+        for entry in budgets.as_array_mut().into_iter().flatten().filter(|entry| budget::has_all_reasons(entry)) {
+            entry.as_object_mut().unwrap().remove("reasons");
+        }
+        budgets
     }
 
     async fn close_window(&self, pool: &str) {

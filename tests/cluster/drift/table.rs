@@ -76,7 +76,7 @@ impl Cell {
     }
 
     async fn stored_budgets(&self, passes: &Passes) -> Value {
-        passes.pool(&self.name).await["spec"]["disruption"]["budgets"].take()
+        passes.budgets(&self.name).await
     }
 }
 

@@ -144,8 +144,8 @@ pub fn drain_ends(claim: &NodeClaim, hold: &Blocker) -> bool {
     hold.code.override_effect() != Some(Then::NeedsGrace) || claim.spec.grace().is_some()
 }
 
-/// Whether a held node goes before the nodes that have a later window, once it is at its last chance: only its own Pods
-/// hold it, and its drain will end. A missing or broken workload gets all the time that is left to recover.
+/// Whether a held node is replaced before the nodes that have a later window, once it is at its last chance: only its
+/// own Pods hold it, and its drain will end. A missing or broken workload gets all the time that is left to recover.
 pub fn moves_up_at_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let is_own = |hold: &Blocker| hold.code.row().check == Some(Check::Pods) && drain_ends(claim, hold);
     Ok(all_holds(context, claim, Act::Start)?.iter().all(|hold| is_own(hold) || hold.code.row().shown == Shown::Quiet))

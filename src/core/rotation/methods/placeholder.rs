@@ -125,8 +125,8 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, q
         Phase::AwaitingJobs => awaiting_jobs::next_command(context, state, &rotation, queue)?,
         // A NodeClaim that someone else has deleted must not get a replacement.
         Phase::Anchored | Phase::Surging | Phase::RollingOut(_) if is_deleting => gone::expire(context, claim),
-        Phase::Anchored if context.is_aborted(name) => ending::cancel(context, claim, ending::Cancellation::Aborted),
-        Phase::Surging | Phase::RollingOut(_) if context.is_aborted(name) => {
+        Phase::Anchored if rotation.is_aborted => ending::cancel(context, claim, ending::Cancellation::Aborted),
+        Phase::Surging | Phase::RollingOut(_) if rotation.is_aborted => {
             rollback::rollback(context, &rotation, rollback::RollbackCause::Operator)?
         }
         // Anyone who may annotate the NodePool can write an anchor, so the gates are checked again.
@@ -155,13 +155,12 @@ pub(in crate::rotation) fn rollback_if_due(context: &PoolContext<'_>, anchor: &A
     if !matches!(rotation.phase, Phase::Surging | Phase::RollingOut(_)) {
         return Ok(None);
     }
-    let after = context.settings().ready_timeout;
     let unread = Blocker::new(BlockerCode::Unreadable, why);
-    let cause = if context.is_aborted(&anchor.claim) {
+    let cause = if rotation.is_aborted {
         rollback::RollbackCause::Operator
-    } else if context.now - rotation.timed_from() > after {
+    } else if rotation.has_timed_out {
         // No Deployment is blamed behind a gate.
-        rollback::RollbackCause::Timeout { after, gate: Some(&unread) }
+        rollback::RollbackCause::Timeout { gate: Some(&unread) }
     } else {
         return Ok(None);
     };

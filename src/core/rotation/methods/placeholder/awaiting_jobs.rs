@@ -65,7 +65,7 @@ pub fn next_command(context: &PoolContext<'_>, state: &PoolState, rotation: &Rot
     if claim.is_leaving() {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter));
     }
-    if context.is_aborted(name) {
+    if rotation.is_aborted {
         return give_up("a user aborted that");
     }
     if !context.is_due(name) {

@@ -3,7 +3,7 @@
 
 use chrono::TimeDelta;
 
-use super::{other_rotations, ready, replacement::attempt_start};
+use super::{other_rotations, phase::attempt_start, ready};
 use crate::{
     api::{
         karpenter::NodeClaim,

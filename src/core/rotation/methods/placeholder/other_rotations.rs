@@ -1,7 +1,7 @@
 //! Answers questions about the NodePool's other rotations. Karpenter launches nodes for all their placeholders
 //! together, and the scheduler gives a new node to any placeholder that fits.
 
-use super::replacement::attempt_start;
+use super::phase::{attempt_start, attempt_timeout};
 use crate::{
     api::{karpenter::NodeClaim, pod::Pod, quantity::Resources},
     pods::{fit::holds, node_of, requests::effective_requests, required_terms},
@@ -21,7 +21,7 @@ pub fn using_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) 
 /// rotations that are aborted or have timed out are left out, because they are rolled back first.
 pub fn with_unscheduled_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a NodeClaim, &'a Pod)> {
     let is_other = |other: &&NodeClaim| other.metadata.name != claim.metadata.name;
-    let has_timed_out = |other: &NodeClaim| context.now - attempt_start(context.now, &other.metadata) > context.settings().ready_timeout;
+    let has_timed_out = |other: &NodeClaim| context.now > attempt_timeout(context, other);
     let continues = |other: &&NodeClaim| !context.is_aborted(&other.metadata.name) && !has_timed_out(other);
     let earlier = context.anchored().take_while(is_other).filter(continues);
     let later = context.anchored().skip_while(is_other).skip(1);

@@ -14,12 +14,7 @@ use super::{
     rolled_out, turns, unscheduled,
 };
 use crate::{
-    api::{
-        karpenter::NodeClaim,
-        pod::Pod,
-        state::State,
-        time::{later, to_annotation},
-    },
+    api::{karpenter::NodeClaim, pod::Pod, state::State, time::to_annotation},
     effect::{ClaimWrite, Effect, NodeWrite},
     rotation::{
         blockers::{blocker::Blocker, daemon_sets, node, overrides, table::Act},
@@ -47,19 +42,15 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
     if let Some(cancellation) = drifted::cancel_attempt(context, rotation)? {
         return Ok(cancellation.into());
     }
-    let record = rotation.rollouts();
-    let started = rotation.timed_from();
-    let timeout = context.settings().ready_timeout;
-    if context.now - started > timeout {
-        let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| abandon::step_at_timeout(context, rotation, record))?;
-        return eviction.map_or_else(|| rollback(context, rotation, RollbackCause::Timeout { after: timeout, gate }), Ok).map(Next::from);
+    if rotation.has_timed_out {
+        return time_out(context, rotation, gate).map(Next::from);
     }
     let name = &claim.metadata.name;
     let (pod_name, pod) = (placeholder_name(name), placeholder_of(context.view, name));
     let (state, size) = (PlaceholderState::of(pod), next_reservation(context, pod));
     let host = state.node().and_then(|node| context.claim_on(node));
     let mut next = Command::new(Action::AwaitSurge, "");
-    next.wait = attempt::launch_wait(context, claim, started);
+    next.wait = attempt::launch_wait(context, claim, rotation.timed_from());
     next.effects = attempt::cordon(context, claim, &[State::None, State::Pending]);
     let note = |host: &NodeClaim| {
         context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteSurgeClaim { induced: host.metadata.name.clone() }))
@@ -67,7 +58,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
     next.effects.extend(host.filter(|host| host.metadata.name != *name).map(note));
     if let Some(gate) = gate {
         let mut next = with_room(context, rotation, next)?;
-        let times_out = to_annotation(later(started, timeout));
+        let times_out = to_annotation(rotation.times_out_at);
         let state = if node::is_brief(context, claim, gate) {
             next.wait = Wait::until(context.horizon());
             "is waiting".into()
@@ -76,7 +67,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
         };
         return Ok(next.waiting(format!("the drain of {name} {state}: {}; the attempt times out at {times_out}", gate.detail)).into());
     }
-    if let Some(record) = record {
+    if let Some(record) = rotation.rollouts() {
         return rolled_out::await_rollouts(context, verdict, rotation, record, next);
     }
     if let Some(node) = state.node()
@@ -105,6 +96,18 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
         PlaceholderState::Running { .. } => return await_replacement(context, verdict, rotation, size, next),
     };
     command.map(Next::from)
+}
+
+/// Returns the rollback of an attempt that has timed out, unless it can go on without its unfinished rollouts, or they only
+/// wait for their owners.
+fn time_out(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Command, Missing> {
+    if gate.is_none()
+        && let Some(record) = rotation.rollouts()
+        && let Some(command) = abandon::step_at_timeout(context, rotation, record)?
+    {
+        return Ok(command);
+    }
+    rollback(context, rotation, RollbackCause::Timeout { gate })
 }
 
 /// Returns the next command once the placeholder is running: move the Pods, keep waiting, or ask for a different node.
@@ -143,7 +146,7 @@ fn await_replacement(
     if is_disrupted(context, claim)? {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into());
     }
-    let (veto, turn) = Missing::both(node::veto(context, claim, Act::Drain), turns::reason_to_wait(context, claim))
+    let (veto, turn) = Missing::both(node::veto(context, claim, Act::Drain), turns::reason_to_wait(context, rotation))
         .map_err(|missing| missing.and(dry_run::check_deletion(context, claim)))?;
     if let (None, Some(why)) = (&veto, turn) {
         return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(format!("Node {node} is Ready, and {why}")).into());

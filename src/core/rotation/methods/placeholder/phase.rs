@@ -1,8 +1,13 @@
 //! Parses the stored state of one rotation by placeholder, which is spread over its NodeClaim, placeholder and Nodes.
 
-use super::replacement::attempt_start;
 use crate::{
-    api::{karpenter::NodeClaim, keys, state::State, time::Time},
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        meta::Meta,
+        state::State,
+        time::{Time, later},
+    },
     rotation::{
         context::PoolContext,
         rollouts::Record,
@@ -17,6 +22,11 @@ pub struct Rotation<'a> {
     pub phase: Phase,
     /// When its attempt, or its wait for Jobs, began.
     pub started: Time,
+    /// When its `readyTimeout` ends. Rollouts get one of their own.
+    pub times_out_at: Time,
+    pub has_timed_out: bool,
+    /// Whether a user has aborted it.
+    pub is_aborted: bool,
     /// The Node that is to take over the Pods, once there is one.
     pub replacement: Option<String>,
     /// The initialized Nodes, other than the old one, that this attempt has cordoned.
@@ -56,7 +66,20 @@ impl<'a> Rotation<'a> {
             Phase::RollingOut(record) => Some(record.node.clone()),
             _ => placeholder.node().or(adopted.first().copied()).map(str::to_owned),
         };
-        Self { claim, phase, started: attempt_start(context.now, &claim.metadata), replacement, rejected_hosts }
+        let times_out_at = match &phase {
+            Phase::RollingOut(record) => later(record.since, context.settings().ready_timeout),
+            _ => attempt_timeout(context, claim),
+        };
+        Self {
+            claim,
+            phase,
+            started: attempt_start(context.now, &claim.metadata),
+            times_out_at,
+            has_timed_out: context.now > times_out_at,
+            is_aborted: context.is_aborted(&claim.metadata.name),
+            replacement,
+            rejected_hosts,
+        }
     }
 
     /// Returns the record of its rollouts, while it is in that phase.
@@ -64,7 +87,7 @@ impl<'a> Rotation<'a> {
         if let Phase::RollingOut(record) = &self.phase { Some(record) } else { None }
     }
 
-    /// Returns from when its `readyTimeout` counts. Rollouts get one of their own.
+    /// Returns from when its `readyTimeout` counts.
     pub fn timed_from(&self) -> Time {
         self.rollouts().map_or(self.started, |record| record.since)
     }
@@ -78,4 +101,16 @@ impl<'a> Rotation<'a> {
         };
         Next { command, intent: Intent::Drain { claim: self.claim.metadata.name.clone(), replacement } }
     }
+}
+
+/// Returns when the NodeClaim's attempt started. It returns `now` if the NodeClaim is not `pending` or has no valid
+/// start time, because this pass then stores a new one.
+pub fn attempt_start(now: Time, claim: &Meta) -> Time {
+    let stamped = claim.stamp(keys::STARTED_AT).time().filter(|started| *started <= now);
+    stamped.filter(|_| State::of(claim) == State::Pending).unwrap_or(now)
+}
+
+/// Returns when the NodeClaim's attempt times out, unless its rollouts have begun by then.
+pub fn attempt_timeout(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
+    later(attempt_start(context.now, &claim.metadata), context.settings().ready_timeout)
 }

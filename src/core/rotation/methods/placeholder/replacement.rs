@@ -2,13 +2,7 @@
 
 use super::ready;
 use crate::{
-    api::{
-        karpenter::{Node, NodeClaim},
-        keys,
-        meta::Meta,
-        state::State,
-        time::Time,
-    },
+    api::karpenter::{Node, NodeClaim},
     pods::fit,
     rotation::{
         blockers::{blocker::Blocker, daemon_sets},
@@ -21,13 +15,6 @@ use crate::{
     },
     view::Missing,
 };
-
-/// Returns when the NodeClaim's attempt started. It returns `now` if the NodeClaim is not `pending` or has no valid
-/// start time, because this pass then stores a new one.
-pub fn attempt_start(now: Time, claim: &Meta) -> Time {
-    let stamped = claim.stamp(keys::STARTED_AT).time().filter(|started| *started <= now);
-    stamped.filter(|_| State::of(claim) == State::Pending).unwrap_or(now)
-}
 
 /// The state of a rotation's replacement node.
 pub enum Replacement {

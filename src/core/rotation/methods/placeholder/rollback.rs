@@ -1,7 +1,5 @@
 //! Rolls back an attempt that has timed out, launches only useless nodes, or was aborted by a user.
 
-use chrono::TimeDelta;
-
 use super::{
     attempt::{annotate, begin},
     ending::{Cancellation, cancel, cleanup_writes, rejection_event, release_anchor_and_log, release_anchor_as_canceled},
@@ -42,8 +40,8 @@ use crate::{
 /// The reason for a rollback.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RollbackCause<'a> {
-    /// The attempt took longer than `after`. A closed `gate` was holding its drain.
-    Timeout { after: TimeDelta, gate: Option<&'a Blocker> },
+    /// The attempt took longer than `readyTimeout`. A closed `gate` was holding its drain.
+    Timeout { gate: Option<&'a Blocker> },
     /// Karpenter would keep launching useless nodes, for this reason.
     UselessLaunches(String),
     /// A user aborted the rotation.
@@ -63,14 +61,14 @@ pub fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: Rollb
         // Only the cordon was tried, so nothing has failed.
         return Ok(cancel(context, claim, Cancellation::StillHeld(&hold)));
     }
-    if let RollbackCause::Timeout { gate, .. } = cause
+    if let RollbackCause::Timeout { gate } = cause
         && let Some(hold) = awaited_workload(context, rotation, gate)?
     {
         // The new node is kept for the next attempt, which starts as soon as the wait is over.
         return Ok(cancel(context, claim, Cancellation::WaitingForWorkload(&hold)));
     }
     // A gate keeps rollouts from beginning, so no Deployment is blamed while it is closed.
-    let has_had_its_time = matches!(cause, RollbackCause::Timeout { gate: None, .. });
+    let has_had_its_time = matches!(cause, RollbackCause::Timeout { gate: None });
     let failure = record.filter(|_| has_had_its_time).map_or(Ok(None), |record| rolling_out::find_failure(context, rotation, record))?;
     let (detail, why) = match &failure {
         Some(failure) => (format!("the rollouts from NodeClaim {name} did not finish within readyTimeout"), failure.why.clone()),
@@ -221,16 +219,13 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
             None => format!("the replacement Node {host} was Ready"),
         },
     };
+    let timeout = format_duration(context.settings().ready_timeout);
     Ok(match cause {
-        RollbackCause::Timeout { after, gate: Some(gate) } if waits_only_for_gate => {
-            let timeout = format_duration(*after);
-            (
-                format!("the drain of NodeClaim {name} was still blocked after readyTimeout {timeout}"),
-                format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.code.label(), gate.detail),
-            )
-        }
-        RollbackCause::Timeout { after, .. } => {
-            let timeout = format_duration(*after);
+        RollbackCause::Timeout { gate: Some(gate) } if waits_only_for_gate => (
+            format!("the drain of NodeClaim {name} was still blocked after readyTimeout {timeout}"),
+            format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.code.label(), gate.detail),
+        ),
+        RollbackCause::Timeout { .. } => {
             let state = if is_unusable || rejected.is_some() { "usable" } else { "Ready" };
             let rejected = rejected.map(|hold| format!("{}, and ", hold.detail)).unwrap_or_default();
             (

@@ -161,7 +161,6 @@ fn progress(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record,
         return Ok(impossible(Abandonment::OptedOut));
     }
     let Some(deployment) = pod.deployment(context)? else { return Ok(RolloutProgress::Awaited) };
-    let is_timed_out = context.now - record.since > context.settings().ready_timeout;
     let may_abandon = rollouts::may_abandon(rotation.claim, pod);
     if may_abandon && is_reverted(deployment, record) {
         let abandoned = abandoned_in_this_attempt(context, rotation);
@@ -169,7 +168,7 @@ fn progress(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record,
             // The pass that reverted it was interrupted before it updated the record.
             return Ok(impossible(Abandonment::QuotaFull));
         }
-        if record.tries >= TRIES || is_timed_out {
+        if record.tries >= TRIES || rotation.has_timed_out {
             return Ok(impossible(Abandonment::Reverted));
         }
     }

@@ -6,7 +6,11 @@ use std::collections::BTreeMap;
 use chrono::{SubsecRound, TimeDelta};
 use serde::{Deserialize, Serialize};
 
-use super::{attempt, launches, other_rotations, replacement::attempt_start, unscheduled};
+use super::{
+    attempt, launches, other_rotations,
+    phase::{attempt_start, attempt_timeout},
+    unscheduled,
+};
 use crate::{
     api::{
         events::Reason,
@@ -58,7 +62,7 @@ pub fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
     }
     let present = context.anchored().map(|claim| {
         let Some(placeholder) = unbound_placeholder(context.view, &claim.metadata.name) else { return Ok(None) };
-        let times_out = later(attempt_start(context.now, &claim.metadata), context.settings().ready_timeout);
+        let times_out = attempt_timeout(context, claim);
         let shortage = || Shortage { claim: claim.metadata.name.clone(), labels: required_labels(placeholder), until: Some(times_out) };
         Ok(is_launch_missing(context, claim, placeholder)?.then(shortage))
     });

@@ -1,7 +1,7 @@
 //! Makes drains take turns if their Pods differ in size. The scheduler spreads small Pods over all nodes with room, so
 //! a Pod larger than half a node would lose the room launched for it, and wait for another node.
 
-use super::replacement::attempt_start;
+use super::phase::Rotation;
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -34,11 +34,11 @@ struct Unplaced<'a> {
 
 /// Returns why this node's Pods must wait for a drain in any NodePool, so that all keep their room; `None` if they
 /// needn't.
-pub fn reason_to_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
-    if context.settings().settle_timeout.is_zero() || !has_time(context, claim) {
+pub fn reason_to_wait(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<String>, Missing> {
+    if context.settings().settle_timeout.is_zero() || !has_time(context, rotation) {
         return Ok(None);
     }
-    match reason_for_drain(context, claim) {
+    match reason_for_drain(context, rotation.claim) {
         Ok(reason) => Ok(reason),
         Err(missing) => Ok(Some(format!("its drain waits for a read that has failed: {}", context.view.failure(missing)?))),
     }
@@ -86,10 +86,9 @@ fn large_pod_to_wait_for<'a>(context: &PoolContext<'_>, own: &Unplaced<'a>, othe
 }
 
 /// Returns whether this drain can keep waiting without causing a rollback or an expiration.
-fn has_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    let timeout = later(attempt_start(context.now, &claim.metadata), context.settings().ready_timeout);
-    let end = claim.deadline().into_iter().fold(timeout, Time::min);
-    let running = placeholder_start(context, claim);
+fn has_time(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> bool {
+    let end = rotation.claim.deadline().into_iter().fold(rotation.times_out_at, Time::min);
+    let running = placeholder_start(context, rotation.claim);
     later(context.now, context.config.cadence * LAST_PASSES) < end && running.is_none_or(|since| is_recent(context, since))
 }
 

@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 
-use super::{launches, ready, replacement::attempt_start};
+use super::{launches, phase::attempt_start, ready};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, pod::Pod, time::format_duration},
     pods::eviction,

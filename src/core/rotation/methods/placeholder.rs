@@ -136,7 +136,7 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, q
             let against_drain = pool::first_blocking(context, claim, state.stopping(Act::Drain).chain(&of_canary))?;
             return pending::pending(context, &state.recovery.canary.verdict, &rotation, against_drain);
         }
-        Phase::Draining => draining::draining(context, claim)?,
+        Phase::Draining => draining::draining(context, &rotation)?,
         Phase::Failed if let Some(failed_at) = failed::uncounted_failure_time(context, anchor, claim) => {
             failed::count_failure(context, claim, failed_at)
         }

@@ -4,6 +4,7 @@
 
 use super::{
     ending::{Cancellation, cancel, clean_up_and_release_anchor, delete_claim, required_write},
+    phase::Rotation,
     replacement,
 };
 use crate::{
@@ -23,19 +24,20 @@ use crate::{
 ///
 /// If it is not being deleted yet, either a pass died just before the deletion or someone forged the state. It is only
 /// deleted if a usable replacement node proves the former.
-pub fn draining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
+pub fn draining(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Command, Missing> {
+    let claim = rotation.claim;
     let name = &claim.metadata.name;
     let mut next = if claim.metadata.is_deleting() {
         watch_drain(context, claim)?
     } else if let Some(hold) = node::veto(context, claim, Act::Drain)? {
-        return Ok(postpone_deletion(context, claim, &hold.detail));
-    } else if replacement::has_usable_reserved_node(context, claim)? {
+        return Ok(postpone_deletion(context, rotation, &hold.detail));
+    } else if replacement::has_usable_reserved_node(context, rotation)? {
         let mut next = Command::new(Action::Drain, format!("deleting NodeClaim {name}, whose replacement node is Ready"));
         next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
         next.effects.push(delete_claim(context, claim));
         next
     } else {
-        return Ok(postpone_deletion(context, claim, "no other Ready node in the NodePool is annotated as its replacement"));
+        return Ok(postpone_deletion(context, rotation, "no other Ready node in the NodePool is annotated as its replacement"));
     };
     next.effects.insert(0, mirror_draining(context, name));
     Ok(next)
@@ -43,10 +45,11 @@ pub fn draining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command,
 
 /// Returns the command that postpones an interrupted deletion until `readyTimeout`. It cancels the rotation after that
 /// time, or if no node is reserved as the replacement.
-fn postpone_deletion(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
+fn postpone_deletion(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str) -> Command {
+    let claim = rotation.claim;
     let running = later(context.now, -context.settings().ready_timeout)..=context.now;
     let is_in_time = claim.metadata.stamp(keys::STARTED_AT).time().is_some_and(|started| running.contains(&started));
-    if !is_in_time || context.reserved_nodes(claim).next().is_none() {
+    if !is_in_time || rotation.reserved_hosts.is_empty() {
         return cancel(context, claim, Cancellation::UnsafeDeletion(why));
     }
     let next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };

@@ -29,7 +29,9 @@ pub struct Rotation<'a> {
     pub is_aborted: bool,
     /// The Node that is to take over the Pods, once there is one.
     pub replacement: Option<String>,
-    /// The initialized Nodes, other than the old one, that this attempt has cordoned.
+    /// The Nodes, other than the old one, that are annotated for this rotation.
+    pub reserved_hosts: Vec<&'a str>,
+    /// Those of them that are initialized, and that this attempt has cordoned.
     pub rejected_hosts: Vec<&'a str>,
 }
 
@@ -57,7 +59,8 @@ impl<'a> Rotation<'a> {
             State::Failed => Phase::Failed,
             State::Expired => Phase::Expired,
         };
-        let hosts = context.reserved_nodes(claim).filter(|node| context.claim_on(node).is_some_and(|host| host.is("Initialized")));
+        let reserved_hosts = Vec::from_iter(context.reserved_nodes(claim));
+        let hosts = reserved_hosts.iter().copied().filter(|node| context.claim_on(node).is_some_and(|host| host.is("Initialized")));
         let is_cordoned =
             |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::CORDONED).is_some());
         let (rejected_hosts, adopted): (Vec<_>, Vec<_>) = hosts.partition(is_cordoned);
@@ -78,6 +81,7 @@ impl<'a> Rotation<'a> {
             has_timed_out: context.now > times_out_at,
             is_aborted: context.is_aborted(&claim.metadata.name),
             replacement,
+            reserved_hosts,
             rejected_hosts,
         }
     }
@@ -85,6 +89,12 @@ impl<'a> Rotation<'a> {
     /// Returns the record of its rollouts, while it is in that phase.
     pub fn rollouts(&self) -> Option<&Record> {
         if let Phase::RollingOut(record) = &self.phase { Some(record) } else { None }
+    }
+
+    /// Whether this Node is annotated for it. A record of rollouts doesn't prove that: anyone who may annotate the
+    /// NodeClaim can put any Node into one.
+    pub fn has_reserved(&self, node: &str) -> bool {
+        self.reserved_hosts.contains(&node)
     }
 
     /// Returns from when its `readyTimeout` counts.

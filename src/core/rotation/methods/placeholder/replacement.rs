@@ -1,6 +1,6 @@
 //! Determines whether the replacement of an old node exists and can take over its Pods.
 
-use super::ready;
+use super::{phase::Rotation, ready};
 use crate::{
     api::karpenter::{Node, NodeClaim},
     pods::fit,
@@ -57,9 +57,9 @@ fn read_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacemen
 ///
 /// Permission to annotate NodePools and NodeClaims is not enough to forge that. Nodes that never became usable have the
 /// annotation too.
-pub fn has_usable_reserved_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    for name in context.reserved_nodes(claim) {
-        if context.view.or_default(why_unusable(context, claim, name).map(|why| why.is_none()))? {
+pub fn has_usable_reserved_node(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
+    for name in &rotation.reserved_hosts {
+        if context.view.or_default(why_unusable(context, rotation.claim, name).map(|why| why.is_none()))? {
             return Ok(true);
         }
     }

@@ -10,7 +10,6 @@ use super::{
     replacement, rolling_out, room,
 };
 use crate::{
-    api::karpenter::NodeClaim,
     rotation::{
         blockers::{daemon_sets, last_moment, overrides},
         context::PoolContext,
@@ -67,7 +66,7 @@ fn drain_after_rollouts(
     {
         return Ok(with_room(context, rotation, next)?.waiting(why).into());
     }
-    let again = match reason_to_start_over(context, claim, &record.node) {
+    let again = match reason_to_start_over(context, rotation, &record.node) {
         Ok(Some(again)) => again,
         Ok(None) => return drain_unless_broken(context, verdict, rotation, record, next),
         Err(missing) => return Ok(next.waiting(context.view.failure(missing)?).into()),
@@ -78,12 +77,13 @@ fn drain_after_rollouts(
 }
 
 /// Returns why the remaining Pods need another node than the replacement, and the size of its placeholder.
-fn reason_to_start_over(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<(String, Reservation)>, Missing> {
+fn reason_to_start_over(context: &PoolContext<'_>, rotation: &Rotation<'_>, host: &str) -> Result<Option<(String, Reservation)>, Missing> {
+    let claim = rotation.claim;
     let unusable = |why: &str| (format!("Node {host} can no longer run the Pods of the old node: {why}"), size::reservation(context));
     if let Some(why) = replacement::why_unusable(context, claim, host)? {
         return Ok(Some(unusable(&why)));
     }
-    if !context.reserved_nodes(claim).any(|node| node == host) {
+    if !rotation.has_reserved(host) {
         return Ok(Some(unusable("it is not reserved for this rotation")));
     }
     if let Some(why) = room::lack(context, claim, host)? {

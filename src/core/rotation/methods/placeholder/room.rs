@@ -25,8 +25,7 @@ use crate::{
 pub fn reserve(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, next: &mut Command) -> Result<(), Missing> {
     let claim = rotation.claim;
     let name = &claim.metadata.name;
-    // Anyone who may annotate the NodeClaim can put any Node into a stored record.
-    if rotation.rollouts().is_some() && !context.reserved_nodes(claim).any(|node| node == record.node) {
+    if rotation.rollouts().is_some() && !rotation.has_reserved(&record.node) {
         return Ok(());
     }
     let unreserved = |why: &str| unreserved_event(context, claim, record, why);

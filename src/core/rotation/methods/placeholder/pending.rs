@@ -8,7 +8,7 @@ use super::{
     launches::{self, UselessLaunches},
     phase::Rotation,
     placement, ready,
-    recreate::{add_placeholder, next_reservation, whole_node_fits},
+    recreate::{Recreation, recreate_placeholder, whole_node_fits},
     replacement::{self, Replacement},
     rollback::{RollbackCause, rollback},
     rolled_out, turns, unscheduled,
@@ -24,8 +24,7 @@ use crate::{
         step::{Action, Command, Next, Wait},
         surge::{
             dry_run,
-            pod::{PlaceholderState, placeholder_name, placeholder_of},
-            request::Reservation,
+            pod::{PlaceholderState, placeholder_name},
             size,
         },
     },
@@ -46,9 +45,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
         return time_out(context, rotation, gate).map(Next::from);
     }
     let name = &claim.metadata.name;
-    let (pod_name, pod) = (placeholder_name(name), placeholder_of(context.view, name));
-    let (state, size) = (PlaceholderState::of(pod), next_reservation(context, pod));
-    let host = state.node().and_then(|node| context.claim_on(node));
+    let host = rotation.placeholder_state.node().and_then(|node| context.claim_on(node));
     let mut next = Command::new(Action::AwaitSurge, "");
     next.wait = attempt::launch_wait(context, claim, rotation.timed_from());
     next.effects = attempt::cordon(context, claim, &[State::None, State::Pending]);
@@ -70,30 +67,30 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
     if let Some(record) = rotation.rollouts() {
         return rolled_out::await_rollouts(context, verdict, rotation, record, next);
     }
-    if let Some(node) = state.node()
-        && let Some(again) = reason_to_recreate(context, rotation, size, node, host)?
+    if let Some(node) = rotation.placeholder_state.node()
+        && let Some(recreation) = reason_to_recreate(context, rotation, node, host)?
     {
-        return add_placeholder(context, rotation, Some(again), next).map(Next::from);
+        return recreate_placeholder(context, rotation, recreation, next).map(Next::from);
     }
-    let command = match state {
+    let command = match &rotation.placeholder_state {
         PlaceholderState::Missing => match node::veto(context, claim, Act::Drain)? {
             Some(hold) => Ok(await_end_of_hold(context, claim, &hold, next)),
-            None => add_placeholder(context, rotation, None, next),
+            None => recreate_placeholder(context, rotation, Recreation::Missing, next),
         },
         // A placeholder that was evicted, preempted or rejected by a kubelet is recreated.
         PlaceholderState::Terminal { why } => {
-            add_placeholder(context, rotation, Some((format!("its placeholder terminated ({why})"), size)), next)
+            recreate_placeholder(context, rotation, Recreation::SameSize(format!("its placeholder terminated ({why})")), next)
         }
-        PlaceholderState::Terminating => Ok(next.waiting(format!("the previous placeholder {pod_name} is terminating"))),
-        PlaceholderState::Unbound => match pod {
+        PlaceholderState::Terminating => Ok(next.waiting(format!("the previous placeholder {} is terminating", placeholder_name(name)))),
+        PlaceholderState::Unbound => match rotation.placeholder {
             Some(pod) => await_node(context, rotation, pod, next),
             None => Ok(next),
         },
         PlaceholderState::Bound { node, waiting } => {
-            let why = waiting.unwrap_or_else(|| "its container is starting".into());
+            let why = waiting.as_deref().unwrap_or("its container is starting");
             Ok(next.waiting(format!("the placeholder is scheduled on Node {node} but is not Running: {why}")))
         }
-        PlaceholderState::Running { .. } => return await_replacement(context, verdict, rotation, size, next),
+        PlaceholderState::Running { .. } => return await_replacement(context, verdict, rotation, next),
     };
     command.map(Next::from)
 }
@@ -111,16 +108,10 @@ fn time_out(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Option<&Bl
 }
 
 /// Returns the next command once the placeholder is running: move the Pods, keep waiting, or ask for a different node.
-fn await_replacement(
-    context: &PoolContext<'_>,
-    verdict: &Verdict,
-    rotation: &Rotation<'_>,
-    size: Reservation,
-    next: Command,
-) -> Result<Next, Missing> {
+fn await_replacement(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation<'_>, next: Command) -> Result<Next, Missing> {
     let claim = rotation.claim;
     if let Some(why) = drifted::reason_to_reject(context, rotation)?
-        && let Some(again) = reject_host(context, rotation, size, &why, &next)?
+        && let Some(again) = reject_host(context, rotation, &why, &next)?
     {
         return Ok(again.into());
     }
@@ -129,8 +120,8 @@ fn await_replacement(
         Replacement::AwaitingDaemonSets(node, hold) => {
             let urgency = daemon_sets::override_reason(context, verdict, claim, (&node, rotation.started))?;
             // A node that can't wait gets no second try with a whole node.
-            let may_reject = is_established(context, rotation, &node) && (urgency.is_none() || size == Reservation::Pods);
-            if may_reject && let Some(again) = reject_host(context, rotation, size, &hold.detail, &next)? {
+            let may_reject = is_established(context, rotation, &node) && (urgency.is_none() || !rotation.asks_for_whole_node());
+            if may_reject && let Some(again) = reject_host(context, rotation, &hold.detail, &next)? {
                 return Ok(again.into());
             }
             match urgency {
@@ -139,7 +130,7 @@ fn await_replacement(
             }
         }
         Replacement::Misfit(why) => {
-            return Ok(reject_host(context, rotation, size, &why, &next)?.unwrap_or_else(|| next.waiting(why)).into());
+            return Ok(reject_host(context, rotation, &why, &next)?.unwrap_or_else(|| next.waiting(why)).into());
         }
         Replacement::Awaited(why) => return Ok(next.waiting(why).into()),
     };
@@ -163,16 +154,10 @@ fn await_replacement(
 /// It first grows to a whole node, which fits on no node of that size that is in use. If it lands on an older node again,
 /// that is cordoned until the attempt ends, because Karpenter ignores a Pod whose affinity names a hostname. The cordon
 /// comes second, because it makes some operators move their Pods.
-fn reject_host(
-    context: &PoolContext<'_>,
-    rotation: &Rotation<'_>,
-    size: Reservation,
-    why: &str,
-    next: &Command,
-) -> Result<Option<Command>, Missing> {
+fn reject_host(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str, next: &Command) -> Result<Option<Command>, Missing> {
     let claim = rotation.claim;
     let mut next = next.clone();
-    if size == Reservation::WholeNode {
+    if rotation.asks_for_whole_node() {
         let host = rotation.replacement.as_ref().and_then(|node| context.claim_on(node));
         let is_older =
             host.is_some_and(|host| !launches::is_new(context, claim, host)) || drifted::older_host(context, rotation)?.is_some();
@@ -180,10 +165,10 @@ fn reject_host(
             return Ok(None);
         };
         next.effects.push(context.dispensable(Effect::Node(node.into(), NodeWrite::Cordon { claim: claim.metadata.name.clone() })));
-    } else if !whole_node_fits(context, claim, size)? {
+    } else if !whole_node_fits(context, claim)? {
         return Ok(None);
     }
-    add_placeholder(context, rotation, Some((why.into(), Reservation::WholeNode)), next).map(Some)
+    recreate_placeholder(context, rotation, Recreation::WholeNode(why.into()), next).map(Some)
 }
 
 /// Returns whether this Node is older than the attempt, and its DaemonSets have had time to start.
@@ -196,26 +181,25 @@ fn is_established(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str
 fn reason_to_recreate(
     context: &PoolContext<'_>,
     rotation: &Rotation<'_>,
-    size: Reservation,
     node: &str,
     host: Option<&NodeClaim>,
-) -> Result<Option<(String, Reservation)>, Missing> {
+) -> Result<Option<Recreation>, Missing> {
     let claim = rotation.claim;
     // The scheduler may see the placeholder before a cordon.
     if claim.node() == Some(node) {
-        return Ok(Some((format!("the placeholder is running on the old node {node}"), size)));
+        return Ok(Some(Recreation::SameSize(format!("the placeholder is running on the old node {node}"))));
     }
     if rotation.rejected_hosts.contains(&node) {
-        return Ok(Some((format!("the placeholder is running on the rejected node {node}"), size)));
+        return Ok(Some(Recreation::SameSize(format!("the placeholder is running on the rejected node {node}"))));
     }
     // A cluster may forbid the label that keeps placeholders off such a node.
     if let Some(other) = context.owner_of(node).filter(|owner| *owner != claim.metadata.name && context.is_anchored(owner)) {
-        return Ok(Some((format!("the placeholder's node {node} is reserved for the rotation of {other}"), size)));
+        return Ok(Some(Recreation::SameSize(format!("the placeholder's node {node} is reserved for the rotation of {other}"))));
     }
     let Some(host) = host else { return Ok(None) };
     if host.metadata.is_deleting() {
         // Karpenter evicts no protected Pod, so the placeholder would hold the drain of that node.
-        return Ok(Some((format!("the placeholder's node {node} is being deleted"), size)));
+        return Ok(Some(Recreation::SameSize(format!("the placeholder's node {node} is being deleted"))));
     }
     // With a short lifetime, a node launched for this attempt may be due from its first second.
     let is_due = !ready::came_after(host, rotation.started) && context.is_due(&host.metadata.name);
@@ -229,10 +213,10 @@ fn reason_to_recreate(
         let of_spread = placement::objection_of_spread(context, claim, node)?;
         of_spread.or(context.view.or_default(placement::objection_of_preferences(context, claim, node))?)
     };
-    match objection {
-        Some(why) if whole_node_fits(context, claim, size)? => Ok(Some((why, Reservation::WholeNode))),
-        Some(_) | None => Ok(None),
+    if rotation.asks_for_whole_node() {
+        return Ok(None);
     }
+    Recreation::for_objection(context, claim, objection)
 }
 
 /// Returns the next command while the placeholder is not scheduled: wait, enlarge it, or roll back. If Karpenter
@@ -240,18 +224,17 @@ fn reason_to_recreate(
 fn await_node(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod, next: Command) -> Result<Command, Missing> {
     let claim = rotation.claim;
     match context.view.or_default(launches::find_useless(context, claim, pod))? {
-        None if is_crowded_out(context, claim, pod)? => {
+        None if is_crowded_out(context, rotation, pod)? => {
             let why = "no node can fit both the placeholder and the DaemonSet Pods that are Pending on the old node".into();
-            add_placeholder(context, rotation, Some((why, Reservation::WholeNode)), next)
+            recreate_placeholder(context, rotation, Recreation::WholeNode(why), next)
         }
         None => unscheduled::wait(context, claim, pod, next),
         Some(UselessLaunches::TooSmall(node)) => {
             let why = format!("the new node {node} has less allocatable capacity than Karpenter expected");
-            if next_reservation(context, Some(pod)) == Reservation::WholeNode {
+            if rotation.asks_for_whole_node() {
                 return rollback(context, rotation, RollbackCause::UselessLaunches(why));
             }
-            // The useless nodes count toward the limits, so they are deleted now.
-            add_placeholder(context, rotation, Some((why, Reservation::WholeNode)), next)
+            recreate_placeholder(context, rotation, Recreation::WholeNode(why), next)
         }
         Some(UselessLaunches::TooMany(count)) => rollback(
             context,
@@ -263,8 +246,7 @@ fn await_node(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod, nex
 
 /// Returns whether Karpenter found no node for the placeholder while DaemonSet Pods are Pending on the old node. A
 /// larger instance would fit both, so Karpenter is asked first; a whole-node request then leaves room for them.
-fn is_crowded_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Result<bool, Missing> {
-    let is_declined = next_reservation(context, Some(pod)) == Reservation::Pods
-        && context.view.or_default(unscheduled::karpenters_error(context, pod))?.is_some();
-    Ok(is_declined && !size::pending_daemonset_pods(context, claim)?.is_empty())
+fn is_crowded_out(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod) -> Result<bool, Missing> {
+    let is_declined = !rotation.asks_for_whole_node() && context.view.or_default(unscheduled::karpenters_error(context, pod))?.is_some();
+    Ok(is_declined && !size::pending_daemonset_pods(context, rotation.claim)?.is_empty())
 }

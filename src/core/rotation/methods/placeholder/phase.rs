@@ -5,6 +5,7 @@ use crate::{
         karpenter::NodeClaim,
         keys,
         meta::Meta,
+        pod::Pod,
         state::State,
         time::{Time, later},
     },
@@ -12,7 +13,11 @@ use crate::{
         context::PoolContext,
         rollouts::Record,
         step::{Action, Command, Intent, Next},
-        surge::pod::{PlaceholderState, placeholder_of},
+        surge::{
+            pod::{PlaceholderState, placeholder_of},
+            request::Reservation,
+            size,
+        },
     },
 };
 
@@ -27,6 +32,11 @@ pub struct Rotation<'a> {
     pub has_timed_out: bool,
     /// Whether a user has aborted it.
     pub is_aborted: bool,
+    /// The placeholder that asks for the replacement. The smaller one of the rollouts doesn't count.
+    pub placeholder: Option<&'a Pod>,
+    pub placeholder_state: PlaceholderState,
+    /// The size of that placeholder: the policy's, unless it has grown to a whole node.
+    pub size: Reservation,
     /// The Node that is to take over the Pods, once there is one.
     pub replacement: Option<String>,
     /// The Nodes, other than the old one, that are annotated for this rotation.
@@ -64,10 +74,12 @@ impl<'a> Rotation<'a> {
         let is_cordoned =
             |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::CORDONED).is_some());
         let (rejected_hosts, adopted): (Vec<_>, Vec<_>) = hosts.partition(is_cordoned);
-        let placeholder = PlaceholderState::of(placeholder_of(context.view, &claim.metadata.name));
+        let placeholder = placeholder_of(context.view, &claim.metadata.name);
+        let placeholder_state = PlaceholderState::of(placeholder);
+        let is_whole_node = placeholder.is_some_and(|pod| pod.metadata.annotation(keys::RESERVATION).is_some());
         let replacement = match &phase {
             Phase::RollingOut(record) => Some(record.node.clone()),
-            _ => placeholder.node().or(adopted.first().copied()).map(str::to_owned),
+            _ => placeholder_state.node().or(adopted.first().copied()).map(str::to_owned),
         };
         let times_out_at = match &phase {
             Phase::RollingOut(record) => later(record.since, context.settings().ready_timeout),
@@ -80,6 +92,9 @@ impl<'a> Rotation<'a> {
             times_out_at,
             has_timed_out: context.now > times_out_at,
             is_aborted: context.is_aborted(&claim.metadata.name),
+            placeholder,
+            placeholder_state,
+            size: if is_whole_node { Reservation::WholeNode } else { size::reservation(context) },
             replacement,
             reserved_hosts,
             rejected_hosts,
@@ -89,6 +104,16 @@ impl<'a> Rotation<'a> {
     /// Returns the record of its rollouts, while it is in that phase.
     pub fn rollouts(&self) -> Option<&Record> {
         if let Phase::RollingOut(record) = &self.phase { Some(record) } else { None }
+    }
+
+    /// Whether its placeholder is as large as a whole node, and so can't grow.
+    pub fn asks_for_whole_node(&self) -> bool {
+        self.size == Reservation::WholeNode
+    }
+
+    /// Returns its placeholder, while that waits for a node.
+    pub fn unscheduled_placeholder(&self) -> Option<&'a Pod> {
+        if self.placeholder_state == PlaceholderState::Unbound { self.placeholder } else { None }
     }
 
     /// Whether this Node is annotated for it. A record of rollouts doesn't prove that: anyone who may annotate the

@@ -2,13 +2,13 @@
 
 use super::{attempt, drifted, launches, phase::Rotation};
 use crate::{
-    api::{karpenter::NodeClaim, keys, pod::Pod},
+    api::karpenter::NodeClaim,
     rotation::{
         context::PoolContext,
         step::Command,
         surge::{
             self,
-            pod::{avoid_marked_nodes, placeholder_name, placeholder_of, smaller_placeholder_of},
+            pod::{avoid_marked_nodes, placeholder_name, smaller_placeholder_of},
             request::Reservation,
             size::{self, Sizing},
         },
@@ -16,24 +16,42 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the size of the next placeholder: the policy's, or a whole node if the present placeholder already has that
-/// size.
-pub fn next_reservation(context: &PoolContext<'_>, pod: Option<&Pod>) -> Reservation {
-    let is_whole = pod.is_some_and(|pod| pod.metadata.annotation(keys::RESERVATION).is_some());
-    if is_whole { Reservation::WholeNode } else { size::reservation(context) }
+/// Which placeholder an attempt needs next. Each text says why the present one is useless.
+pub enum Recreation {
+    /// It has none.
+    Missing,
+    SameSize(String),
+    /// One that fits on no node that is in use.
+    WholeNode(String),
+    /// The attempt starts over, with the size that the policy sets.
+    StartOver(String),
 }
 
-/// Adds the creation of the placeholder to `next`. With `again`, a reason and a size, it replaces a useless placeholder
-/// within the same attempt and its timeout.
-pub fn add_placeholder(
+impl Recreation {
+    /// Answers an objection to a host with a whole node. Returns `None`, so that the host is accepted, if there is no
+    /// objection or the NodePool's limits have no room.
+    pub fn for_objection(context: &PoolContext<'_>, claim: &NodeClaim, objection: Option<String>) -> Result<Option<Self>, Missing> {
+        let Some(why) = objection else { return Ok(None) };
+        Ok(whole_node_fits(context, claim)?.then_some(Self::WholeNode(why)))
+    }
+}
+
+/// Adds the writes to `next` that delete the attempt's placeholder, if it has one, and create another. They don't
+/// extend its timeout.
+pub fn recreate_placeholder(
     context: &PoolContext<'_>,
     rotation: &Rotation<'_>,
-    again: Option<(String, Reservation)>,
+    recreation: Recreation,
     mut next: Command,
 ) -> Result<Command, Missing> {
     let claim = rotation.claim;
     let name = &claim.metadata.name;
-    let reservation = again.as_ref().map_or_else(|| size::reservation(context), |(_, reservation)| *reservation);
+    let (reservation, why_useless) = match recreation {
+        Recreation::Missing => (rotation.size, None),
+        Recreation::SameSize(why) => (rotation.size, Some(why)),
+        Recreation::WholeNode(why) => (Reservation::WholeNode, Some(why)),
+        Recreation::StartOver(why) => (size::reservation(context), Some(why)),
+    };
     let mut surge = match size::surge_with_size(reservation, context, claim)? {
         Sizing::Done(surge) => surge,
         Sizing::Failed(error) => {
@@ -45,29 +63,24 @@ pub fn add_placeholder(
     if !context.has_several() && launches::is_possible(context, claim) && drifted::older_host(context, rotation)?.is_some() {
         avoid_marked_nodes(&mut surge.pod);
     }
-    if again.is_some() || smaller_placeholder_of(context.view, name).is_some() {
+    if why_useless.is_some() || smaller_placeholder_of(context.view, name).is_some() {
         next.effects.push(surge::delete(context, &placeholder_name(name), name));
     }
-    if again.is_some() && reservation != next_reservation(context, placeholder_of(context.view, name)) {
-        let is_outgrown = |new_claim: &&NodeClaim| !launches::is_of_same_type(new_claim, claim);
-        next.effects.extend(
-            launches::unused(context, claim)?
-                .into_iter()
-                .filter(is_outgrown)
-                .map(|new_claim| launches::delete_unused(context, claim, new_claim)),
-        );
+    if reservation != rotation.size {
+        // Nodes that were launched for the previous size would count toward the limits.
+        let outgrown = launches::unused(context, claim)?.into_iter().filter(|new_claim| !launches::is_of_same_type(new_claim, claim));
+        next.effects.extend(outgrown.map(|new_claim| launches::delete_unused(context, claim, new_claim)));
     }
     next.effects.push(attempt::create_placeholder(context, claim, &surge));
     next.events.extend(surge.notices);
-    Ok(next.waiting(match again {
-        None => "creating its placeholder".into(),
-        Some((why, Reservation::Pods)) => format!("{why}, so the placeholder is recreated"),
-        Some((why, Reservation::WholeNode)) => format!("{why}, so the placeholder is recreated with the size of a whole node"),
+    Ok(next.waiting(match (why_useless, reservation) {
+        (None, _) => "creating its placeholder".into(),
+        (Some(why), Reservation::Pods) => format!("{why}, so the placeholder is recreated"),
+        (Some(why), Reservation::WholeNode) => format!("{why}, so the placeholder is recreated with the size of a whole node"),
     }))
 }
 
-/// Returns whether a placeholder of this size can be enlarged to a whole node within the NodePool's limits.
-pub(super) fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim, size: Reservation) -> Result<bool, Missing> {
-    Ok(size == Reservation::Pods
-        && matches!(size::surge_with_size(Reservation::WholeNode, context, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
+/// Returns whether the NodePool's limits have room for a placeholder as large as this whole node.
+pub fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    Ok(matches!(size::surge_with_size(Reservation::WholeNode, context, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
 }

@@ -6,7 +6,7 @@ use super::{
     handover::{is_disrupted, move_pods, with_room},
     phase::Rotation,
     placement,
-    recreate::{add_placeholder, whole_node_fits},
+    recreate::{Recreation, recreate_placeholder},
     replacement, rolling_out, room,
 };
 use crate::{
@@ -16,7 +16,6 @@ use crate::{
         records::canary::Verdict,
         rollouts::Record,
         step::{Command, Next, Wait},
-        surge::{request::Reservation, size},
     },
     view::Missing,
 };
@@ -66,20 +65,20 @@ fn drain_after_rollouts(
     {
         return Ok(with_room(context, rotation, next)?.waiting(why).into());
     }
-    let again = match reason_to_start_over(context, rotation, &record.node) {
-        Ok(Some(again)) => again,
+    let recreation = match reason_to_start_over(context, rotation, &record.node) {
+        Ok(Some(recreation)) => recreation,
         Ok(None) => return drain_unless_broken(context, verdict, rotation, record, next),
         Err(missing) => return Ok(next.waiting(context.view.failure(missing)?).into()),
     };
     // Without the record, the first start time would time the attempt out.
     next.effects.extend([attempt::restart(context, claim), rolling_out::remove_record(context, claim)]);
-    add_placeholder(context, rotation, Some(again), next).map(Next::from)
+    recreate_placeholder(context, rotation, recreation, next).map(Next::from)
 }
 
 /// Returns why the remaining Pods need another node than the replacement, and the size of its placeholder.
-fn reason_to_start_over(context: &PoolContext<'_>, rotation: &Rotation<'_>, host: &str) -> Result<Option<(String, Reservation)>, Missing> {
+fn reason_to_start_over(context: &PoolContext<'_>, rotation: &Rotation<'_>, host: &str) -> Result<Option<Recreation>, Missing> {
     let claim = rotation.claim;
-    let unusable = |why: &str| (format!("Node {host} can no longer run the Pods of the old node: {why}"), size::reservation(context));
+    let unusable = |why: &str| Recreation::StartOver(format!("Node {host} can no longer run the Pods of the old node: {why}"));
     if let Some(why) = replacement::why_unusable(context, claim, host)? {
         return Ok(Some(unusable(&why)));
     }
@@ -90,10 +89,7 @@ fn reason_to_start_over(context: &PoolContext<'_>, rotation: &Rotation<'_>, host
         return Ok(Some(unusable(&why)));
     }
     // Another replica may have arrived during the rollouts.
-    match placement::objection_of_spread(context, claim, host)? {
-        Some(why) if whole_node_fits(context, claim, Reservation::Pods)? => Ok(Some((why, Reservation::WholeNode))),
-        Some(_) | None => Ok(None),
-    }
+    Recreation::for_objection(context, claim, placement::objection_of_spread(context, claim, host)?)
 }
 
 /// Returns the command that drains the old node after its rollouts, or waits if the replacement has broken meanwhile.

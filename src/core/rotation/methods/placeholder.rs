@@ -67,6 +67,7 @@ mod pending;
 mod phase;
 mod placement;
 pub mod ready;
+mod reap;
 mod recreate;
 mod replacement;
 mod rollback;

@@ -2,10 +2,11 @@
 
 use super::{
     attempt::{annotate, begin},
-    ending::{Cancellation, cancel, cleanup_writes, rejection_event, release_anchor_and_log, release_anchor_as_canceled},
+    ending::{Cancellation, cancel, rejection_event, release_anchor_and_log, release_anchor_as_canceled},
     launches,
     phase::Rotation,
     ready,
+    reap::clean_up_and_reap,
     replacement::{self, Replacement},
     rolling_out, shortage, unscheduled,
 };
@@ -13,7 +14,6 @@ use crate::{
     api::{
         events::Reason,
         failed_attempt::{FailedAttempt, FailureKind, REPEATED},
-        karpenter::NodeClaim,
         keys,
         last_failure::LastFailure,
         state::{State, next_retry_count},
@@ -27,14 +27,10 @@ use crate::{
             table::{Act, Check},
         },
         context::PoolContext,
-        notice::Notice,
         step::{Action, Command, Planned},
-        surge::{
-            affinity,
-            pod::{PlaceholderState, placeholder_name, placeholder_of},
-        },
+        surge::affinity,
     },
-    view::{Missing, NOMINATED, PodEvent},
+    view::Missing,
 };
 
 /// The reason for a rollback.
@@ -53,10 +49,9 @@ pub enum RollbackCause<'a> {
 pub fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: RollbackCause<'_>) -> Result<Command, Missing> {
     let claim = rotation.claim;
     let (name, started) = (&claim.metadata.name, rotation.started);
-    let pod = placeholder_of(context.view, name);
-    let state = PlaceholderState::of(pod);
+    let unscheduled = rotation.unscheduled_placeholder();
     let record = rotation.rollouts();
-    let has_ordered = pod.is_some() || record.is_some() || claim.metadata.annotation(keys::SURGE_CLAIM).is_some();
+    let has_ordered = rotation.placeholder.is_some() || record.is_some() || claim.metadata.annotation(keys::SURGE_CLAIM).is_some();
     if !has_ordered && let Some(hold) = node::veto(context, claim, Act::Drain)? {
         // Only the cordon was tried, so nothing has failed.
         return Ok(cancel(context, claim, Cancellation::StillHeld(&hold)));
@@ -87,12 +82,13 @@ pub fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: Rollb
     let has_new_node = context.claims.iter().any(|new_claim| ready::came_after(new_claim, started) && new_claim.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);
-    if !is_noted && !has_new_node && state == PlaceholderState::Unbound && cause != RollbackCause::Operator {
+    if !is_noted && !has_new_node && unscheduled.is_some() && cause != RollbackCause::Operator {
         next.effects
             .push(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteNoNode { claim: name.clone(), at: context.now })));
     }
     let has_timed_out = matches!(cause, RollbackCause::Timeout { .. });
-    if let Some(pod) = pod.filter(|_| has_timed_out && state == PlaceholderState::Unbound)
+    if has_timed_out
+        && let Some(pod) = unscheduled
         && context.view.or_default(unscheduled::lacks_capacity(context, claim, pod))?
     {
         next.effects.push(context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteShortage)));
@@ -100,7 +96,7 @@ pub fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: Rollb
     let shortage = if has_timed_out { shortage::store_shortage(context, claim)? } else { None };
     let end = if shortage.is_some() { End::Shortage { failed_at: context.now } } else { End::Failed { failed_at: context.now } };
     next.effects.extend(shortage);
-    clean_up_and_reap(context, claim, &state, &mut next)?;
+    clean_up_and_reap(context, rotation, &mut next)?;
     let message = format!("Attempt {} to replace NodeClaim {name} failed and was rolled back: {why}", next_retry_count(&claim.metadata));
     let event = context.notice_on(claim, Reason::RotationFailed, message);
     // A failure is only counted once it is stored on the NodeClaim.
@@ -132,10 +128,9 @@ fn store_cause_on_claim(context: &PoolContext<'_>, rotation: &Rotation<'_>, why:
     if is_noted {
         return Ok(None);
     }
-    let placeholder = placeholder_of(context.view, &claim.metadata.name);
     let is_launched = launches::launched_after(context, claim, rotation.started).any(|new| new.is("Launched"));
-    let failed = match placeholder {
-        Some(pod) if PlaceholderState::of(placeholder) == PlaceholderState::Unbound && !is_launched => {
+    let failed = match rotation.unscheduled_placeholder() {
+        Some(pod) if !is_launched => {
             let error = context.view.or_default(unscheduled::karpenters_error(context, pod))?;
             FailedAttempt::new(
                 attempt,
@@ -188,18 +183,17 @@ fn is_only_drain_left(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Res
 fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &RollbackCause<'_>) -> Result<(String, String), Missing> {
     let claim = rotation.claim;
     let name = &claim.metadata.name;
-    let pod = placeholder_of(context.view, name);
-    let state = PlaceholderState::of(pod);
-    let is_full = state == PlaceholderState::Unbound && pod.is_some_and(affinity::is_reserved);
+    let unscheduled = rotation.unscheduled_placeholder();
+    let is_full = unscheduled.is_some_and(affinity::is_reserved);
     let hint =
         if is_full { ". A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too" } else { "" };
     let replacement = replacement::find_state(context, claim)?;
     let is_rolling_out = rotation.rollouts().is_some();
-    let waits_only_for_gate = is_rolling_out || pod.is_none() || matches!(replacement, Replacement::Ready(_));
+    let waits_only_for_gate = is_rolling_out || rotation.placeholder.is_none() || matches!(replacement, Replacement::Ready(_));
     let rejected = rotation.rejected_hosts.iter().map(|node| daemon_sets::hold(context, claim, node));
     let rejected = context.view.or_default(Missing::all(rejected))?.into_iter().flatten().next();
     let is_unusable = matches!(replacement, Replacement::Misfit(_) | Replacement::AwaitingDaemonSets(..));
-    let has_waited_for_node = state == PlaceholderState::Unbound && *cause != RollbackCause::Operator;
+    let has_waited_for_node = unscheduled.is_some() && *cause != RollbackCause::Operator;
     let missing = match replacement {
         _ if let Some(record) = rotation.rollouts()
             && let Some(why) = context.view.or_default(replacement::why_unhealthy(context, &record.node))? =>
@@ -209,7 +203,7 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
         _ if is_rolling_out => "its rollouts had started, but its drain had not".into(),
         Replacement::Awaited(_) if has_waited_for_node && let Some(why) = unscheduled::describe_unjoined_node(context, claim) => why,
         Replacement::Awaited(_) if let Some(observed) = unscheduled::describe_late_node(context, claim) => observed,
-        Replacement::Awaited(why) if let (Some(pod), PlaceholderState::Unbound) = (pod, &state) => {
+        Replacement::Awaited(why) if let Some(pod) = unscheduled => {
             context.view.or_default(unscheduled::warning(context, claim, pod))?.unwrap_or(why)
         }
         Replacement::Misfit(why) | Replacement::Awaited(why) => why,
@@ -240,55 +234,4 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
             (format!("rolling back the rotation of NodeClaim {name}"), format!("aborted by a user. Its state at that time: {missing}"))
         }
     })
-}
-
-/// Adds the writes to `next` that delete the placeholder, restore the Nodes, and delete this attempt's unused new
-/// NodeClaims. One that can't be evaluated is kept.
-///
-/// They are deleted after the placeholder, or Karpenter would launch another node for it. Only a NodeClaim that nothing
-/// but the placeholder links to this attempt is deleted before it.
-fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &PlaceholderState, next: &mut Command) -> Result<(), Missing> {
-    let unused = launches::unused(context, claim)?;
-    let new = context.claims.iter().filter(|new_claim| launches::is_new(context, claim, new_claim) && !new_claim.metadata.is_deleting());
-    for new_claim in new.filter(|new_claim| !unused.contains(new_claim)) {
-        if context.view.or_default(is_own_and_empty(context, claim, new_claim, state))? {
-            next.effects.push(launches::delete_unused(context, claim, new_claim));
-        } else {
-            next.events.extend(not_ready_event(context, new_claim));
-        }
-    }
-    next.effects.extend(cleanup_writes(context, &claim.metadata.name));
-    next.effects.extend(unused.iter().map(|new_claim| launches::delete_unused(context, claim, new_claim)));
-    Ok(())
-}
-
-/// Returns whether `new_claim` runs no workload and was launched for the placeholder of `claim`: the placeholder was
-/// scheduled on it, or Karpenter's Event nominates it.
-fn is_own_and_empty(
-    context: &PoolContext<'_>,
-    claim: &NodeClaim,
-    new_claim: &NodeClaim,
-    state: &PlaceholderState,
-) -> Result<bool, Missing> {
-    let Some(node) = new_claim.node() else { return Ok(false) };
-    let nominates = |event: &PodEvent| event.reason == NOMINATED && unscheduled::nominates_claim(event, new_claim);
-    let is_own = claim.metadata.annotation(keys::SURGE_CLAIM) == Some(&new_claim.metadata.name)
-        || state.node() == Some(node)
-        || (*state == PlaceholderState::Unbound
-            && context.view.events_about(&placeholder_name(&claim.metadata.name))?.values().any(nominates));
-    Ok(is_own && launches::is_empty(context, claim, new_claim)?)
-}
-
-/// Returns an Event about a registered node that has not become Ready within half of `readyTimeout`. Every healthy node
-/// is NotReady for a while.
-fn not_ready_event(context: &PoolContext<'_>, new_claim: &NodeClaim) -> Option<Notice> {
-    let (claim, node) = (&new_claim.metadata.name, new_claim.node()?);
-    let is_late = context.now - new_claim.metadata.creation_timestamp? > context.settings().ready_timeout / 2;
-    let message = format!(
-        "NodeClaim {claim} (Node {node}) registered but never became Ready. It was not deleted, because other Pods may need it. \
-         Karpenter only removes it if its NodeRepair feature gate is enabled: inspect the Node, and delete the NodeClaim if it is \
-         unused."
-    );
-    (is_late && new_claim.is("Registered") && !new_claim.is("Initialized"))
-        .then(|| context.notice(Reason::SurgeNodeNotReady, message).on(claim))
 }

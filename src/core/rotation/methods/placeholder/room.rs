@@ -13,7 +13,7 @@ use crate::{
         step::{Command, Planned},
         surge::{
             self,
-            pod::{PlaceholderState, placeholder_of, smaller_placeholder_of},
+            pod::{PlaceholderState, smaller_placeholder_of},
             smaller,
         },
     },
@@ -29,7 +29,7 @@ pub fn reserve(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Reco
         return Ok(());
     }
     let unreserved = |why: &str| unreserved_event(context, claim, record, why);
-    let first = placeholder_of(context.view, name);
+    let first = rotation.placeholder;
     let present = first.or(smaller_placeholder_of(context.view, name));
     match PlaceholderState::of(present) {
         PlaceholderState::Terminating => {

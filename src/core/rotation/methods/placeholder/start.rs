@@ -15,22 +15,25 @@ use crate::{
         blockers::{blocker::Blocker, node, replacement, table::Act},
         context::PoolContext,
         step::{Action, Command, Intent, Next, Planned},
-        surge::dry_run,
+        surge::{dry_run, size::Surge},
     },
     view::Missing,
 };
 
-/// Returns the command that starts a rotation by placeholder or a forceful fallback, or the blocker that prevents it.
-/// It must still pass [`check_by_dry_run`].
+/// Returns the command that starts to replace a node that the search has chosen, or the blocker that prevents it. The
+/// command must still pass [`check_by_dry_run`].
+///
+/// | The node | What starts |
+/// |---|---|
+/// | has no time for a replacement, and `forcefulFallback` is on | Its drain |
+/// | can be drained | An attempt, with a placeholder |
+/// | is held, and was chosen because it is urgent or keeps getting Jobs | Only a cordon |
 pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Next, Blocker>, Missing> {
-    let veto = node::veto(context, claim, Act::Drain)?;
-    let why = candidate.describe(context.now);
-    if veto.is_none() && !claim.awaits_jobs() && context.may_fall_back(claim) {
-        let bound = format_duration(context.rules().derivation(claim).t_rot);
-        let why = format!("{why}: less time is left than a rotation can take ({bound}), and forcefulFallback is enabled");
-        let intent = Intent::Drain { claim: candidate.claim.clone(), replacement: None };
-        return Ok(Ok(Next { command: start_fallback(context, claim, &why), intent }));
+    let hold = node::veto(context, claim, Act::Drain)?;
+    if hold.is_none() && !claim.awaits_jobs() && context.may_fall_back(claim) {
+        return Ok(Ok(start_fallback(context, candidate, claim)));
     }
+    // A node that can't get a replacement is not cordoned either.
     let surge = match replacement::plan_surge(context, claim)? {
         Ok(surge) => surge,
         Err(blocker) => return Ok(Err(blocker)),
@@ -38,26 +41,10 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
     if context.view.node(&candidate.node)?.is_some_and(Node::is_disrupted) {
         return Ok(Err(replacement::already_disrupting(claim)));
     }
-    let why = if veto.is_some() { format!("{why}; it is held, so it is only cordoned") } else { why };
-    let mut next = Command::new(Action::Start, format!("starting the rotation of {why}"));
-    let from: &[State] = if claim.awaits_jobs() {
-        next.effects.push(awaiting_jobs::end(context, claim));
-        &[State::Pending]
-    } else {
-        next.effects.push(write_anchor(context, claim, false, format!("Started the rotation of {why}; reason: {}", candidate.due)));
-        &[State::None, State::Failed]
-    };
-    let Some(hold) = veto else {
-        attempt::add_attempt(context, claim, from, surge, &mut next);
-        return Ok(Ok(Next { command: next, intent: Intent::Launch }));
-    };
-    // The cordon may end the hold, as when a database operator moves its primary. No node is launched before that.
-    next.effects.extend(attempt::cordon(context, claim, from));
-    if !node::may_await_jobs(context, claim, &hold) {
-        return Ok(Ok(Next { command: next, intent: Intent::Cordon }));
-    }
-    next.effects.push(awaiting_jobs::begin(context, claim));
-    Ok(Ok(Next { command: next, intent: Intent::AwaitJobs }))
+    Ok(Ok(match hold {
+        None => start_attempt(context, candidate, claim, surge),
+        Some(hold) => start_cordon(context, candidate, claim, &hold),
+    }))
 }
 
 /// Returns `start` if a dry run of its required writes succeeds, and otherwise the blocker with the rejection.
@@ -73,11 +60,50 @@ pub fn check_by_dry_run(context: &PoolContext<'_>, claim: &NodeClaim, mut start:
 
 /// Returns the command that starts a forceful fallback: it records and counts it on the NodePool, and then deletes the
 /// NodeClaim without a replacement node.
-fn start_fallback(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
-    let mut next = Command::new(Action::ForcefulFallback, format!("deleting {why}"));
-    next.effects.push(write_anchor(context, claim, true, format!("Deleted without a replacement node: {why}")));
-    next.effects.extend(draining::delete_without_replacement(context, claim));
-    next
+fn start_fallback(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Next {
+    let node = candidate.describe(context.now);
+    let bound = format_duration(context.rules().derivation(claim).t_rot);
+    let why = format!("{node}: less time is left than a rotation can take ({bound}), and forcefulFallback is enabled");
+    let mut command = Command::new(Action::ForcefulFallback, format!("deleting {why}"));
+    command.effects.push(write_anchor(context, claim, true, format!("Deleted without a replacement node: {why}")));
+    command.effects.extend(draining::delete_without_replacement(context, claim));
+    Next { command, intent: Intent::Drain { claim: candidate.claim.clone(), replacement: None } }
+}
+
+/// Returns the command that cordons the node and creates its placeholder.
+fn start_attempt(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, surge: Surge) -> Next {
+    let mut command = take_slot(context, candidate, claim, &candidate.describe(context.now));
+    attempt::add_attempt(context, claim, states_before_start(claim), surge, &mut command);
+    Next { command, intent: Intent::Launch }
+}
+
+/// Returns the command that cordons a held node. That may end the hold, as when Jobs finish or a database operator moves
+/// its primary. No node is launched before then.
+fn start_cordon(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, hold: &Blocker) -> Next {
+    let description = format!("{}; it is held, so it is only cordoned", candidate.describe(context.now));
+    let mut command = take_slot(context, candidate, claim, &description);
+    command.effects.extend(attempt::cordon(context, claim, states_before_start(claim)));
+    if !node::may_await_jobs(context, claim, hold) {
+        return Next { command, intent: Intent::Cordon };
+    }
+    command.effects.push(awaiting_jobs::begin(context, claim));
+    Next { command, intent: Intent::AwaitJobs }
+}
+
+/// Returns a command with only the first write of a start: the anchor. A node that has waited for its Jobs has one, so
+/// that wait ends instead.
+fn take_slot(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, description: &str) -> Command {
+    let write = if claim.awaits_jobs() {
+        awaiting_jobs::end(context, claim)
+    } else {
+        write_anchor(context, claim, false, format!("Started the rotation of {description}; reason: {}", candidate.due))
+    };
+    Command { effects: vec![write], ..Command::new(Action::Start, format!("starting the rotation of {description}")) }
+}
+
+/// Returns the states in which a start expects the NodeClaim. Its write fails in any other.
+fn states_before_start(claim: &NodeClaim) -> &'static [State] {
+    if claim.awaits_jobs() { &[State::Pending] } else { &[State::None, State::Failed] }
 }
 
 /// Returns the first write of a rotation, which records it in the NodePool's annotations (the anchor). It preserves the

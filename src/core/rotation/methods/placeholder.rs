@@ -73,6 +73,7 @@ mod replacement;
 mod rollback;
 mod rolled_out;
 mod rolling_out;
+mod rollout_progress;
 mod room;
 pub(in crate::rotation) mod shortage;
 mod start;

@@ -8,7 +8,8 @@ use super::{
     ending::{Cancellation, cancel},
     launches,
     phase::Rotation,
-    rolling_out::{self, RolloutProgress},
+    rolling_out,
+    rollout_progress::{RolloutProgress, abandoned_in_this_attempt, progress_of_all},
 };
 use crate::{
     api::keys,
@@ -39,9 +40,9 @@ pub fn abandon_impossible_rollouts(
     let claim = rotation.claim;
     let mut next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
     let mut rest = record.clone();
-    let mut abandoned = rolling_out::abandoned_in_this_attempt(context, rotation).map(|earlier| earlier.deployments).unwrap_or_default();
+    let mut abandoned = abandoned_in_this_attempt(context, rotation).map(|earlier| earlier.deployments).unwrap_or_default();
     let mut reverts = Vec::new();
-    for (opted, progress) in staying.iter().zip(rolling_out::progress_of_all(context, rotation, record, staying)?) {
+    for (opted, progress) in staying.iter().zip(progress_of_all(context, rotation, record, staying)?) {
         let RolloutProgress::Impossible(abandonment, why) = progress else { continue };
         // A reverted template needs no write, and the admission policy rejects one after an opt-out.
         if abandonment == Abandonment::QuotaFull {
@@ -79,7 +80,7 @@ pub fn step_at_timeout(context: &PoolContext<'_>, rotation: &Rotation<'_>, recor
     if staying.is_empty() {
         return cancel_if(context, rotation, |_| true);
     }
-    let progress = rolling_out::progress_of_all(context, rotation, record, &staying)?;
+    let progress = progress_of_all(context, rotation, record, &staying)?;
     if progress.contains(&RolloutProgress::Awaited) {
         return Ok(None);
     }
@@ -107,7 +108,7 @@ fn cancel_if(
     ends_attempt: impl Fn(&Blocker) -> bool,
 ) -> Result<Option<Command>, Missing> {
     let claim = rotation.claim;
-    if rolling_out::abandoned_in_this_attempt(context, rotation).is_none() {
+    if abandoned_in_this_attempt(context, rotation).is_none() {
         return Ok(None);
     }
     let Some(hold) = node::veto(context, claim, Act::Drain)?.filter(ends_attempt) else { return Ok(None) };

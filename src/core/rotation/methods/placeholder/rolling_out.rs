@@ -5,10 +5,15 @@ use std::collections::BTreeSet;
 
 use chrono::SubsecRound;
 
-use super::{ending::required_write, phase::Rotation, room};
+use super::{
+    ending::required_write,
+    phase::Rotation,
+    rollout_progress::{RolloutProgress, TRIES, is_reverted, progress_of_all},
+    room,
+};
 use crate::{
     api::{
-        deployment::{Deployment, OptIn},
+        deployment::Deployment,
         events::Reason,
         karpenter::NodeClaim,
         safe_text::{NAMED, first_of},
@@ -19,18 +24,11 @@ use crate::{
         blockers::{overrides, table::BlockerCode},
         context::PoolContext,
         recovery::advice,
-        rollouts::{
-            self, OptedIn, Record,
-            best_effort::{self, Abandoned, Abandonment, Deploy},
-        },
+        rollouts::{self, OptedIn, Record, best_effort::Abandonment},
         step::{Action, Command, Intent, Next, OnLanded, Planned, Wait},
     },
     view::{Answer, Missing},
 };
-
-/// How often a rollout is started. A pass may die before its write, but a tool that reverts the template would cause a
-/// rollout on each try.
-const TRIES: u8 = 2;
 
 /// Adds the writes to `next` that record and start the rollouts of these Deployments, once the replacement `node` is
 /// Ready.
@@ -129,66 +127,6 @@ fn is_rejected_for_abort(context: &PoolContext<'_>, claim: &NodeClaim, writes: &
     Ok(answers.iter().any(|answer| matches!(answer, Answer::Refused { .. })))
 }
 
-/// The state of a recorded rollout whose old Pods are still on the node.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub enum RolloutProgress {
-    /// It is in progress, and fails at the timeout. A Deployment that opted in by annotation has no other state.
-    #[default]
-    Awaited,
-    /// A healthy deploy by the owner has replaced it.
-    OwnerDeploys,
-    /// It can't happen, with the reason for the Event.
-    Impossible(Abandonment, String),
-}
-
-/// Returns the progress of each Deployment's rollout, in the order of `pods`. One that can't be read counts as awaited.
-pub fn progress_of_all(
-    context: &PoolContext<'_>,
-    rotation: &Rotation<'_>,
-    record: &Record,
-    pods: &[OptedIn<'_>],
-) -> Result<Vec<RolloutProgress>, Missing> {
-    Missing::all(pods.iter().map(|pod| context.view.or_default(progress(context, rotation, record, pod))))
-}
-
-/// Returns whether a rollout is still awaited, was replaced by the owner's deploy, or is impossible.
-fn progress(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, pod: &OptedIn<'_>) -> Result<RolloutProgress, Missing> {
-    if pod.opt_in() == OptIn::Annotation || !context.config.rollouts {
-        return Ok(RolloutProgress::Awaited);
-    }
-    let impossible = |abandonment: Abandonment| RolloutProgress::Impossible(abandonment, abandonment.describe());
-    if best_effort::has_opted_out(context, pod)? {
-        return Ok(impossible(Abandonment::OptedOut));
-    }
-    let Some(deployment) = pod.deployment(context)? else { return Ok(RolloutProgress::Awaited) };
-    let may_abandon = rollouts::may_abandon(rotation.claim, pod);
-    if may_abandon && is_reverted(deployment, record) {
-        let abandoned = abandoned_in_this_attempt(context, rotation);
-        if abandoned.is_some_and(|stored| stored.deployments.get(&pod.name()) == Some(&Abandonment::QuotaFull)) {
-            // The pass that reverted it was interrupted before it updated the record.
-            return Ok(impossible(Abandonment::QuotaFull));
-        }
-        if record.tries >= TRIES || rotation.has_timed_out {
-            return Ok(impossible(Abandonment::Reverted));
-        }
-    }
-    if may_abandon && let Some(error) = best_effort::quota_error(context, pod, deployment, record.since)? {
-        return Ok(RolloutProgress::Impossible(Abandonment::QuotaFull, format!("{} ({error})", Abandonment::QuotaFull.describe())));
-    }
-    let deploy = best_effort::classify_deploy(context, pod, deployment, rotation.started)?;
-    Ok(if deployment.is_rolling_out() && deploy == Deploy::Progressing { RolloutProgress::OwnerDeploys } else { RolloutProgress::Awaited })
-}
-
-/// Returns the rollouts that the present attempt has given up as impossible, as stored on the NodeClaim.
-pub fn abandoned_in_this_attempt(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Option<Abandoned> {
-    Abandoned::read(context, rotation.claim).filter(|abandoned| abandoned.at >= rotation.started)
-}
-
-/// Returns whether the Deployment's template lacks this attempt's annotation while no rollout is in progress.
-fn is_reverted(deployment: &Deployment, record: &Record) -> bool {
-    !deployment.spec.template.was_moved_at(record.since) && !deployment.is_rolling_out()
-}
-
 /// Returns the write that stores these Deployments' rollouts as failed, which makes them hold the node.
 fn store_as_failed(context: &PoolContext<'_>, claim: &NodeClaim, names: &BTreeSet<String>) -> Planned {
     let all: BTreeSet<&str> = rollouts::failed(claim).into_iter().chain(names.iter().map(String::as_str)).collect();
@@ -197,20 +135,20 @@ fn store_as_failed(context: &PoolContext<'_>, claim: &NodeClaim, names: &BTreeSe
 }
 
 /// The rollouts that did not finish in time: the write that records them, and the message.
-pub struct FailedRollouts {
+pub struct TimedOutRollouts {
     pub note: Planned,
     pub why: String,
 }
 
 /// Returns the write and the message about the rollouts that have failed by their timeout; `None` if all old Pods have
 /// left the node, or stay for another reason.
-pub fn find_failure(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record) -> Result<Option<FailedRollouts>, Missing> {
+pub fn find_failure(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record) -> Result<Option<TimedOutRollouts>, Missing> {
     let claim = rotation.claim;
     let pods = match record.staying(context, claim) {
         Ok(pods) if pods.is_empty() => return Ok(None),
         Ok(pods) => pods,
         Err(missing) => {
-            return Ok(Some(FailedRollouts {
+            return Ok(Some(TimedOutRollouts {
                 note: store_as_failed(context, claim, &record.deployments),
                 why: context.view.failure(missing)?,
             }));
@@ -232,7 +170,7 @@ pub fn find_failure(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: 
     if events.len() > 1 {
         why += &format!(". In all, {} rollouts have failed", events.len());
     }
-    Ok(Some(FailedRollouts {
+    Ok(Some(TimedOutRollouts {
         note: store_as_failed(context, claim, &pods.iter().map(OptedIn::name).collect()).on_landed(OnLanded::Events(events)),
         why,
     }))

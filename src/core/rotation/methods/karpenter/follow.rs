@@ -4,7 +4,7 @@
 use super::{
     mark::unmark,
     phase::{self, SILENCE},
-    prelaunch::{self, Prelaunch},
+    prelaunch,
 };
 use crate::{
     api::{
@@ -47,40 +47,61 @@ pub struct Followed {
     pub prelaunch: Vec<Planned>,
 }
 
-/// Tracks the NodeClaims that Karpenter replaces as drifted. Returns their status, and the writes that remove failed or
-/// unwanted marks and update the record on the NodePool.
+/// Plans this pass's writes for the rotations by Karpenter that have begun: it removes the marks that must not stay, and then
+/// stores their new phases, which `state` has, in the NodePool's record. It adds no mark.
+///
+/// `has_tainted_nodes` says whether a Node still has noderotation's taint. The record keeps that, so that a later pass
+/// removes the taint.
 pub fn follow(context: &PoolContext<'_>, state: &PoolState, has_tainted_nodes: bool) -> Result<Followed, Missing> {
-    let Prelaunch { marks, creations, bookkeeping: of_placeholders } = prelaunch::plan(context, state)?;
-    let mut marks = Marks { tainted: has_tainted_nodes, ..marks };
-    let mut bookkeeping = Bookkeeping::default();
-    bookkeeping.writes.extend(state.transitions.iter().filter_map(|transition| unmark_after_failure(context, transition)));
-    let unrecorded = context.unrecorded_marks();
-    bookkeeping.writes.extend(unrecorded.map(|claim| unmark_with_event(context, claim, None, "the NodePool has no record of it").0));
+    let prelaunch = prelaunch::plan(context, state)?;
+    let marks = Marks { tainted: has_tainted_nodes, ..prelaunch.marks };
+    let (taint_warning, tracked) = Missing::both(unlisted_taint(context), track_rotations(context, state, &marks))?;
 
-    let is_busy = is_karpenter_busy(context, &marks);
-    let in_flight = marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() && !context.is_anchored(name));
-    let in_flight = in_flight.filter_map(|(name, mark)| Some((context.claim(name)?, mark)));
-    let watched = Missing::all(in_flight.map(|(claim, mark)| track_rotation(context, state, claim, mark, is_busy)));
-    let (unlisted_taint, watched) = Missing::both(unlisted_taint(context), watched)?;
-    bookkeeping.events.extend(unlisted_taint);
+    let mut bookkeeping = Bookkeeping { writes: unmark_failed_and_unrecorded(context, state), ..Bookkeeping::default() };
+    bookkeeping.events.extend(taint_warning);
     let mut flights = Vec::new();
-    for (flight, of_flight) in watched {
+    for (flight, of_flight) in tracked {
         flights.push(flight);
         bookkeeping.append(of_flight);
     }
 
-    // Karpenter may start at the same moment, so marks that the record had lost are also listed for one pass.
+    let mut record = context.stored.marks.clone();
+    if let Some(changed) = changed_record(context, marks) {
+        bookkeeping.writes.push(store_record(context, state, changed.clone()));
+        record = changed;
+    }
+    bookkeeping.events.extend(fallback_events(context, state));
+    bookkeeping.append(prelaunch.bookkeeping);
+    bookkeeping.wait = bookkeeping.wait.and(wait(context, state, &record));
+    Ok(Followed { marks: record, flights, bookkeeping, prelaunch: prelaunch.creations })
+}
+
+/// Returns the status, writes and Events of each rotation in `marks` that is in flight, unless a placeholder has taken over.
+fn track_rotations(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Result<Vec<(InFlight, Bookkeeping)>, Missing> {
+    let is_busy = is_karpenter_busy(context, marks);
+    let in_flight = marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() && !context.is_anchored(name));
+    let existing = in_flight.filter_map(|(name, mark)| Some((context.claim(name)?, mark)));
+    Missing::all(existing.map(|(claim, mark)| track_rotation(context, state, claim, mark, is_busy)))
+}
+
+/// Returns the writes that remove the marks of attempts that have just failed, and those that the record doesn't list.
+fn unmark_failed_and_unrecorded(context: &PoolContext<'_>, state: &PoolState) -> Vec<Planned> {
+    let failed = state.transitions.iter().filter_map(|transition| unmark_after_failure(context, transition));
+    let unrecorded = context.unrecorded_marks().map(|claim| unmark_with_event(context, claim, None, "the NodePool has no record of it").0);
+    failed.chain(unrecorded).collect()
+}
+
+/// Returns the record to store for these marks; `None` if the NodePool's annotation can stay as it is.
+fn changed_record(context: &PoolContext<'_>, mut marks: Marks) -> Option<Encoded<Marks>> {
+    // Karpenter may start while an unrecorded mark is being removed, so that is also listed for one pass.
     for lost in context.unrecorded_marks().take(MOST.saturating_sub(marks.claims.len())) {
         marks.claims.insert(lost.metadata.name.clone(), phase::lost_entry(context, lost));
     }
-    let is_leftover = marks == Marks::default() && context.stored.marks.text().is_some();
-    let changed = if is_leftover { Some(marks.into()) } else { context.stored.marks.changed_to(&marks) };
-    bookkeeping.writes.extend(changed.clone().map(|marks| store_record(context, state, marks)));
-    let marks = changed.unwrap_or_else(|| context.stored.marks.clone());
-    bookkeeping.events.extend(fallback_events(context, state));
-    bookkeeping.append(of_placeholders);
-    bookkeeping.wait = bookkeeping.wait.and(wait(context, state, &marks));
-    Ok(Followed { marks, flights, bookkeeping, prelaunch: creations })
+    // Storing an empty record removes the annotation, even one that can't be parsed.
+    if marks == Marks::default() && context.stored.marks.text().is_some() {
+        return Some(marks.into());
+    }
+    context.stored.marks.changed_to(&marks)
 }
 
 /// Returns the recorded rotations by Karpenter, and the writes that remove the marks on which it has not acted yet.

@@ -2,12 +2,27 @@
 //! and `ending` lists all ways in which one ends.
 //!
 //! ```text
-//!           start              surge Ready               claim gone
-//!  (none) ────────► pending ────────────────► draining ───────────► released: success
-//!                     │  │                       │
-//!                     │  └─ somebody else deletes the claim ─► expired ─► released
-//!                     └─ readyTimeout, abort ─► failed ─► tried again, or released
+//!  start ─► Anchored ─► AwaitingJobs     only the Node is cordoned
+//!              │             │ Jobs finished
+//!              ▼             │
+//!    ┌────► Surging ◄────────┘           the placeholder waits for a node
+//!    │         │ replacement Ready
+//!    │ lost    ├─────────────┐
+//!    │ host    ▼             │ no rollouts
+//!    └───── RollingOut       │           Deployments move, beside a smaller placeholder
+//!              │ Pods moved  │
+//!              ▼             │
+//!           Draining ◄───────┘           a forceful fallback starts here
+//!              │ NodeClaim gone
+//!              ▼
+//!           success
+//!
+//!  Surging, RollingOut ─── readyTimeout, abort ───► Failed ─── retry ───► Surging
+//!  Anchored, Surging, RollingOut, Failed ─── someone else deletes the NodeClaim ───► Expired
 //! ```
+//!
+//! These are the variants of [`Phase`]. `AwaitingJobs`, `Surging` and `RollingOut` are all stored as the state `pending`.
+//! Until its NodeClaim is deleted, a rotation can also be canceled.
 //!
 //! An anchor on the NodePool names a NodeClaim whose rotation is in flight. The NodeClaim's annotations hold the state
 //! ([`crate::api::keys`]). [`next_command`] picks the first row that applies:

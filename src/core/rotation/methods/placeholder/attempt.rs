@@ -52,14 +52,18 @@ pub fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [Stat
     std::iter::once(begin(context, claim, from)).chain(claim.node().map(own)).chain(dead).collect()
 }
 
-/// Returns the write that creates the placeholder. If it is rejected, the rotation is canceled.
+/// Returns the write that creates the placeholder in `surge` for the old NodeClaim `claim`. If the API server rejects it,
+/// the rotation is canceled.
 pub fn create_placeholder(context: &PoolContext<'_>, claim: &NodeClaim, surge: &Surge) -> Planned {
     let name = &claim.metadata.name;
-    let create = surge::create(claim, surge);
-    let is_new = placeholder_of(context.view, name).is_none();
-    let created = is_new.then(|| surge::delete(context, &placeholder_name(name), name));
-    let undo = created.into_iter().chain(ending::cancellation_writes(context, claim, Cancellation::WriteRejected));
-    Planned::new(create).refused(rejection_event(context, claim), undo.collect())
+    let mut if_rejected = Vec::new();
+    // The Pod may exist anyway, if a proxy has delivered the request twice. The cancellation only deletes the
+    // placeholders that this pass has loaded.
+    if placeholder_of(context.view, name).is_none() {
+        if_rejected.push(surge::delete(context, &placeholder_name(name), name));
+    }
+    if_rejected.extend(ending::cancellation_writes(context, claim, Cancellation::WriteRejected));
+    Planned::new(surge::create(claim, surge)).refused(rejection_event(context, claim), if_rejected)
 }
 
 /// Returns an optional write that stores `value` as JSON in an annotation of the NodeClaim, where it outlasts the

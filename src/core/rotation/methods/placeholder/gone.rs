@@ -19,23 +19,29 @@ use crate::{
     },
 };
 
-/// Returns the command that ends a rotation whose NodeClaim is gone: as a success if it was draining, otherwise as
-/// expired. The write decides that from the same copy of the NodePool that it changes.
+/// Returns the command for an anchor whose NodeClaim is missing from the View: it deletes the placeholder, restores the
+/// Nodes, and removes the anchor.
+///
+/// That last write counts a success if the anchor says `draining`, and otherwise an expiration. It decides that from the
+/// copy of the NodePool that it changes, and so does its Event.
 pub fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
     let name = anchor.claim.as_str();
+    // The View also lacks a NodeClaim that exists, but can't be parsed.
     if let Some(why) = context.view.why_unreadable("NodeClaim", name) {
         let error = Some(format!("NodeClaim {name}: {why}"));
         return Command { error, ..Command::new(Action::Undecided, format!("NodeClaim {name} can't be read")) };
     }
-    // The drain was about to release its slot. If its entry outlived the anchor, the outcome would be counted twice.
+    // A slow drain releases its slot by moving from its anchor to the record of marks, and this one is in both. This
+    // pass drops it from that record, which would otherwise count the outcome again.
     if context.marks.claims.contains_key(name) {
         let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitDrain, "") };
         return waiting.waiting(format!("NodeClaim {name} no longer exists; the next pass counts the outcome"));
     }
-    let has_only_waited = context.stored.moved.awaiting_jobs.contains(name) && !anchor.is_draining();
-    let end = if has_only_waited { End::WithoutOutcome } else { End::Gone };
-    let effects =
-        cleanup_writes(context, name).into_iter().chain(release_anchor(context, name, end, OnLanded::Found(outcome_event))).collect();
+    // A wait for Jobs is no attempt, so it has no outcome.
+    let has_only_awaited_jobs = context.stored.moved.awaiting_jobs.contains(name) && !anchor.is_draining();
+    let end = if has_only_awaited_jobs { End::WithoutOutcome } else { End::Gone };
+    let mut effects = cleanup_writes(context, name);
+    effects.extend(release_anchor(context, name, end, OnLanded::Found(outcome_event)));
     Command {
         effects,
         wait: cooldown_wait(context, anchor),

@@ -86,6 +86,9 @@ fn summary(blocking: &[RemainingPod]) -> String {
     first_of([first, others].concat().into_iter().map(|index| &blocking[index]), most, ["; "; 2])
 }
 
+/// A terminating Pod with a longer grace period than this is assumed to have work to finish.
+const SLOW_STOP_SECONDS: i64 = 300;
+
 /// A Pod that would block a drain, with the reasons.
 pub struct HeldPod<'a> {
     pub pod: &'a Pod,
@@ -134,14 +137,20 @@ impl HeldPod<'_> {
 }
 
 /// Returns the Pods that would block a drain if it began now, sorted by name. Each Pod in `pods` comes with a message
-/// about its local volume, if it has one. `budgets` has the PDBs of all their namespaces. The drain is assumed to
-/// have time for all terminating Pods.
+/// about its local volume, if it has one. `budgets` has the PDBs of all their namespaces. A terminating Pod blocks
+/// the drain if its grace period is longer than five minutes.
 pub fn holding<'a>(
     pods: impl Iterator<Item = (&'a Pod, Option<String>)>,
     budgets: &BTreeMap<String, Budgets>,
     now: Time,
 ) -> Vec<HeldPod<'a>> {
-    holding_within(pods, budgets, now..Time::MAX_UTC)
+    let (slow, others): (Vec<_>, Vec<_>) = pods.partition(|(pod, _)| pod.metadata.deletion_grace_period_seconds > Some(SLOW_STOP_SECONDS));
+    let no_time = now..Time::MIN_UTC;
+    let any_time = now..Time::MAX_UTC;
+    let mut held = holding_within(slow.into_iter(), budgets, no_time);
+    held.extend(holding_within(others.into_iter(), budgets, any_time));
+    held.sort_by_cached_key(|held| pod_name(held.pod));
+    held
 }
 
 /// The same for a drain that has this period. A terminating Pod blocks it if its grace period ends later.

@@ -200,3 +200,17 @@ fn with_no_pod_left_the_claim_says_what_it_waits_for() {
         "Pod shop/a is terminating since 2026-12-05T02:58:59Z, and Karpenter no longer waits for it"
     );
 }
+
+#[test]
+fn without_a_drain_period_a_terminating_pod_holds_if_its_grace_period_exceeds_five_minutes() {
+    let terminating =
+        |name, end: &str, grace: i64| pod(name, json!({"metadata": {"deletionTimestamp": end, "deletionGracePeriodSeconds": grace}}));
+    let pods = [
+        terminating("hour", "2026-12-05T04:00:00Z", 3600),
+        terminating("five-minutes", "2026-12-05T03:05:00Z", 300),
+        terminating("last-second", NOW, 301),
+        pod("annotated", protected("true")),
+    ];
+    let held = holding(pods.iter().map(|pod| (pod, None)), &BTreeMap::new(), now());
+    assert_eq!(Vec::from_iter(held.iter().map(|held| pod_name(held.pod))), ["shop/annotated", "shop/hour", "shop/last-second"]);
+}

@@ -7,10 +7,24 @@ pub mod moved;
 #[doc(hidden)]
 pub mod watch;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, LazyLock, OnceLock},
+};
 
 use crate::{
-    api::{anchors::Anchor, encoded::Encoded, keys, marks::Marks, meta::Meta, rejections::Rejections, time::Time, totals::Totals},
+    api::{
+        anchors::Anchor,
+        encoded::Encoded,
+        history::{History, Unsolved},
+        karpenter::NodePool,
+        keys,
+        marks::Marks,
+        meta::Meta,
+        rejections::Rejections,
+        time::Time,
+        totals::Totals,
+    },
     pods::workload::Workload,
     rotation::records::{
         flights::Index,
@@ -32,6 +46,14 @@ pub struct Records {
     pub(super) nodes: Index,
     /// The rejected dry runs that earlier passes stored, by the name of the NodePool.
     pub(super) rejections: BTreeMap<String, Rejections>,
+    /// The history of each NodePool that has one. It is large, so each part is only parsed when a rule asks for it.
+    histories: BTreeMap<String, ParsedHistory>,
+}
+
+#[derive(Default)]
+struct ParsedHistory {
+    history: OnceLock<Option<History>>,
+    unsolved: OnceLock<Unsolved>,
 }
 
 /// The parsed annotations of one NodePool.
@@ -78,13 +100,27 @@ pub fn read(view: &View) -> Records {
     let nodes = flights::collect(view, |pool| pools.get(pool).map(|stored| (&stored.anchors[..], &*stored.marks)));
     let rejecting = view.pools.iter().filter(|(_, pool)| pool.metadata.annotation(keys::REJECTIONS).is_some());
     let rejections = rejecting.map(|(name, pool)| (name.clone(), Rejections::read(&pool.metadata))).collect();
-    Records { pools, baselines, earlier, nodes, rejections }
+    let recording = view.pools.iter().filter(|(_, pool)| pool.metadata.annotation(keys::HISTORY).is_some());
+    let histories = recording.map(|(name, _)| (name.clone(), ParsedHistory::default())).collect();
+    Records { pools, baselines, earlier, nodes, rejections, histories }
 }
 
 impl Records {
     /// Returns the names of the NodeClaims that are being rotated with a placeholder, in all NodePools.
     pub fn anchored(&self) -> impl Iterator<Item = &str> {
         self.pools.values().flat_map(|stored| &stored.anchors).map(|anchor| anchor.claim.as_str())
+    }
+
+    /// Returns the stored history of this NodePool; `None` if it is absent or invalid.
+    pub(super) fn history_of(&self, pool: &NodePool) -> Option<&History> {
+        self.histories.get(&pool.metadata.name)?.history.get_or_init(|| History::of(&pool.metadata)).as_ref()
+    }
+
+    /// Returns the unsolved problems in the stored history of this NodePool.
+    pub(super) fn unsolved_of(&self, pool: &NodePool) -> &Unsolved {
+        static NONE: LazyLock<Unsolved> = LazyLock::new(Unsolved::default);
+        let Some(parsed) = self.histories.get(&pool.metadata.name) else { return &NONE };
+        parsed.unsolved.get_or_init(|| Unsolved::of(&pool.metadata))
     }
 
     /// Returns the watched workloads of all NodePools.

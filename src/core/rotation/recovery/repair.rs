@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::verdict;
 use crate::{
-    api::{history::Unsolved, time::Time},
+    api::time::Time,
     rotation::{
         context::PoolContext,
         records::{
@@ -36,7 +36,7 @@ pub fn failed_nodes(context: &PoolContext<'_>, absence: &Absence) -> Option<BTre
 fn recorded_nodes(context: &PoolContext<'_>, absence: &Absence) -> Option<BTreeSet<String>> {
     let is_its_watch = |watch: &Watch| watch.is_broken() && watch.claim == absence.claim;
     let (pool, _) = context.records.pools.iter().find(|(_, stored)| stored.moved.watches.iter().any(is_its_watch))?;
-    Unsolved::of(&context.view.pools.get(pool)?.metadata).failed_on.remove(&absence.workload.to_string())
+    context.records.unsolved_of(context.view.pools.get(pool)?).failed_on.get(&absence.workload.to_string()).cloned()
 }
 
 /// Whether a broken workload has its Pods again, and no Node on which it has failed is left.

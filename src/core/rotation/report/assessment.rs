@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    api::{history::History, keys, state::State, time::Time},
+    api::{keys, state::State, time::Time},
     candidates::{Bucket, Census},
     policy::ReplacementMethod,
     rotation::{
@@ -118,7 +118,8 @@ fn retry_from(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
 /// and then the others.
 fn without_ready_pods(context: &PoolContext<'_>, recovery: &Recovery) -> [Vec<String>; 2] {
     let is_down = |absence: &&Absence| absence.is_down && absence.ready_nodes.is_empty() && !absence.is_overdue();
-    let was_forced = |absence: &&Absence| History::of(&context.pool.metadata).unwrap_or_default().was_forced(&absence.claim);
+    let was_forced =
+        |absence: &&Absence| context.records.history_of(context.pool).is_some_and(|history| history.was_forced(&absence.claim));
     let (forced, others): (Vec<_>, Vec<_>) = recovery.absent.iter().filter(is_down).partition(was_forced);
     [forced, others].map(|absent| absent.into_iter().map(|absence| absence.message.clone()).collect())
 }

@@ -46,8 +46,8 @@ pub fn update<'a>(
     let Some((Recording { last_look }, policy)) = context.config.history.zip(context.policy) else { return Ok(None) };
     let policy = policy.version();
     let now = context.now.trunc_subsecs(0);
-    let before = History::of(&context.pool.metadata);
-    let mut history = before.clone().unwrap_or_default();
+    let before = context.records.history_of(context.pool);
+    let mut history = before.cloned().unwrap_or_default();
     // Another version of the policy may have windows in the past that never opened.
     if history.policy != policy || history.since > context.horizon() {
         history.policy = policy;
@@ -66,7 +66,7 @@ pub fn update<'a>(
     of_force.iter().for_each(|event| history.current.forced.add(&event.subject, now));
     events.extend(of_force);
     let notices = Vec::from_iter(notices);
-    let was_unsolved = Unsolved::of(&context.pool.metadata);
+    let was_unsolved = context.records.unsolved_of(context.pool);
     let mut unsolved = state.unsolved.clone();
     unsolved::add_found(context, &mut unsolved, &notices, skipped);
     history.held.retain(|claim| unsolved.is_blocked(claim) || !was_unsolved.is_blocked(claim));
@@ -83,7 +83,7 @@ pub fn update<'a>(
     if before.is_none() && context.pool.metadata.annotation(keys::HISTORY).is_some() {
         events.push(unreadable_event(context));
     }
-    let has_changed = before.as_ref() != Some(&history) || was_unsolved != unsolved;
+    let has_changed = before != Some(&history) || *was_unsolved != unsolved;
     let write = if has_changed { write(context, &history, &unsolved, expired, forced) } else { None };
     Ok(Some(Box::new(Entry { history, closed, write, events })))
 }

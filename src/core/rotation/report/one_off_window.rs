@@ -1,7 +1,7 @@
 //! Reports a one-off window, and removes its annotation when it is over.
 
 use crate::{
-    api::{events::Reason, history::History, keys, time::to_annotation},
+    api::{events::Reason, keys, time::to_annotation},
     rotation::{
         context::PoolContext,
         step::{Bookkeeping, Planned, Wait},
@@ -37,5 +37,7 @@ pub fn bookkeeping(context: &PoolContext<'_>) -> Bookkeeping {
 fn is_awaited_by_history(context: &PoolContext<'_>, once: Occurrence) -> bool {
     let schedule = context.schedule;
     let enters_it = context.policy.is_some() && !schedule.always_open && !schedule.blackouts.left_of(once).is_empty();
-    enters_it && context.config.history.is_some() && History::of(&context.pool.metadata).is_some_and(|history| history.since < once.end)
+    enters_it
+        && context.config.history.is_some()
+        && context.records.history_of(context.pool).is_some_and(|history| history.since < once.end)
 }

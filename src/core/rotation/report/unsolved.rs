@@ -23,7 +23,7 @@ pub fn recheck(context: &PoolContext<'_>, recovery: &Recovery) -> Unsolved {
     if context.config.history.is_none() {
         return unsolved;
     }
-    for (stored, names) in Unsolved::of(&context.pool.metadata).blocked {
+    for (&stored, names) in &context.records.unsolved_of(context.pool).blocked {
         let waiting = names.iter().filter(|name| context.is_due(name) && !context.view.has_drain_begun(name));
         for claim in waiting.filter_map(|name| context.claim(name)) {
             match check(context, claim) {

@@ -6,7 +6,6 @@ use chrono::TimeDelta;
 
 use super::{observe, plan::Plan};
 use crate::{
-    api::history::{History, Unsolved},
     rotation::{
         blockers::{canary::halt_gate, gates},
         context::PoolContext,
@@ -48,7 +47,7 @@ fn unchecked() -> Command {
 fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postponed_for: Option<TimeDelta>) -> Plan {
     let mut state =
         PoolState { marks: context.marks.clone(), recovery: progress::observe_partly(&context), ..observe::from_lists(&context) };
-    state.unsolved = Unsolved::of(&context.pool.metadata);
+    state.unsolved = context.records.unsolved_of(context.pool).clone();
     state.blockers.0 = context.policy.map(|policy| gates::find_all(&context, policy, &state)).unwrap_or_default();
     state.blockers.0.extend(halt_gate(&context, &state.recovery));
     let detail = format!("its rotations and moved workloads were not checked, so nothing starts or drains: {why}");
@@ -64,7 +63,7 @@ fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postp
     bookkeeping.events.extend(events::pool_events(&context, &state));
 
     let stalled = stalled_drift::watch(&context, &state, &mut Missing::default());
-    let held = History::of(&context.pool.metadata).map_or(0, |stored| history::count_held(&context, &stored));
+    let held = context.records.history_of(context.pool).map_or(0, |stored| history::count_held(&context, stored));
     bookkeeping.events.extend(running.iter().flat_map(|command| command.events.clone()));
     let wait = Wait::until(context.horizon());
     let assessment = Assessment {

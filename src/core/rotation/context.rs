@@ -26,7 +26,7 @@ use crate::{
     rotation::{
         notice::{Notice, Regarding},
         records::{Baseline, OfPool, Records},
-        state::Absence,
+        state::{Absence, RolloutObstacles},
         step::Planned,
     },
     schedule::{
@@ -132,6 +132,8 @@ pub struct PoolContext<'a> {
     pub(super) out_of_time: OnceCell<Result<Excess, Missing>>,
     /// Caches what rules derive from each workload. Several look at the same ones.
     pub(super) evaluated: RefCell<BTreeMap<Workload, Evaluated>>,
+    /// Caches which rollouts are possible, by NodeClaim. Several checks of one node ask that.
+    pub(super) rollout_obstacles: RefCell<BTreeMap<String, RolloutObstacles>>,
     /// The workloads that have not recovered from a drain in this NodePool, once `observe` has found them.
     pub(super) absent_here: OnceCell<Vec<Absence>>,
 }
@@ -191,6 +193,7 @@ impl<'a> PoolContext<'a> {
             backlog,
             out_of_time: OnceCell::new(),
             evaluated: RefCell::default(),
+            rollout_obstacles: RefCell::default(),
             absent_here: OnceCell::new(),
         }
     }

@@ -31,6 +31,7 @@ use crate::{
         context::PoolContext,
         notice::Notice,
         recovery::workload_status::WorkloadStatus,
+        state::Obstacle,
         step::Planned,
     },
     view::{Answer, Missing},
@@ -98,30 +99,15 @@ pub fn moving<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<Op
 /// Returns the node's Pods that need no eviction: those that move by a rollout, are terminating after one, or are being
 /// replaced by their owner's deploy.
 pub fn not_evicted<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
-    let mut pods: Vec<&Pod> = moving(context, claim)?.into_iter().flat_map(|moving| moving.pods).collect();
-    if let Some(record) = Record::of(context, claim) {
-        let has_moved = |pod: &&Pod| pod.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT) || record.includes(pod);
-        pods.extend(context.view.pods_of_claim(claim)?.iter().filter(|pod| pod.metadata.is_deleting()).filter(has_moved));
-    } else {
-        let deployed =
-            opted_in_with_obstacles(context, claim)?.into_iter().filter(|(_, obstacle)| *obstacle == Some(Obstacle::OwnerDeploys));
-        pods.extend(deployed.flat_map(|(opted, _)| opted.pods));
-    }
-    Ok(pods)
-}
-
-/// The reason why a Pod that has opted in can't move by a rollout.
-#[derive(PartialEq)]
-enum Obstacle {
-    /// Waiting doesn't help, so the Pod is evicted.
-    Lasting(String),
-    /// The Pod is evicted, and its Deployment is opted in by label. Its manifest doesn't show the reason, so an Event
-    /// does.
-    Abandoned(String),
-    /// The obstacle may pass, so the node is held for as long as it has time.
-    Passing(String),
-    /// Its node waits for the owner's deploy, without a warning.
-    OwnerDeploys,
+    let Some(record) = Record::of(context, claim) else {
+        let all = opted_in_with_obstacles(context, claim)?.into_iter();
+        let leaving = all.filter(|(_, obstacle)| matches!(obstacle, None | Some(Obstacle::OwnerDeploys)));
+        return Ok(leaving.flat_map(|(opted, _)| opted.pods).collect());
+    };
+    let staying = record.staying(context, claim)?.into_iter().flat_map(|opted| opted.pods);
+    let has_moved = |pod: &&Pod| pod.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT) || record.includes(pod);
+    let terminating = context.view.pods_of_claim(claim)?.iter().filter(|pod| pod.metadata.is_deleting());
+    Ok(staying.chain(terminating.filter(has_moved)).collect())
 }
 
 /// Returns each opted-in workload on the node, with the obstacle to its rollout if there is one.
@@ -129,7 +115,16 @@ fn opted_in_with_obstacles<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> 
     if !context.config.rollouts {
         return Ok(Vec::new());
     }
-    Missing::all(opted_in::all(context, claim)?.into_iter().map(|pod| find_obstacle(context, claim, &pod).map(|obstacle| (pod, obstacle))))
+    let name = &claim.metadata.name;
+    if let Some(known) = context.rollout_obstacles.borrow().get(name) {
+        let on_node = opted_in::not_opted_out(context, claim)?.into_iter();
+        return Ok(on_node.filter_map(|opted| known.get(&opted.workload).map(|obstacle| (opted, obstacle.clone()))).collect());
+    }
+    let all = opted_in::all(context, claim)?.into_iter();
+    let found = Missing::all(all.map(|opted| find_obstacle(context, claim, &opted).map(|obstacle| (opted, obstacle))))?;
+    let by_workload = found.iter().map(|(opted, obstacle)| (opted.workload.clone(), obstacle.clone())).collect();
+    context.rollout_obstacles.borrow_mut().insert(name.clone(), by_workload);
+    Ok(found)
 }
 
 /// Returns why this workload can't move by a rollout now; `None` if it can.

@@ -59,6 +59,23 @@ pub struct PoolState {
     pub deferred: Missing,
 }
 
+/// The opted-in workloads of one node, each with the obstacle to its rollout if there is one.
+pub type RolloutObstacles = BTreeMap<Workload, Option<Obstacle>>;
+
+/// The reason why a Pod that has opted in can't move by a rollout.
+#[derive(Clone)]
+pub enum Obstacle {
+    /// Waiting doesn't help, so the Pod is evicted.
+    Lasting(String),
+    /// The Pod is evicted, and its Deployment is opted in by label. Its manifest doesn't show the reason, so an Event
+    /// does.
+    Abandoned(String),
+    /// The obstacle may pass, so the node is held for as long as it has time.
+    Passing(String),
+    /// Its node waits for the owner's deploy, without a warning.
+    OwnerDeploys,
+}
+
 /// A kind of node that isn't being launched, usually for lack of capacity.
 pub struct Shortage {
     /// The NodeClaim for which no replacement was launched.

@@ -123,7 +123,7 @@ fn is_covered_by_label(context: &PoolContext<'_>, workload: &Workload) -> Result
 }
 
 /// Returns the workloads with Ready Pods on the node, except Pods whose annotation asks for a drain or an eviction.
-fn not_opted_out<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
+pub fn not_opted_out<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
     let has_opted_out = |pod: &Pod| matches!(pod.metadata.annotation(keys::MOVE), Some(keys::BY_DRAIN | keys::BY_EVICTION));
     let mut workloads: BTreeMap<Workload, Vec<&Pod>> = BTreeMap::new();
     for pod in context.view.pods_of_claim(claim)?.iter().filter(|pod| is_serving(pod) && !has_opted_out(pod)) {

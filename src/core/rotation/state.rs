@@ -22,7 +22,7 @@ use crate::{
         step::{Awaited, Bookkeeping, InFlight, Wait},
     },
     schedule::{findings::Finding, window::Occurrence},
-    view::Missing,
+    view::{Missing, Need},
 };
 
 /// What the stage `observe` has found out about a NodePool.
@@ -109,6 +109,8 @@ pub struct Recovery {
     /// The state of the canary. It equals `moved.canary`, except with `settleTimeout: 0s`, when it is derived and never
     /// stored.
     pub canary: Canary,
+    /// The facts that could not be read, and might have changed the state of the canary.
+    pub unread_by_canary: Vec<Need>,
     /// When a workload may have recovered, or is dropped from the record.
     pub next_look: Option<Time>,
 }

@@ -26,7 +26,7 @@ pub fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result<PoolSt
     let pause_event = paused.as_ref().and_then(Blocker::event);
     let mut bad_nodes =
         canary::halt_gate(context, &state.recovery).or_else(|| unrecovered_workloads::time_to_act_gate(context, &state.recovery));
-    if let Some(need) = recovery::canary::failed_read(context, &state) {
+    if let Some(need) = recovery::canary::failed_read(context, &state.recovery) {
         bad_nodes = bad_nodes.or(canary::unchecked_gate(context, &need));
         // This makes the pass fail.
         state.deferred.0.insert(need);

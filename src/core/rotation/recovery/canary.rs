@@ -31,7 +31,7 @@ use crate::{
             moved::Moved,
             watch::Watch,
         },
-        state::{Change, PoolState, Recovery, Transition},
+        state::{Change, Recovery, Transition},
         surge::pod::placeholder_of,
     },
     view::{Missing, Need, Unread},
@@ -93,7 +93,11 @@ pub fn without_checks(context: &PoolContext<'_>, transitions: &[Transition]) -> 
 pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], recovery: &mut Recovery) -> Result<(), Missing> {
     let was_halted = is_halted_by_workloads(recovery);
     for find in IN_ORDER {
-        if let Some(event) = context.view.or_default(find(&Observation { context, marks, transitions, recovery }))? {
+        let found = find(&Observation { context, marks, transitions, recovery });
+        if let Err(Missing(needs)) = &found {
+            recovery.unread_by_canary.extend(needs.iter().cloned());
+        }
+        if let Some(event) = context.view.or_default(found)? {
             recovery.canary = std::mem::take(&mut recovery.canary).after(event);
         }
         if recovery.canary.verdict.covers(Scope::Workloads) {
@@ -107,18 +111,16 @@ pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
 }
 
 /// Returns a failed read that may hide a halt. An oversized list or a missing permission is none, because it would last.
-pub(in crate::rotation) fn failed_read(context: &PoolContext<'_>, state: &PoolState) -> Option<Need> {
+pub(in crate::rotation) fn failed_read(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Need> {
     let failed = &context.view.facts.failed;
-    if failed.is_empty() || context.policy.is_none() || context.settings().settle_timeout.is_zero() {
+    if failed.is_empty() {
         return None;
     }
-    let observation = Observation { context, marks: &state.marks, transitions: &state.transitions, recovery: &state.recovery };
-    let of_events = IN_ORDER.into_iter().filter_map(|find| find(&observation).err());
     // Other unread workloads count as lacking their Pods.
-    let seen_ready = state.recovery.moved.watches.iter().filter(|watch| watch.health.ready_at.is_some() && is_undecided(context, watch));
+    let seen_ready = recovery.moved.watches.iter().filter(|watch| watch.health.ready_at.is_some() && is_undecided(context, watch));
     let workloads = seen_ready.flat_map(|watch| watch.workloads.iter());
-    let of_workloads = workloads.filter_map(|(workload, _)| context.view.pods_of(workload).err());
-    let mut missing = of_events.chain(of_workloads).flat_map(|missing| missing.0);
+    let of_workloads = workloads.filter_map(|(workload, _)| context.view.pods_of(workload).err()).flat_map(|missing| missing.0);
+    let mut missing = recovery.unread_by_canary.iter().cloned().chain(of_workloads);
     missing.find(|need| matches!(failed.get(need), Some(Unread::Failed(_))))
 }
 

@@ -13,7 +13,7 @@ use crate::{
     pods::workload::{Replicas, Workload},
     rotation::{
         context::Config,
-        decide::{ROUNDS, schedules},
+        decide::{Decision, ROUNDS, schedules},
         report::estimate::{Basis, Forecast, Holds},
     },
     view::{Need, View},
@@ -77,7 +77,7 @@ pub async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config,
             view.facts.nodes.clear();
         }
     }
-    compute(look, config, &holds)
+    compute(Basis { view, now: *now, config, schedules: &schedules }, decision, &holds)
 }
 
 /// Adds the holds of these NodeClaims, each given with its NodePool, and returns what is still to be read for them.
@@ -156,8 +156,7 @@ fn selected_claims<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth
 
 /// Estimates when each node of each NodePool is replaced, without reading the cluster. `holds` has the results of
 /// checking whether nodes can be drained.
-fn compute(Look { view, decision, now }: &Look, config: &Config, holds: &Holds) -> Forecasts {
-    let basis = Basis { view, now: *now, config, schedules: &schedules(view, *now) };
+fn compute(basis: Basis<'_>, decision: &Decision, holds: &Holds) -> Forecasts {
     decision.steps.iter().map(|(pool, step)| (pool.clone(), basis.forecast(&step.assessment, holds))).collect()
 }
 
@@ -170,5 +169,5 @@ pub fn calendar(Look { view, decision, now }: &Look) -> Calendar {
 /// Returns the forecasts from the Nodes and Pods that the View already contains.
 pub fn from_complete_view(look: &Look, config: &Config) -> Forecasts {
     let basis = Basis { view: &look.view, now: look.now, config, schedules: &schedules(&look.view, look.now) };
-    compute(look, config, &known_holds(basis))
+    compute(basis, &look.decision, &known_holds(basis))
 }

@@ -44,7 +44,6 @@ use crate::{
         step::{Action, Assessment, Drain, InFlight, Step},
         surge::pod::placeholder_of,
     },
-    schedule::window::Schedule,
     view::View,
 };
 
@@ -208,15 +207,15 @@ impl Status {
             .values()
             .flat_map(|step| step.assessment.flights().map(|flight| RotationStatus::new(view, step, flight.clone(), now)))
             .collect();
-        let events = || steps.values().flat_map(Step::events).filter_map(|notice| Note::of_event(notice, forecasts, now));
+        let events = Vec::from_iter(steps.values().flat_map(Step::events).filter_map(|notice| Note::of_event(notice, forecasts, now)));
         let mut notes = problems::requests(look, forecasts);
-        notes.extend(events().filter(|note| note.reason.is_note() && !note.is_awaited));
+        notes.extend(events.iter().filter(|note| note.reason.is_note() && !note.is_awaited).cloned());
         notes.extend(next_node::notes(look, forecasts));
         // Until a pass has ended, its flags are unknown.
         if matches!(lease, Ok(Some(Record { last: Some(_), .. }))) {
             notes.extend(label_without_effect(view, config));
         }
-        let held = events().filter(|note| note.reason.is_hold());
+        let held = events.iter().filter(|note| note.reason.is_hold()).cloned();
         let held = held.map(|note| HeldClaim { pool: note.pool, claim: note.claim, why: note.message }).collect();
         let governed = steps.iter().filter(|(_, step)| step.assessment.governed);
         let outcomes = governed.map(|(name, step)| PoolTotals::new(view, name, &step.assessment)).collect();
@@ -230,8 +229,7 @@ impl Status {
         let entries = [problems.clone(), notes.clone(), entries_in_progress(&in_flight, &rollouts)].concat();
         problems.retain(|note| !note.is_replaced(&entries));
         notes.retain(|note| !note.is_replaced(&entries));
-        let settling = steps.values().flat_map(Step::events).filter(|notice| notice.is_settling());
-        let repaired = Vec::from_iter(settling.filter_map(|notice| Note::of_event(notice, forecasts, now)));
+        let repaired = Vec::from_iter(events.into_iter().filter(|note| note.cause == Some(BlockerCode::Settling)));
         let mut incidents = incidents::summarize(basis, &problems, &repaired);
         incidents.extend(failed_rollouts::summarize(&problems));
         let (warnings, needs_you): (Vec<_>, Vec<_>) = problems.into_iter().partition(|note| note.reason.is_warning());
@@ -243,7 +241,7 @@ impl Status {
             passes: Passes::from_lease(lease, now, config.cadence),
             not_back,
             in_flight,
-            failed: failed_claims(look, now, config),
+            failed: failed_claims(look, Basis { now, ..basis }),
             held,
             notes,
             needs_you,
@@ -291,13 +289,13 @@ impl Status {
 }
 
 /// Returns the NodeClaims whose last attempt has failed, and that are not in flight again.
-fn failed_claims(Look { view, decision, .. }: &Look, now: Time, config: &Config) -> Vec<FailedClaim> {
+fn failed_claims(Look { view, decision, .. }: &Look, basis: Basis<'_>) -> Vec<FailedClaim> {
     let mut failed = Vec::new();
     for (name, step) in &decision.steps {
         let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));
         let claims =
             view.claims_of(name).filter(|claim| step.assessment.in_flight.iter().all(|flight| flight.claim != claim.metadata.name));
-        failed.extend(claims.filter_map(|claim| FailedClaim::from_claim(view.pools.get(name)?, claim, policy, now, config)));
+        failed.extend(claims.filter_map(|claim| FailedClaim::from_claim(view.pools.get(name)?, claim, policy, basis)));
     }
     failed
 }
@@ -412,14 +410,14 @@ fn is_on_schedule(step: &Step, flight: &InFlight, now: Time) -> bool {
 
 impl FailedClaim {
     /// Builds the entry for a NodeClaim in the state `failed` or `expired`. Returns `None` for any other state.
-    fn from_claim(pool: &NodePool, claim: &NodeClaim, policy: Option<&Policy>, now: Time, config: &Config) -> Option<Self> {
+    fn from_claim(pool: &NodePool, claim: &NodeClaim, policy: Option<&Policy>, basis: Basis<'_>) -> Option<Self> {
         let state = State::of(&claim.metadata);
         if !matches!(state, State::Failed | State::Expired) {
             return None;
         }
         let backoff_until = policy.filter(|_| state == State::Failed).and_then(|policy| {
-            let schedule = Schedule::from_settings(&policy.settings, now);
-            let rules = Rules::new(pool, &policy.settings, &schedule, config.cadence, now);
+            let schedule = basis.schedules.get(&policy.name)?;
+            let rules = Rules::new(pool, &policy.settings, schedule, basis.config.cadence, basis.now);
             let due_at = rules.upcoming(&[claim]).pop()?.triggered_at;
             rules.backoff_until(claim).filter(|until| due_at <= *until)
         });

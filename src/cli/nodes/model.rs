@@ -99,7 +99,7 @@ impl NodeList {
 /// Returns the estimate for a NodeClaim whose NodePool is missing or can't be evaluated, so that its age is still
 /// shown.
 fn estimate_without_pool(claim: &NodeClaim, error: Option<&String>, now: Time) -> Node {
-    let gate = |error| Obstacle::Gate(Blocker::new(BlockerCode::Refused, format!("its NodePool can't be evaluated: {error}")));
+    let gate = |error| Obstacle::Gate(Blocker::new(BlockerCode::NOT_EVALUATED, format!("its NodePool can't be evaluated: {error}")));
     Node {
         claim: claim.metadata.name.clone(),
         node: claim.node().map(str::to_owned),

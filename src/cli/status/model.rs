@@ -229,7 +229,7 @@ impl Status {
         let entries = [problems.clone(), notes.clone(), entries_in_progress(&in_flight, &rollouts)].concat();
         problems.retain(|note| !note.is_replaced(&entries));
         notes.retain(|note| !note.is_replaced(&entries));
-        let repaired = Vec::from_iter(events.into_iter().filter(|note| note.cause == Some(BlockerCode::Settling)));
+        let repaired = Vec::from_iter(events.into_iter().filter(|note| note.cause == Some(BlockerCode::REPAIRED)));
         let mut incidents = incidents::summarize(basis, &problems, &repaired);
         incidents.extend(failed_rollouts::summarize(&problems));
         let (warnings, needs_you): (Vec<_>, Vec<_>) = problems.into_iter().partition(|note| note.reason.is_warning());

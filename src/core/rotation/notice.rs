@@ -121,10 +121,10 @@ impl Notice {
         Self { explains: Some(code), ..self }
     }
 
-    /// Whether it is about repaired workloads, which only have to stay Ready. It then explains `Settling`.
+    /// Whether it is about repaired workloads, which only have to stay Ready.
     #[doc(hidden)]
     pub fn is_settling(&self) -> bool {
-        self.explains == Some(BlockerCode::Settling)
+        self.explains == Some(BlockerCode::REPAIRED)
     }
 
     /// Sets a subject that distinguishes several Events about one NodeClaim.

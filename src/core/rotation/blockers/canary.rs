@@ -26,7 +26,7 @@ pub fn halt_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Block
 /// Returns the blocker of a NodePool that may have to halt, but whose new nodes can't be checked without this read.
 pub(super) fn unchecked_gate(context: &PoolContext<'_>, need: &Need) -> Option<Blocker> {
     let why = context.view.facts.failed.get(need)?;
-    Some(Blocker::new(BlockerCode::CanaryPending, format!("the new nodes or moved workloads can't be checked: {need}: {why}")))
+    Some(Blocker::new(BlockerCode::NEW_NODES_UNCHECKED, format!("the new nodes or moved workloads can't be checked: {need}: {why}")))
 }
 
 /// Whether a drain has workloads that are about to recover or to break.

@@ -46,7 +46,7 @@ pub(in crate::rotation) fn hold_of_broken_node(
     let fails_on_old_node = |kind: &str| failed_conditions(old).any(|condition| condition.kind == kind);
     Ok(failed_conditions(host).find(|condition| !fails_on_old_node(&condition.kind)).map(|condition| {
         let state = format!("Node {new} reports {}=False", condition.kind);
-        Blocker::new(BlockerCode::DaemonSetNotReady, one_line(&with_colons(&[&state, &condition.reason, &condition.message])))
+        Blocker::new(BlockerCode::NEW_NODE_UNHEALTHY, one_line(&with_colons(&[&state, &condition.reason, &condition.message])))
     }))
 }
 

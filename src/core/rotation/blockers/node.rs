@@ -254,7 +254,7 @@ fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
 }
 
 /// Returns the code of a hold, or `WorkloadNotBack` if all holds of the node follow from moved workloads that lack Pods.
-/// Once those have been repaired, it is `Settling`.
+/// Once those have been repaired, it is `REPAIRED`.
 pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
     let absent = unrecovered_workloads::served_by(context, claim).unwrap_or_default();
     let follows = |hold: &Blocker| match hold.code {
@@ -267,7 +267,7 @@ pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) 
     if absent.is_empty() || !all_holds(context, claim, Act::Start).is_ok_and(|holds| holds.iter().all(follows)) {
         return hold.code;
     }
-    if absent.iter().all(|absence| repair::is_done(context, absence)) { BlockerCode::Settling } else { BlockerCode::WorkloadNotBack }
+    if absent.iter().all(|absence| repair::is_done(context, absence)) { BlockerCode::REPAIRED } else { BlockerCode::WorkloadNotBack }
 }
 
 /// Returns what happens to a node if its hold remains, as the rest of a sentence about the other nodes.

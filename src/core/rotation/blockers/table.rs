@@ -283,10 +283,23 @@ blockers! {
         "[Check the AMI](#noderotationworkloadnotback) before rotations resume";
 }
 
+/// Borrowed codes. The exported enum can't grow, so each of these uses a row that prevents the same actions.
 impl BlockerCode {
-    /// Several drains have left workloads without a Ready Pod. This borrows a row, because the exported enum can't grow.
+    /// Several drains have left workloads without a Ready Pod.
     pub(crate) const WORKLOADS_DOWN: Self = Self::CanaryPending;
+    /// A read has failed that might have halted the NodePool.
+    pub(crate) const NEW_NODES_UNCHECKED: Self = Self::CanaryPending;
+    /// The EKS node monitoring agent reports a fault on the replacement.
+    pub(crate) const NEW_NODE_UNHEALTHY: Self = Self::DaemonSetNotReady;
+    /// A command has no step for the NodePool.
+    #[doc(hidden)]
+    pub const NOT_EVALUATED: Self = Self::Refused;
+    /// Broken workloads have their Pods again, and only have to stay Ready.
+    #[doc(hidden)]
+    pub const REPAIRED: Self = Self::Settling;
+}
 
+impl BlockerCode {
     /// Returns its name for people. The stored name of a borrowed row describes only one of its causes.
     #[doc(hidden)]
     pub fn label(self) -> &'static str {

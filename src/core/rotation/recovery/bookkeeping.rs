@@ -44,7 +44,7 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
     for absence in broken.into_iter().take(MAX_REPORTED) {
         let message = describe_broken(context, recovery, absence);
         let event = context.notice(Reason::WorkloadNotBack, message).on(absence.workload.to_string());
-        bookkeeping.events.push(if repair::is_done(context, absence) { event.explaining(BlockerCode::Settling) } else { event });
+        bookkeeping.events.push(if repair::is_done(context, absence) { event.explaining(BlockerCode::REPAIRED) } else { event });
     }
     bookkeeping.events.extend(recovery.canary.verdict.halt().map(|halt| halt_event(context, recovery, halt)));
     bookkeeping.events.extend(unwatched_event(context, &recovery.unwatched));
@@ -87,7 +87,7 @@ pub fn describe_how_to_stop(context: &PoolContext<'_>, recovery: &Recovery, abse
 fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> Notice {
     if let Some(end) = repair::end(context, recovery) {
         let message = format!("The workloads are recovering, and the halt ends by {} if they stay Ready.", to_annotation(end));
-        return context.notice(Reason::NewNodesBad, message).explaining(BlockerCode::Settling);
+        return context.notice(Reason::NewNodesBad, message).explaining(BlockerCode::REPAIRED);
     }
     if canary::may_ami_have_changed(context, halt) {
         let when = if context.freeze() == Stamp::Absent { "" } else { " after the freeze" };

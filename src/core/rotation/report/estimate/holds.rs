@@ -56,7 +56,7 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
 /// don't count.
 fn lasting_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let is_lasting =
-        |hold: &Blocker| !node::is_brief(context, claim, hold) && node::root_cause(context, claim, hold) != BlockerCode::Settling;
+        |hold: &Blocker| !node::is_brief(context, claim, hold) && node::root_cause(context, claim, hold) != BlockerCode::REPAIRED;
     if claim.node().is_none() {
         return Ok(None);
     }

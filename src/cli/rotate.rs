@@ -174,10 +174,7 @@ fn describe_fate(node: &Node, calendar: Calendar) -> String {
     let why =
         if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", describe::explain(node, calendar)) };
     match node.fate {
-        Fate::Replaced(at) | Fate::LastChance(at) => {
-            let shown = time::later(at.max(calendar.now), node.grace_wait());
-            describe::outlook(node, calendar.now).replace(&to_annotation(shown), &calendar.date_time_with_zone(shown))
-        }
+        Fate::Replaced(_) | Fate::LastChance(_) => describe::outlook_with(node, calendar.now, |at| calendar.date_time_with_zone(at)),
         Fate::Leaving | Fate::Drifts => "will be replaced by Karpenter even without this request".into(),
         Fate::Expires(at) => format!("can't be replaced before it expires on {}{why}", calendar.date_time_with_zone(at)),
         Fate::Waits | Fate::Stays => format!("can't be replaced for now{why}"),

@@ -52,9 +52,14 @@ pub fn replacement_time(node: &Node, calendar: Calendar) -> Styled {
 
 /// Returns when a node is replaced or expires, as the rest of a sentence that starts with the node. Times are in RFC 3339.
 pub fn outlook(node: &Node, now: Time) -> String {
+    outlook_with(node, now, to_annotation)
+}
+
+/// The same with times in another format.
+pub fn outlook_with(node: &Node, now: Time, format_time: impl Fn(Time) -> String) -> String {
     let ignores_requests = matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::OnlyBeforeExpiration, .. })));
     let is_requested = matches!(node.due, Some((Due::Asked, _))) && !ignores_requests;
-    let when = |at: Time| if at <= now { "now".into() } else { format!("on {}", to_annotation(at)) };
+    let when = |at: Time| if at <= now { "now".into() } else { format!("on {}", format_time(at)) };
     match node.fate {
         Fate::Leaving => "is being replaced".into(),
         Fate::LastChance(at) if is_forced(node) => {
@@ -62,10 +67,10 @@ pub fn outlook(node: &Node, now: Time) -> String {
             format!("will be replaced by force {}, after its drain has waited {}", when(later(at.max(now), wait)), duration_in_words(wait))
         }
         Fate::LastChance(at) if !is_requested && now < at => format!("will be replaced at the latest {}", when(at)),
-        Fate::Replaced(at) if node.awaits_settling() => format!("will be replaced by {}", to_annotation(at)),
+        Fate::Replaced(at) if node.awaits_settling() => format!("will be replaced by {}", format_time(at)),
         Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced {}", when(at)),
         Fate::Drifts => "has drifted, so Karpenter replaces it at any hour".into(),
-        Fate::Expires(at) => format!("will expire on {}", to_annotation(at)),
+        Fate::Expires(at) => format!("will expire on {}", format_time(at)),
         Fate::Waits | Fate::Stays => "can't be replaced for now".into(),
     }
 }

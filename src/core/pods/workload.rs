@@ -280,6 +280,13 @@ fn last_transition_to(status: &str, pod: &Pod) -> Option<Time> {
     ready.last_transition_time.as_ref().map(from_api)
 }
 
+impl Unready {
+    /// Returns the short reason, such as `CrashLoopBackOff`, without the message that [`reason`] has appended.
+    pub(crate) fn symptom(&self) -> &str {
+        self.reason.split_once(": ").map_or(&self.reason, |(symptom, _)| symptom)
+    }
+}
+
 /// Returns why a Pod isn't Ready: the reason of a waiting container, else that of `PodScheduled` or `Ready`.
 fn reason(pod: &Pod) -> String {
     let text = |reason: &Option<String>, message: &Option<String>| {
@@ -319,6 +326,16 @@ mod tests {
         assert_eq!(of("ReplicaSet", "cart", json!({})).unwrap(), "ReplicaSet shop/cart");
         assert_eq!(of("StatefulSet", "db", json!({})).unwrap(), "StatefulSet shop/db");
         assert_eq!([of("Job", "a", json!({})), of("DaemonSet", "a", json!({})), of("Odd", "a\"b", json!({}))], [None, None, None]);
+    }
+
+    #[test]
+    fn the_symptom_is_the_kubelets_reason_whatever_its_message() {
+        for message in ["", "rpc error: code = NotFound"] {
+            let container = json!({"name": "app", "state": {"waiting": {"reason": "ErrImagePull", "message": message}}});
+            let mut replicas = Replicas::default();
+            replicas.add(&pod("StatefulSet", "db", json!({"status": {"containerStatuses": [container]}})));
+            assert_eq!(replicas.unready[0].symptom(), "ErrImagePull");
+        }
     }
 
     #[test]

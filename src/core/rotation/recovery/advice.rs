@@ -12,10 +12,15 @@ pub const PIN: &str = "If the AMI is bad, pin a good one";
 const PULL_ERRORS: [&str; 4] = ["ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "InvalidImageName"];
 
 /// Returns a sentence without its period if this text quotes a kubelet that can't pull a container image.
-pub fn check_image(text: &str) -> Option<String> {
+fn check_image(text: &str) -> Option<String> {
     let (_, message) = PULL_ERRORS.iter().find_map(|reason| text.split_once(reason))?;
     let name = message.split('"').nth(1).map(|image| format!(" {image}")).unwrap_or_default();
     Some(format!("Check that the container image{name} can be pulled"))
+}
+
+/// The same as a full sentence that goes before other advice, or an empty string.
+pub fn check_image_first(text: &str) -> String {
+    check_image(text).map(|check| format!("{check}. ")).unwrap_or_default()
 }
 
 /// Returns the sentence that names the next node to replace: the youngest on which a Pod of these workloads fails now. A
@@ -31,13 +36,13 @@ pub fn replace_node(context: &PoolContext<'_>, workloads: &[&Absence]) -> Option
 
 /// Whether a Pod does more than start slowly: it has crashed, or can't get its image.
 pub fn is_failing(pod: &Unready) -> bool {
-    pod.lost_at.is_some() || pod.reason.starts_with("CrashLoopBackOff") || check_image(&pod.reason).is_some()
+    pod.lost_at.is_some() || pod.symptom() == "CrashLoopBackOff" || check_image(&pod.reason).is_some()
 }
 
 /// Says where and why the new Pod of a rollout isn't Ready, and what to do.
 pub fn about_new_pod(new: &Unready) -> String {
     let Some(node) = &new.node else { return format!("its new {new}") };
-    let symptom = new.reason.split(": ").next().unwrap_or_default();
+    let symptom = new.symptom();
     let step = check_image(&new.reason).unwrap_or_else(|| PIN.into());
     format!("its new Pod {} is not Ready on Node {node}: {symptom}. {step}", new.pod)
 }

@@ -57,7 +57,7 @@ fn describe_broken(context: &PoolContext<'_>, recovery: &Recovery, absence: &Abs
         return format!("{}.", absence.message);
     }
     let holds = if absence.ready_nodes.is_empty() { "" } else { " Nodes that run its Ready Pods are held until they are about to expire." };
-    let image = advice::check_image(&absence.message).map(|check| format!("{check}. ")).unwrap_or_default();
+    let image = advice::check_image_first(&absence.message);
     format!("{}. {image}{}{holds}", absence.message, describe_next_step(context, recovery, absence))
 }
 

@@ -91,7 +91,7 @@ fn find(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Incident> {
     // Pods that only start say nothing about their node while others fail.
     let alike = Vec::from_iter(failing.iter().copied().filter(|absence| absence.is_overdue() == worst.is_overdue()));
     let nodes = BTreeSet::from_iter(alike.iter().filter_map(|absence| repair::failed_nodes(context, absence)).flatten());
-    let image = advice::check_image(&worst.message).map(|check| format!("{check}. ")).unwrap_or_default();
+    let image = advice::check_image_first(&worst.message);
     let next_step = if halt.is_some() || context.freeze() != Stamp::Absent {
         advice::replace_node(context, &alike).unwrap_or_else(|| describe_wait(context, &nodes, worst))
     } else if worst.is_overdue() {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::advice::{drain_ratio_in_tenths, list_pools_where};
 use crate::{
     cli::screen::{Styled, Tone, counted},
+    pods::eviction,
     schedule::findings::Code,
     world::{
         history::Event,
@@ -69,9 +70,8 @@ fn describe_held_nodes(forecast: &Forecast) -> String {
     if forecast.pools.iter().any(|pool| are_only_held_nodes_forced(forecast, pool)) {
         phrase += " and their forced drains";
     }
-    let warnings = forecast.pools.iter().filter_map(|pool| pool.verdict.exceptions.get(&Exception::HeldNodes));
-    let mut after_pod = warnings.flat_map(|warning| warning.split(" Pod ").skip(1)).filter_map(|rest| rest.split([' ', ':']).next());
-    match after_pod.find(|word| word.contains('/')) {
+    let mut warnings = forecast.pools.iter().filter_map(|pool| pool.verdict.exceptions.get(&Exception::HeldNodes));
+    match warnings.find_map(|warning| eviction::first_described(warning)) {
         Some(pod) if !forecast.lacks_pods() => format!("{phrase}, such as the node of Pod {pod}"),
         Some(_) | None => phrase,
     }

@@ -81,7 +81,7 @@ fn short_finding_text(finding: &Finding) -> Option<String> {
     match finding.code {
         // The verdict has an exception for it.
         Code::StaticNodePool => None,
-        Code::DriftSpansWindows => finding.message.split(", because").next().map(|how_many| format!("{how_many}.")),
+        Code::DriftSpansWindows => Some(format!("{}.", finding.windows_for_drift())),
         Code::ThroughputBurstShortfall => {
             Some("if all nodes ever have the same age, the windows are too short for them. `-o wide` has the figures.".into())
         }

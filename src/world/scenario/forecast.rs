@@ -183,7 +183,7 @@ pub struct Fate {
 impl Forecast {
     /// Whether the input has no Pods. The outages are then those of generated workloads, and say nothing about the user's.
     pub(crate) fn lacks_pods(&self) -> bool {
-        self.assumed.iter().any(|assumption| assumption.starts_with(super::objects::NO_PODS))
+        super::objects::are_pods_assumed(&self.assumed)
     }
 
     /// Combines the NodePools' forecasts, each with its events with and without noderotation, into one forecast.

@@ -37,7 +37,12 @@ use nodes::is_rotation_state;
 use workloads::assumption_about;
 
 /// The beginning of the assumption about an input without Pods.
-pub(super) const NO_PODS: &str = "the input has no Pods";
+const NO_PODS: &str = "the input has no Pods";
+
+/// Whether these assumptions of [`Objects::fleet`] say that it has generated all Pods.
+pub(super) fn are_pods_assumed(assumed: &[String]) -> bool {
+    assumed.iter().any(|assumption| assumption.starts_with(NO_PODS))
+}
 
 /// The objects that were read from a cluster or from files.
 #[derive(Debug, Clone, Default)]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{Datelike, TimeDelta};
 use serde_json::{Value, json};
 
-use super::{PoolCheck, advice::UNLESS_LIMITED};
+use super::{Finding, PoolCheck, advice::UNLESS_LIMITED};
 use crate::{
     api::{
         budget::{self, Obstacle},
@@ -66,7 +66,7 @@ impl PoolCheck<'_> {
         };
         (windows > 1).then(|| {
             format!(
-                "a new node image (AMI) or template takes {windows} windows, because about {starts} of the {nodes} nodes are replaced \
+                "a new node image (AMI) or template takes {windows} windows{BECAUSE} about {starts} of the {nodes} nodes are replaced \
                  in a window of {}: to roll out patches sooner, make the windows longer, or {faster}",
                 show(window)
             )
@@ -108,4 +108,15 @@ pub fn weekly(schedule: &Schedule, now: Time, reason: &str) -> Vec<Value> {
         json!({"nodes": "0", "reasons": [reason], "schedule": schedule, "duration": duration})
     });
     entries.collect()
+}
+
+/// Separates the number of windows from the figures and the advice, in the message of `DriftSpansWindows`.
+const BECAUSE: &str = ", because";
+
+impl Finding {
+    /// Returns the part of a `DriftSpansWindows` message that says how many windows a new AMI takes.
+    #[doc(hidden)]
+    pub fn windows_for_drift(&self) -> &str {
+        self.message.split_once(BECAUSE).map_or(&self.message, |(how_many, _)| how_many)
+    }
 }

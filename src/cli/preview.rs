@@ -19,7 +19,9 @@ pub async fn decide(cluster: &impl Cluster, view: View, config: &Config, is_sele
     look.view.facts.failed.retain(|_, why| !matches!(why, Unread::Postponed(_)));
     let postponed = look.decision.steps.values_mut().filter(|step| step.assessment.postponed_for.is_some());
     for step in postponed {
-        step.error.take_if(|error| *error == step.detail);
+        if step.is_standstill() {
+            step.error = None;
+        }
         step.action = Action::Undecided;
         step.detail = "not checked".into();
     }

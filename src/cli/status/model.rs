@@ -403,9 +403,8 @@ impl RotationStatus {
 /// Whether an attempt by placeholder is within `provisioningEstimate`, and nothing has been reported about it.
 fn is_on_schedule(step: &Step, flight: &InFlight, now: Time) -> bool {
     let expected = flight.begun.zip(step.assessment.derivation).map(|(begun, derivation)| later(begun, derivation.provisioning_estimate()));
-    let is_reported = step.events().any(|event| event.is_awaited && event.message == flight.waiting_for);
     let is_surging = flight.by == ReplacementMethod::Placeholder && flight.next == Action::AwaitSurge;
-    is_surging && flight.gate.is_none() && !is_reported && Some(now) < expected
+    is_surging && flight.gate.is_none() && !step.reports_wait_of(flight) && Some(now) < expected
 }
 
 impl FailedClaim {

@@ -127,6 +127,12 @@ impl Step {
         start.chain(&self.events)
     }
 
+    /// Whether an Event says what this rotation waits for, as after [`Command::waiting_on`].
+    #[doc(hidden)]
+    pub fn reports_wait_of(&self, flight: &InFlight) -> bool {
+        self.events().any(|event| event.is_awaited && event.message == flight.waiting_for)
+    }
+
     /// Returns the part of this step that is safe to perform when the clock can't be trusted; `None` if no part is.
     ///
     /// A rotation that has started needs no window, and a wrong time can only roll it back early. But a wrong time

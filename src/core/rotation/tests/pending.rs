@@ -257,3 +257,12 @@ fn a_surge_whose_claim_does_not_name_its_node_yet_is_recognized_by_the_nodes_age
     assert_eq!(path(mins(4)), drains("provisioned"));
     assert_eq!(path(mins(6)), drains("absorbed"));
 }
+
+#[test]
+fn a_step_knows_whether_an_event_reports_the_wait_of_its_rotation() {
+    let is_reported_after = |wait| {
+        let step = only_step(&placed(|pod| pod.age(wait)));
+        step.reports_wait_of(&step.assessment.in_flight[0])
+    };
+    assert_eq!([secs(5), mins(5)].map(is_reported_after), [false, true]);
+}

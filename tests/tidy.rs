@@ -157,6 +157,14 @@ fn only_the_stages_import_a_method() {
 }
 
 #[test]
+fn only_the_stages_import_a_report() {
+    let is_in = |module: &Module, folder: &str| module[0] == "rotation" && module.get(1).is_some_and(|own| own == folder);
+    let is_rule = |module: &Module| module[0] == "rotation" && module.len() > 1 && !is_in(module, "stages") && !is_in(module, "report");
+    let found = imports().into_iter().filter(|(from, to)| is_rule(from) && is_in(to, "report"));
+    none(found.map(|(from, to)| format!("{} imports {}", from.join("/"), to.join("/"))), "no rule depends on a report: let a stage add it");
+}
+
+#[test]
 fn no_files_import_one_another_in_a_circle() {
     let imports = imports();
     let reaches = |from: &Module, to: &Module| {

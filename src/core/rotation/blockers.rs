@@ -13,6 +13,7 @@ pub(super) mod launches;
 pub(super) mod marks;
 pub(super) mod node;
 pub(super) mod outages;
+pub(super) mod override_events;
 pub(super) mod overrides;
 pub(super) mod pause;
 pub(super) mod pods;

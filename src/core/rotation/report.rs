@@ -12,7 +12,6 @@ pub mod history;
 pub mod incident;
 pub(super) mod missed_windows;
 pub(super) mod one_off_window;
-pub(super) mod override_events;
 pub(super) mod pace;
 pub(super) mod preview;
 #[doc(hidden)]

@@ -6,7 +6,7 @@ use crate::{
     effect::{ClaimWrite, Effect},
     policy::ReplacementMethod,
     rotation::{
-        blockers::{node, table::BlockerCode},
+        blockers::{node, override_events, table::BlockerCode},
         context::PoolContext,
         drain,
         methods::{
@@ -18,7 +18,7 @@ use crate::{
         postponement,
         records::moved::Moved,
         recovery::{self, bookkeeping::Occasion},
-        report::{assessment, events, history, missed_windows, one_off_window, override_events, preview, restart, stalled_drift},
+        report::{assessment, events, history, missed_windows, one_off_window, preview, restart, stalled_drift},
         slots::{
             cluster::{self, DriftBudget},
             count::{self, Method},

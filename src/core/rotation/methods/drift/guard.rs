@@ -8,12 +8,11 @@ use crate::{
     effect::{Effect, NodeWrite},
     rotation::{
         blockers::{
-            node, pool,
+            node, override_events, pool,
             table::{Act, Ends},
         },
         context::PoolContext,
         notice::Notice,
-        report::override_events,
         state::PoolState,
         step::Planned,
     },

@@ -14,7 +14,6 @@ use crate::{
     effect::{ClaimWrite, Effect, PoolWrite, Record},
     rotation::{
         context::PoolContext,
-        report::drain_warnings,
         step::{Action, Command, Planned, Shares, Start},
     },
 };
@@ -39,7 +38,6 @@ pub fn start<'a>(
     command.effects.push(store_record(context, from.clone(), to));
     for (candidate, claim) in selected {
         command.effects.push(mark(context, candidate, claim, if_refused.clone()));
-        command.events.extend(drain_warnings::notices(context, claim));
     }
     Some(Start { candidate: first.clone(), slots: names.len(), shares: Shares::default(), command })
 }

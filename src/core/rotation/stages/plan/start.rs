@@ -134,8 +134,12 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Mark
         // No mark is added meanwhile, so a slot for the placeholder becomes free.
         Some(_) => (None, Intent::Nothing),
         None => {
-            let start = karpenter::start(context, marks, to_mark.iter().map(|selected| (selected.candidate, selected.claim)));
-            (start.map(|start| Start { shares: slots.shares(), ..start }), Intent::Mark(marked))
+            let mut start = karpenter::start(context, marks, to_mark.iter().map(|selected| (selected.candidate, selected.claim)));
+            if let Some(start) = &mut start {
+                start.shares = slots.shares();
+                start.command.events.extend(to_mark.iter().flat_map(|selected| drain_warnings::notices(context, selected.claim)));
+            }
+            (start, Intent::Mark(marked))
         }
     };
     let is_narrowed = postponement::is_narrowed(context);

@@ -1,13 +1,9 @@
 //! Reports each safeguard that is overridden to replace a node.
 
+use super::{blocker::Blocker, canary, node, overrides, table::Act};
 use crate::{
     api::karpenter::NodeClaim,
-    rotation::{
-        blockers::{blocker::Blocker, canary, node, overrides, table::Act},
-        context::PoolContext,
-        notice::Notice,
-        state::PoolState,
-    },
+    rotation::{context::PoolContext, notice::Notice, state::PoolState},
     view::Missing,
 };
 

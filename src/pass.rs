@@ -11,7 +11,7 @@ use crate::{
     cluster::{Cluster, Failure},
     policy::status,
     rotation::{
-        blockers::table::BlockerCode,
+        blocker_table::BlockerCode,
         context::Config,
         decide::{Decision, Draft, Schedules, schedules},
         methods::placeholder::flight,

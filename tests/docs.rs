@@ -19,7 +19,7 @@ use noderotation::{
         keys::{self, ANNOTATIONS, Key},
     },
     report::metrics::METRICS,
-    rotation::blockers::table::{BlockerCode, Shown},
+    rotation::blocker_table::{BlockerCode, Shown},
     schedule::findings::{FINDINGS, Level},
 };
 use serde_json::{Value, json};

@@ -16,7 +16,7 @@ use crate::{
     fleet::{Fleet, ago, config, due, mins, now, secs, surged, troubles},
     pass::Look,
     rotation::{
-        blockers::table::BlockerCode,
+        blocker_table::BlockerCode,
         context::{Config, LookAhead, Recording},
         decide::{decide, schedules},
         report::estimate::{Basis, Holds},

@@ -8,7 +8,7 @@ use crate::{
         safe_text::first_of,
     },
     cli::screen::counted,
-    rotation::blockers::table::BlockerCode,
+    rotation::blocker_table::BlockerCode,
 };
 
 /// The maximum number of names in one part of the summary.

@@ -18,10 +18,8 @@ use crate::{
     pods::{budgets::Budgets, fit::LabelRequirement, workload::Workload},
     policy::{Blackout, ReplacementMethod, Settings, drift::Setting},
     rotation::{
-        blockers::{
-            blocker::Blocker,
-            table::{BlockerCode, Then, Urgency},
-        },
+        blocker::Blocker,
+        blocker_table::{BlockerCode, Then, Urgency},
         context::PoolContext,
         notice::Notice,
         records::{
@@ -147,6 +145,8 @@ pub mod policy_drift {
 }
 
 pub mod rotation_blockers {
+    pub use crate::rotation::{blocker, blocker_table as table};
+
     #[deprecated = "renamed to `ready_replicas`"]
     pub mod services {
         pub use crate::rotation::blockers::ready_replicas::*;

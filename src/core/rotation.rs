@@ -2,6 +2,8 @@
 //! [`blockers`] whether a node can be replaced and `slots` how many can be, and get the writes from one of the
 //! [`methods`]. No rule depends on [`report`].
 
+pub mod blocker;
+pub mod blocker_table;
 pub mod blockers;
 pub mod context;
 pub mod decide;

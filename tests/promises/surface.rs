@@ -14,7 +14,7 @@ use noderotation::{
     },
     cli::{Cli, ExitCode},
     report::{log::FILTER_VARIABLE, metrics::METRICS},
-    rotation::{blockers::table::BlockerCode, report::problems::Kind},
+    rotation::{blocker_table::BlockerCode, report::problems::Kind},
     schedule::findings::FINDINGS,
 };
 use serde::Deserialize;

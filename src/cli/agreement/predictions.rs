@@ -15,7 +15,7 @@ use crate::{
     effect::{Effect, Kind, PoolWrite},
     fleet::{Fleet, ago, config, due, hours, losing, mins, now, secs, troubles},
     rotation::{
-        blockers::table::{BlockerCode, Ends},
+        blocker_table::{BlockerCode, Ends},
         context::Config,
         report::estimate::Fate,
         step::Step,

@@ -16,7 +16,8 @@ use crate::{
     },
     pass::Look,
     rotation::{
-        blockers::{blocker::Blocker, table::BlockerCode},
+        blocker::Blocker,
+        blocker_table::BlockerCode,
         report::{
             estimate::{Fate, Forecast, Held, LastResort, Node, Obstacle},
             incident::unfreeze_command,

@@ -18,7 +18,8 @@ use crate::{
     },
     pass::Look,
     rotation::{
-        blockers::{blocker::Blocker, table::BlockerCode},
+        blocker::Blocker,
+        blocker_table::BlockerCode,
         report::estimate::{Fate, Node, Obstacle},
     },
 };

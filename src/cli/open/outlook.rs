@@ -19,7 +19,7 @@ use crate::{
     pass::{Look, decide_with_facts},
     policy::ReplacementMethod,
     rotation::{
-        blockers::table::{BlockerCode, Ends},
+        blocker_table::{BlockerCode, Ends},
         context::{Config, LookAhead},
         decide::schedules,
         report::estimate::{Fate, Forecast, Node},

@@ -23,7 +23,7 @@ use crate::{
     pass::Look,
     policy::{Policy, ReplacementMethod},
     rotation::{
-        blockers::blocker::Blocker,
+        blocker::Blocker,
         notice::Notice,
         report::estimate::{Fate, Forecast},
         step::{Action, Assessment, Drift, InFlight, Planned, Step},

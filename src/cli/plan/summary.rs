@@ -16,7 +16,7 @@ use crate::{
         screen::{Screen, Styled, Tone, counted, or_dash},
     },
     rotation::{
-        blockers::table::{BlockerCode, Ends},
+        blocker_table::{BlockerCode, Ends},
         report::estimate::{Fate, Node},
         step::Action,
     },

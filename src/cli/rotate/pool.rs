@@ -18,7 +18,7 @@ use crate::{
     effect::Kind,
     pass::{Look, decide_with_facts},
     rotation::{
-        blockers::table::BlockerCode,
+        blocker_table::BlockerCode,
         decide::schedules,
         report::estimate::{Fate, Node, Obstacle},
         step::Assessment,

@@ -9,7 +9,7 @@ use crate::{
     cli::screen::counted,
     pass::Look,
     rotation::{
-        blockers::table::BlockerCode,
+        blocker_table::BlockerCode,
         report::{estimate::Basis, problems::Kind},
     },
 };

@@ -5,7 +5,7 @@ use crate::{
     api::keys,
     cli::screen::counted,
     rotation::{
-        blockers::table::BlockerCode,
+        blocker_table::BlockerCode,
         report::{estimate::Basis, incident::Incident, problems::Kind},
     },
 };

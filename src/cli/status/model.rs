@@ -35,7 +35,7 @@ use crate::{
     pods::node_of,
     policy::{Policy, ReplacementMethod},
     rotation::{
-        blockers::table::BlockerCode,
+        blocker_table::BlockerCode,
         context::Config,
         decide::schedules,
         notice::NODE_OF_CLAIM,

@@ -9,7 +9,7 @@ use crate::{
     },
     pass::Look,
     rotation::{
-        blockers::table::BlockerCode,
+        blocker_table::BlockerCode,
         report::{
             estimate::{Fate, Node},
             problems::Kind,

@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::{
     api::{state::Due, time::Time},
     cli::forecast::{Forecasts, describe},
-    rotation::{blockers::table::BlockerCode, notice::Notice, report::problems::Kind},
+    rotation::{blocker_table::BlockerCode, notice::Notice, report::problems::Kind},
 };
 
 /// A message about a NodePool, or about the whole cluster if `pool` is empty.

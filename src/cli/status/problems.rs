@@ -19,7 +19,7 @@ use crate::{
     pass::Look,
     policy::resolve::governing,
     rotation::{
-        blockers::table::BlockerCode,
+        blocker_table::BlockerCode,
         report::{
             estimate::{Fate, Node},
             problems::{self, Kind, Problem},

@@ -1,8 +1,7 @@
-//! Finds the reasons why a node can't be replaced now. Each reason is a [`blocker::Blocker`], and [`table`] defines
-//! what it stops and when it is overridden. The other modules each find one kind of blocker.
+//! Finds the reasons why a node can't be replaced now. Each module finds one kind of [`super::blocker::Blocker`], and
+//! [`super::blocker_table`] defines what that stops and when it is overridden.
 
 pub(super) mod availability;
-pub mod blocker;
 pub(super) mod canary;
 pub mod daemon_sets;
 pub(super) mod gates;
@@ -23,7 +22,6 @@ pub mod ready_replicas;
 pub(super) mod rejected;
 pub(super) mod remedy;
 pub(super) mod replacement;
-pub mod table;
 pub(super) mod unrecovered_workloads;
 pub(super) mod urgency;
 pub(super) mod volumes;

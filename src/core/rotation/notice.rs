@@ -5,7 +5,7 @@ use crate::{
         events::{About, Kind, Lasting, Reason},
         meta::Meta,
     },
-    rotation::blockers::table::BlockerCode,
+    rotation::blocker_table::BlockerCode,
     schedule::findings::Finding,
 };
 

@@ -27,12 +27,8 @@ use crate::{
         workload::{Workload, is_serving},
     },
     rotation::{
-        blockers::{blocker::Blocker, table::BlockerCode, urgency},
-        context::PoolContext,
-        notice::Notice,
-        recovery::workload_status::WorkloadStatus,
-        state::Obstacle,
-        step::Planned,
+        blocker::Blocker, blocker_table::BlockerCode, blockers::urgency, context::PoolContext, notice::Notice,
+        recovery::workload_status::WorkloadStatus, state::Obstacle, step::Planned,
     },
     view::{Answer, Missing},
 };

@@ -13,10 +13,8 @@ use crate::{
     effect::Ended,
     pods::workload::Workload,
     rotation::{
-        blockers::{
-            blocker::{Blocker, Blockers},
-            table::{Act, BlockerCode},
-        },
+        blocker::{Blocker, Blockers},
+        blocker_table::{Act, BlockerCode},
         notice::Notice,
         records::{canary::Canary, moved::Moved, watch::Watch},
         step::{Awaited, Bookkeeping, InFlight, Wait},

@@ -3,7 +3,7 @@
 use crate::{
     api::{history::History, state::State},
     candidates::Candidate,
-    rotation::{blockers::blocker::Blocker, notice::Notice},
+    rotation::{blocker::Blocker, notice::Notice},
     schedule::window::Occurrence,
 };
 

@@ -8,7 +8,7 @@ use crate::{
     headroom::{Spare, headroom},
     policy::ReplacementMethod,
     rotation::{
-        blockers::table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerCode},
         context::PoolContext,
         state::PoolState,
         step::Planned,

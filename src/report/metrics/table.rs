@@ -7,7 +7,8 @@ use crate::{
     api::{state::Due, time::Time},
     candidates::Bucket,
     rotation::{
-        blockers::{blocker::Blocker, table::BlockerCode},
+        blocker::Blocker,
+        blocker_table::BlockerCode,
         step::{Drain, Drift},
     },
     schedule::{derive::Derivation, findings::Level},

@@ -3,11 +3,14 @@
 
 use chrono::TimeDelta;
 
-use super::{blocker::Blocker, ready_replicas, table::BlockerCode};
+use super::ready_replicas;
 use crate::{
     api::time::{later, to_annotation},
     pods::workload::Workload,
-    rotation::{context::PoolContext, drain, records::Baseline, recovery::workload_status::WorkloadStatus},
+    rotation::{
+        blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, drain, records::Baseline,
+        recovery::workload_status::WorkloadStatus,
+    },
     view::Missing,
 };
 

@@ -1,9 +1,10 @@
 //! Derives blockers from the state of the canary.
 
-use super::{blocker::Blocker, table::BlockerCode};
 use crate::{
     api::{karpenter::NodeClaim, keys},
     rotation::{
+        blocker::Blocker,
+        blocker_table::BlockerCode,
         context::PoolContext,
         drain,
         records::canary::{Cause, Scope, Verdict},

@@ -1,18 +1,20 @@
 //! Delays a drain until the DaemonSets that are Ready on the old node are also Ready on the placeholder's node, and
 //! while EKS reports that node as broken.
 
-use super::{
-    blocker::Blocker,
-    overrides,
-    table::{BlockerCode, Urgency},
-};
+use super::overrides;
 use crate::{
     api::{
         karpenter::{Condition, Node, NodeClaim},
         safe_text::{one_line, with_colons},
         time::{Time, later},
     },
-    rotation::{context::PoolContext, records::canary::Verdict, recovery::new_nodes},
+    rotation::{
+        blocker::Blocker,
+        blocker_table::{BlockerCode, Urgency},
+        context::PoolContext,
+        records::canary::Verdict,
+        recovery::new_nodes,
+    },
     view::Missing,
 };
 

@@ -12,7 +12,8 @@ use crate::{
     },
     policy::{Policy, ReplacementMethod},
     rotation::{
-        blockers::{blocker::Blocker, table::BlockerCode},
+        blocker::Blocker,
+        blocker_table::BlockerCode,
         context::PoolContext,
         drain,
         slots::surge,

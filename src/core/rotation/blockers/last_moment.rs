@@ -2,11 +2,8 @@
 //! competing nodes before they expire.
 
 use super::{
-    blocker::Blocker,
     pods::{self, Drainer},
-    ready_replicas,
-    table::{Shown, Then, Urgency},
-    urgency,
+    ready_replicas, urgency,
 };
 use crate::{
     api::{
@@ -14,7 +11,11 @@ use crate::{
         time::{Time, later},
     },
     candidates::{Excess, beyond_time_left},
-    rotation::context::PoolContext,
+    rotation::{
+        blocker::Blocker,
+        blocker_table::{Shown, Then, Urgency},
+        context::PoolContext,
+    },
     view::Missing,
 };
 

@@ -2,8 +2,10 @@
 
 use chrono::TimeDelta;
 
-use super::table::{BlockerCode, Then, Urgency};
-use crate::api::karpenter::NodeClaim;
+use crate::{
+    api::karpenter::NodeClaim,
+    rotation::blocker_table::{BlockerCode, Then, Urgency},
+};
 
 /// What happens to a held node at its last chance, or when a user requests it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

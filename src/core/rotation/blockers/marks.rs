@@ -3,7 +3,6 @@
 
 use chrono::TimeDelta;
 
-use super::{blocker::Blocker, table::BlockerCode};
 use crate::{
     api::{
         events::Reason,
@@ -11,7 +10,7 @@ use crate::{
         safe_text::{NAMED, first_of},
         time::{Time, later},
     },
-    rotation::{context::PoolContext, drain, slots::nodepool_budget},
+    rotation::{blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, drain, slots::nodepool_budget},
     view::Missing,
 };
 

@@ -2,14 +2,11 @@
 //! overridden.
 
 use super::{
-    blocker::Blocker,
     jobs::{self, Outlook},
     last_resort::LastResort,
     overrides,
     pods::{self, Drainer},
-    ready_replicas, rejected,
-    table::{Act, BlockerCode, Check, Shown, Then, Urgency},
-    unrecovered_workloads, urgency,
+    ready_replicas, rejected, unrecovered_workloads, urgency,
 };
 use crate::{
     api::{
@@ -20,6 +17,8 @@ use crate::{
     },
     policy::ReplacementMethod,
     rotation::{
+        blocker::Blocker,
+        blocker_table::{Act, BlockerCode, Check, Shown, Then, Urgency},
         context::{LookAhead, PoolContext},
         notice::{NODE_OF_CLAIM, Notice},
         recovery::repair,

@@ -3,14 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{blocker::Blocker, last_moment, table::BlockerCode};
+use super::last_moment;
 use crate::{
     api::{
         karpenter::NodeClaim,
         safe_text::{NAMED, first_of},
     },
     pods::workload::Workload,
-    rotation::{context::PoolContext, drain, recovery::workload_status::WorkloadStatus, state::Recovery},
+    rotation::{
+        blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, drain, recovery::workload_status::WorkloadStatus,
+        state::Recovery,
+    },
     view::Missing,
 };
 

@@ -1,9 +1,9 @@
 //! Reports each safeguard that is overridden to replace a node.
 
-use super::{blocker::Blocker, canary, node, overrides, table::Act};
+use super::{canary, node, overrides};
 use crate::{
     api::karpenter::NodeClaim,
-    rotation::{context::PoolContext, notice::Notice, state::PoolState},
+    rotation::{blocker::Blocker, blocker_table::Act, context::PoolContext, notice::Notice, state::PoolState},
     view::Missing,
 };
 

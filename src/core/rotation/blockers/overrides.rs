@@ -1,14 +1,15 @@
 //! Decides whether a node is urgent enough to override a blocker, and builds the Event that reports the override.
 
-use super::{
-    blocker::Blocker,
-    last_moment,
-    table::{BlockerCode, Urgency},
-    urgency,
-};
+use super::{last_moment, urgency};
 use crate::{
     api::{events::Reason, history::Yield, karpenter::NodeClaim, keys},
-    rotation::{context::PoolContext, notice::Notice, state::Stage},
+    rotation::{
+        blocker::Blocker,
+        blocker_table::{BlockerCode, Urgency},
+        context::PoolContext,
+        notice::Notice,
+        state::Stage,
+    },
     view::Missing,
 };
 

@@ -10,10 +10,8 @@ use crate::{
     },
     policy::ReplacementMethod,
     rotation::{
-        blockers::{
-            blocker::{Blocker, Blockers},
-            table::{Act, BlockerCode},
-        },
+        blocker::{Blocker, Blockers},
+        blocker_table::{Act, BlockerCode},
         context::PoolContext,
     },
     view::Missing,

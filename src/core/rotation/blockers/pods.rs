@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
-use super::{blocker::Blocker, remedy, table::BlockerCode, volumes, waiver};
+use super::{remedy, volumes, waiver};
 use crate::{
     api::{
         events::Reason,
@@ -17,7 +17,7 @@ use crate::{
         fit, is_pass, is_placeholder, limits, pod_name, template,
         workload::{Unready, Workload, is_serving},
     },
-    rotation::{context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
+    rotation::{blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
     view::{Missing, Unread},
 };
 

@@ -1,15 +1,17 @@
 //! Collects the blockers that apply to a whole NodePool.
 
-use super::{
-    blocker::{Blocker, Blockers},
-    canary, gates, marks, node, outages, overrides, pause,
-    table::{Act, BlockerCode},
-    unrecovered_workloads,
-};
+use super::{canary, gates, marks, node, outages, overrides, pause, unrecovered_workloads};
 use crate::{
     api::{budget, karpenter::NodeClaim, keys},
     policy::ReplacementMethod,
-    rotation::{context::PoolContext, recovery, slots::surge, state::PoolState},
+    rotation::{
+        blocker::{Blocker, Blockers},
+        blocker_table::{Act, BlockerCode},
+        context::PoolContext,
+        recovery,
+        slots::surge,
+        state::PoolState,
+    },
     view::Missing,
 };
 

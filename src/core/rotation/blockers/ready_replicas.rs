@@ -3,7 +3,7 @@
 //! A node is held if it runs a Ready Pod of a workload that is already missing a Pod elsewhere, for whatever reason,
 //! and at most half of the desired Pods would remain.
 
-use super::{blocker::Blocker, pods::hold_for_unreadable_fact, table::BlockerCode};
+use super::pods::hold_for_unreadable_fact;
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -11,6 +11,8 @@ use crate::{
     },
     pods::workload::{Unready, Workload},
     rotation::{
+        blocker::Blocker,
+        blocker_table::BlockerCode,
         context::PoolContext,
         drain,
         records::flights::{By, Flight, Stage},

@@ -1,13 +1,12 @@
 //! Converts between a blocker that a dry run has found and its stored form, so that commands see what a pass saw.
 
-use super::{blocker::Blocker, table::BlockerCode};
 use crate::{
     api::{
         events::Reason,
         karpenter::NodeClaim,
         rejections::{Rejection, RejectionKind},
     },
-    rotation::{context::PoolContext, rollouts},
+    rotation::{blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, rollouts},
 };
 
 /// The message for a node whose rejection was stored without one.

@@ -1,10 +1,12 @@
 //! Finds the reasons why no replacement node can be launched for a node.
 
-use super::{blocker::Blocker, pods::unschedulable_pod_blocker, table::BlockerCode};
+use super::pods::unschedulable_pod_blocker;
 use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     headroom,
     rotation::{
+        blocker::Blocker,
+        blocker_table::BlockerCode,
         context::PoolContext,
         surge::size::{self, Sizing, Surge},
     },

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::{availability, blocker::Blocker, table::BlockerCode};
+use super::availability;
 use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     rotation::{
+        blocker::Blocker,
+        blocker_table::BlockerCode,
         context::PoolContext,
         recovery::{progress, time_to_act, workload_status::WorkloadStatus},
         state::{Absence, Recovery, Stage},

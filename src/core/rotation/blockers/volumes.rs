@@ -10,10 +10,7 @@ use crate::{
         time::{later, to_annotation},
     },
     pods::{has_volume, is_daemonset, limits, node_of, pod_name, requests::pins_to_nodes, template, volume_claims},
-    rotation::{
-        blockers::{blocker::Blocker, table::BlockerCode},
-        context::PoolContext,
-    },
+    rotation::{blocker::Blocker, blocker_table::BlockerCode, context::PoolContext},
     view::{Missing, NO_NODE, Volume},
 };
 

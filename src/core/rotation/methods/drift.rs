@@ -18,11 +18,9 @@ use crate::{
     effect::{Effect, PoolWrite},
     policy::ReplacementMethod,
     rotation::{
-        blockers::{
-            blocker::Blocker,
-            policy::unclear_policy_blocker,
-            table::{Act, BlockerCode},
-        },
+        blocker::Blocker,
+        blocker_table::{Act, BlockerCode},
+        blockers::policy::unclear_policy_blocker,
         context::PoolContext,
         notice::Notice,
         slots::cluster::DriftBudget,

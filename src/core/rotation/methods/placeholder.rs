@@ -52,11 +52,9 @@ use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, state::State},
     effect::Effect,
     rotation::{
-        blockers::{
-            blocker::Blocker,
-            canary, pool,
-            table::{Act, BlockerCode},
-        },
+        blocker::Blocker,
+        blocker_table::{Act, BlockerCode},
+        blockers::{canary, pool},
         context::PoolContext,
         rollouts::Record,
         state::PoolState,

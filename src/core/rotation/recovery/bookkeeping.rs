@@ -8,7 +8,7 @@ use crate::{
     effect::PoolWrite,
     pods::workload::Workload,
     rotation::{
-        blockers::table::BlockerCode,
+        blocker_table::BlockerCode,
         context::PoolContext,
         notice::Notice,
         records::{

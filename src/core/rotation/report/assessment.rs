@@ -7,12 +7,9 @@ use crate::{
     candidates::{Bucket, Census},
     policy::ReplacementMethod,
     rotation::{
-        blockers::{
-            blocker::Blocker,
-            canary::halt_gate,
-            pool,
-            table::{Act, Shown},
-        },
+        blocker::Blocker,
+        blocker_table::{Act, Shown},
+        blockers::{canary::halt_gate, pool},
         context::PoolContext,
         records::canary::Verdict,
         recovery::canary::next_retry,

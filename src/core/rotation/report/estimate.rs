@@ -21,11 +21,9 @@ use crate::{
     headroom,
     policy::{ReplacementMethod, drift::is_forbidden},
     rotation::{
-        blockers::{
-            blocker::Blocker,
-            table::{BlockerCode, Urgency},
-            urgency::last_chance,
-        },
+        blocker::Blocker,
+        blocker_table::{BlockerCode, Urgency},
+        blockers::urgency::last_chance,
         context::{Config, PoolContext, Schedules},
         records,
         recovery::{progress, repair},

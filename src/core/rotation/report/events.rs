@@ -10,7 +10,7 @@ use crate::{
         state::State,
         time::{duration_in_words, format_duration, parse_duration},
     },
-    rotation::{blockers::table::BlockerCode, context::PoolContext, notice::Notice, state::PoolState},
+    rotation::{blocker_table::BlockerCode, context::PoolContext, notice::Notice, state::PoolState},
 };
 
 const POOL_STAMPS: [&str; 3] = [keys::DRAINING_AT, keys::LAST_FAILURE_AT, keys::LAST_ROTATION_AT];

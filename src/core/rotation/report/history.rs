@@ -15,7 +15,8 @@ use crate::{
     candidates::Bucket,
     effect::{Effect, PoolWrite},
     rotation::{
-        blockers::{blocker::Blocker, overrides},
+        blocker::Blocker,
+        blockers::overrides,
         context::{PoolContext, Recording},
         notice::Notice,
         report::{force, unsolved},

@@ -5,8 +5,8 @@ use crate::{
     api::karpenter::NodeClaim,
     candidates::Census,
     rotation::{
+        blocker::Blocker,
         blockers::{
-            blocker::Blocker,
             node::{self, BATCH_SIZE},
             pods,
         },

@@ -15,7 +15,7 @@ use crate::{
     },
     policy::drift::is_forbidden,
     rotation::{
-        blockers::blocker::Blocker,
+        blocker::Blocker,
         context::PoolContext,
         drain,
         notice::Notice,

@@ -15,11 +15,11 @@ use crate::{
     headroom,
     policy::ReplacementMethod,
     rotation::{
+        blocker::Blocker,
+        blocker_table::BlockerCode,
         blockers::{
-            blocker::Blocker,
             node::{self, BATCH_SIZE},
             rejected, replacement,
-            table::BlockerCode,
         },
         context::PoolContext,
         notice::Notice,

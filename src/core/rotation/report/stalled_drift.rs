@@ -19,12 +19,9 @@ use crate::{
     headroom::headroom,
     policy::drift::{is_forbidden, remedy},
     rotation::{
-        blockers::{
-            blocker::Blocker,
-            node, pods,
-            policy::unclear_policy_blocker,
-            table::{Act, BlockerCode, Ends},
-        },
+        blocker::Blocker,
+        blocker_table::{Act, BlockerCode, Ends},
+        blockers::{node, pods, policy::unclear_policy_blocker},
         context::PoolContext,
         notice::Notice,
         state::PoolState,

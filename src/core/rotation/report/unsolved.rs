@@ -8,11 +8,8 @@ use crate::{
         karpenter::NodeClaim,
     },
     rotation::{
-        blockers::{blocker::Blocker, table::BlockerCode, unrecovered_workloads},
-        context::PoolContext,
-        notice::Notice,
-        recovery::repair,
-        state::Recovery,
+        blocker::Blocker, blocker_table::BlockerCode, blockers::unrecovered_workloads, context::PoolContext, notice::Notice,
+        recovery::repair, state::Recovery,
     },
     view::Missing,
 };

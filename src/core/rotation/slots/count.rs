@@ -6,7 +6,7 @@ use crate::{
         karpenter::NodeClaim,
         marks::{self, Mark, Marks, Phase},
     },
-    rotation::{blockers::table::Act, context::PoolContext, drain, state::PoolState},
+    rotation::{blocker_table::Act, context::PoolContext, drain, state::PoolState},
     view::Missing,
 };
 

@@ -12,12 +12,9 @@ use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     headroom::Spare,
     rotation::{
-        blockers::{
-            self,
-            blocker::Blocker,
-            overrides, ready_replicas,
-            table::{Act, BlockerCode},
-        },
+        blocker::Blocker,
+        blocker_table::{Act, BlockerCode},
+        blockers::{self, overrides, ready_replicas},
         context::PoolContext,
         notice::Notice,
         recovery::baseline,

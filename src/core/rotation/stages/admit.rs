@@ -7,7 +7,9 @@ use crate::{
     api::{events::Reason, last_failure::last_counted_at, time::Time},
     candidates::urgency,
     rotation::{
-        blockers::{blocker::Blocker, gates::describe_max_in_flight, launches, table::BlockerCode},
+        blocker::Blocker,
+        blocker_table::BlockerCode,
+        blockers::{gates::describe_max_in_flight, launches},
         context::Config,
         notice::{Notice, Regarding},
         step::{Awaited, Command, Intent, Shares, Start, Step, Wait},

@@ -6,7 +6,8 @@ use crate::{
     effect::{ClaimWrite, Effect},
     policy::ReplacementMethod,
     rotation::{
-        blockers::{node, override_events, table::BlockerCode},
+        blocker_table::BlockerCode,
+        blockers::{node, override_events},
         context::PoolContext,
         drain,
         methods::{

@@ -36,12 +36,11 @@ use crate::{
     pods::{fit, template},
     policy::ReplacementMethod,
     rotation::{
+        blocker::Blocker,
+        blocker_table::{Act, BlockerCode},
         blockers::{
-            blocker::Blocker,
             node::{self, BATCH_SIZE},
-            overrides, pods, pool, replacement,
-            table::{Act, BlockerCode},
-            urgency,
+            overrides, pods, pool, replacement, urgency,
         },
         context::PoolContext,
         methods::placeholder,

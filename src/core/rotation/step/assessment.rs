@@ -14,7 +14,7 @@ use crate::{
     },
     candidates::{Bucket, Candidate},
     policy::ReplacementMethod,
-    rotation::blockers::blocker::Blocker,
+    rotation::blocker::Blocker,
     schedule::{derive::Derivation, findings::Finding, window::Occurrence},
 };
 

@@ -4,11 +4,7 @@ use super::mutation;
 use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     effect::{ClaimWrite, Effect, Fresh, PlaceholderWrite},
-    rotation::{
-        blockers::{blocker::Blocker, rejected, table::BlockerCode},
-        context::PoolContext,
-        notice::Notice,
-    },
+    rotation::{blocker::Blocker, blocker_table::BlockerCode, blockers::rejected, context::PoolContext, notice::Notice},
     view::{Answer, Missing},
 };
 

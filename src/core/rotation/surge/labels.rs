@@ -16,7 +16,8 @@ use crate::{
     },
     policy::Settings,
     rotation::{
-        blockers::{last_moment, overrides, table::Urgency},
+        blocker_table::Urgency,
+        blockers::{last_moment, overrides},
         context::PoolContext,
         notice::Notice,
     },

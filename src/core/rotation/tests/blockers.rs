@@ -9,10 +9,8 @@ use super::{
 use crate::{
     effect::{ClaimWrite, Effect, NodeWrite},
     rotation::{
-        blockers::{
-            blocker::Blocker,
-            table::{Act, BlockerCode, Shown, Then, Urgency},
-        },
+        blocker::Blocker,
+        blocker_table::{Act, BlockerCode, Shown, Then, Urgency},
         context::Config,
         step::Step,
     },

@@ -1,7 +1,7 @@
 //! What starts while a moved workload is failing.
 
 use super::*;
-use crate::rotation::blockers::table::BlockerCode;
+use crate::rotation::blocker_table::BlockerCode;
 
 fn requested(claim: Object) -> Object {
     claim.note(keys::ROTATE_REQUESTED, ago(mins(2)))

@@ -5,7 +5,7 @@ use super::{
     recovery::LAST_MOMENT,
     *,
 };
-use crate::rotation::blockers::table::BlockerCode::{self, FitsNoNewNode, NewNodesBad, Paused, QueryFailed, WorkloadDown};
+use crate::rotation::blocker_table::BlockerCode::{self, FitsNoNewNode, NewNodesBad, Paused, QueryFailed, WorkloadDown};
 
 const OF_A_POOL: [BlockerCode; 3] = [Paused, QueryFailed, NewNodesBad];
 

@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite},
-    rotation::{blockers::table::BlockerCode, context::Config, records, slots::cluster, step::Step},
+    rotation::{blocker_table::BlockerCode, context::Config, records, slots::cluster, step::Step},
 };
 
 impl Object {

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     effect::{ClaimWrite, Effect},
     rotation::{
-        blockers::table::BlockerCode,
+        blocker_table::BlockerCode,
         context::{Config, LookAhead},
     },
     view::Answer,

@@ -7,10 +7,8 @@ use crate::{
     api::{karpenter::NodeClaim, keys},
     effect::{Effect, NodeWrite},
     rotation::{
-        blockers::{
-            node, override_events, pool,
-            table::{Act, Ends},
-        },
+        blocker_table::{Act, Ends},
+        blockers::{node, override_events, pool},
         context::PoolContext,
         notice::Notice,
         state::PoolState,

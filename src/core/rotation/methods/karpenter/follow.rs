@@ -19,11 +19,11 @@ use crate::{
     effect::{Ended, PoolWrite, Record},
     policy::ReplacementMethod,
     rotation::{
+        blocker::Blocker,
+        blocker_table::{Act, BlockerCode},
         blockers::{
-            blocker::Blocker,
             marks::{PLACEHOLDER_FALLBACK_PERIOD, latest_mark_time},
             node, pods, pool,
-            table::{Act, BlockerCode},
         },
         context::PoolContext,
         drain,

@@ -16,7 +16,8 @@ use crate::{
     effect::{Effect, NodeWrite},
     pods::node_of,
     rotation::{
-        blockers::{marks::latest_mark_time, table::Act},
+        blocker_table::Act,
+        blockers::marks::latest_mark_time,
         context::PoolContext,
         notice::Notice,
         slots::{count::MARKS_IN_A_PASS, limits},

@@ -14,11 +14,9 @@ use super::{
 use crate::{
     api::keys,
     rotation::{
-        blockers::{
-            blocker::Blocker,
-            node,
-            table::{Act, Check},
-        },
+        blocker::Blocker,
+        blocker_table::{Act, Check},
+        blockers::node,
         context::PoolContext,
         rollouts::{
             OptedIn, Record,

@@ -17,11 +17,11 @@ use crate::{
         time::{later, to_annotation},
     },
     rotation::{
+        blocker::Blocker,
+        blocker_table::{Act, BlockerCode},
         blockers::{
-            blocker::Blocker,
             jobs::{self, LONGEST_WAIT},
             node, pool,
-            table::{Act, BlockerCode},
         },
         context::PoolContext,
         notice::NODE_OF_CLAIM,

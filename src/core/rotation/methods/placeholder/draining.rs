@@ -11,7 +11,8 @@ use crate::{
     api::{karpenter::NodeClaim, keys, state::State, time::later},
     effect::{ClaimWrite, Effect, End, PoolWrite},
     rotation::{
-        blockers::{node, table::Act},
+        blocker_table::Act,
+        blockers::node,
         context::PoolContext,
         drain::{self, watch},
         step::{Action, Command, Drain, Planned, Wait},

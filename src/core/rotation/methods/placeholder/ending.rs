@@ -49,7 +49,7 @@ use crate::{
     api::{events::Reason, karpenter::NodeClaim, state::State},
     effect::{ClaimWrite, Effect, End, NodeWrite, Owner, PoolWrite},
     rotation::{
-        blockers::blocker::Blocker,
+        blocker::Blocker,
         context::PoolContext,
         notice::Notice,
         rollouts::{OptedIn, Record},

@@ -13,7 +13,8 @@ use crate::{
     },
     effect::End,
     rotation::{
-        blockers::{node, replacement, table::Act},
+        blocker_table::Act,
+        blockers::{node, replacement},
         context::PoolContext,
         step::{Action, Command},
     },

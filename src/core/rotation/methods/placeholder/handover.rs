@@ -17,7 +17,9 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite, SurgePath},
     rotation::{
-        blockers::{blocker::Blocker, node, table::Act},
+        blocker::Blocker,
+        blocker_table::Act,
+        blockers::node,
         context::PoolContext,
         drain,
         notice::NODE_OF_CLAIM,

@@ -17,7 +17,9 @@ use crate::{
     api::{karpenter::NodeClaim, pod::Pod, state::State, time::to_annotation},
     effect::{ClaimWrite, Effect, NodeWrite},
     rotation::{
-        blockers::{blocker::Blocker, daemon_sets, node, overrides, table::Act},
+        blocker::Blocker,
+        blocker_table::Act,
+        blockers::{daemon_sets, node, overrides},
         context::PoolContext,
         records::canary::Verdict,
         recovery::new_nodes,

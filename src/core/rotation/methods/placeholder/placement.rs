@@ -9,7 +9,8 @@ use crate::{
     api::karpenter::NodeClaim,
     pods::fit,
     rotation::{
-        blockers::{overrides, ready_replicas, table::Urgency},
+        blocker_table::Urgency,
+        blockers::{overrides, ready_replicas},
         context::PoolContext,
         notice::Notice,
         surge::affinity,

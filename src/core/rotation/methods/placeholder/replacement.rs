@@ -5,7 +5,8 @@ use crate::{
     api::karpenter::{Node, NodeClaim},
     pods::fit,
     rotation::{
-        blockers::{blocker::Blocker, daemon_sets},
+        blocker::Blocker,
+        blockers::daemon_sets,
         context::PoolContext,
         surge::{
             pod::{PlaceholderState, placeholder_of},

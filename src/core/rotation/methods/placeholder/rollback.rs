@@ -21,11 +21,9 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, End, PoolWrite},
     rotation::{
-        blockers::{
-            blocker::Blocker,
-            daemon_sets, node, outages,
-            table::{Act, Check},
-        },
+        blocker::Blocker,
+        blocker_table::{Act, Check},
+        blockers::{daemon_sets, node, outages},
         context::PoolContext,
         step::{Action, Command, Planned},
         surge::affinity,

@@ -21,7 +21,8 @@ use crate::{
     },
     effect::{ClaimWrite, Effect},
     rotation::{
-        blockers::{overrides, table::BlockerCode},
+        blocker_table::BlockerCode,
+        blockers::overrides,
         context::PoolContext,
         recovery::advice,
         rollouts::{self, OptedIn, Record, best_effort::Abandonment},

@@ -22,12 +22,8 @@ use crate::{
     },
     pods::required_terms,
     rotation::{
-        blockers::{blocker::Blocker, overrides, table::BlockerCode},
-        context::PoolContext,
-        notice::Notice,
-        state::Shortage,
-        step::Planned,
-        surge::pod::unbound_placeholder,
+        blocker::Blocker, blocker_table::BlockerCode, blockers::overrides, context::PoolContext, notice::Notice, state::Shortage,
+        step::Planned, surge::pod::unbound_placeholder,
     },
     view::Missing,
 };

@@ -12,7 +12,9 @@ use crate::{
     candidates::Candidate,
     effect::PoolWrite,
     rotation::{
-        blockers::{blocker::Blocker, node, replacement, table::Act},
+        blocker::Blocker,
+        blocker_table::Act,
+        blockers::{node, replacement},
         context::PoolContext,
         step::{Action, Command, Intent, Next, Planned},
         surge::{dry_run, size::Surge},

@@ -5,11 +5,9 @@ use crate::{
     api::karpenter::NodeClaim,
     headroom,
     rotation::{
-        blockers::{
-            blocker::Blocker,
-            jobs, node, overrides, pods, remedy,
-            table::{Act, BlockerCode},
-        },
+        blocker::Blocker,
+        blocker_table::{Act, BlockerCode},
+        blockers::{jobs, node, overrides, pods, remedy},
         context::PoolContext,
         report::repairs,
     },

@@ -3,11 +3,7 @@
 use super::{Fate, Node, Obstacle};
 use crate::{
     api::time::Time,
-    rotation::{
-        blockers::{blocker::Blocker, table::BlockerCode},
-        context::PoolContext,
-        step::Assessment,
-    },
+    rotation::{blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, step::Assessment},
 };
 
 /// Gives the canary its start, which is not before `from`. No other node that waits only for the halt gets one.

@@ -11,11 +11,11 @@ use crate::{
     },
     policy::ReplacementMethod,
     rotation::{
+        blocker::Blocker,
+        blocker_table::{Act, BlockerCode, Check, Shown, Then, Urgency},
         blockers::{
-            blocker::Blocker,
             last_moment, node, overrides,
             pods::{self, Drainer},
-            table::{Act, BlockerCode, Check, Shown, Then, Urgency},
             urgency, volumes,
         },
         context::PoolContext,

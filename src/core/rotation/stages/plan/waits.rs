@@ -4,10 +4,8 @@ use super::start::{self, Planning};
 use crate::{
     candidates::Candidate,
     rotation::{
-        blockers::{
-            node, overrides,
-            table::{Act, BlockerCode},
-        },
+        blocker_table::{Act, BlockerCode},
+        blockers::{node, overrides},
         context::PoolContext,
         methods::placeholder::awaiting_jobs::Queue,
         slots::cluster,

@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     api::query::QueryResult,
-    rotation::blockers::table::BlockerCode,
+    rotation::blocker_table::BlockerCode,
     view::{Answer, Need, Volume},
 };
 

@@ -4,14 +4,16 @@ use std::fmt;
 
 use serde::{Serialize, Serializer};
 
-use super::table::{Act, BlockerCode, Ends, Shown, Urgency};
 use crate::{
     api::{
         events::Reason,
         time::{Time, to_annotation},
     },
     candidates::Bucket,
-    rotation::notice::Notice,
+    rotation::{
+        blocker_table::{Act, BlockerCode, Ends, Shown, Urgency},
+        notice::Notice,
+    },
     schedule::findings,
 };
 

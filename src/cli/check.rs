@@ -6,8 +6,7 @@ use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
 
 use super::{
-    ExitCode,
-    exit::{fail, print, print_workflow_commands},
+    exit::{ExitCode, fail, print, print_workflow_commands},
     objects::Input,
     screen::Screen,
     value_parsers,

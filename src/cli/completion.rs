@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
 
-use super::{Cli, ExitCode};
+use super::{Cli, exit::ExitCode};
 use crate::api::keys::PROGRAM;
 
 const EXAMPLES: &str = "\

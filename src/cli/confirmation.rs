@@ -6,9 +6,8 @@ use std::io::IsTerminal;
 use clap::Args;
 
 use super::{
-    ExitCode,
     connection::{ClusterAccessArgs, Connection},
-    exit::{CommandError, fail, print, print_to_stderr},
+    exit::{CommandError, ExitCode, fail, print, print_to_stderr},
     screen::printable,
 };
 use crate::{

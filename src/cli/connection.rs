@@ -12,8 +12,7 @@ use clap::{ArgAction, Args};
 use http::Uri;
 
 use super::{
-    ExitCode,
-    exit::{CommandError, fail, wants_json},
+    exit::{CommandError, ExitCode, fail, wants_json},
     pool_filter::PoolFilterArgs,
     preview,
     screen::has_color,

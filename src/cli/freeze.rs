@@ -5,11 +5,10 @@ use chrono::{DateTime, TimeDelta};
 use clap::Args;
 
 use super::{
-    ExitCode,
     calendar::{Calendar, is_indefinite},
     confirmation::{ConfirmArgs, annotate},
     connection::Connection,
-    exit::{CommandError, fail, print_to_stderr},
+    exit::{CommandError, ExitCode, fail, print_to_stderr},
     pool_filter::ensure_exists,
     value_parsers,
 };

@@ -7,8 +7,7 @@ use clap::{Args, ValueEnum};
 use serde_json::Value;
 
 use super::{
-    ExitCode,
-    exit::{CommandError, fail, print, print_to_stderr},
+    exit::{CommandError, ExitCode, fail, print, print_to_stderr},
     screen::{Screen, to_json_or_yaml},
     simulate::{
         ClusterArgs, PolicyArgs, WhatIfArgs,

@@ -4,9 +4,8 @@ use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
 
 use super::{
-    ExitCode,
     connection::{ClusterAccessArgs, Connection},
-    exit::{CommandError, print},
+    exit::{CommandError, ExitCode, print},
     forecast::{self, Depth, describe::missed_passes_warning},
     preview,
     screen::{Screen, to_json_or_yaml},

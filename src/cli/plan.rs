@@ -5,9 +5,8 @@ use std::num::NonZeroUsize;
 use clap::Args;
 
 use super::{
-    ExitCode,
     connection::{ClusterAccessArgs, Connection},
-    exit::CommandError,
+    exit::{CommandError, ExitCode},
     forecast::{Depth, describe::missed_passes_warning, read},
     pool_filter::PoolFilterArgs,
     relative_time::TimeFormatter,

@@ -9,7 +9,13 @@ use clap::{
     builder::{BoolishValueParser, NonEmptyStringValueParser},
 };
 
-use super::{ExitCode, connection::ClusterAccessArgs, exit::fail, plan, setup::DEFAULT_PLACEHOLDER_IMAGE, value_parsers};
+use super::{
+    connection::ClusterAccessArgs,
+    exit::{ExitCode, fail},
+    plan,
+    setup::DEFAULT_PLACEHOLDER_IMAGE,
+    value_parsers,
+};
 use crate::{
     api::keys::SURGE_PRIORITY_CLASS,
     kube::{

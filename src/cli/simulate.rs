@@ -12,8 +12,7 @@ use clap::{Args, ValueEnum};
 use serde_json::Value;
 
 use super::{
-    ExitCode,
-    exit::fail,
+    exit::{ExitCode, fail},
     screen::{Screen, to_json_or_yaml},
     setup::SetupArgs,
     value_parsers,

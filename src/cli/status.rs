@@ -5,9 +5,8 @@ use std::time::Duration;
 use clap::{ArgAction, Args};
 
 use super::{
-    ExitCode,
     connection::{self, ClusterAccessArgs, Connection},
-    exit::{CommandError, fail, print},
+    exit::{CommandError, ExitCode, fail, print},
     forecast::{self, Depth},
     pool_filter::PoolFilterArgs,
     relative_time::TimeFormatter,

@@ -8,7 +8,7 @@ use crate::{
     api::{budget, karpenter::NodePool, keys::NODEPOOL_LABEL, time::Time},
     candidates::{Population, Rules},
     cli::{
-        ExitCode,
+        exit::ExitCode,
         objects::{
             Input, Position,
             diagnostic::{Diagnostic, FileObject, Severity},

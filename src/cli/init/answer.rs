@@ -12,7 +12,7 @@ use super::{
     tradeoffs,
 };
 use crate::{
-    cli::ExitCode,
+    cli::exit::ExitCode,
     policy::{Policy, resolve::governing},
     world::{
         fleet::LeftOut,

@@ -15,8 +15,8 @@ use crate::{
         time::{Time, format_duration},
     },
     cli::{
-        ExitCode,
         connection::{LogClock, start},
+        exit::ExitCode,
     },
     cluster::{Cluster, Failure},
     kube::{

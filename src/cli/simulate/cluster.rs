@@ -10,9 +10,8 @@ use super::{ClusterArgs, files::FleetInput, progress};
 use crate::{
     api::{deployment::Deployment, pod::Pod, scale::Controller, shared::Shared},
     cli::{
-        ExitCode,
         connection::{ClusterAccessArgs, Connection},
-        exit::{CommandError, fail},
+        exit::{CommandError, ExitCode, fail},
     },
     cluster::Cluster,
     kube::fleet::{self, fleet},

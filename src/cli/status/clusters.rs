@@ -8,9 +8,8 @@ use serde::Serialize;
 use super::{model::Status, summary};
 use crate::{
     cli::{
-        ExitCode,
         connection::{ClusterAccessArgs, Connection},
-        exit::{CommandError, fail},
+        exit::{CommandError, ExitCode, fail},
         screen::{Format, Screen, Styled, Tone, counted, or_dash, to_json_or_yaml},
     },
     kube::{call::chain, connect::contexts, stop::Stop},

@@ -95,7 +95,12 @@ pub fn assign_starts(
     from: Time,
     queue: &[Queued],
 ) -> BTreeMap<usize, Time> {
-    let [kept, released] = [Slot::Kept, Slot::Released].map(|slot| assign(context, settings, derivation, from, queue, slot));
+    let assign = |slot| assign(context, settings, derivation, from, queue, slot);
+    let kept = assign(Slot::Kept);
+    if kept.len() == queue.len() {
+        return kept;
+    }
+    let released = assign(Slot::Released);
     if kept.len() < released.len() { released } else { kept }
 }
 

@@ -154,6 +154,8 @@ async fn placeholders_launch_the_nodes_of_a_queue_side_by_side() {
     assert!(chronicle.history().await.deletions("web").is_empty());
     passes.plane.release_new_nodes().unwrap();
     passes.until_restarted("web").await;
+    // The sweep restores a placeholder's node in the pass after the one that counts its mark.
+    passes.idle(1).await;
     passes.assert_settled(&[("web", json!({"success": 10}))]).await;
     let history = chronicle.history().await;
     println!("Karpenter alone launched {alone} of 10; {} new nodes in all", history.claims("web").len() - 10);

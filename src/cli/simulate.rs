@@ -19,7 +19,11 @@ use super::{
 };
 use crate::{
     api::{budget::Nodes, time::Time},
-    world::scenario::{forecast::Forecast, invent::Numbers},
+    world::scenario::{
+        OnDay, Scenario,
+        forecast::Forecast,
+        invent::{self, Numbers},
+    },
 };
 
 pub(super) mod advice;
@@ -268,17 +272,23 @@ pub fn run(args: SimulateArgs) -> ExitCode {
     };
     #[cfg(not(feature = "cluster"))]
     let found = FleetInput::default();
-    let forecast = forecast(&args, found, &progress::show);
+    let forecasts = forecast(&args, found, &progress::show);
     progress::clear();
-    match forecast {
-        Ok(forecast) => print(&args.output_args, &forecast),
+    match forecasts {
+        Ok(forecasts) => print(&args.output_args, &forecasts),
         Err(why) => fail(ExitCode::Usage, &why).report(),
     }
 }
 
-/// Builds the scenario and simulates it: with and without noderotation, with daily windows, and with other drift
-/// settings.
-fn forecast(args: &SimulateArgs, found: FleetInput, progress: &(dyn Fn(&str) + Sync)) -> Result<Forecast, String> {
+struct Forecasts {
+    forecast: Forecast,
+    /// The example fleet with rollouts, if the output has a column for that.
+    with_rollouts: Option<Forecast>,
+}
+
+/// Builds the scenario and simulates it: with and without noderotation, with daily windows, with rollouts, and with other
+/// drift settings.
+fn forecast(args: &SimulateArgs, found: FleetInput, progress: &(dyn Fn(&str) + Sync)) -> Result<Forecasts, String> {
     progress("Reading the objects");
     let found = files::read_or(&args.cluster.fleet.files, found)?;
     let (is_example, source) = (found.objects.is_empty(), found.source.clone());
@@ -286,9 +296,9 @@ fn forecast(args: &SimulateArgs, found: FleetInput, progress: &(dyn Fn(&str) + S
     let show = |variant: &str, day: usize| progress(&format!("Forecast {variant}: day {day} of {}", args.what_if.days));
     // Two forecasts run concurrently and share the progress line: the second gets it when the first has finished.
     let is_played = AtomicBool::new(false);
-    let show_daily = |day| {
+    let show_second = |variant: &str, day| {
         if is_played.load(Ordering::Relaxed) {
-            show("with daily windows", day);
+            show(variant, day);
         }
     };
     let play = || {
@@ -297,14 +307,27 @@ fn forecast(args: &SimulateArgs, found: FleetInput, progress: &(dyn Fn(&str) + S
         is_played.store(true, Ordering::Relaxed);
         forecast
     };
-    let (forecast, with_daily_windows) = side_by_side(play, || scenario.with_daily_windows(&show_daily));
+    let shows_rollouts = is_example && args.output_args.has_table();
+    let play_variants = || {
+        let with_daily_windows = scenario.with_daily_windows(&|day| show_second("with daily windows", day));
+        let with_rollouts = shows_rollouts.then(|| example_with_rollouts(scenario.clone(), &|day| show_second("with rollouts", day)));
+        (with_daily_windows, with_rollouts)
+    };
+    let (forecast, (with_daily_windows, with_rollouts)) = side_by_side(play, play_variants);
     let drift = scenario.drift(&forecast, &|day| show("with other settings for drift", day));
-    Ok(Forecast { is_example, source, with_daily_windows, drift, ..forecast })
+    Ok(Forecasts { forecast: Forecast { is_example, source, with_daily_windows, drift, ..forecast }, with_rollouts })
+}
+
+/// Simulates the example fleet with the component `rollouts`, to which its single replicas opt in.
+fn example_with_rollouts(mut scenario: Scenario, on_day: OnDay<'_>) -> Forecast {
+    scenario.config.rollouts = true;
+    invent::opt_in_single_replicas(&mut scenario.pools);
+    scenario.one_sided_forecast(scenario.play_with_passes(on_day))
 }
 
 /// Writes the requested HTML and SVG files, and prints the forecast in the requested format.
-fn print(args: &OutputArgs, forecast: &Forecast) -> ExitCode {
-    let report = ForecastReport::for_simulate(forecast, &CommandLine::of_this_process());
+fn print(args: &OutputArgs, Forecasts { forecast, with_rollouts }: &Forecasts) -> ExitCode {
+    let report = ForecastReport::for_simulate(forecast, with_rollouts.as_ref(), &CommandLine::of_this_process());
     let page = args.html.iter().map(|path| (path, html::page(&report, None)));
     for (path, text) in page.chain(args.picture.iter().map(|path| (path, picture::svg_file(forecast)))) {
         if let Err(why) = std::fs::write(path, text) {
@@ -326,6 +349,13 @@ impl ClusterArgs {
     fn or_named_cluster(mut self) -> Self {
         self.fleet.from_cluster |= self.target.is_named && self.fleet.files.is_empty();
         self
+    }
+}
+
+impl OutputArgs {
+    /// Whether the text or the page is written, which compare the forecasts in a table.
+    fn has_table(&self) -> bool {
+        matches!(self.output, Format::Text | Format::Wide) || self.html.is_some()
     }
 }
 

@@ -15,6 +15,10 @@ use crate::{
 const WITHOUT_PODS: &str = "Outages and forced drains are unknown. To include your workloads and PDBs, use the cluster itself, or \
                             the `kubectl get` command in `noderotation simulate --help`.";
 
+/// The example has no next step that would explain its last column.
+const ABOUT_ROLLOUTS: &str = "With rollouts, a single replica that opts in gets its new Pod before the drain. A StatefulSet can't \
+                              (docs/workloads.md).";
+
 pub struct Comparison {
     /// The heading of each column of figures.
     pub columns: Vec<&'static str>,
@@ -55,7 +59,8 @@ pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: 
         most("Most Pods down, outside windows", |fate| fate.most_down.outside.max(fate.most_down.before)),
     ];
     let about_outages = if has_pods { "An outage is a time in which a workload has no Ready Pod." } else { WITHOUT_PODS };
-    let notes = [Some(about_outages.into()), late_moves_note(forecast), oldest_node_note(forecast)];
+    let about_rollouts = (forecast.is_example && with_rollouts.is_some()).then(|| ABOUT_ROLLOUTS.into());
+    let notes = [Some(about_outages.into()), about_rollouts, late_moves_note(forecast), oldest_node_note(forecast)];
     // The NodePool disruption budget of `replaceDrifted` keeps Karpenter from replacing any node.
     let drift = forecast
         .drift

@@ -66,7 +66,7 @@ impl<'a> ForecastReport<'a> {
     }
 
     /// Builds the report of `simulate`. An unsafe forecast always gets at least one required step.
-    pub fn for_simulate(forecast: &'a Forecast, command: &CommandLine) -> Self {
+    pub fn for_simulate(forecast: &'a Forecast, with_rollouts: Option<&'a Forecast>, command: &CommandLine) -> Self {
         let mut steps = Vec::from_iter(advice::rollouts_for_outages(forecast).into_iter().chain(advice::steps(forecast, command)));
         if !forecast.is_safe() && steps.iter().all(|step| step.priority == Priority::Optional) {
             steps.push(NextStep::required("Open longer windows, or let `noderotation init` choose the settings."));
@@ -75,7 +75,7 @@ impl<'a> ForecastReport<'a> {
             let init = Detail::Command(r#"noderotation init --window "daily 01:00-05:00" > policies.yaml"#.into());
             steps.push(NextStep::required("Generate policies for your own cluster. That changes nothing in it.").with([init]));
         }
-        Self::new(forecast, Parts { steps, ..Parts::default() })
+        Self::new(forecast, Parts { with_rollouts, steps, ..Parts::default() })
     }
 
     /// Describes the cluster, the period and the assumed AMI in one line.

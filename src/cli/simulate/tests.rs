@@ -26,6 +26,10 @@ struct Typed {
 
 /// The forecast from 1 December for 9 days, unless these flags say otherwise. A value lasts until the next flag.
 pub fn told(flags: &str) -> Result<Forecast, String> {
+    all_told(&format!("{flags} --output json")).map(|forecasts| forecasts.forecast)
+}
+
+fn all_told(flags: &str) -> Result<Forecasts, String> {
     let line = format!("simulate --from 2026-12-01 --days 9 {flags}").replace(" --", "\n--");
     // `parse_from` would end the process, and all other tests with it.
     let typed = Typed::try_parse_from(line.lines().flat_map(|flag| flag.trim().splitn(2, ' '))).unwrap();
@@ -40,7 +44,7 @@ pub const SCREEN: Screen = Screen { width: Some(80), height: None, color: false,
 pub const PIPE: Screen = Screen { width: None, ..SCREEN };
 
 fn report(forecast: &Forecast) -> ForecastReport<'_> {
-    ForecastReport::for_simulate(forecast, &CommandLine::default())
+    ForecastReport::for_simulate(forecast, None, &CommandLine::default())
 }
 
 /// The default output, in a pipe.
@@ -60,9 +64,18 @@ fn of_yaml(text: &str, flags: &str) -> Result<Forecast, String> {
 
 #[test]
 fn the_text_begins_with_the_answers() {
-    let text = text::summary(&report(&small("")), SCREEN);
+    let Forecasts { forecast, with_rollouts } = all_told("--nodes 6 --pools 2").unwrap();
+    let text = text::summary(&ForecastReport::for_simulate(&forecast, with_rollouts.as_ref(), &CommandLine::default()), SCREEN);
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     insta::assert_snapshot!(text);
+}
+
+#[test]
+fn with_rollouts_only_the_statefulset_of_the_example_has_outages() {
+    let Forecasts { forecast, with_rollouts } = all_told("--nodes 6 --pools 2 --days 15").unwrap();
+    let down = |forecast: &Forecast| Vec::from_iter(forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0).map(|gaps| gaps.name.clone()));
+    assert_eq!(down(&forecast), ["api-single", "data-single"]);
+    assert_eq!(down(&with_rollouts.unwrap()), ["data-single"]);
 }
 
 #[test]

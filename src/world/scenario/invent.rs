@@ -10,6 +10,7 @@ use super::budgets;
 use crate::{
     api::{
         karpenter::NodePool,
+        keys,
         labels::selects,
         meta::StringMap,
         quantity::Quantity,
@@ -152,6 +153,14 @@ pub(crate) fn add_single_replicas(pools: &mut [PoolSpec]) {
         let name = format!("{}-single", spec.pool.metadata.name);
         let single = WorkloadSpec { name, replicas: 1, max_unavailable: None, ..donor.clone() };
         spec.workloads.insert(index, single);
+    }
+}
+
+/// Opts the single replicas of example NodePools in to rollouts. A StatefulSet can't have one.
+pub(crate) fn opt_in_single_replicas(pools: &mut [PoolSpec]) {
+    let workloads = pools.iter_mut().flat_map(|spec| &mut spec.workloads);
+    for single in workloads.filter(|workload| workload.replicas == 1 && !workload.sticky) {
+        single.moves_by = Some(keys::BY_ROLLOUT);
     }
 }
 

@@ -67,7 +67,7 @@ reasons! {
     DisruptionBlocked, "NodePool", Warning, Condition, "Karpenter doesn't start replacing a node. The message quotes Karpenter's reason.";
     DriftNotHeld, "NodePool", Warning, Condition, "driftInWindows has no effect: noderotation can't write the NodePool's disruption budgets, or a tool keeps restoring old entries.";
     BudgetKept, "NodePool", Normal, Condition, "Some NodePool disruption budgets look like noderotation's own, but aren't recorded as such. They are left unchanged.";
-    DriftStalled, "NodePool", Warning, Condition, "A whole window passed without any drifted node being replaced. The message gives the cause.";
+    DriftStalled, "NodePool", Warning, Condition, "A whole window passed without any drifted node being replaced. The message gives the cause. The alert fires after two windows.";
     EndlessDrift, "NodePool", Warning, Condition, "New nodes also drift, so drifted nodes are no longer replaced.";
     WindowOpened, "NodePool", Normal, Condition, "A user opened a one-off window.";
     RestartPending, "NodePool", Normal, Condition, "A requested restart of the NodePool still has nodes to replace.";

@@ -16,6 +16,8 @@ const FORECASTS: [(&str, &str, &str); 2] = [
     ("replaceDrifted", "replaceDrifted: true, surge: {readyTimeout: 20m}", "{nodes: '0', reasons: [Drifted]}"),
     ("marks", "surge: {readyTimeout: 20m, by: Karpenter, atOnce: 10%}", "{nodes: 10%}"),
 ];
+/// With JSON output, the example fleet has no simulation with rollouts, like the other forecasts.
+const EXAMPLE: [&str; 2] = ["--output", "json"];
 /// The example fleet takes a moment, so it runs this often before each forecast.
 const EXAMPLE_RUNS: u8 = 5;
 
@@ -23,7 +25,7 @@ fn main() {
     let asked: Vec<usize> = std::env::args().filter_map(|argument| argument.parse().ok()).collect();
     for nodes in if asked.is_empty() { &SIZES[..] } else { &asked } {
         for (name, settings, budget) in FORECASTS {
-            let example = (0..EXAMPLE_RUNS).map(|_| cpu_seconds(&[])).sum::<f64>() / f64::from(EXAMPLE_RUNS);
+            let example = (0..EXAMPLE_RUNS).map(|_| cpu_seconds(&EXAMPLE)).sum::<f64>() / f64::from(EXAMPLE_RUNS);
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, manifests(settings, budget)).unwrap();
             let seconds = cpu_seconds(&["--filename", file.path().to_str().unwrap(), "--nodes", &nodes.to_string()]);

@@ -21,7 +21,7 @@ use crate::{
 pub const NAMESPACE: &str = "node-rotation-system";
 /// The time limit for anything that must happen, on a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(400);
-/// The pause between passes. They are the largest cost of a test, so it is no shorter than their `--cadence`.
+/// The pause between passes. They are the largest cost of a test, so it is no shorter than their usual `--cadence`.
 pub const CADENCE: Duration = Duration::from_secs(2);
 pub const OUR_PODS: &str = "/api/v1/namespaces/node-rotation-system/pods";
 const PREFIX: &str = "noderotation.io/";

@@ -120,7 +120,7 @@ async fn nodes_that_are_drifted_from_birth_stop_after_the_second() {
         })
         .await;
     // The Event can precede the second drain, and Karpenter would only take a third node after that drain.
-    passes.until("the second node is replaced", async || passes.outcomes("web").await["success"].as_u64() >= Some(2)).await;
+    passes.until_totals(&[("web", json!({"success": 2}))]).await;
     passes.wait_for_karpenter().await;
     assert_eq!((chronicle.history().await.claims("web").len(), passes.outcomes("web").await), (6, json!({"success": 2})));
     assert!(passes.says("status").await.contains("two new nodes in a row also drifted"));

@@ -2,7 +2,7 @@
 //! plane after passes of that commit, and `stored/VERSION.prom` the metrics of its last pass. Each NodePool has the name
 //! of its state.
 
-use chrono::TimeDelta;
+use chrono::{TimeDelta, Timelike};
 use noderotation::{
     api::time::{Time, parse_annotation, to_annotation},
     clock::wall,
@@ -61,7 +61,8 @@ impl Recorded {
         let text = file(&format!("stored/{version}.jsonl"));
         let lease: Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
         let then = parse_annotation(lease["spec"]["renewTime"].as_str().unwrap()).unwrap();
-        let server = Server::healthy().with(shifted(&text, now - then).lines().map(|line| line.parse().unwrap()));
+        let text = at_noon(&shifted(&text, now - then), now);
+        let server = Server::healthy().with(text.lines().map(|line| line.parse().unwrap()));
         server.cluster.store(|store| store.now = Some(now));
         Self(server)
     }
@@ -116,4 +117,12 @@ fn shifted(text: &str, by: TimeDelta) -> String {
         Some(to_annotation(parse_annotation(&format!("{time}Z"))? + by)[..SECONDS].to_owned() + rest)
     };
     text.split_inclusive(['"', '/']).map(|part| shift(part).unwrap_or_else(|| part.into())).collect()
+}
+
+/// Moves each maintenance window to the time zone in which `now` is about noon.
+///
+/// A schedule that is always open starts a new window in the history at midnight. No recording may span that moment.
+fn at_noon(text: &str, now: Time) -> String {
+    let hours_west = i64::from(now.hour()) - 12;
+    text.replace(r#""timezone":"UTC""#, &format!(r#""timezone":"Etc/GMT{hours_west:+}""#))
 }

@@ -3,7 +3,7 @@
 
 use chrono::TimeDelta;
 use control_plane::Pool;
-use noderotation::api::time::to_annotation;
+use noderotation::api::time::{parse_annotation, to_annotation};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -62,13 +62,8 @@ async fn passes_with_plans(passes: &Passes) {
 
 async fn a_wrong_clock_changes_nothing(passes: &Passes) {
     let right = passes.told_as_json("plan").await;
-    let still = |plan: &Value| {
-        (
-            plan["now"].as_str().unwrap()[..13].to_owned(),
-            plan["pools"][0]["step"]["action"].clone(),
-            plan["pools"][0]["gates"][0]["until"].clone(),
-        )
-    };
+    let planned_at = |plan: &Value| parse_annotation(plan["now"].as_str().unwrap()).unwrap();
+    let still = |plan: &Value| (plan["pools"][0]["step"]["action"].clone(), plan["pools"][0]["gates"][0]["until"].clone());
     for (shift, told) in [("+1d", "ahead of the API server's"), ("-1d", "behind the API server's")] {
         let mut command = Command::new("faketime");
         command.args(["-f", shift, PROGRAM, "plan", "--cadence=2s", "-o", "json"]).env("KUBECONFIG", passes.plane.kubeconfig());
@@ -77,6 +72,8 @@ async fn a_wrong_clock_changes_nothing(passes: &Passes) {
         assert!(wrong.log.contains(told), "{shift}: {}", wrong.log);
         let wrong: Value = serde_json::from_str(&wrong.stdout).unwrap();
         assert_eq!(still(&right), still(&wrong), "{shift}");
+        let apart = planned_at(&wrong) - planned_at(&right);
+        assert!(apart.abs() < TimeDelta::hours(1), "{shift}: the plans are {apart} apart");
     }
 }
 

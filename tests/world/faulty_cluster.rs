@@ -98,7 +98,8 @@ pub struct FaultyCluster {
     pub one_in_faults: Cell<u32>,
     /// The fault at the write of this number.
     fault_at: Cell<Option<(u64, Fault)>>,
-    pub writes: Cell<u64>,
+    /// The time and the words of each write, whether it landed or not.
+    pub attempted: RefCell<Vec<(Time, String)>>,
     dead: Cell<bool>,
     serial: Cell<u32>,
     pass: Cell<u32>,
@@ -130,7 +131,7 @@ impl FaultyCluster {
             last_look: Cell::new(None),
             one_in_faults: Cell::new(scenario.one_in_faults),
             fault_at: Cell::new(fault_at),
-            writes: Cell::new(0),
+            attempted: RefCell::default(),
             dead: Cell::new(false),
             serial: Cell::new(0),
             pass: Cell::new(0),
@@ -201,6 +202,11 @@ impl FaultyCluster {
         }
         self.advance(self.now());
         report
+    }
+
+    /// A real pass would have run at this time, and found nothing to do.
+    pub fn skip_pass(&self, at: Time) {
+        self.last_look.set(Some(at));
     }
 
     fn process(&self) -> PassReport {
@@ -302,9 +308,9 @@ impl FaultyCluster {
         if self.dead.get() { Err(Failure::Interrupted(WHY.into())) } else { Ok(()) }
     }
 
-    fn fault(&self) -> Option<Fault> {
-        let write = self.writes.get() + 1;
-        self.writes.set(write);
+    fn fault(&self, effect: &Effect) -> Option<Fault> {
+        self.attempted.borrow_mut().push((self.now(), effect.to_string()));
+        let write = self.attempted.borrow().len() as u64;
         if let Some((at, fault)) = self.fault_at.get()
             && at == write
         {
@@ -347,7 +353,7 @@ impl Cluster for FaultyCluster {
 
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure> {
         self.alive()?;
-        let fault = self.is_write(effect).then(|| self.fault()).flatten();
+        let fault = self.is_write(effect).then(|| self.fault(effect)).flatten();
         if fault.is_some() {
             self.history.borrow_mut().lapse();
         }

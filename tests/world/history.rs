@@ -69,7 +69,7 @@ fn a_night_is_recorded_once_whatever_meets_each_write() {
     assert_eq!((digest.window.end, digest.next), (minute(25), Some(minute(24 * 60 + 10))));
     assert_eq!([&digest.pools["web"].tally.replaced, &digest.pools["jobs"].tally.expired].map(names), ["web-0", "jobs-0 jobs-1"]);
 
-    let every = (1..=plain.writes.get()).flat_map(|write| FAULTS.map(|fault| (write, fault)));
+    let every = (1..=plain.attempted.borrow().len() as u64).flat_map(|write| FAULTS.map(|fault| (write, fault)));
     let sampled = every.enumerate().filter(|(index, (_, fault))| *fault == Fault::DieAfter || index % one_in(11) == 0);
     for fault_at in sampled.map(|(_, fault_at)| Some(fault_at)).chain([None]) {
         let (cluster, digests) = play(&night(), fault_at, 0..32);

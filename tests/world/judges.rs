@@ -2,13 +2,14 @@
 //! [`History`] of their cluster's objects, and these judges read it. They know nothing of the rules' steps.
 
 mod counts;
-mod gates;
+pub mod gates;
 pub mod history;
 mod in_flight;
 mod leftovers;
 mod limits;
 mod progress;
 pub mod snapshot;
+mod unwatched;
 
 use history::History;
 
@@ -17,8 +18,9 @@ type Ruling = Result<(), String>;
 
 type Judge = fn(&History) -> Ruling;
 
-pub const JUDGES: [(&str, Judge); 6] = [
+pub const JUDGES: [(&str, Judge); 7] = [
     ("(gates)", gates::nothing_starts_behind_a_closed_gate),
+    ("(unwatched)", unwatched::drift_ends_soon_after_the_last_pass),
     ("(in flight)", in_flight::no_more_is_in_flight_than_allowed),
     ("(limits)", limits::no_more_nodes_are_asked_for_than_the_limits_hold),
     ("(progress)", progress::a_due_node_that_can_be_replaced_is_replaced),

@@ -69,7 +69,7 @@ fn true_entry(scenario: &Scenario, cluster: &FaultyCluster, method: DrainMethod)
 #[test]
 fn a_rotation_by_placeholder_is_recorded_wherever_a_pass_is_killed() {
     let (undisturbed, _) = play(&night(), None);
-    let kills = (1..=undisturbed.writes.get()).map(|write| Some((write, Fault::DieAfter)));
+    let kills = (1..=undisturbed.attempted.borrow().len() as u64).map(|write| Some((write, Fault::DieAfter)));
     for fault_at in [None].into_iter().chain(kills) {
         let (cluster, entries) = play(&night(), fault_at);
         assert_eq!(entries, [true_entry(&night(), &cluster, DrainMethod::Placeholder)], "{fault_at:?}");

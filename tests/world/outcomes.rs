@@ -3,6 +3,7 @@
 
 mod alerts;
 mod canary;
+mod deletions;
 pub mod drains;
 mod gathering;
 mod halt;
@@ -64,13 +65,14 @@ type Judge = fn(&History, &[Drain<'_>]) -> Vec<Case>;
 /// The judge that only reads the history of a healthy cluster.
 const QUIET: &str = "(quiet)";
 
-pub const JUDGES: [(&str, Judge); 9] = [
+pub const JUDGES: [(&str, Judge); 10] = [
     ("(halt)", halt::no_healthy_pod_moves_while_workloads_are_broken),
     ("(alerts)", alerts::a_workload_that_stays_down_raises_the_critical_alert),
     (QUIET, quiet::noise_halts_nothing_wakes_nobody_and_holds_no_node),
     ("(canary)", canary::a_bad_ami_meets_one_node_at_a_time),
     ("(last Pods)", last_pods::no_eviction_leaves_a_service_without_a_ready_pod),
     ("(warnings)", warnings::no_node_that_has_time_drains_in_an_incident_or_onto_a_bad_image),
+    ("(deletions)", deletions::no_pass_drains_during_a_freeze_or_long_after_the_window),
     ("(jobs)", jobs::no_protected_job_is_drained_before_the_last_chance),
     ("(gathering)", gathering::no_host_of_our_choice_gathers_a_service),
     ("(stranding)", stranding::no_drain_strands_a_pod),

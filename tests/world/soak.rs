@@ -1,6 +1,7 @@
 //! Plays one simulated cluster with its faults and its operator, and lets all judges read its history.
 
 mod alone;
+mod missed_passes;
 mod pairs;
 mod scorecard;
 mod seeds;
@@ -46,6 +47,8 @@ pub struct Told {
     pub log: Vec<String>,
     pub rotations: u64,
     pub writes: u64,
+    /// The time and the words of each write, whether it landed or not.
+    pub attempted: Vec<(Time, String)>,
     pub notices: Vec<Notice>,
     /// Each case that the judges of outcomes let pass, with its description.
     pub exceptions: Vec<(Exception, String)>,
@@ -81,7 +84,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     };
     let panicked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| player.play()));
     let cluster = player.cluster;
-    let (writes, notices) = (cluster.writes.get(), cluster.told.into_inner());
+    let (attempted, notices) = (cluster.attempted.into_inner(), cluster.told.into_inner());
     let mut ledger = cluster.ledger.into_inner();
     ledger.wrong.extend(objections(&cluster.history.borrow()));
     ledger.wrong.extend(rollout_troubles::objections(&notices));
@@ -102,7 +105,8 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
         wrong: ledger.wrong,
         log: ledger.log,
         rotations: ledger.rotations,
-        writes,
+        writes: attempted.len() as u64,
+        attempted,
         notices,
         exceptions,
         price,
@@ -134,6 +138,7 @@ impl Player<'_> {
         let mut last_start = Some(later(end, TimeDelta::hours(-8)));
         let mut wake = Some(begin());
         let mut mended = false;
+        let mut last_pass = begin();
         loop {
             let now = self.cluster.now();
             if self.cluster.take_changed() {
@@ -144,6 +149,10 @@ impl Player<'_> {
             let moments = [pass, self.cluster.next_due(), deed, self.kubelets.next, last_start.map(|at| at.max(now))];
             let Some(next) = moments.into_iter().flatten().min().filter(|next| *next <= end) else { break };
             self.cluster.advance(next);
+            let previous = tick(self.cluster.config.cadence, next) - self.cluster.config.cadence;
+            if previous > last_pass && previous >= self.stopped_until {
+                self.cluster.skip_pass(previous);
+            }
             if next >= calm_from && !std::mem::replace(&mut mended, true) {
                 self.cluster.one_in_faults.set(0);
                 self.mend();
@@ -161,6 +170,7 @@ impl Player<'_> {
             if pass != Some(next) || next < self.stopped_until {
                 continue;
             }
+            last_pass = next;
             let report = self.cluster.pass();
             let again = later(self.cluster.now(), TimeDelta::seconds(1));
             // After its own writes the next pass follows at once.

@@ -45,13 +45,13 @@ fn passes_start_nothing(history: &History) -> Ruling {
 
 /// Passes have one cadence to take marks back, and to close the budget.
 fn karpenter_begins_nothing(history: &History) -> Ruling {
-    for command in history.commands() {
-        let Some(pool) = command.read.pool(command.pool.name()) else { continue };
+    for (command, read) in history.watched_commands() {
+        let Some(pool) = read.pool(command.pool.name()) else { continue };
         if command.origin == Origin::Drift && (history.is_forged || !pool.holds_drift()) {
             continue;
         }
         let now = command.cluster.now;
-        let at = later(now, -history.cadence).max(command.read.now);
+        let at = later(now, -history.cadence).max(read.now);
         if let Some(gate) = closed_gate(history, pool, at).or(failure_pause(pool, command.claim, at)) {
             return Err(format!("{now}: Karpenter begins with {} ({:?}) behind the gate {gate}", command.claim, command.origin));
         }
@@ -68,26 +68,31 @@ pub fn closed_gate(history: &History, pool: &Pool, at: Time) -> Option<&'static 
     };
     let object = &pool.object;
     let schedule = history.schedule(&policy.settings, at);
-    let is_frozen = match object.metadata.stamp(keys::FREEZE) {
-        Stamp::Absent => false,
-        Stamp::At(until) => at < until,
-        Stamp::Unreadable => true,
-    };
     let gates = [
         ("invalid-policy", !policy.is_valid()),
         ("suspended", policy.settings.suspend),
         ("deleting", object.metadata.is_deleting()),
         ("pool-not-ready", object.status.conditions.iter().any(|ready| ready.kind == "Ready" && ready.status != "True")),
         ("static-pool", object.spec.replicas.is_some()),
-        (
-            "window-closed",
-            schedule.open_at(at).is_none()
-                && !one_off_window::read(&object.metadata).is_some_and(|once| (once.start..once.end).contains(&at)),
-        ),
+        ("window-closed", !is_window_open(history, pool, at)),
         ("blackout", schedule.blackouts.covering(at).is_some()),
-        ("frozen", is_frozen),
+        ("frozen", is_frozen(pool, at)),
     ];
     gates.into_iter().find_map(|(gate, is_closed)| is_closed.then_some(gate))
+}
+
+/// Whether a window of the policy, or the one-off window, is open at this time.
+pub fn is_window_open(history: &History, pool: &Pool, at: Time) -> bool {
+    pool.settings().is_some_and(|settings| history.schedule(settings, at).open_at(at).is_some())
+        || one_off_window::read(&pool.object.metadata).is_some_and(|once| (once.start..once.end).contains(&at))
+}
+
+pub fn is_frozen(pool: &Pool, at: Time) -> bool {
+    match pool.object.metadata.stamp(keys::FREEZE) {
+        Stamp::Absent => false,
+        Stamp::At(until) => at < until,
+        Stamp::Unreadable => true,
+    }
 }
 
 /// The pause doesn't apply to a node that a user has requested since the failure.

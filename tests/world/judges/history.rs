@@ -17,6 +17,9 @@ use super::snapshot::{Origin, Pool, Snapshot, claim_of, command_begun, is_tainte
 pub struct History {
     pub cadence: TimeDelta,
     pub max_in_flight: Option<usize>,
+    pub has_rollouts: bool,
+    /// Whether a pass knows when the last one ran.
+    pub knows_last_pass: bool,
     /// Whether somebody falsifies the objects. Then passes can't know their own rotations, and can't count.
     pub is_forged: bool,
     pub moments: Vec<Moment>,
@@ -96,15 +99,14 @@ pub enum StartKind {
     Prelaunch(Size),
 }
 
-/// A command that Karpenter has begun for us while passes were running.
+/// A command that Karpenter has begun for us.
 pub struct Command<'a> {
     pub claim: &'a str,
     pub origin: Origin,
-    /// The cluster right after it.
+    /// The first moment that shows it, with the cluster and the pool at that moment.
+    pub moment: usize,
     pub cluster: &'a Snapshot,
     pub pool: &'a Pool,
-    /// The cluster as the last pass before it found it.
-    pub read: &'a Snapshot,
 }
 
 impl History {
@@ -112,6 +114,8 @@ impl History {
         let mut history = Self {
             cadence: config.cadence,
             max_in_flight: config.max_in_flight,
+            has_rollouts: config.rollouts,
+            knows_last_pass: config.history.is_some(),
             is_forged: false,
             moments: Vec::new(),
             passes: Vec::new(),
@@ -193,16 +197,25 @@ impl History {
         self.moments.iter().enumerate().filter_map(move |(index, moment)| Some((index, moment.cluster.pool(name)?)))
     }
 
-    pub fn commands(&self) -> Vec<Command<'_>> {
+    /// Returns the commands that began while passes were running, each with the cluster as the last pass found it.
+    pub fn watched_commands(&self) -> Vec<(Command<'_>, &Snapshot)> {
+        let read_before = |moment: usize| Some(&self.moments[self.moments[moment].watcher?].cluster);
+        self.commands().into_iter().filter_map(|command| read_before(command.moment).map(|read| (command, read))).collect()
+    }
+
+    pub fn unwatched_commands(&self) -> Vec<Command<'_>> {
+        self.commands().into_iter().filter(|command| self.moments[command.moment].watcher.is_none()).collect()
+    }
+
+    fn commands(&self) -> Vec<Command<'_>> {
         let mut found = Vec::new();
-        for pair in self.moments.windows(2) {
-            let Some(read) = pair[1].watcher.map(|read| &self.moments[read].cluster) else { continue };
+        for (moment, pair) in (1..).zip(self.moments.windows(2)) {
             let cluster = &pair[1].cluster;
             for pool in &cluster.pools {
                 let begun = |pool: &Pool, claim| command_begun(pool.claim(claim)?);
                 let before = pair[0].cluster.pool(pool.name());
                 let new = pool.commands.iter().filter(|(claim, _)| before.and_then(|before| begun(before, claim)) != begun(pool, claim));
-                found.extend(new.map(|(claim, origin)| Command { claim, origin: *origin, cluster, pool, read }));
+                found.extend(new.map(|(claim, origin)| Command { claim, origin: *origin, moment, cluster, pool }));
             }
         }
         found

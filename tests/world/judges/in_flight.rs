@@ -81,8 +81,8 @@ fn starts_fit_max_in_flight(history: &History, pass: &Pass) -> Ruling {
 
 /// Pools can't agree between two passes. So `--max-in-flight` binds drift once a pass has found no place left.
 fn drift_fits_both(history: &History) -> Ruling {
-    for command in history.commands().into_iter().filter(|command| command.origin == Origin::Drift) {
-        let Some(read) = command.read.pool(command.pool.name()).filter(|pool| pool.holds_drift()) else { continue };
+    for (command, cluster_read) in history.watched_commands().into_iter().filter(|(command, _)| command.origin == Origin::Drift) {
+        let Some(read) = cluster_read.pool(command.pool.name()).filter(|pool| pool.holds_drift()) else { continue };
         let now = command.cluster.now;
         let mut begun = command.pool.flights_by_karpenter();
         begun.retain(|claim| command.pool.commands.contains_key(*claim));
@@ -93,7 +93,7 @@ fn drift_fits_both(history: &History) -> Ruling {
         // Karpenter takes older drift first, in the place of a mark that waits.
         let mut flights = command.cluster.flights();
         flights.retain(|claim| !command.pool.claim(claim).is_some_and(is_waiting_mark));
-        if let Some(max) = history.max_in_flight.filter(|max| command.read.flights().len() >= *max && flights.len() > *max) {
+        if let Some(max) = history.max_in_flight.filter(|max| cluster_read.flights().len() >= *max && flights.len() > *max) {
             return Err(format!("{now}: drift brings {flights:?} in flight, and --max-in-flight is {max}"));
         }
     }

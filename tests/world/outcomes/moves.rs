@@ -56,12 +56,12 @@ impl<'a> Move<'a> {
             ended_at: None,
             is_moved_back: false,
         };
-        // Karpenter can replace a drifted node between two passes.
+        // Karpenter can replace a drifted node between two passes. Only the time of the last one says how far to look back.
         let shows_command = |moment: &usize| {
             history.moments[*moment].cluster.pool(drain.pool.name()).and_then(|pool| pool.claim(drain.name())).is_some_and(is_leaving)
         };
         let is_unseen = matches!(drain.by, By::Drift | By::UnwatchedDrift) && !seen.range(drain.decided..drain.begun).any(shows_command);
-        if is_unseen {
+        if is_unseen && !history.knows_last_pass {
             return moved;
         }
         let mut new_pods = NewPods { drain, before, downtime: BTreeMap::new() };

@@ -18,9 +18,9 @@ use crate::{
     scenario::Scenario,
 };
 
-/// Plays pairs, and returns the objections of `compare` and of all judges. It plays a twentieth of `NODEROTATION_SEEDS`,
-/// or only `NODEROTATION_PAIR` with its Events, or else the seeds of `sample`.
-fn objections(worlds: fn(u64) -> [Scenario; 2], sample: &[u64], compare: fn(&Told, &Told) -> Vec<String>) -> Vec<String> {
+/// Returns the seeds of the pairs to play: a twentieth of `NODEROTATION_SEEDS`, or only `NODEROTATION_PAIR`, or else those of
+/// `sample`. The second value says whether to print their writes and Events.
+pub fn seeds(sample: &[u64]) -> (Vec<u64>, bool) {
     let first = number("NODEROTATION_FIRST_SEED").unwrap_or(0);
     let only = number("NODEROTATION_PAIR");
     let seeds = match (only, number("NODEROTATION_SEEDS")) {
@@ -28,10 +28,16 @@ fn objections(worlds: fn(u64) -> [Scenario; 2], sample: &[u64], compare: fn(&Tol
         (None, Some(count)) if number("NODEROTATION_SEED").is_none() => Vec::from_iter(first..first + count.div_ceil(20)),
         (None, _) => sample.into(),
     };
+    (seeds, only.is_some())
+}
+
+/// Plays pairs, and returns the objections of `compare` and of all judges.
+fn objections(worlds: fn(u64) -> [Scenario; 2], sample: &[u64], compare: fn(&Told, &Told) -> Vec<String>) -> Vec<String> {
+    let (seeds, is_verbose) = seeds(sample);
     let mut found = Vec::new();
     for seed in seeds {
         let [without, with] = worlds(seed).map(|scenario| play(&scenario, None, None));
-        if only.is_some() {
+        if is_verbose {
             for (which, told) in [("without", &without), ("with", &with)] {
                 told.log.iter().chain(told.notices.iter().map(|notice| &notice.message)).for_each(|line| println!("{which}: {line}"));
             }
@@ -42,7 +48,7 @@ fn objections(worlds: fn(u64) -> [Scenario; 2], sample: &[u64], compare: fn(&Tol
     found
 }
 
-fn expired(told: &Told) -> BTreeSet<&String> {
+pub fn expired(told: &Told) -> BTreeSet<&String> {
     told.world.history.iter().filter(|entry| entry.event == Event::Expired).map(|entry| &entry.claim).collect()
 }
 

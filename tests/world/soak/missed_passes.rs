@@ -1,0 +1,152 @@
+//! Paired worlds: each plays one mixed cluster with all its passes, and again with a period in which none runs.
+
+mod worlds;
+
+use std::collections::BTreeSet;
+
+use chrono::TimeDelta;
+use noderotation::api::{events::Reason, time::Time};
+
+use super::{
+    Told,
+    pairs::{expired, seeds},
+    play,
+};
+use crate::{
+    mixed::minute,
+    outcomes::drains::{self, Drain},
+};
+use worlds::{Ami, Case, END_OF_FAULT, Method, Stop};
+
+/// The window time in which a node is replaced even if its Pods are slow.
+const TURN: TimeDelta = TimeDelta::minutes(20);
+
+/// Plays both worlds of a case, and returns the objections of all judges and comparisons.
+fn objections(case: &Case, is_verbose: bool) -> Vec<String> {
+    let scenario = case.scenario();
+    let without = play(&scenario, None, None);
+    let gap = case.gap(&without);
+    let with = play(&gap.added_to(scenario), None, gap.fault);
+    if is_verbose {
+        println!("{case:?}\n{gap:?}");
+        for (which, told) in [("without", &without), ("with", &with)] {
+            told.log.iter().chain(told.notices.iter().map(|notice| &notice.message)).for_each(|line| println!("{which}: {line}"));
+        }
+    }
+    let compared = match case.ami {
+        Ami::Healthy => [further_failures(&without, &with), avoidable_expirations(&without, &with, gap.free_from)].concat(),
+        Ami::Bad => further_harm(&without, &with, gap.end),
+    };
+    [compared, without.wrong, with.wrong].concat()
+}
+
+fn further_failures(without: &Told, with: &Told) -> Vec<String> {
+    let [without, with] = [without, with].map(|told| told.notices.iter().filter(|notice| notice.is(Reason::RotationFailed)));
+    let failing_anyway = BTreeSet::from_iter(without.map(|notice| &notice.regarding.name));
+    with.filter(|notice| !failing_anyway.contains(&notice.regarding.name)).map(|notice| format!("(failure) {}", notice.message)).collect()
+}
+
+/// Returns the further expirations of nodes for which the windows after `from` had time.
+fn avoidable_expirations(without: &Told, with: &Told, from: Time) -> Vec<String> {
+    let history = &with.history;
+    let pool = &history.moments.iter().rfind(|moment| moment.cluster.now <= from).unwrap().cluster.pools[0];
+    let schedule = history.schedule(pool.settings().unwrap(), from);
+    let had_time = |name: &&&String| {
+        let Some(deadline) = pool.claim(name).and_then(|claim| claim.deadline()) else { return false };
+        let windows = schedule.open_from(from).take_while(|window| window.start < deadline);
+        let open: TimeDelta = windows.map(|window| window.end.min(deadline) - window.start).sum();
+        let nodes = pool.claims().filter(|claim| claim.deadline() <= Some(deadline)).count();
+        open >= TURN * i32::try_from(nodes).unwrap()
+    };
+    expired(with).difference(&expired(without)).filter(had_time).map(|claim| format!("(expiration) {claim} expires")).collect()
+}
+
+/// Objects if the bad AMI harms more nodes after `first_pass` than it does in all without a gap.
+fn further_harm(without: &Told, with: &Told, first_pass: Time) -> Vec<String> {
+    let [without, with] = [harmed_nodes(without, minute(0)), harmed_nodes(with, first_pass)];
+    Vec::from_iter(
+        (with.len() > without.len()).then(|| format!("(harm) the AMI harms {with:?} after the gap, and {without:?} without one")),
+    )
+}
+
+/// Returns the nodes whose drain was decided from this time on, and moved a Ready Pod onto the bad AMI.
+fn harmed_nodes(told: &Told, from: Time) -> Vec<String> {
+    let moments = &told.history.moments;
+    let has_harmed = |drain: &&Drain<'_>| {
+        let mut moved = drain.cluster.services.iter().enumerate().filter(|(_, service)| drain.takes_ready_pod_of(service));
+        moved.any(|(index, before)| {
+            let later = moments[drain.begun..].iter().flat_map(|moment| &moment.cluster.services[index].pods);
+            let successors_node = later.filter(|pod| before.pods.iter().all(|old| old.id != pod.id)).find_map(|pod| pod.node());
+            successors_node.is_some_and(|node| !moments[0].cluster.pools[0].nodes.contains_key(node))
+        })
+    };
+    let drains = drains::of(&told.history);
+    let in_time = drains.iter().filter(|drain| (from..minute(END_OF_FAULT)).contains(&drain.now()));
+    in_time.filter(has_harmed).map(|drain| drain.name().into()).collect()
+}
+
+#[test]
+fn missed_passes_do_no_harm() {
+    let (seeds, is_verbose) = seeds(&[1, 11, 13]);
+    let of_seed = |seed: u64| {
+        let found = objections(&Case::of(seed), is_verbose);
+        Vec::from_iter(found.iter().map(|words| format!("NODEROTATION_PAIR={seed}: {words}")))
+    };
+    let found = Vec::from_iter(seeds.into_iter().flat_map(of_seed));
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+/// Fails unless the case has an objection that begins with these words, or none at all if there are no words.
+#[track_caller]
+fn assert_objection(case: Case, known: Option<&str>) {
+    let found = objections(&case, false);
+    match known {
+        Some(words) => assert!(found.iter().any(|objection| objection.starts_with(words)), "{found:#?}"),
+        None => assert!(found.is_empty(), "{found:#?}"),
+    }
+}
+
+const STARTS_ROLLOUT: &str = "Deployment ";
+const OPENS_BUDGET: &str = r#"for drift to [{"duration":"7997h37m0s","nodes":"1""#;
+
+#[test]
+fn a_bad_ami_stops_soon_after_the_passes_and_pages_with_the_first() {
+    assert_objection(Case { ami: Ami::Bad, minutes: 120, ..Case::new(Method::Drift, Stop::After(OPENS_BUDGET)) }, Some("(unwatched)"));
+}
+
+#[test]
+fn an_ami_that_comes_while_no_pass_runs_replaces_nothing() {
+    let case = Case { ami: Ami::Bad, minutes: 120, ..Case::new(Method::LaterDrift, Stop::BeforeTheAmi) };
+    assert_objection(case, Some("(unwatched)"));
+}
+
+#[test]
+fn a_rollout_that_was_reverted_during_the_gap_leads_to_no_eviction_after_the_window() {
+    assert_objection(Case { minutes: 600, ..Case::new(Method::RevertedRollouts, Stop::After(STARTS_ROLLOUT)) }, Some("(deletions)"));
+}
+
+#[test]
+fn an_interrupted_deletion_is_not_repeated_after_the_window_or_during_a_freeze() {
+    let interrupted = Case::new(Method::Placeholder, Stop::Before("delete, so that Karpenter drains"));
+    assert_objection(Case { minutes: 600, ..interrupted }, Some("(deletions)"));
+    assert_objection(Case { minutes: 4, is_frozen: true, ..interrupted }, Some("(deletions)"));
+}
+
+#[test]
+fn an_attempt_that_only_lacked_passes_does_not_fail() {
+    for (method, stop) in [
+        (Method::Placeholder, Stop::After("create the placeholder")),
+        (Method::Placeholder, Stop::Before("create the placeholder")),
+        (Method::Placeholder, Stop::After(STARTS_ROLLOUT)),
+        (Method::Placeholder, Stop::Before(STARTS_ROLLOUT)),
+        (Method::HeldNode, Stop::After("cordon")),
+    ] {
+        assert_objection(Case::new(method, stop), Some("(failure)"));
+    }
+}
+
+#[test]
+fn a_node_with_20_minutes_of_its_last_window_left_does_not_expire() {
+    let case = Case { window: 46, last_day: Some(0), ..Case::new(Method::Placeholder, Stop::After("create the placeholder")) };
+    assert_objection(case, Some("(expiration)"));
+}

@@ -382,6 +382,16 @@ impl<'a> PoolContext<'a> {
         later(self.now, self.config.cadence)
     }
 
+    /// Returns when the last pass ran; `None` if that is unknown, as in commands and forecasts.
+    pub(super) fn last_pass(&self) -> Option<Time> {
+        self.config.history?.last_look
+    }
+
+    /// Returns when the last pass ran, if passes have been missed since.
+    pub(super) fn missed_passes_since(&self) -> Option<Time> {
+        self.last_pass().filter(|last| self.now - *last > self.config.longest_pause())
+    }
+
     /// Returns the expected period of a drain that begins now. It ends earlier if Karpenter ends the drain by force, or
     /// it counts as stuck. During an attempt it is the longest possible one, because a slow drain costs less than a failure.
     pub(super) fn drain_period(&self, claim: &NodeClaim) -> Range<Time> {

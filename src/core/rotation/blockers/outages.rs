@@ -5,10 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::last_moment;
 use crate::{
-    api::{
-        karpenter::NodeClaim,
-        safe_text::{NAMED, first_of},
-    },
+    api::safe_text::{NAMED, first_of},
     pods::workload::Workload,
     rotation::{
         blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, drain, recovery::workload_status::WorkloadStatus,
@@ -39,15 +36,6 @@ pub fn blocker(context: &PoolContext<'_>, recovery: &Recovery) -> Result<Option<
 /// make them exceed `maxAge`, but only if more of them are short of time than it lets drain at once.
 pub fn is_overridden_for_max_age(context: &PoolContext<'_>) -> Result<bool, Missing> {
     last_moment::has_come_for_max_age(context, MOST_DRAINS)
-}
-
-/// Returns the blocker that this node may have waited for until this pass. No pass stores it, but the last one was
-/// watching enough other drains.
-pub fn recent_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
-    let moved = &context.stored.moved;
-    let recorded = moved.drains.keys().chain(moved.watches.iter().map(|watch| &watch.claim));
-    let others = BTreeSet::from_iter(recorded.filter(|name| **name != claim.metadata.name && context.view.has_drain_begun(name)));
-    (others.len() >= MOST_DRAINS).then(|| Blocker::new(BlockerCode::WORKLOADS_DOWN, "other drains went first until readyTimeout"))
 }
 
 /// Returns one workload without a Ready Pod for each drain that has one. Broken workloads and overlong drains don't

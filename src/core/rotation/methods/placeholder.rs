@@ -38,7 +38,7 @@
 //! | | `pending` or without a state, and someone else deletes it | [`gone::expire`] |
 //! | | the same, and a user aborts it | [`rollback::rollback`], or only [`ending::cancel`] if no attempt has started |
 //! | | without a state, and a gate is closed | [`ending::cancel`] |
-//! | | `pending` or without a state | [`pending::pending`]: waits for the replacement and for the [`rolling_out`] of Deployments that opted in, then drains. Rolls back at `readyTimeout` or after useless launches |
+//! | | `pending` or without a state | [`pending::pending`]: waits for the replacement and for the [`rolling_out`] of Deployments that opted in, then drains. Rolls back after useless launches, and ends at `readyTimeout` by [`timeout::time_out`] |
 //! | | `draining` | [`draining::draining`]: monitors the drain, repeats a lost deletion if the replacement exists, and removes the anchor once the drain has released its slot |
 //! | | `failed`, and not counted yet | [`failed::count_failure`] |
 //! | | `failed`, and someone else deletes it | [`gone::expire`] |
@@ -90,6 +90,7 @@ mod rollout_progress;
 mod room;
 pub(in crate::rotation) mod shortage;
 mod start;
+mod timeout;
 mod turns;
 mod ungoverned;
 mod unscheduled;

@@ -49,8 +49,8 @@ pub fn determine(context: &PoolContext<'_>, mark: &Mark) -> Result<MarkOutcome, 
         Err(missing) if are_events_kept => return context.view.failure(missing).map(|_| MarkOutcome::EventsUnreadable),
         reason => context.view.or_default(reason)?,
     };
-    let last_look = context.config.history.and_then(|recording| recording.last_look);
-    let is_after_missed_passes = last_look.is_some_and(|last| context.now - last > context.config.longest_pause());
+    let last_look = context.last_pass();
+    let is_after_missed_passes = context.missed_passes_since().is_some();
     // Events can be lost, so an expiration is only counted if a pass saw the NodeClaim just before its deadline.
     let unwatched = mark.deadline.filter(|deadline| *deadline <= context.now).zip(last_look).map(|(deadline, last)| deadline - last);
     let may_have_gone_earlier = unwatched.is_some_and(|unwatched| unwatched > context.config.cadence + POD_START);

@@ -67,13 +67,10 @@ pub fn abandon_impossible_rollouts(
     ))
 }
 
-/// Returns the command for an attempt whose rollouts have timed out: evict the Pods if no time is left, give up the
-/// impossible rollouts, or cancel the rotation. It is `None` if the attempt must be rolled back.
+/// Returns the command for an attempt whose rollouts have timed out: give up the impossible rollouts, or cancel the
+/// rotation. It is `None` if neither applies.
 pub fn step_at_timeout(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record) -> Result<Option<Command>, Missing> {
     let claim = rotation.claim;
-    if let Some(eviction) = rolling_out::evict_if_out_of_time(context, claim, record)? {
-        return Ok(Some(eviction));
-    }
     let staying = context.view.or_default(record.staying(context, claim))?;
     if staying.is_empty() {
         return cancel_if(context, rotation, |_| true);

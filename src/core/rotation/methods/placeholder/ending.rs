@@ -12,6 +12,7 @@
 //! | The NodeClaim is gone after its drain | `gone::complete` | Cleanup | Success | |
 //! | It is gone, or being deleted, before its drain | `gone::complete`, `gone::expire` | Cleanup | Expired, unless it only waited for its Jobs | |
 //! | `readyTimeout` has passed, new nodes don't take the placeholder, or a user aborts | `rollback::rollback` | Cleanup, rollouts, unused new NodeClaims | Failure | After backoff and `failurePause` |
+//! | A second attempt in a row times out only because passes were missed | `timeout::time_out` | The same | Failure | After backoff and `failurePause` |
 //! | With several slots, `readyTimeout` has passed in a capacity shortage | `rollback::rollback` | The same | Failure | After backoff |
 //! | A pass died before it counted a failure | `failed::count_failure` | Cleanup | Failure | As for that failure |
 //! | A pass died and left an anchor on a `failed` NodeClaim that can't be retried now | `failed::end_without_retry` | Cleanup | Nothing | When it is possible |
@@ -70,6 +71,9 @@ pub enum Cancellation<'a> {
     /// The attempt has timed out with a Ready replacement, and only a wait for other Pods blocks the drain. The new
     /// node is kept.
     WaitingForWorkload(&'a Blocker),
+    /// The attempt has timed out for this reason, which says nothing against the new node. That is kept. The caller
+    /// reverts unfinished rollouts.
+    TimedOutWithoutFault(&'a str),
     /// At the timeout of the rollouts, only a deploy by a workload's owner blocks the drain. The caller reverts the
     /// rollouts.
     OwnerDeploying,
@@ -96,6 +100,7 @@ impl Cancellation<'_> {
         match self {
             Self::StillHeld(_) | Self::JobsStillRunning(_) | Self::HeldWithoutRollout(_) | Self::WriteRejected => true,
             Self::Aborted | Self::GateClosed(_) | Self::DisruptedByKarpenter | Self::SlotNeededBy(_) => false,
+            Self::TimedOutWithoutFault(_) => false,
             Self::WaitingForWorkload(_) | Self::OwnerDeploying | Self::ReplacementDrifted(_) | Self::UnsafeDeletion(_) => false,
         }
     }
@@ -109,7 +114,7 @@ impl Cancellation<'_> {
             Self::WaitingForWorkload(hold) => format!("its replacement node is Ready, but {}", hold.detail),
             Self::OwnerDeploying => "its replacement node is Ready, but a Deployment on the old node is in the middle of a deploy".into(),
             Self::ReplacementDrifted(name) => format!("its replacement, NodeClaim {name}, has drifted"),
-            Self::UnsafeDeletion(why) => why.into(),
+            Self::UnsafeDeletion(why) | Self::TimedOutWithoutFault(why) => why.into(),
             Self::StillHeld(hold) => format!("its node is still held: {}", hold.detail),
             Self::JobsStillRunning(why) => format!("it was cordoned until its Jobs had finished, but {why}"),
             Self::SlotNeededBy(other) => format!("it was cordoned until its Jobs had finished, but NodeClaim {other} needs its slot"),

@@ -1,8 +1,8 @@
 //! Handles the state `pending`: the old Node is cordoned and waits for its replacement. Every pass repeats the
-//! attempt's writes, and rolls it back at `readyTimeout`.
+//! attempt's writes, until `timeout` ends it at `readyTimeout`.
 
 use super::{
-    abandon, attempt, drifted,
+    attempt, drifted,
     ending::{Cancellation, cancel},
     handover::{await_end_of_hold, is_disrupted, move_pods, with_room},
     launches::{self, UselessLaunches},
@@ -11,7 +11,7 @@ use super::{
     recreate::{Recreation, recreate_placeholder, whole_node_fits},
     replacement::{self, Replacement},
     rollback::{RollbackCause, rollback},
-    rolled_out, turns, unscheduled,
+    rolled_out, timeout, turns, unscheduled,
 };
 use crate::{
     api::{karpenter::NodeClaim, pod::Pod, state::State, time::to_annotation},
@@ -44,7 +44,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
         return Ok(cancellation.into());
     }
     if rotation.has_timed_out {
-        return time_out(context, rotation, gate).map(Next::from);
+        return timeout::time_out(context, rotation, gate).map(Next::from);
     }
     let name = &claim.metadata.name;
     let host = rotation.placeholder_state.node().and_then(|node| context.claim_on(node));
@@ -95,18 +95,6 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
         PlaceholderState::Running { .. } => return await_replacement(context, verdict, rotation, next),
     };
     command.map(Next::from)
-}
-
-/// Returns the rollback of an attempt that has timed out, unless it can go on without its unfinished rollouts, or they only
-/// wait for their owners.
-fn time_out(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Command, Missing> {
-    if gate.is_none()
-        && let Some(record) = rotation.rollouts()
-        && let Some(command) = abandon::step_at_timeout(context, rotation, record)?
-    {
-        return Ok(command);
-    }
-    rollback(context, rotation, RollbackCause::Timeout { gate })
 }
 
 /// Returns the next command once the placeholder is running: move the Pods, keep waiting, or ask for a different node.

@@ -1,5 +1,7 @@
 //! Rolls back an attempt that has timed out, launches only useless nodes, or was aborted by a user.
 
+use chrono::TimeDelta;
+
 use super::{
     attempt::{annotate, begin},
     ending::{Cancellation, cancel, rejection_event, release_anchor_and_log, release_anchor_as_canceled},
@@ -23,7 +25,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, Check},
-        blockers::{daemon_sets, node, outages},
+        blockers::{daemon_sets, node},
         context::PoolContext,
         step::{Action, Command, Planned},
         surge::affinity,
@@ -36,6 +38,8 @@ use crate::{
 pub enum RollbackCause<'a> {
     /// The attempt took longer than `readyTimeout`. A closed `gate` was holding its drain.
     Timeout { gate: Option<&'a Blocker> },
+    /// No pass ran for this long, and an earlier attempt was already canceled at its timeout.
+    MissedPasses(TimeDelta),
     /// Karpenter would keep launching useless nodes, for this reason.
     UselessLaunches(String),
     /// A user aborted the rotation.
@@ -109,13 +113,18 @@ pub fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: Rollb
 /// Returns the write that stores the cause of the failure on the NodePool; `None` if this attempt has stored one. The
 /// first cause is kept, because a repeated rollback has already removed the evidence.
 fn store_cause(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str) -> Option<Planned> {
-    let (pool, name) = (&context.pool.metadata, &rotation.claim.metadata.name);
-    let attempt = rotation.started..=context.now;
-    if LastFailure::of(pool).is_some_and(|noted| noted.claim == *name && attempt.contains(&noted.at)) {
+    if has_stored_cause(context, rotation) {
         return None;
     }
+    let name = &rotation.claim.metadata.name;
     let record = serde_json::to_string(&LastFailure::new(context.now, name, why)).ok()?;
     Some(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteFailure { claim: name.clone(), record })))
+}
+
+/// Whether the NodePool has the cause of this attempt's failure, so that an earlier pass has begun to roll it back.
+pub fn has_stored_cause(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> bool {
+    let attempt = rotation.started..=context.now;
+    LastFailure::of(&context.pool.metadata).is_some_and(|noted| noted.claim == rotation.claim.metadata.name && attempt.contains(&noted.at))
 }
 
 /// Returns the write that stores on the NodeClaim why its attempt has failed, for `status`; `None` if that is stored.
@@ -161,15 +170,11 @@ fn awaited_workload(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Op
         Some(_) | None => {}
     }
     let is_for_workload = |hold: &Blocker| matches!(hold.code.row().check, Some(Check::Workloads | Check::Services));
-    Ok(match node::veto(context, claim, Act::Drain)? {
-        Some(hold) if is_for_workload(&hold) || node::is_brief(context, claim, &hold) => Some(hold),
-        None if gate.is_none() => outages::recent_blocker(context, claim),
-        Some(_) | None => None,
-    })
+    Ok(node::veto(context, claim, Act::Drain)?.filter(|hold| is_for_workload(hold) || node::is_brief(context, claim, hold)))
 }
 
 /// Whether the replacement is Ready, and all rollouts that have begun have finished.
-fn is_only_drain_left(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
+pub fn is_only_drain_left(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
     let claim = rotation.claim;
     let Some(record) = rotation.rollouts() else { return Ok(matches!(replacement::find_state(context, claim)?, Replacement::Ready(_))) };
     Ok(record.staying(context, claim)?.is_empty()
@@ -226,6 +231,14 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
                 format!("no replacement node was {state} within readyTimeout {timeout}: {rejected}{missing}{hint}"),
             )
         }
+        RollbackCause::MissedPasses(pause) => (
+            format!("passes were missed again during the rotation of NodeClaim {name}"),
+            format!(
+                "passes run too rarely for readyTimeout {timeout}: none ran for {}, and an earlier attempt also ran out of time. Check the \
+                 CronJob's schedule, and that its Pods start",
+                format_duration(*pause)
+            ),
+        ),
         RollbackCause::UselessLaunches(why) => {
             (format!("rolling back the rotation of NodeClaim {name} to stop further launches"), why.clone())
         }

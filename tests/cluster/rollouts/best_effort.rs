@@ -1,8 +1,14 @@
 //! Rollouts by Namespace label that can't happen, on real Karpenter. Each case has a Namespace, a NodePool of one node, a
 //! policy and a Deployment, all of the same name.
 
+use chrono::TimeDelta;
+
 use super::*;
-use crate::admission::rule;
+use crate::{
+    admission::rule,
+    missed_passes::{READY_TIMEOUT, miss_passes},
+    policy::{ending, now},
+};
 
 /// How a case opts in to rollouts.
 #[derive(Clone, Copy, PartialEq)]
@@ -99,6 +105,24 @@ async fn a_reverted_write_fails_only_the_attempt_on_a_deployment_with_the_annota
 
     assert!(why_abandoned(&passes, "labeled").await.contains("a tool reverts the annotation"));
     assert_eq!((why_abandoned(&passes, "untouched").await.as_str(), stamp_of(&passes, "untouched").await.is_some()), ("", true));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_rollout_that_is_reverted_while_no_pass_runs_leads_to_no_eviction_after_the_window() {
+    let passes = start_with(&[("labeled", OptIn::Label)], Duration::from_secs(12)).await;
+    let old = passes.only_claim("labeled").await;
+    let policy = by_placeholder("labeled").with("surge.readyTimeout", READY_TIMEOUT);
+    passes.restart(policy.clone()).await;
+    passes.until("the rollout has begun", async || stamp_of(&passes, "labeled").await.is_some()).await;
+    let revert = json!({"spec": {"template": {"metadata": {"annotations": {keys::MOVED_AT: null}}}}});
+    passes.kubectl(&format!("-n labeled patch deployment labeled --type=merge --patch={revert}")).await;
+    passes.apply(&[ending(policy, now() + TimeDelta::hours(5))]).await;
+    miss_passes().await;
+
+    passes.wait_for_karpenter().await;
+    assert!(passes.claim(&old).await.is_some_and(|claim| claim["metadata"]["deletionTimestamp"].is_null()), "the node was drained");
+    assert_eq!((passes.outcomes("labeled").await, passes.anchor("labeled").await), (json!({}), None));
 }
 
 #[tokio::test(flavor = "multi_thread")]

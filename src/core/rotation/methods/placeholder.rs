@@ -39,7 +39,7 @@
 //! | | the same, and a user aborts it | [`rollback::rollback`], or only [`ending::cancel`] if no attempt has started |
 //! | | without a state, and a gate is closed | [`ending::cancel`] |
 //! | | `pending` or without a state | [`pending::pending`]: waits for the replacement and for the [`rolling_out`] of Deployments that opted in, then drains. Rolls back after useless launches, and ends at `readyTimeout` by [`timeout::time_out`] |
-//! | | `draining` | [`draining::draining`]: monitors the drain, repeats a lost deletion if the replacement exists, and removes the anchor once the drain has released its slot |
+//! | | `draining` | [`draining::draining`]: monitors the drain, repeats a lost deletion within `readyTimeout` if the replacement exists and no gate is closed, and removes the anchor once the drain has released its slot |
 //! | | `failed`, and not counted yet | [`failed::count_failure`] |
 //! | | `failed`, and someone else deletes it | [`gone::expire`] |
 //! | | `failed`, and no gate stops a retry | [`failed::retry`]: tried again, or released |
@@ -152,7 +152,7 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, q
             let against_drain = pool::first_blocking(context, claim, state.stopping(Act::Drain).chain(&of_canary))?;
             return pending::pending(context, &state.recovery.canary.verdict, &rotation, against_drain);
         }
-        Phase::Draining => draining::draining(context, &rotation)?,
+        Phase::Draining => draining::draining(context, state, anchor, &rotation)?,
         Phase::Failed if let Some(failed_at) = failed::uncounted_failure_time(context, anchor, claim) => {
             failed::count_failure(context, claim, failed_at)
         }

@@ -16,15 +16,23 @@ fn drains(since: TimeDelta) -> Fleet {
         .change(Kind::Node, "node-b", |node| node.frozen("a"))
 }
 
+/// A pass set `a` to `draining` that long ago, and did not delete it.
+fn interrupted(since: TimeDelta) -> Fleet {
+    let fleet = fleet().mirrored("a", since).claim("a", |claim| claim.state("draining")).placeholder("a", |pod| pod);
+    fleet.host("b", |claim| claim).change(Kind::Node, "node-b", |node| node.frozen("a"))
+}
+
+#[test]
+fn a_lost_delete_waits_for_a_freeze_and_is_canceled_after_ready_timeout() {
+    let frozen = |since| action(&interrupted(since).note(keys::FREEZE, ago(-hours(1))));
+    assert_snapshot!(frozen(mins(15)), @"await-surge: not deleting NodeClaim a yet: the NodePool is paused (freeze), until 2026-12-02T04:00:00Z");
+    assert_snapshot!(frozen(mins(16)), @"release: canceling the rotation of NodeClaim a: the NodePool is paused (freeze), until 2026-12-02T04:00:00Z");
+    assert_snapshot!(action(&interrupted(mins(16))), @"release: canceling the rotation of NodeClaim a: its deletion was interrupted, and was not repeated within readyTimeout 15m");
+}
+
 #[test]
 fn a_delete_that_was_lost_is_issued_again() {
-    let fleet = fleet()
-        .anchored("a")
-        .claim("a", |claim| claim.state("draining"))
-        .placeholder("a", |pod| pod)
-        .host("b", |claim| claim)
-        .change(Kind::Node, "node-b", |node| node.frozen("a"));
-    assert_snapshot!(check(&fleet), @"
+    assert_snapshot!(check(&interrupted(mins(15))), @"
     asks nodes of web
     asks pods on node-a
     asks budgets in shop
@@ -59,8 +67,9 @@ fn annotations_alone_delete_no_node() {
     };
     assert_snapshot!(marked(|node| node), @"drain: deleting NodeClaim a, whose replacement node is Ready");
     let own = action(&forged.clone().change(Kind::Node, "node-a", |node| node.held("a")));
-    for told in [marked(|node| node.condition("Ready", "False")), marked(|node| node.label(keys::NODEPOOL_LABEL, "other")), own] {
-        assert_eq!(told, action(&forged));
+    assert_eq!(own, action(&forged));
+    for told in [marked(|node| node.condition("Ready", "False")), marked(|node| node.label(keys::NODEPOOL_LABEL, "other"))] {
+        assert!(told.starts_with("await-surge: not deleting NodeClaim a yet: no other Ready node"), "{told}");
     }
     let by_mode = forged.note(keys::ROTATION_MODE, "forceful-fallback");
     assert_snapshot!(action(&by_mode), @"release: canceling the rotation of NodeClaim a: no policy enables forcefulFallback, or the node is not close to its expiration");

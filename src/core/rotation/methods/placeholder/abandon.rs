@@ -79,10 +79,15 @@ pub fn step_at_timeout(context: &PoolContext<'_>, rotation: &Rotation<'_>, recor
     if progress.contains(&RolloutProgress::Awaited) {
         return Ok(None);
     }
-    if !progress.contains(&RolloutProgress::OwnerDeploys) {
+    let cause = if progress.contains(&RolloutProgress::OwnerDeploys) {
+        Cancellation::OwnerDeploying
+    } else if context.open_part().is_none() {
+        // Giving up restarts the timeout, so after missed passes the eviction could come at any hour.
+        Cancellation::TimedOutWithoutFault("a rollout is not possible, and its Pods are not evicted after the window")
+    } else {
         return abandon_impossible_rollouts(context, rotation, record, &staying);
-    }
-    let mut next = cancel(context, claim, Cancellation::OwnerDeploying);
+    };
+    let mut next = cancel(context, claim, cause);
     next.effects.splice(..0, rolling_out::revert_rollouts(context, claim)?);
     Ok(Some(next))
 }

@@ -8,13 +8,20 @@ use super::{
     replacement,
 };
 use crate::{
-    api::{karpenter::NodeClaim, keys, state::State, time::later},
+    api::{
+        anchors::Anchor,
+        karpenter::NodeClaim,
+        keys,
+        state::State,
+        time::{format_duration, later},
+    },
     effect::{ClaimWrite, Effect, End, PoolWrite},
     rotation::{
         blocker_table::Act,
-        blockers::node,
+        blockers::{node, pool},
         context::PoolContext,
         drain::{self, watch},
+        state::PoolState,
         step::{Action, Command, Drain, Planned, Wait},
         surge::{self, pod::placeholders_of},
     },
@@ -22,39 +29,62 @@ use crate::{
 };
 
 /// Returns the next command for a NodeClaim in the state `draining`.
-///
-/// If it is not being deleted yet, either a pass died just before the deletion or someone forged the state. It is only
-/// deleted if a usable replacement node proves the former.
-pub fn draining(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Command, Missing> {
+pub fn draining(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, rotation: &Rotation<'_>) -> Result<Command, Missing> {
     let claim = rotation.claim;
     let name = &claim.metadata.name;
     let mut next = if claim.metadata.is_deleting() {
         watch_drain(context, claim)?
-    } else if let Some(hold) = node::veto(context, claim, Act::Drain)? {
-        return Ok(postpone_deletion(context, rotation, &hold.detail));
-    } else if replacement::has_usable_reserved_node(context, rotation)? {
+    } else if let Some(instead) = instead_of_deletion(context, state, anchor, rotation)? {
+        return Ok(instead);
+    } else {
         let mut next = Command::new(Action::Drain, format!("deleting NodeClaim {name}, whose replacement node is Ready"));
         next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
         next.effects.push(delete_claim(context, claim));
         next
-    } else {
-        return Ok(postpone_deletion(context, rotation, "no other Ready node in the NodePool is annotated as its replacement"));
     };
     next.effects.insert(0, mirror_draining(context, name));
     Ok(next)
 }
 
-/// Returns the command that postpones an interrupted deletion until `readyTimeout`. It cancels the rotation after that
-/// time, or if no node is reserved as the replacement.
-fn postpone_deletion(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str) -> Command {
+/// Returns the command that postpones or cancels an interrupted deletion; `None` if it can be repeated now. After
+/// `readyTimeout` it never is, because the window may be long over.
+fn instead_of_deletion(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    anchor: &Anchor,
+    rotation: &Rotation<'_>,
+) -> Result<Option<Command>, Missing> {
     let claim = rotation.claim;
-    let running = later(context.now, -context.settings().ready_timeout)..=context.now;
-    let is_in_time = claim.metadata.stamp(keys::STARTED_AT).time().is_some_and(|started| running.contains(&started));
-    if !is_in_time || rotation.reserved_hosts.is_empty() {
-        return cancel(context, claim, Cancellation::UnsafeDeletion(why));
+    let timeout = context.settings().ready_timeout;
+    let interrupted_at = anchor.drains_since().or(claim.metadata.stamp(keys::STARTED_AT).time());
+    let is_in_time = interrupted_at.is_some_and(|at| (later(context.now, -timeout)..=context.horizon()).contains(&at));
+    Ok(match obstacle_to_deletion(context, state, rotation)? {
+        None if is_in_time => None,
+        None => {
+            let why = format!("its deletion was interrupted, and was not repeated within readyTimeout {}", format_duration(timeout));
+            Some(cancel(context, claim, Cancellation::UnsafeDeletion(&why)))
+        }
+        Some(why) if is_in_time && !rotation.reserved_hosts.is_empty() => {
+            let next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
+            Some(next.waiting(format!("not deleting NodeClaim {} yet: {why}", claim.metadata.name)))
+        }
+        Some(why) => Some(cancel(context, claim, Cancellation::UnsafeDeletion(&why))),
+    })
+}
+
+/// Returns what forbids the deletion of a `draining` NodeClaim now, if anything. Either a pass died just before the
+/// deletion, or someone forged the state, and only a usable replacement node proves the former.
+fn obstacle_to_deletion(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation<'_>) -> Result<Option<String>, Missing> {
+    if let Some(gate) = pool::first_blocking(context, rotation.claim, state.stopping(Act::Drain))? {
+        return Ok(Some(gate.detail.clone()));
     }
-    let next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
-    next.waiting(format!("not deleting NodeClaim {} yet: {why}", claim.metadata.name))
+    if let Some(hold) = node::veto(context, rotation.claim, Act::Drain)? {
+        return Ok(Some(hold.detail));
+    }
+    if !replacement::has_usable_reserved_node(context, rotation)? {
+        return Ok(Some("no other Ready node in the NodePool is annotated as its replacement".into()));
+    }
+    Ok(None)
 }
 
 /// Returns the write that copies the state `draining` to the anchor (the rotation's annotations on the NodePool). Once

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::{
     program::{Ended, POLICY, fed},
+    reading::node,
     server::Server,
 };
 
@@ -178,7 +179,10 @@ fn a_wrong_clock_never_opens_the_budget() {
         let mut pool = pool(json!([closed()]));
         // A rotation in flight goes on under a wrong clock.
         pool["metadata"]["annotations"] = json!({"noderotation.io/active-rotation": "gone"});
-        let server = Server::healthy().with([pool, serde_yaml_ng::from_str(&always_open).unwrap()]);
+        let mut drifted = node("web-1", wall() - TimeDelta::days(1));
+        let condition = json!({"type": "Drifted", "status": "True", "lastTransitionTime": wall()});
+        drifted[0]["status"]["conditions"].as_array_mut().unwrap().push(condition);
+        let server = Server::healthy().with([pool, serde_yaml_ng::from_str(&always_open).unwrap()]).with(drifted);
         server.cluster.store(|store| store.now = Some(wall() + apart));
         server.run("run").exits(code).logs("complete");
         assert_eq!(server.cluster.get(WEB).unwrap()["spec"]["disruption"]["budgets"][0]["nodes"], nodes);

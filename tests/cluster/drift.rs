@@ -1,12 +1,11 @@
 //! `driftInWindows` and `replaceDrifted` on real Karpenter. `make verify` runs it on the oldest version, too.
 
 mod entries;
+mod missed_passes;
 mod schedules;
 mod table;
 mod tofu;
 pub mod tools;
-
-use std::time::Duration;
 
 use chrono::TimeDelta;
 use control_plane::{INSTANCE_TYPE, Pool, has_condition};
@@ -36,6 +35,15 @@ fn stop() -> Value {
 
 async fn drifted(passes: &Passes, pool: &str) -> usize {
     passes.claims(pool).await.iter().filter(|claim| has_condition(claim, "Drifted")).count()
+}
+
+/// Gives the NodePool a drifted node that Karpenter leaves alone, because our budget only opens while one is waiting.
+async fn keep_one_drifted(passes: &Passes, pool: &str) {
+    passes.deploy(&large(pool, 1)).await;
+    let of_pool = format!("--selector karpenter.sh/nodepool={pool}");
+    passes.kubectl(&format!("annotate nodes {of_pool} karpenter.sh/do-not-disrupt=true")).await;
+    passes.kubectl(&format!("annotate nodeclaims {of_pool} --overwrite karpenter.sh/nodepool-hash=1")).await;
+    passes.wait_for("the node has drifted", async || drifted(passes, pool).await == 1).await;
 }
 
 /// Runs passes until our budget allows one node. One pass may not be enough: after each change to its spec, a NodePool
@@ -86,15 +94,6 @@ async fn a_new_template_is_applied_in_the_window() {
         (is_new("web").await, drifted(&passes, "web").await, passes.told("RotationStarted", "reason: drift").await.len()),
         (true, 0, 6)
     );
-
-    // Passes stop inside the window.
-    let end = minute_after(10);
-    passes.apply(&[ending(in_windows("web"), end)]).await;
-    until_open(&passes, "web").await;
-    tokio::time::sleep((end - now()).to_std().unwrap_or_default()).await;
-    apply("500h").await;
-    tokio::time::sleep(Duration::from_secs(35)).await;
-    assert_eq!((is_new("web").await, drifted(&passes, "web").await), (true, 6));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -93,10 +93,10 @@ async fn karpenter_replaces_marked_nodes_behind_our_budget() {
     );
     let status: Value = serde_json::from_str(&passes.says("status -o json").await).unwrap();
     assert_eq!([&status["inFlight"][0]["by"], &status["inFlight"][0]["reason"]], ["Karpenter", "restart"]);
-    assert_eq!(
-        passes.budgets("web").await,
-        json!([{"nodes": "10%"}, {"nodes": "1", "reasons": ["Drifted"], "schedule": "* * * * *", "duration": "7997h37m0s"}])
-    );
+    let budgets = passes.budgets("web").await;
+    let entry = |nodes: &str, cron: &Value| json!({"nodes": nodes, "reasons": ["Drifted"], "schedule": cron, "duration": "7997h37m0s"});
+    // The last entry closes the budget in a few minutes, unless a pass renews it.
+    assert_eq!(budgets, json!([{"nodes": "10%"}, entry("1", &json!("* * * * *")), entry("0", &budgets[2]["schedule"])]));
     passes.plane.start_karpenter().unwrap();
     passes.until_restarted("web").await;
     passes.kubectl("delete rotationpolicy web").await;

@@ -270,7 +270,8 @@ fn an_open_drift_budget_stays_open_until_a_freeze_and_the_users_budget_is_kept()
         let budgets = cluster.server().get(&pool("drift")).unwrap()["spec"]["disruption"]["budgets"].clone();
         Vec::from_iter(budgets.as_array().unwrap().iter().map(|budget| budget["nodes"].clone()))
     };
-    assert_eq!(allowed_after_pass(), ["10%", "1"]);
+    // The last entry closes it if passes stop.
+    assert_eq!(allowed_after_pass(), ["10%", "1", "0"]);
     cluster.annotate(&pool("drift"), "freeze", Some("2999-01-01T00:00:00Z"));
     assert_eq!(allowed_after_pass(), ["10%", "0"]);
 }

@@ -28,6 +28,10 @@ pub fn replace(pool: &NodePool, entries: &[Value]) -> Patch {
     }
     all.extend_from_slice(entries);
     let put_back = PutBack::after_overwrite(pool).and_then(|record| serde_json::to_string(&record).ok());
+    // A renewal keeps the count, or a tool that restores the entries less often than that would never be noticed.
+    if put_back.is_none() && entries.first() == present.first() {
+        return patch.budgets(all);
+    }
     patch.note(meta, keys::BUDGETS_PUT_BACK, put_back).budgets(all)
 }
 

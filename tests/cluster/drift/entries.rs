@@ -7,7 +7,7 @@ use noderotation::api::{
 };
 use serde_json::{Value, json};
 
-use super::{in_windows, stop, until_open};
+use super::{in_windows, keep_one_drifted, stop, until_open};
 use crate::{
     passes::Passes,
     policy::{ending, now},
@@ -78,6 +78,7 @@ async fn entries_of_an_earlier_version_are_taken_up(passes: &Passes) {
 
 async fn entries_that_a_person_applies_are_kept_up(passes: &Passes) {
     passes.install(&pool("edited")).await;
+    keep_one_drifted(passes, "edited").await;
     passes.close_window("edited").await;
     let mut file: Value = serde_json::from_str(&passes.kubectl("get nodepool edited -o json").await).unwrap();
     file["metadata"].as_object_mut().unwrap().remove("resourceVersion");
@@ -85,7 +86,8 @@ async fn entries_that_a_person_applies_are_kept_up(passes: &Passes) {
     passes.kubectl_with(&["apply", "-f", "-"], &file.to_string()).await;
     passes.apply(&[in_windows("edited")]).await;
     until_open(passes, "edited").await;
-    assert_eq!(passes.budgets("edited").await, json!([{"nodes": "20%"}, budget::for_drift(Nodes::Count(1))]));
+    let budgets = passes.budgets("edited").await;
+    assert_eq!(budgets.as_array().unwrap()[..2], [json!({"nodes": "20%"}), budget::for_drift(Nodes::Count(1))]);
     passes.delete_policy("edited").await;
     assert_eq!(passes.budgets("edited").await, json!([{"nodes": "20%"}]));
 }
@@ -93,6 +95,8 @@ async fn entries_that_a_person_applies_are_kept_up(passes: &Passes) {
 async fn passes_give_way_to_a_tool(passes: &Passes) {
     let budgets = json!([default(), budget::for_drift(Nodes::Count(0))]);
     let in_git = pool("synced").spec("disruption", json!({"consolidateAfter": "Never", "budgets": budgets}));
+    passes.install(&in_git).await;
+    keep_one_drifted(passes, "synced").await;
     passes.apply(&[in_windows("synced")]).await;
     let mut stayed = Vec::new();
     for _ in 0..4 {

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    in_windows, is_open,
+    in_windows, is_open, keep_one_drifted,
     tools::{Module, Tool},
     until_open,
 };
@@ -17,7 +17,7 @@ async fn opentofu_fares_as_documented() {
     assert_eq!(saved_plans(&passes, "plain", false).await, Saved { fails_after_a_rotation: true, brings_freeze_back: true });
     assert_eq!(saved_plans(&passes, "summed", true).await, Saved { fails_after_a_rotation: false, brings_freeze_back: false });
 
-    a_saved_plan_is_void_once_the_window_opens(&passes).await;
+    a_saved_plan_is_void_once_the_budget_opens(&passes).await;
 
     for life in ["720h", "600h"] {
         Tool::Tofu.apply(&passes.plane, &pool("updated").expire_after(life).objects()[1]).succeeded();
@@ -27,11 +27,12 @@ async fn opentofu_fares_as_documented() {
     assert!(passes.told_once("DriftNotHeld", "Terraform owns").await.contains("set replaceDrifted: true"));
 }
 
-async fn a_saved_plan_is_void_once_the_window_opens(passes: &Passes) {
+async fn a_saved_plan_is_void_once_the_budget_opens(passes: &Passes) {
     let module = Module { plane: &passes.plane, folder: passes.plane.directory().join("held") };
     passes.apply(&pool("held").objects()[..1]).await;
     plan(&module, "held", "10", true);
     module.run("apply saved").succeeded();
+    keep_one_drifted(passes, "held").await;
     passes.apply(&[in_windows("held").with("suspend", true)]).await;
     passes.idle(1).await;
     plan(&module, "held", "20", true);

@@ -1,6 +1,7 @@
 //! `driftInWindows`, and in the folder all else about drift.
 
 mod entries;
+mod renewals;
 mod replace;
 mod stalled;
 
@@ -27,6 +28,13 @@ pub fn drifted(nodes: usize, change: impl FnOnce(&mut Scenario)) -> Night {
     })
 }
 
+/// Returns a night with one drifted node, which Karpenter leaves alone.
+fn with_waiting_node() -> Night {
+    let night = drifted(1, |_| ());
+    night.pool().annotate(Kind::Node, "node-web-0", keys::DO_NOT_DISRUPT, Some("true"));
+    night
+}
+
 /// Our entry between the windows.
 fn closed() -> Value {
     json!({"nodes": "0", "reasons": ["Drifted"], "schedule": "* * * * *", "duration": "7997h37m0s"})
@@ -50,25 +58,28 @@ fn drift_waits_for_the_window_and_for_the_end_of_a_freeze() {
 }
 
 #[test]
-fn without_passes_drift_ends_with_the_window_or_at_a_blackout() {
+fn without_passes_drift_ends_within_six_minutes_or_with_the_window_or_at_a_blackout() {
     let blackout = json!([{"timezone": "America/Sao_Paulo", "from": "2026-12-01", "to": "2026-12-01"}]);
-    for (blackouts, end) in [(Value::Null, "03:55".."04:02"), (blackout, "02:55".."03:02")] {
-        let night = drifted(100, |scenario| scenario.policy["blackouts"] = blackouts);
-        night.until("02:00");
+    for (blackouts, last_pass, end) in [(Value::Null, "02:30", "02:36"), (Value::Null, "03:57", "04:00"), (blackout, "02:57", "03:00")] {
+        let night = drifted(10, |scenario| scenario.policy["blackouts"] = blackouts);
+        night.pool().advance(format!("2026-12-01T{last_pass}:00Z").parse().unwrap());
+        night.pass();
         night.pool().advance(later(begin(), TimeDelta::hours(23)));
-        assert!(end.contains(&night.times(Event::Drifted).pop().unwrap().as_str()), "{:?}", night.times(Event::Drifted));
+        let launches = night.times(Event::Launched);
+        assert!(launches.len() > 1 && launches.iter().all(|time| time.as_str() < end), "{launches:?}");
     }
 }
 
 #[test]
 fn the_budget_follows_a_change_of_the_clock() {
-    let night = drifted(0, |scenario| scenario.policy["maintenanceWindows"][0]["timezone"] = json!("Europe/Berlin"));
+    let night = drifted(1, |scenario| scenario.policy["maintenanceWindows"][0]["timezone"] = json!("Europe/Berlin"));
     for (time, end) in [
-        ("2027-03-27T01:00:00Z", json!("0 3 27 3 *")),
-        ("2027-03-29T00:00:00Z", json!("0 2 29 3 *")),
+        ("2027-03-27T02:58:00Z", json!("0 3 27 3 *")),
+        ("2027-03-29T01:58:00Z", json!("0 2 29 3 *")),
         ("2027-03-29T02:00:00Z", Value::Null),
     ] {
         night.pool().advance(time.parse().unwrap());
+        night.pool().change_template(0);
         night.pass();
         assert_eq!(night.budgets()[2]["schedule"], end);
     }
@@ -97,7 +108,7 @@ fn budgets_of_others_stay_as_they_are() {
 
 #[test]
 fn drift_is_not_held_while_the_budgets_are_refused() {
-    let night = drifted(2, |_| ());
+    let night = with_waiting_node();
     night.until("03:59");
     let night = Night { refuses: |effect| matches!(effect, Effect::Pool(_, PoolWrite::Budgets { .. })), ..night };
     assert_eq!(night.pass().drift, Drift::Open);

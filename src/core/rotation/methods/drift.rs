@@ -1,10 +1,10 @@
 //! Implements `driftInWindows`: entries in the NodePool disruption budgets let Karpenter replace drifted nodes only
-//! while a rotation may start. `replaceDrifted` writes no entries; its nodes are candidates like any other.
+//! while a rotation may start, and passes are running. `replaceDrifted` writes no entries; its nodes are candidates like any other.
 
 pub mod endless;
 pub mod guard;
 
-use chrono::TimeDelta;
+use chrono::{DurationRound, TimeDelta};
 use serde_json::Value;
 
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
         events::Reason,
         keys,
         safe_text::one_line,
-        time::Time,
+        time::{Time, later},
     },
     effect::{Effect, PoolWrite},
     policy::ReplacementMethod,
@@ -30,9 +30,8 @@ use crate::{
     schedule::findings::drift_not_held,
 };
 
-/// How far ahead a window may end and still get a closing entry. Beyond that, last year's match of the entry's cron
-/// schedule would still be active.
-const AHEAD: TimeDelta = TimeDelta::days(30);
+/// An open budget closes by itself after at most this many cadences without a pass.
+const OPEN_CADENCES: i32 = 6;
 
 /// The planned changes to noderotation's entries in the NodePool disruption budgets.
 #[derive(Default)]
@@ -77,8 +76,8 @@ pub fn plan_budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftB
     next
 }
 
-/// Returns whether noderotation's NodePool disruption budgets should be absent, allow no drift, or allow it until the
-/// window ends.
+/// Returns whether noderotation's NodePool disruption budgets should be absent or allow no drift, or until when they may
+/// allow it.
 fn wanted_entries(context: &PoolContext<'_>, state: &PoolState) -> WantedBudget {
     let settings = context.settings();
     let has_ours = || budget::has_ours(context.pool);
@@ -130,12 +129,26 @@ fn close(context: &PoolContext<'_>, next: &mut BudgetPlan) {
     next.bookkeeping.writes.extend(write_if_changed(context, vec![budget::for_drift(Nodes::Count(0))]));
 }
 
-/// Adds the writes to `next` that let Karpenter replace drifted nodes until `end`. A write that lowers the NodePool
-/// disruption budget goes into `bookkeeping`, and one that raises it into `opening`, which is sent last.
+/// Returns when the next renewal of an open budget is due, and when the budget closes without one.
+///
+/// Both lie on a grid of half the period, so that not every pass writes. Karpenter resets the NodePool's condition
+/// `NodeRegistrationHealthy` at each write (`pkg/controllers/nodepool/registrationhealth/controller.go`).
+fn renewal_and_closing(context: &PoolContext<'_>) -> (Time, Time) {
+    // A cron schedule has whole minutes.
+    let minutes = ((context.config.cadence * OPEN_CADENCES).num_seconds() + 59) / 60;
+    let step = TimeDelta::minutes((minutes / 2).max(1));
+    let last_step = context.now.duration_trunc(step).unwrap_or(context.now);
+    (later(last_step, step), later(last_step, TimeDelta::minutes(minutes)))
+}
+
+/// Adds the writes to `next` that let Karpenter replace drifted nodes for a few minutes, and at most until `end`. A write
+/// that lowers or renews the NodePool disruption budget goes into `bookkeeping`, and one that raises it into `opening`,
+/// which is sent last.
 fn open_until(context: &PoolContext<'_>, end: Time, numbers: DriftBudget, next: &mut BudgetPlan) {
+    let (renewal, closing) = renewal_and_closing(context);
     let entries = |nodes: usize| {
-        // This entry closes the budget at the end of the window, even if passes stop running.
-        let closing = (end - context.now < AHEAD).then(|| budget::closing_at(end));
+        // Only a pass notices a bad AMI, so this entry closes the budget if passes stop.
+        let closing = (nodes > 0).then(|| budget::closing_at(closing.min(end)));
         let nodes = Nodes::Count(u32::try_from(nodes).unwrap_or(u32::MAX));
         std::iter::once(budget::for_drift(nodes)).chain(closing).collect::<Vec<_>>()
     };
@@ -150,6 +163,9 @@ fn open_until(context: &PoolContext<'_>, end: Time, numbers: DriftBudget, next: 
         write_if_changed(context, entries(kept)).filter(|_| kept > present)
     };
     next.opening = write.map(|write| Opening { slots, write });
+    if opened > 0 {
+        next.bookkeeping.wait = next.bookkeeping.wait.clone().and(Wait::until(renewal));
+    }
     if context.config.max_in_flight.is_some() && context.claims.iter().any(|claim| claim.drifted_at().is_some()) {
         next.bookkeeping.wait.on = Awaited::Slot;
     }

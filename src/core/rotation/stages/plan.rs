@@ -2,7 +2,11 @@
 //! disruption budget for drift gets the remaining slots.
 
 use crate::{
-    api::{encoded::Encoded, marks::Marks},
+    api::{
+        encoded::Encoded,
+        karpenter::{DRIFTED, NodeClaim},
+        marks::Marks,
+    },
     effect::{ClaimWrite, Effect},
     policy::ReplacementMethod,
     rotation::{
@@ -134,6 +138,12 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
 
 /// Returns how many of these slots the rotations of this step leave to the NodePool disruption budget for drift.
 fn drift_budget(context: &PoolContext<'_>, state: &PoolState, running: &[Command], planning: &Planning, slots: usize) -> DriftBudget {
+    // An open budget would let a new AMI in before any pass has seen it.
+    let is_waiting = |claim: &&NodeClaim| (claim.is(DRIFTED) || claim.is_marked()) && !claim.metadata.is_deleting();
+    let adds_marks = planning.start.is_some() && matches!(planning.intent, Intent::Mark(_));
+    if !adds_marks && !context.claims.iter().any(is_waiting) {
+        return DriftBudget { kept: 0, opened: 0, slots: 0 };
+    }
     // Karpenter only counts a rotation by placeholder once its node is draining.
     let by_placeholder = placeholder::surging(context).max(usize::from(planning.wants_placeholder));
     // A node that can't be read might have started.

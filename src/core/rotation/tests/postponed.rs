@@ -188,6 +188,7 @@ fn a_postponed_search_widens_no_drift_budget_and_clears_no_rejection_or_hold() {
     let fleet =
         known.proven().setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).note(keys::DRIFT_BUDGETS, closed.to_string());
     let fleet = fleet.change(Kind::NodePool, "web", |pool| pool.spec("disruption", json!({"budgets": closed})));
+    let fleet = fleet.host("drifted", Object::drifted);
     let outcome = |lists| {
         let step = &with_lists(&fleet, lists).steps["web"];
         (step.opening.is_some(), format!("{:?}", step.before).contains(keys::REJECTIONS))

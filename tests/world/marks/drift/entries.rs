@@ -10,7 +10,7 @@ use noderotation::{
 };
 use serde_json::{Value, json};
 
-use super::{Night, closed, drifted, stop};
+use super::{Night, closed, drifted, stop, with_waiting_node};
 
 fn wide() -> Value {
     json!({"nodes": "100%"})
@@ -85,7 +85,7 @@ fn entries_of_earlier_versions_are_taken_up_only_with_their_record() {
 #[test]
 fn passes_give_way_to_a_tool_that_keeps_putting_an_entry_back() {
     for has_policy in [true, false] {
-        let night = drifted(0, |_| ());
+        let night = with_waiting_node();
         night.until("02:01");
         night.pool().view.policies.retain(|_, _| has_policy);
         let in_git = json!([wide(), closed()]);
@@ -164,5 +164,5 @@ fn marks_go_before_the_budget_when_the_policy_goes() {
 fn the_open_entry_has_a_number_and_no_percentage() {
     let night = drifted(10, |scenario| scenario.policy["surge"] = json!({"atOnce": "10%", "settleTimeout": "0s"}));
     night.until("02:00");
-    night.each_minute("02:30", || assert_eq!(night.budgets()[1]["nodes"], "1"));
+    night.each_minute("02:08", || assert_eq!(night.budgets()[1]["nodes"], "1"));
 }

@@ -181,7 +181,7 @@ fn track_rotation(
                 let (write, message) = unmark_with_event(context, claim, None, &why);
                 bookkeeping.writes.push(write);
                 message
-            } else if !is_busy && is_blocked(context, claim, mark) {
+            } else if !is_busy && is_blocked(context, claim, mark) && !has_lacked_passes(context, mark) {
                 let event = blocked_event(context, claim, mark)?;
                 bookkeeping.writes.extend(is_late(context, mark).then(|| unmark_after_timeout(context, claim)));
                 bookkeeping.events.push(event.clone());
@@ -236,6 +236,13 @@ fn is_late(context: &PoolContext<'_>, mark: &Mark) -> bool {
 fn is_blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> bool {
     let has_looked = (context.now - mark.since()).abs() >= SILENCE;
     claim.is(DRIFTED) && (has_looked || is_late(context, mark))
+}
+
+/// Returns whether this mark may only be waiting because noderotation's budget closed by itself during missed passes. It
+/// gets one more pass, unless it was already late before them.
+fn has_lacked_passes(context: &PoolContext<'_>, mark: &Mark) -> bool {
+    let was_in_time = context.missed_passes_since().is_some_and(|last| last - mark.since() <= context.settings().ready_timeout);
+    context.settings().drift_in_windows && was_in_time
 }
 
 /// Returns the Event that Karpenter has not started on a marked NodeClaim, with Karpenter's own reason if there is one.

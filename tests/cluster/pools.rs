@@ -51,10 +51,6 @@ pub fn slow_to_stop(workload: Workload) -> Workload {
     workload.pod_annotation(DELAY_ANNOTATION, "30s")
 }
 
-/// For tests in which a pass must notice a drain that began before it. It looks back three times `--cadence`, which then
-/// covers a drain of [`slow_to_stop`]. On a busy machine, one pass can take longer than the usual six seconds.
-pub const LONG_CADENCE: &str = "--cadence=10s";
-
 impl Passes {
     /// Creates a pool with one Node for each Pod.
     pub async fn launch(&self, pool: &Pool, workload: &Workload) {

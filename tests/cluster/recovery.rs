@@ -12,7 +12,7 @@ use crate::{
     chronicle::Chronicle,
     passes::{LIMIT, Passes},
     policy::{With, by_karpenter, by_placeholder},
-    pools::{LONG_CADENCE, large, pool, slow_to_stop},
+    pools::{large, pool, slow_to_stop},
 };
 
 #[derive(Clone, Copy)]
@@ -151,7 +151,7 @@ async fn until_stopped(passes: &Passes, services: &[Service]) {
 async fn a_bad_ami_takes_one_pod_and_the_pool_recovers_with_a_good_one() {
     let [placeholder, marks, drift] = services("bad", 4).map(|service| service.settling("20s"));
     let services = [placeholder, marks, Service { workload: slow_to_stop(drift.workload), ..drift }];
-    let passes = start(Duration::ZERO, &services).await.with(&[LONG_CADENCE]);
+    let passes = start(Duration::ZERO, &services).await;
     spoil_new_pods(&passes).await;
     let chronicle = Chronicle::begin(&passes.plane);
     renew_all(&passes, &services, "600h").await;

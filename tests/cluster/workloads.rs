@@ -11,7 +11,7 @@ use crate::{
     halts::set_ready,
     passes::Passes,
     policy::{With, by_karpenter, by_placeholder},
-    pools::{LONG_CADENCE, large, pool, slow_to_stop},
+    pools::{large, pool, slow_to_stop},
     recovery::spoil_new_pods_if,
 };
 
@@ -135,7 +135,7 @@ async fn a_node_is_launched_if_the_daemon_set_fails_on_the_empty_node_that_has_r
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_daemon_set_that_fails_on_the_new_ami_closes_the_budget_for_drift() {
-    let passes = Passes::quick().await.with(&[LONG_CADENCE]);
+    let passes = Passes::quick().await;
     passes.apply(&[agent("web")]).await;
     passes.launch(&pool("web"), &slow_to_stop(large("web", 4).without_budget())).await;
     passes.kubectl("wait --for=jsonpath={.status.numberReady}=4 daemonset/web").await;

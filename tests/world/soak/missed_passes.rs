@@ -87,7 +87,7 @@ fn harmed_nodes(told: &Told, from: Time) -> Vec<String> {
 
 #[test]
 fn missed_passes_do_no_harm() {
-    let (seeds, is_verbose) = seeds(&[1, 11, 13]);
+    let (seeds, is_verbose) = seeds(&[0, 1, 11, 13]);
     let of_seed = |seed: u64| {
         let found = objections(&Case::of(seed), is_verbose);
         Vec::from_iter(found.iter().map(|words| format!("NODEROTATION_PAIR={seed}: {words}")))
@@ -96,14 +96,9 @@ fn missed_passes_do_no_harm() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
-/// Fails unless the case has an objection that begins with these words, or none at all if there are no words.
 #[track_caller]
-fn assert_objection(case: Case, known: Option<&str>) {
-    let found = objections(&case, false);
-    match known {
-        Some(words) => assert!(found.iter().any(|objection| objection.starts_with(words)), "{found:#?}"),
-        None => assert!(found.is_empty(), "{found:#?}"),
-    }
+fn assert_harmless(case: Case) {
+    assert_eq!(objections(&case, false), [""; 0], "{case:?}");
 }
 
 const STARTS_ROLLOUT: &str = "Deployment ";
@@ -111,25 +106,25 @@ const OPENS_BUDGET: &str = r#"for drift to [{"duration":"7997h37m0s","nodes":"1"
 
 #[test]
 fn a_bad_ami_stops_soon_after_the_passes_and_pages_with_the_first() {
-    assert_objection(Case { ami: Ami::Bad, minutes: 120, ..Case::new(Method::Drift, Stop::After(OPENS_BUDGET)) }, Some("(unwatched)"));
+    assert_harmless(Case { ami: Ami::Bad, minutes: 120, ..Case::new(Method::Drift, Stop::After(OPENS_BUDGET)) });
 }
 
 #[test]
 fn an_ami_that_comes_while_no_pass_runs_replaces_nothing() {
     let case = Case { ami: Ami::Bad, minutes: 120, ..Case::new(Method::LaterDrift, Stop::BeforeTheAmi) };
-    assert_objection(case, Some("(unwatched)"));
+    assert_harmless(case);
 }
 
 #[test]
 fn a_rollout_that_was_reverted_during_the_gap_leads_to_no_eviction_after_the_window() {
-    assert_objection(Case { minutes: 600, ..Case::new(Method::RevertedRollouts, Stop::After(STARTS_ROLLOUT)) }, Some("(deletions)"));
+    assert_harmless(Case { minutes: 600, ..Case::new(Method::RevertedRollouts, Stop::After(STARTS_ROLLOUT)) });
 }
 
 #[test]
 fn an_interrupted_deletion_is_not_repeated_after_the_window_or_during_a_freeze() {
     let interrupted = Case::new(Method::Placeholder, Stop::Before("delete, so that Karpenter drains"));
-    assert_objection(Case { minutes: 600, ..interrupted }, Some("(deletions)"));
-    assert_objection(Case { minutes: 4, is_frozen: true, ..interrupted }, Some("(deletions)"));
+    assert_harmless(Case { minutes: 600, ..interrupted });
+    assert_harmless(Case { minutes: 4, is_frozen: true, ..interrupted });
 }
 
 #[test]
@@ -141,12 +136,12 @@ fn an_attempt_that_only_lacked_passes_does_not_fail() {
         (Method::Placeholder, Stop::Before(STARTS_ROLLOUT)),
         (Method::HeldNode, Stop::After("cordon")),
     ] {
-        assert_objection(Case::new(method, stop), Some("(failure)"));
+        assert_harmless(Case::new(method, stop));
     }
 }
 
 #[test]
 fn a_node_with_20_minutes_of_its_last_window_left_does_not_expire() {
     let case = Case { window: 46, last_day: Some(0), ..Case::new(Method::Placeholder, Stop::After("create the placeholder")) };
-    assert_objection(case, Some("(expiration)"));
+    assert_harmless(case);
 }

@@ -25,7 +25,7 @@ use crate::{
     view::{Missing, NO_NODE},
 };
 
-/// A drain that began between passes is assumed to have begun at most this many passes ago.
+/// A drain that began between passes may have begun this many cadences ago, even if the last pass is more recent.
 const PASSES: i32 = 3;
 /// The maximum number of new nodes that are searched for the Pods of a drain that began between passes.
 const NEW_NODES: usize = 20;
@@ -69,13 +69,14 @@ pub fn bytes_to_record(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<u
 
 /// Returns the earliest time at which a replacement can have begun if this pass is the first to see it.
 pub fn earliest_unseen(context: &PoolContext<'_>) -> Time {
-    later(context.now.trunc_subsecs(0), -(context.config.cadence * PASSES).min(TimeDelta::hours(1)))
+    let by_cadence = later(context.now.trunc_subsecs(0), -(context.config.cadence * PASSES).min(TimeDelta::hours(1)));
+    context.last_pass().map_or(by_cadence, |last| last.min(by_cadence))
 }
 
 /// Records estimated counts for a node whose drain began before any pass could count its workloads.
 ///
 /// Karpenter can drain a drifted node between two passes. Its workloads are then assumed to be those with a Pod that is
-/// still on the node, has just been created on a new node of the NodePool, or is waiting for one.
+/// still on the node, or that was created since the last pass and runs on a new node of the NodePool or waits for one.
 pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, name: &str, is_canary: bool) -> Result<(), Missing> {
     let since = earliest_unseen(context);
     let mut new: Vec<&NodeClaim> = context.claims.iter().copied().filter(|claim| !claim.is(DRIFTED)).collect();

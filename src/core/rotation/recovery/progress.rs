@@ -114,13 +114,23 @@ fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions:
     context.view.or_default(baseline::record_counts(context, &mut moved, begun, is_canary))?;
 
     let started = transitions.iter().filter(|transition| transition.change == Change::Started);
-    let unseen: Vec<&str> = started.map(|transition| transition.claim.as_str()).filter(|name| context.view.has_drain_begun(name)).collect();
+    let drained = started.map(|transition| transition.claim.as_str()).filter(|name| context.view.has_drain_begun(name));
+    let mut unseen = BTreeSet::from_iter(drained.filter(|name| !moved.has_workloads_of(name)));
+    unseen.extend(gone_during_missed_passes(context));
     for name in unseen {
-        if !moved.has_workloads_of(name) {
-            context.view.or_default(baseline::record_estimated_counts(context, &mut moved, name, is_canary))?;
-        }
+        context.view.or_default(baseline::record_estimated_counts(context, &mut moved, name, is_canary))?;
     }
     Ok(moved)
+}
+
+/// Returns the drifted and marked NodeClaims under `driftInWindows` that disappeared while no pass ran. Karpenter's Events
+/// may have expired, so each counts as drained. It also stands for nodes that drifted and were replaced meanwhile.
+fn gone_during_missed_passes<'a>(context: &PoolContext<'a>) -> Vec<&'a str> {
+    if context.missed_passes_since().is_none() || !context.settings().drift_in_windows {
+        return Vec::new();
+    }
+    let left_to_karpenter = context.marks.claims.iter().filter(|(_, mark)| !mark.is_by_placeholder());
+    left_to_karpenter.map(|(name, _)| name.as_str()).filter(|name| !context.view.claims.contains_key(*name)).collect()
 }
 
 /// Returns the entry with the time at which a pass first found its NodeClaim gone, or its rotation canceled.

@@ -10,7 +10,7 @@ use chrono::{SubsecRound, TimeDelta};
 use super::{verdict, workload_status::WorkloadStatus};
 use crate::{
     api::{
-        karpenter::{DRIFTED, NodeClaim},
+        karpenter::NodeClaim,
         pod::Pod,
         time::{Time, later},
     },
@@ -76,10 +76,11 @@ pub fn earliest_unseen(context: &PoolContext<'_>) -> Time {
 /// Records estimated counts for a node whose drain began before any pass could count its workloads.
 ///
 /// Karpenter can drain a drifted node between two passes. Its workloads are then assumed to be those with a Pod that is
-/// still on the node, or that was created since the last pass and runs on a new node of the NodePool or waits for one.
+/// still on the node, or that was created since the last pass and runs on one of the NodePool's newest nodes or waits for one.
 pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, name: &str, is_canary: bool) -> Result<(), Missing> {
     let since = earliest_unseen(context);
-    let mut new: Vec<&NodeClaim> = context.claims.iter().copied().filter(|claim| !claim.is(DRIFTED)).collect();
+    // Pods also land on drifted nodes with room, and a pinned AMI makes the bad nodes drift.
+    let mut new = context.claims.to_vec();
     new.sort_by_key(|claim| Reverse(claim.metadata.creation_timestamp));
     let new_nodes = new.into_iter().filter_map(NodeClaim::node).take(NEW_NODES);
     let pods_on = |node| context.view.or_default(context.view.pods_on(node));

@@ -27,12 +27,12 @@ fn drained_unseen() -> Fleet {
 }
 
 #[test]
-fn a_drain_between_two_passes_gets_the_pods_that_were_just_created_on_new_nodes() {
+fn a_drain_between_two_passes_gets_the_pods_that_were_just_created_in_its_nodepool() {
     // Their conditions changed at the same time, so only the time of creation tells them apart.
     let created = |age| move |pod: Object| pod.starting(secs(10)).age(age);
     let fleet = drained_unseen().running("moved", "node-new", created(mins(3))).running("older", "node-new", created(secs(181)));
     let beside = fleet.host("next", |claim| claim.age(days(1)).drifted()).running("elsewhere", "node-next", |pod| pod.starting(mins(1)));
-    assert_eq!(counted(&beside, "a"), "moved 1");
+    assert_eq!(counted(&beside, "a"), "elsewhere 1, moved 1");
 }
 
 #[test]

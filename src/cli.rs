@@ -34,6 +34,8 @@ mod open;
 #[cfg(feature = "cluster")]
 mod outcomes;
 #[cfg(feature = "cluster")]
+mod overdue_pass;
+#[cfg(feature = "cluster")]
 mod plan;
 #[cfg(feature = "cluster")]
 mod pool_filter;

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use clap::Args;
 use tracing::{instrument::WithSubscriber, subscriber::NoSubscriber};
 
-use super::{confirmation::ConfirmArgs, connection::Connection, exit::CommandError};
+use super::{calendar::Calendar, confirmation::ConfirmArgs, connection::Connection, exit::CommandError, overdue_pass};
 use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, keys, marks::Marks, meta::Meta, state::State},
     cluster::Cluster,
@@ -57,7 +57,10 @@ pub struct AbortArgs {
 pub async fn abort(args: &AbortArgs, connection: &Connection) -> Result<String, CommandError> {
     let first = connection.session().await?;
     let config = Config { rollouts: connection.config(&first).await.rollouts, rehearse: true, ..connection.setup.config() };
-    let shown = plan_rollback(&first, first.load().await?, &config, &args.pool).await?;
+    let view = first.load().await?;
+    let consequence = "This command rolls back without one, but a freeze or any other change only takes effect with the next pass.";
+    let overdue = overdue_pass::warning(connection, &first, Calendar::for_pool(&view, &args.pool, first.now()), consequence).await;
+    let shown = plan_rollback(&first, view, &config, &args.pool).await?;
     let claims = shown.claims.join(",");
     let request = (keys::ABORT, Some(claims.as_str()));
     let mut session = args
@@ -69,7 +72,7 @@ pub async fn abort(args: &AbortArgs, connection: &Connection) -> Result<String, 
     }
     let ended = roll_back(&session, &config, &args.pool, &shown).await;
     session.close(None).await;
-    ended
+    Ok(ended? + &overdue)
 }
 
 /// Performs the confirmed rollback while holding the Lease, and returns the message to print. Fails if a different

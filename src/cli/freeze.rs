@@ -9,6 +9,7 @@ use super::{
     confirmation::{ConfirmArgs, annotate},
     connection::Connection,
     exit::{CommandError, ExitCode, fail, print_to_stderr},
+    overdue_pass,
     pool_filter::ensure_exists,
     value_parsers,
 };
@@ -34,6 +35,9 @@ pub mod reason;
 
 /// The patch of `unfreeze`.
 const NO_FREEZE: [(&str, Option<&str>); 2] = [(keys::FREEZE, None), (keys::FREEZE_REASON, None)];
+
+const WITHOUT_PASSES: &str =
+    "The freeze takes effect with the next pass. Until then, Karpenter can still replace marked and drifted nodes.";
 
 const FREEZE_EXAMPLES: &str = "\
 Examples:
@@ -130,9 +134,10 @@ pub async fn freeze(args: &FreezeArgs, connection: &Connection) -> Result<String
     let effects = effects::describe(&view, &[&pool], until, calendar);
     args.confirmation.confirm(connection, &format!("NodePool {name}: no rotation starts until {end}{earlier}.{effects}"))?;
     let (stamp, reason) = args.values(until);
-    annotate(connection, (Kind::NodePool, &pool.metadata), &[(keys::FREEZE, Some(&stamp)), (keys::FREEZE_REASON, reason.as_deref())])
-        .await?;
-    Ok(format!("NodePool {name} is frozen until {end}."))
+    let values = [(keys::FREEZE, Some(stamp.as_str())), (keys::FREEZE_REASON, reason.as_deref())];
+    let session = annotate(connection, (Kind::NodePool, &pool.metadata), &values).await?;
+    let overdue = overdue_pass::warning(connection, &session, calendar, WITHOUT_PASSES).await;
+    Ok(format!("NodePool {name} is frozen until {end}.{overdue}"))
 }
 
 /// Freezes all NodePools by annotating the Lease, after confirmation. Returns the message to print.
@@ -168,7 +173,8 @@ async fn freeze_all(args: &FreezeArgs, connection: &Connection) -> Result<String
             ),
         ),
     };
-    Ok(format!("All NodePools are frozen until {}.{pass}{effects}", describe_end(until, "--all", calendar)))
+    let overdue = overdue_pass::warning(connection, &session, calendar, WITHOUT_PASSES).await;
+    Ok(format!("All NodePools are frozen until {}.{pass}{effects}{overdue}", describe_end(until, "--all", calendar)))
 }
 
 /// Removes the freeze of one NodePool, or the cluster-wide freeze, after confirmation. Returns the message to print.

@@ -8,6 +8,7 @@ use super::{
     confirmation::{ConfirmArgs, annotate, with_nothing_changed},
     connection::Connection,
     exit::CommandError,
+    overdue_pass,
     pool_filter::ensure_exists,
     screen::counted,
     value_parsers,
@@ -160,7 +161,10 @@ pub async fn close(args: &CloseArgs, connection: &Connection) -> Result<String, 
         let start = open_window(pool, now).map_or(now, |open| open.start);
         write_window(connection, pool, Occurrence { start, end: now }).await?;
     }
-    Ok(format!("{}: the one-off window is closed.", list_pools(&pools)))
+    let consequence = "This takes effect with the next pass. Until then, Karpenter can still replace marked and drifted nodes.";
+    let calendar = Calendar::for_pool(&view, &pools[0].metadata.name, now);
+    let overdue = overdue_pass::warning(connection, &connection.unchecked_session(), calendar, consequence).await;
+    Ok(format!("{}: the one-off window is closed.{overdue}", list_pools(&pools)))
 }
 
 /// Returns the NodePool's one-off window if it is open at `now`.

@@ -76,3 +76,31 @@ fn one_pass_rolls_back_all_rotations_that_have_timed_out() {
     server.run("run").exits(0);
     assert_four_failures_and_no_anchor(&server);
 }
+
+#[test]
+fn freeze_abort_and_close_say_so_if_the_next_pass_is_overdue() {
+    let advice = "To run a pass now: noderotation run -n node-rotation-system --wait-for-lease 60s";
+    for minutes in [1, 40] {
+        let server = four_in_flight(wall());
+        server.run("open web --for 3h --yes").exits(0);
+        let last = json!({"endedAt": to_annotation(wall() - TimeDelta::minutes(minutes)), "exitCode": 0});
+        let annotations = json!({"noderotation.io/last-pass": last.to_string()});
+        let metadata = json!({"name": "noderotation", "namespace": "node-rotation-system", "annotations": annotations});
+        let server = server.with([json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": {}})]);
+        for (command, consequence) in [
+            ("abort web", "This command rolls back without one"),
+            ("close web", "This takes effect with the next pass"),
+            ("freeze web", "The freeze takes effect with the next pass"),
+            ("freeze --all", "The freeze takes effect with the next pass"),
+        ] {
+            let ended = server.run(&format!("{command} --yes"));
+            if minutes == 1 {
+                ended.exits(0).never_says("No pass has finished");
+            } else {
+                ended.exits(0).prints("No pass has finished since ").prints(consequence).prints(advice);
+            }
+        }
+        server.run("run -n node-rotation-system --wait-for-lease 60s").exits(0);
+        server.run("freeze web --yes").exits(0).never_says("No pass has finished");
+    }
+}

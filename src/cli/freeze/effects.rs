@@ -37,8 +37,13 @@ fn describe_rotations(view: &View, pool: &NodePool) -> Vec<String> {
     let (draining, waiting): (Vec<Anchor>, Vec<Anchor>) = Anchor::all(&pool.metadata).into_iter().partition(Anchor::is_draining);
     let marks = Marks::of(&pool.metadata).unwrap_or_default();
     let by_karpenter = marks.claims.keys().filter(|claim| view.claims.get(*claim).is_some_and(|claim| claim.is_leaving()));
+    let is_interrupted = |anchor: &&Anchor| !anchor.is_fallback() && !view.has_drain_begun(&anchor.claim);
+    let (interrupted, draining): (Vec<_>, Vec<_>) = draining.iter().partition(is_interrupted);
     let continuing = draining.iter().map(|anchor| &anchor.claim).chain(by_karpenter);
     let mut lines = Vec::from_iter(continuing.map(|claim| format!("The rotation of {} is already draining, and continues.", name(claim))));
+    for anchor in interrupted {
+        lines.push(format!("The drain of {} has not begun yet, and is paused.", name(&anchor.claim)));
+    }
     for anchor in &waiting {
         lines.push(format!("The rotation of {} is paused. It stays cordoned, and is rolled back at readyTimeout.", name(&anchor.claim)));
     }
@@ -83,6 +88,13 @@ mod tests {
                 "The rotation of NodeClaim batch-1 (Node node-batch-1) is paused. It stays cordoned, and is rolled back at readyTimeout.",
                 "To uncordon now, run: noderotation abort batch"
             ]
+        );
+        let mut interrupted = view.pools["batch"].clone();
+        interrupted.metadata.annotations.insert(crate::api::keys::ACTIVE_ROTATION_STATE.into(), "draining".into());
+        assert!(
+            describe_rotations(&view, &interrupted)
+                .concat()
+                .starts_with("The drain of NodeClaim batch-1 (Node node-batch-1) has not begun")
         );
         let expirations = |until| expiration_warning(view.claims_of("web"), at(until), calendar);
         assert_eq!(expirations("2026-12-06T08:00:00Z"), None);

@@ -61,11 +61,12 @@ fn avoidable_expirations(without: &Told, with: &Told, from: Time) -> Vec<String>
     expired(with).difference(&expired(without)).filter(had_time).map(|claim| format!("(expiration) {claim} expires")).collect()
 }
 
-/// Objects if the bad AMI harms more nodes after `first_pass` than it does in all without a gap.
+/// Objects if the bad AMI harms more nodes after `first_pass` than it does in all without a gap. The canary is always
+/// exposed: whether its rollouts meet the AMI before its drain does depends on where the scheduler puts them.
 fn further_harm(without: &Told, with: &Told, first_pass: Time) -> Vec<String> {
     let [without, with] = [harmed_nodes(without, minute(0)), harmed_nodes(with, first_pass)];
     Vec::from_iter(
-        (with.len() > without.len()).then(|| format!("(harm) the AMI harms {with:?} after the gap, and {without:?} without one")),
+        (with.len() > without.len().max(1)).then(|| format!("(harm) the AMI harms {with:?} after the gap, and {without:?} without one")),
     )
 }
 

@@ -57,7 +57,7 @@ reasons! {
     RotationCompleted, "NodePool", Normal, Transition, "A rotation finished: the old NodeClaim is gone.";
     ForcefulFallback, "NodePool", Warning, Transition, "A node that was about to expire was drained without launching a replacement first.";
     GovernanceLost, "NodePool", Warning, Transition, "The NodePool has no policy, an invalid one or conflicting ones, so its rotation was rolled back. A drain that has started continues.";
-    RotationReleased, "NodePool", Warning, Transition, "A rotation ended without counting as a success or failure: a write was rejected, the node remained held, or only annotations requested the deletion.";
+    RotationReleased, "NodePool", Warning, Transition, "A rotation ended without counting as a success or failure: a write was rejected, the node remained held, passes were missed, or only annotations requested the deletion.";
     RotationFailed, "NodeClaim", Warning, Transition, "An attempt was rolled back, or Karpenter abandoned the replacement.";
     RotationExpired, "NodeClaim", Warning, Transition, "Something other than noderotation deleted the NodeClaim during its rotation.";
     NodeExpired, "NodeClaim", Warning, Transition, "The node reached its expireAfter, and Karpenter terminated it.";

@@ -72,7 +72,7 @@ keys! {
     RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "The number of failed attempts.";
     #[doc(hidden)]
     DRIFTED_REPLACEMENT = "noderotation.io/drifted-replacement", "NodeClaim", "NodeClaim name", "The replacement whose drift canceled an attempt. That happens only once.";
-    FAILED_ATTEMPT = "noderotation.io/failed-attempt", "NodeClaim", "JSON", "After a failed rollout, and from the second failed attempt on: why the last attempt failed. Or that an attempt was canceled at its timeout, so that the next one fails instead.";
+    FAILED_ATTEMPT = "noderotation.io/failed-attempt", "NodeClaim", "JSON", "After a failed rollout, and from the second failed attempt on: why the last attempt failed. Or that a timeout was excused, so that the next one fails.";
     SURGE_CLAIM = "noderotation.io/surge-claim", "NodeClaim", "NodeClaim name", "The replacement NodeClaim.";
     ROLLOUTS = "noderotation.io/rollouts", "NodeClaim", "JSON", "The Deployments that move by a rollout in this attempt, and since when.";
     ROLLOUTS_FAILED = "noderotation.io/rollouts-failed", "NodeClaim", "namespace/name, …", "Deployments whose new Pods weren't Ready in time. They hold the node until the next window.";

@@ -72,7 +72,7 @@ impl Config {
 /// The settings of a pass that keeps the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Recording {
-    /// When a pass last updated the histories of all NodePools.
+    /// When a pass last updated the histories of all NodePools. Rules also take it as the time of the last pass.
     pub last_look: Option<Time>,
 }
 

@@ -40,6 +40,7 @@ mod last_moment;
 mod launches;
 mod marks;
 mod max_age;
+mod missed_passes;
 mod new_nodes;
 mod operator_controls;
 mod outages;

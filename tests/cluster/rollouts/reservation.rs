@@ -145,6 +145,28 @@ async fn a_replacement_that_is_not_ready_after_the_rollouts_fails_the_attempt_wi
     passes.told_once("RotationFailed", &format!("{node} is not Ready")).await;
 }
 
+/// The second pass after the gap comes a minute later. Without its protection, the replacement would be gone by then.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn after_missed_passes_consolidation_does_not_evict_a_pod_that_has_rolled() {
+    let passes = quick().await;
+    launch_both(&passes).await;
+    // Karpenter first consolidates the node with the fewest Pods, which is then the replacement.
+    passes.deploy(&Workload::new("small", "web").cpu("100m").replicas(3).without_budget()).await;
+    let old = passes.only_claim("web").await;
+    passes
+        .install(&pool("web").spec("disruption", json!({"consolidationPolicy": "WhenEmptyOrUnderutilized", "consolidateAfter": "0s"})))
+        .await;
+    passes.restart(by_placeholder("web").with("surge.readyTimeout", "80s")).await;
+    until_rolled_out(&passes).await;
+    let gaps = Gaps::watch(&passes, &[single("api", "web")]).await;
+    tokio::time::sleep(Duration::from_secs(82)).await;
+    passes.good_pass().await;
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    passes.until("it has an outcome", async || passes.claim(&old).await.is_none() || passes.outcomes("web").await != json!({})).await;
+    assert_eq!((gaps.end(), passes.told("RotationFailed", "").await), (Vec::new(), Vec::new()));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn after_a_scale_up_has_preempted_the_smaller_placeholder_another_node_comes_before_the_drain() {

@@ -150,7 +150,7 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, q
         Phase::Anchored | Phase::Surging | Phase::RollingOut(_) => {
             let of_canary = canary::against_drain(context, &state.recovery, claim)?;
             let against_drain = pool::first_blocking(context, claim, state.stopping(Act::Drain).chain(&of_canary))?;
-            return pending::pending(context, &state.recovery.canary.verdict, &rotation, against_drain);
+            return pending::pending(context, state, &rotation, against_drain);
         }
         Phase::Draining => draining::draining(context, state, anchor, &rotation)?,
         Phase::Failed if let Some(failed_at) = failed::uncounted_failure_time(context, anchor, claim) => {

@@ -22,7 +22,7 @@ impl Fleet {
 }
 
 /// The replacement of `a` was Ready that long ago. The rollout is recorded, and has not begun.
-fn recorded(since: TimeDelta) -> Fleet {
+pub fn recorded(since: TimeDelta) -> Fleet {
     recorded_after(Fleet::opting_in, since)
 }
 

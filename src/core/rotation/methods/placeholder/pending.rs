@@ -23,6 +23,7 @@ use crate::{
         context::PoolContext,
         records::canary::Verdict,
         recovery::new_nodes,
+        state::PoolState,
         step::{Action, Command, Next, Wait},
         surge::{
             dry_run,
@@ -34,9 +35,9 @@ use crate::{
 };
 
 /// Returns the next command of a rotation that is waiting for its replacement node. `gate` is what blocks its drain, if
-/// anything, and `verdict` is the result of the window's canary.
-pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Next, Missing> {
-    let claim = rotation.claim;
+/// anything.
+pub fn pending(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Next, Missing> {
+    let (claim, verdict) = (rotation.claim, &state.recovery.canary.verdict);
     if claim.is("DisruptionReason") {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into());
     }
@@ -44,7 +45,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Rotation
         return Ok(cancellation.into());
     }
     if rotation.has_timed_out {
-        return timeout::time_out(context, rotation, gate).map(Next::from);
+        return timeout::time_out(context, state, rotation, gate).map(Next::from);
     }
     let name = &claim.metadata.name;
     let host = rotation.placeholder_state.node().and_then(|node| context.claim_on(node));

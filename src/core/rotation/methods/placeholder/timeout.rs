@@ -1,7 +1,7 @@
-//! Decides how an attempt ends at `readyTimeout`. One that only lacked passes is canceled, and keeps its new node. It
-//! doesn't drain at once, because the window may have closed, and the node may have turned out bad meanwhile.
+//! Decides how an attempt ends at `readyTimeout`. One that only lacked passes keeps its new node, and must get past the
+//! gates again before it drains: the window may have closed, and the node may have turned out bad meanwhile.
 
-use chrono::TimeDelta;
+use chrono::{SubsecRound, TimeDelta};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -22,26 +22,27 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerCode},
-        blockers::node,
+        blockers::{node, pool},
         context::PoolContext,
         rollouts::Record,
-        step::Command,
+        state::PoolState,
+        step::{Action, Command, Planned, Wait},
         surge::{dry_run, pod::PlaceholderState},
     },
     view::Missing,
 };
 
-/// An attempt that was canceled at its timeout. It is stored in `failed-attempt`, where other readers find no failure.
+/// A timeout that did not count as a failure. It is stored in `failed-attempt`, where other readers find no failure.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct CanceledAttempt {
-    /// The number that it would have had as a failure.
-    canceled_attempt: u32,
-    started_at: Time,
+struct ExcusedTimeout {
+    /// The number that the attempt would have had as a failure.
+    excused_attempt: u32,
+    timed_from: Time,
 }
 
 /// Returns the command for an attempt that has timed out. `gate` is what blocks its drain, if anything.
-pub fn time_out(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Command, Missing> {
+pub fn time_out(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Command, Missing> {
     let unblocked_rollouts = if gate.is_none() { rotation.rollouts() } else { None };
     if let Some(record) = unblocked_rollouts
         && let Some(eviction) = rolling_out::evict_if_out_of_time(context, rotation.claim, record)?
@@ -51,10 +52,15 @@ pub fn time_out(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Option
     if let Some(pause) = long_pause(context)
         && context.view.or_default(has_only_lacked_passes(context, rotation, gate))?
     {
-        if was_canceled_before(rotation) {
+        if was_excused_before(rotation) {
             return rollback(context, rotation, RollbackCause::MissedPasses(pause));
         }
         let why = format!("no pass ran for {}, and readyTimeout ended meanwhile", format_duration(pause));
+        if let Some(record) = unblocked_rollouts
+            && pool::first_blocking(context, rotation.claim, state.stopping(Act::Retry))?.is_none()
+        {
+            return Ok(restart_rollouts(context, rotation, record, &why));
+        }
         return cancel_once(context, rotation, &why);
     }
     if let Some(record) = unblocked_rollouts
@@ -63,7 +69,7 @@ pub fn time_out(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Option
         return Ok(command);
     }
     // With several slots, other drains can go first again and again.
-    let may_cancel = context.has_several() || !was_canceled_before(rotation);
+    let may_cancel = context.has_several() || !was_excused_before(rotation);
     if gate.is_none() && may_cancel && context.view.or_default(could_drain(context, rotation))? {
         return cancel_once(context, rotation, "its drain could only have begun after readyTimeout");
     }
@@ -113,21 +119,34 @@ fn could_drain(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<boo
         && dry_run::check_deletion(context, claim)?.is_none())
 }
 
-/// Whether another attempt since the NodeClaim's last failure was canceled at its timeout. Without that limit, slow
-/// passes would cancel each attempt until the node expires, and no alert would fire.
-fn was_canceled_before(rotation: &Rotation<'_>) -> bool {
+/// Whether another timeout was excused since the NodeClaim's last failure. Without that limit, slow passes would cancel
+/// each attempt until the node expires, and no alert would fire.
+fn was_excused_before(rotation: &Rotation<'_>) -> bool {
     let claim = &rotation.claim.metadata;
-    let stored = claim.annotation(keys::FAILED_ATTEMPT).and_then(|text| serde_json::from_str::<CanceledAttempt>(text).ok());
-    stored.is_some_and(|stored| stored.canceled_attempt == next_retry_count(claim) && stored.started_at != rotation.started)
+    let stored = claim.annotation(keys::FAILED_ATTEMPT).and_then(|text| serde_json::from_str::<ExcusedTimeout>(text).ok());
+    stored.is_some_and(|stored| stored.excused_attempt == next_retry_count(claim) && stored.timed_from != rotation.timed_from())
 }
 
-/// Returns the command that cancels the attempt, and records that for the next one.
+/// Returns the write that records this timeout as excused.
+fn excuse(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Planned {
+    let record = ExcusedTimeout { excused_attempt: next_retry_count(&rotation.claim.metadata), timed_from: rotation.timed_from() };
+    attempt::annotate(context, rotation.claim, keys::FAILED_ATTEMPT, &record)
+}
+
+/// Returns the command that cancels the attempt, and reverts its unfinished rollouts.
 fn cancel_once(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str) -> Result<Command, Missing> {
-    let claim = rotation.claim;
-    let record = CanceledAttempt { canceled_attempt: next_retry_count(&claim.metadata), started_at: rotation.started };
-    let mut first = vec![attempt::annotate(context, claim, keys::FAILED_ATTEMPT, &record)];
-    first.extend(rolling_out::revert_rollouts(context, claim)?);
-    let mut next = cancel(context, claim, Cancellation::TimedOutWithoutFault(why));
+    let mut first = vec![excuse(context, rotation)];
+    first.extend(rolling_out::revert_rollouts(context, rotation.claim)?);
+    let mut next = cancel(context, rotation.claim, Cancellation::TimedOutWithoutFault(why));
     next.effects.splice(..0, first);
     Ok(next)
+}
+
+/// Returns the command that gives the rollouts a new `readyTimeout`. A cancellation would unprotect the replacement until
+/// the next attempt, and consolidation can evict the rolled Pods from it within that minute.
+fn restart_rollouts(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, why: &str) -> Command {
+    let restarted = Record { since: context.now.trunc_subsecs(0), ..record.clone() };
+    let effects = vec![excuse(context, rotation), rolling_out::store_record(context, rotation.claim, &restarted)];
+    let next = Command { effects, wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
+    next.waiting(format!("the rotation of NodeClaim {} gets a new readyTimeout: {why}", rotation.claim.metadata.name))
 }

@@ -38,6 +38,7 @@ mod kill;
 mod marks;
 mod matrix;
 mod metrics;
+mod missed_passes;
 mod mixed;
 mod no_harm;
 mod noise;

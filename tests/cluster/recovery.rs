@@ -118,7 +118,7 @@ async fn until_renewed(passes: &Passes, services: &[Service], lifetime: &str) {
 }
 
 /// From now on, no new Pod of a workload becomes Ready. Placeholders still do.
-async fn spoil_new_pods(passes: &Passes) {
+pub async fn spoil_new_pods(passes: &Passes) {
     spoil_new_pods_if(passes, "request.namespace == 'default'").await;
 }
 

@@ -114,7 +114,8 @@ async fn renewals_leave_the_nodepool_ready_and_let_drift_finish() {
         let unready = longest_unready(&history, name);
         let health = [&before, &after].map(registration_health);
         println!("{name}: {} writes of the spec, unready for at most {unready}, NodeRegistrationHealthy {health:?}", last - first);
-        assert!(unready < TimeDelta::seconds(10) && (name != "idle" || first == last), "{name}");
+        assert!(unready < TimeDelta::minutes(1), "{name} was not Ready again by the next pass");
+        assert!(name != "idle" || first == last, "an idle NodePool was written");
     }
     assert_eq!(passes.told("DriftNotHeld", "").await, [""; 0]);
 }

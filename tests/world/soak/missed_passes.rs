@@ -15,6 +15,7 @@ use super::{
 use crate::{
     mixed::minute,
     outcomes::drains::{self, Drain},
+    scenario::Meddling,
 };
 use worlds::{Ami, Case, END_OF_FAULT, Method, Stop};
 
@@ -145,4 +146,26 @@ fn an_attempt_that_only_lacked_passes_does_not_fail() {
 fn a_node_with_20_minutes_of_its_last_window_left_does_not_expire() {
     let case = Case { window: 46, last_day: Some(0), ..Case::new(Method::Placeholder, Stop::After("create the placeholder")) };
     assert_harmless(case);
+}
+
+#[test]
+fn with_a_pass_every_25_minutes_every_second_attempt_fails_and_names_the_cause() {
+    let mut scenario = Case::new(Method::Slots, Stop::Anywhere).scenario();
+    let stops = (0..8).map(|index| (minute(index * 25) + TimeDelta::seconds(1), Meddling::StopPasses(24)));
+    scenario.meddling.extend(stops);
+    let told = play(&scenario, None, None);
+    let ends = told.notices.iter().filter(|notice| notice.is(Reason::RotationReleased) || notice.is(Reason::RotationFailed));
+    let [first, second, ..] = Vec::from_iter(ends)[..] else { panic!("{:#?}", told.log) };
+    assert!(first.message.contains("was canceled: no pass ran for 25m"), "{}", first.message);
+    assert!(second.message.contains("rolled back: passes run too rarely for readyTimeout 20m: none ran for 25m"), "{}", second.message);
+    assert_eq!(told.wrong, [""; 0]);
+}
+
+#[test]
+fn workloads_that_broke_during_the_gap_page_although_a_pin_has_made_their_nodes_drift() {
+    let mut scenario = Case { ami: Ami::Bad, ..Case::new(Method::Drift, Stop::Anywhere) }.scenario();
+    scenario.meddling.extend([(minute(0) + TimeDelta::seconds(1), Meddling::StopPasses(120)), (minute(60), Meddling::NewAmiIn(0))]);
+    let told = play(&scenario, None, None);
+    let first = told.history.passes.iter().find(|pass| told.history.read_by(pass).now > minute(1)).unwrap();
+    assert!(first.gauges_of("web").has_workloads_down, "{:#?}", told.log);
 }

@@ -88,7 +88,10 @@ fn a_rejected_write_does_not_hold_the_node() {
 fn after_a_rejected_write_the_pdb_holds_the_node_and_no_rollout_is_advised() {
     let step = step_with_rejected_write(due_by_label().budgeted());
     assert!(step.start.is_none() && step.detail.contains("PodDisruptionBudget app allows no disruption"), "{}", step.detail);
-    assert!(step.detail.contains("spec must not be changed") && !step.detail.contains("To move a single replica"), "{}", step.detail);
+    let advice = "a rollout can move it instead";
+    assert!(step.detail.contains("spec must not be changed") && !step.detail.contains(advice), "{}", step.detail);
+    let without_label = only_step(&Fleet { rollout_namespaces: [].into(), ..due_by_label().budgeted() });
+    assert!(without_label.detail.contains(advice), "{}", without_label.detail);
 }
 
 #[test]

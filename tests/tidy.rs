@@ -23,7 +23,7 @@ impl Source {
 
     /// Whether this line is code that is shipped: no comment, and no part of a test.
     fn ships(&self, index: usize, line: &str) -> bool {
-        self.module().is_some() && !line.trim_start().starts_with("//") && self.text.lines().take(index).all(|line| line != "#[cfg(test)]")
+        self.module().is_some() && !line.trim_start().starts_with("//") && !is_in_test_item(&self.text, index)
     }
 
     /// `None` for tests and other files.
@@ -32,6 +32,18 @@ impl Source {
         let module: Module = path.trim_start_matches("core/").split('/').map(str::to_owned).collect();
         (!module.iter().any(|part| part == "tests" || part == "fixture")).then_some(module)
     }
+}
+
+/// Whether this line is part of a top-level item under `#[cfg(test)]`. Such an item ends at an unindented `;` or `}`.
+fn is_in_test_item(text: &str, index: usize) -> bool {
+    let ends_item = |line: &str| !line.starts_with([' ', '/']) && line.ends_with([';', '}']);
+    text.lines().take(index).fold(false, |is_inside, line| line == "#[cfg(test)]" || (is_inside && !ends_item(line)))
+}
+
+#[test]
+fn code_after_a_test_item_is_shipped() {
+    let text = "#[cfg(test)]\nmod one;\nfn shipped() {}\n#[cfg(test)]\nmod two {\n    use a;\n    fn test() {}\n}\nfn shipped() {}";
+    assert_eq!(Vec::from_iter((0..9).filter(|index| is_in_test_item(text, *index))), [1, 4, 5, 6, 7]);
 }
 
 /// Whether the word stands in the line, not as a part of a longer one.

@@ -105,7 +105,7 @@ async fn a_full_node_with_a_pending_daemonset_pod_is_replaced() {
     };
     let rotation = cloud.play(story).await;
     // One Pod may wait for a boot, because the DaemonSet takes its slot.
-    assert!(rotation.is_done, "{rotation}");
+    assert!(rotation.is_done && rotation.waiting_pods <= 1, "{rotation}");
     assert!(matches!(&rotation.before[..], [old] if old.starts_with("c6g.medium")), "{rotation}");
 }
 

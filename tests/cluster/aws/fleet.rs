@@ -39,6 +39,8 @@ pub struct Rotation {
     pub launches: usize,
     /// The longest wait of a Pod for a launch, in seconds.
     pub wait: i64,
+    /// How many Pods have waited.
+    pub waiting_pods: usize,
 }
 
 impl Rotation {
@@ -54,9 +56,12 @@ impl Rotation {
 
 impl fmt::Display for Rotation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { pool, before, after, price: [old, new], is_done, launches, wait } = self;
+        let Self { pool, before, after, price: [old, new], is_done, launches, wait, waiting_pods } = self;
         let end = if *is_done { "replaced" } else { "NOT replaced" };
-        write!(formatter, "{pool}: {end}, {launches} launches, Pods waited {wait} s, ${old:.3} -> ${new:.3}, {before:?} -> {after:?}")
+        write!(
+            formatter,
+            "{pool}: {end}, {launches} launches, {waiting_pods} Pods waited up to {wait} s, ${old:.3} -> ${new:.3}, {before:?} -> {after:?}"
+        )
     }
 }
 
@@ -152,9 +157,11 @@ impl Fleet<'_> {
             self.cloud.ec2().instances.values().filter(|instance| instance.pool == self.name && instance.launched > begun).count();
         let waits = self.cloud.waits.borrow();
         let wait = waits.values().filter(|(pool, created, _)| *pool == self.name && *created >= begun - chrono::TimeDelta::seconds(1));
-        let wait = wait.map(|(.., wait)| *wait).max().unwrap_or_default();
+        let waits = Vec::from_iter(wait.map(|(.., wait)| *wait).filter(|wait| *wait > 0));
+        let (wait, waiting_pods) = (waits.iter().copied().max().unwrap_or_default(), waits.len());
         let price = [self.price(&old), self.price(&new)];
-        let rotation = Rotation { pool: self.name.clone(), before: kinds(&old), after: kinds(&new), price, is_done, launches, wait };
+        let rotation =
+            Rotation { pool: self.name.clone(), before: kinds(&old), after: kinds(&new), price, is_done, launches, wait, waiting_pods };
         println!("{rotation}");
         rotation
     }

@@ -15,9 +15,9 @@
 //! | is in a NodePool that has only reserved capacity | Placeholder | Karpenter may drain it first, to free its slot |
 //! | has no slot for a mark | Queued | Its facts aren't even read |
 //! | has a workload, and another node with one is the canary | Skip | A canary without a workload has opened the slots |
-//! | is held | Skip, or Held | Held if its hold is overridden, or it keeps getting new Jobs: it gets another turn after the free nodes |
+//! | is held | Skip, or Held | Held if its hold is overridden, or it keeps getting new Jobs: it is set aside for a later turn |
 //! | has a Pod that has waived its hold | Placeholder | Karpenter would leave the node alone |
-//! | has a Pod that moves by a rollout, and the placeholder lacks the time | Crowded | It gets another turn after the free nodes |
+//! | has a Pod that moves by a rollout, and the placeholder lacks the time | Crowded | It is set aside until the urgent nodes that are free have had their turn |
 //! | has a Pod that moves by a rollout | Placeholder | Karpenter would evict it |
 //! | has a Pod that no new node takes | Skip | The Pod would stay Pending |
 //! | is drifted | Skip | It needs no mark |
@@ -70,9 +70,9 @@ pub struct Selected<'a> {
 pub enum Turn {
     /// In the first round, in which held nodes and those in `Choice::Crowded` are set aside.
     Free,
-    /// After the free nodes, in spite of its hold.
+    /// In spite of its hold: after the urgent free nodes at its last chance, and otherwise after all free nodes.
     Held,
-    /// After the free nodes, in spite of Pods that would move by a rollout.
+    /// After the urgent free nodes, in spite of Pods that would move by a rollout.
     Eviction,
 }
 

@@ -18,6 +18,16 @@ use crate::{
 /// Karpenter or cordoned, or has a taint that the placeholder doesn't tolerate. The error says why the old node must
 /// wait.
 pub fn ready(placeholder: Option<&Pod>, host: Option<&Node>, candidate_node: &str, pool: &str) -> Result<String, String> {
+    ready_host(placeholder, host, candidate_node, pool).map(|host| host.metadata.name.clone())
+}
+
+/// The same, with the Node itself.
+pub(super) fn ready_host<'a>(
+    placeholder: Option<&Pod>,
+    host: Option<&'a Node>,
+    candidate_node: &str,
+    pool: &str,
+) -> Result<&'a Node, String> {
     let node = match PlaceholderState::of(placeholder) {
         PlaceholderState::Running { node } => node,
         state => return Err(state.to_string()),
@@ -32,7 +42,7 @@ pub fn ready(placeholder: Option<&Pod>, host: Option<&Node>, candidate_node: &st
     }
     match untolerated(&host.spec.taints, placeholder) {
         Some(taint) => wrong(&format!("can't accept other Pods: it has the taint {}:{}", taint.key, taint.effect)),
-        None => Ok(node),
+        None => Ok(host),
     }
 }
 

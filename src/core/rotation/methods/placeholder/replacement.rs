@@ -46,11 +46,11 @@ fn read_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacemen
         PlaceholderState::Running { node } => context.view.node(&node)?,
         _ => None,
     };
-    let node = match ready::ready(placeholder, host, claim.node().unwrap_or_default(), context.name()) {
-        Ok(node) => node,
+    let host = match ready::ready_host(placeholder, host, claim.node().unwrap_or_default(), context.name()) {
+        Ok(host) => host,
         Err(message) => return Ok(Replacement::Awaited(message)),
     };
-    let Some(host) = host else { return Ok(Replacement::Ready(node)) };
+    let node = host.metadata.name.clone();
     Ok(match Missing::both(reason_pods_do_not_fit(context, claim, host), daemon_sets::hold(context, claim, &node))? {
         (None, None) => Replacement::Ready(node),
         (None, Some(hold)) => Replacement::AwaitingDaemonSets(node, hold),

@@ -230,6 +230,16 @@ fn status_names_the_pod_slots_that_a_failed_attempt_has_lacked() {
     assert!(status.contains("The attempt on node-a failed") && status.contains("only 1 of its 1 Pod slots are free"), "{status}");
 }
 
+#[test]
+fn during_rollouts_status_has_the_timeout_of_the_pass() {
+    let record = json!({"since": crate::fleet::ago(mins(2)), "node": "node-b", "deployments": ["shop/a"]});
+    let rolling = surged(mins(10)).opting_in("a").old_claim(|claim| claim.note(keys::ROLLOUTS, record.to_string()));
+    let status: Value = serde_json::from_str(&status_in(Format::Json, &rolling)).unwrap();
+    let flight = &status["inFlight"][0];
+    assert_eq!(flight["until"], "2026-12-02T03:13:00Z");
+    assert!(flight["waitingFor"].as_str().unwrap().contains("Until 2026-12-02T03:13:00Z"), "{flight}");
+}
+
 fn status_in(format: Format, fleet: &Fleet) -> String {
     let config = Config { look_ahead: LookAhead::Everywhere, rollouts: fleet.rollouts, ..config() };
     status::tests::screen(&look(fleet, &config), &config, format)

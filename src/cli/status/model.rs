@@ -354,11 +354,14 @@ impl RotationStatus {
         let seen = &step.assessment;
         let claim = view.claims.get(&flight.claim);
         let settings = seen.policy.as_ref().and_then(|policy| view.policies.get(policy)).map(|policy| &policy.settings);
+        let rollouts = claim.and_then(|claim| rollouts::Record::read(claim, now));
         let until = match flight.state {
             // Neither a mark nor a wait for Jobs is rolled back at `readyTimeout`.
             State::Pending if flight.by == ReplacementMethod::Karpenter || flight.begun.is_none() => None,
             State::None | State::Pending => {
-                flight.since.zip(settings).map(|(since, settings)| later(since.min(now), settings.ready_timeout))
+                // Rollouts get a `readyTimeout` of their own.
+                let since = rollouts.as_ref().map(|record| record.since).or(flight.since);
+                since.zip(settings).map(|(since, settings)| later(since.min(now), settings.ready_timeout))
             }
             State::Draining => claim.and_then(|claim| claim.forced_at()),
             State::Failed | State::Expired => None,

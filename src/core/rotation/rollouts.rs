@@ -65,9 +65,15 @@ pub struct Record {
 impl Record {
     /// Reads the rollouts of the present attempt from a `pending` NodeClaim; `None` if it has no valid record.
     pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Self> {
+        Self::read(claim, context.horizon())
+    }
+
+    /// The same for a record that began no later than `latest`.
+    #[doc(hidden)]
+    pub fn read(claim: &NodeClaim, latest: Time) -> Option<Self> {
         let text = claim.metadata.annotation(keys::ROLLOUTS).filter(|_| State::of(&claim.metadata) == State::Pending)?;
         // Anyone who may annotate the NodeClaim can write it, so it is validated.
-        serde_json::from_str(text).ok().filter(|record: &Self| record.since <= context.horizon() && one_line(&record.node) == record.node)
+        serde_json::from_str(text).ok().filter(|record: &Self| record.since <= latest && one_line(&record.node) == record.node)
     }
 
     /// Returns the recorded Deployments that still have Ready Pods on the old node.

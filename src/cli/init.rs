@@ -92,7 +92,7 @@ enum Format {
     Yaml,
     /// The same, with all findings, workloads, NodePools and days in the report.
     Wide,
-    /// JSON, as described in docs/commands.md.
+    /// JSON, as described in docs/json.md.
     Json,
 }
 

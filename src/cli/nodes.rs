@@ -67,7 +67,7 @@ enum Format {
     Table,
     /// The table with NodeClaims and expiration times.
     Wide,
-    /// JSON, as described in docs/commands.md.
+    /// JSON, as described in docs/json.md.
     Json,
     /// The same fields as YAML.
     Yaml,

@@ -31,7 +31,7 @@ pub enum Format {
     Table,
     /// Tables with all details
     Wide,
-    /// JSON, as described in docs/commands.md
+    /// JSON, as described in docs/json.md
     Json,
     /// The same fields as YAML
     Yaml,

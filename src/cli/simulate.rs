@@ -232,7 +232,7 @@ enum Format {
     Text,
     /// The same with all findings, workloads, NodePools, days and events.
     Wide,
-    /// JSON, as described in docs/commands.md.
+    /// JSON, as described in docs/json.md.
     Json,
     /// The same as YAML.
     Yaml,

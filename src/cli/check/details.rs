@@ -118,7 +118,7 @@ fn format_figures(on: &PolicyOnPool) -> String {
     )
 }
 
-/// Renders `-o json`: the policies, NodePools and diagnostics, as described in `docs/commands.md`.
+/// Renders `-o json`: the policies, NodePools and diagnostics, as described in `docs/json.md`.
 pub fn json(result: &CheckResult, options: &CheckOptions) -> String {
     let policies: Vec<Value> = result.policies.iter().map(|checked| policy_json(checked, options.now)).collect();
     let pools: Vec<Value> = result.pools.iter().map(pool_json).collect();

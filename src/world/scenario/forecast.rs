@@ -1,5 +1,5 @@
 //! Summarizes the runs of a [`Scenario`]: what happens to each NodePool with and without noderotation. `simulate -o
-//! json` prints the result, and `docs/commands.md` describes it.
+//! json` prints the result, and `docs/json.md` describes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

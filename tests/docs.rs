@@ -183,6 +183,7 @@ fn every_link_that_was_printed_leads_to_its_answer() {
         "docs/gitops.md#after-a-rollout",
         "docs/guides/new-image.md",
         "docs/install.md",
+        "docs/json.md",
         "docs/one-replica.md",
         "docs/runbook.md#noderotationrotationfailed",
         "docs/runbook.md#refused-writes",
@@ -366,4 +367,29 @@ fn the_documented_images_are_tagged_with_the_commit() {
     for command in commands(Path::new(env!("CARGO_MANIFEST_DIR"))).iter().filter(|command| command.text.contains("YOUR/REPOSITORY")) {
         assert!(command.text.contains("/noderotation:$(git ") && command.text.contains("rev-parse HEAD)"), "{command:?}");
     }
+}
+
+#[test]
+fn each_rule_has_a_row_with_words_that_the_program_prints_and_says_when_it_applies_and_ends() {
+    let page = fs::read_to_string("docs/rules.md").unwrap();
+    let (table, rules) = page.split_once("\n## ").unwrap();
+    let mut source = String::new();
+    let mut next = vec![Path::new("src").to_owned()];
+    while let Some(path) = next.pop() {
+        match fs::read_dir(&path) {
+            Ok(entries) => next.extend(entries.map(|entry| entry.unwrap().path()).filter(|path| !path.to_string_lossy().contains("tests"))),
+            Err(_) => source += &fs::read_to_string(path).unwrap_or_default(),
+        }
+    }
+    let rows = Vec::from_iter(table.lines().filter(|line| line.starts_with('|') && line.contains("](#")));
+    let mut quotes = rows.iter().flat_map(|row| row.split('"').skip(1).step_by(2));
+    assert_eq!(quotes.find(|words| !source.contains(words)), None, "the program doesn't print these words");
+
+    let sections = Vec::from_iter(rules.split("\n#").filter(|section| section.contains("- **When:**")));
+    for section in &sections {
+        let heading = anchor(&format!("#{}", section.lines().next().unwrap())).unwrap();
+        assert!(rows.iter().any(|row| row.contains(&format!("](#{heading})"))), "the table lacks {heading}");
+        assert!(section.contains("- **Effect:**") && section.contains("- **Ends"), "{heading} lacks its effect or its end");
+    }
+    assert_eq!(sections.len(), rows.len());
 }

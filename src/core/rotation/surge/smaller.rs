@@ -1,5 +1,9 @@
 //! Builds the smaller placeholder, which runs on the replacement node during rollouts. It keeps the room of the Pods that
 //! the drain will evict from consolidation, and attracts the Pods of the rollouts, so that they test the node's AMI.
+//!
+//! It reserves no Pod slots, and no room for a new Pod that isn't scheduled yet. The first placeholder has no
+//! anti-affinity, so a conflicting Pod can arrive before the rollouts, which costs another node. A Pod's own preferences
+//! can outweigh the attraction.
 
 use k8s_openapi::{
     api::core::v1::{

@@ -23,6 +23,7 @@ use crate::{
 };
 
 mod clusters;
+mod failed_attempts;
 mod failed_rollouts;
 mod freezes;
 mod history;

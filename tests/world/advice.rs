@@ -34,6 +34,8 @@ struct Ending {
     is_pinned: bool,
     /// The screens that the operator has read.
     screens: String,
+    /// Those that are too long or contradict themselves, each with the reason.
+    flaws: Vec<String>,
 }
 
 fn status(night: &Night) -> String {
@@ -59,7 +61,7 @@ fn pass(night: &mut Night) {
 fn play(cause: Cause, seed: u64, rollouts: bool, wakes: Option<i64>) -> Ending {
     let mut trouble = Trouble { cause, pinned_at: None };
     let mut night = trouble.night(seed, rollouts);
-    let mut screens = String::new();
+    let (mut screens, mut flaws) = (String::new(), Vec::new());
     let mut interrupted = BTreeSet::new();
     let (mut down_since, mut harmed) = (BTreeMap::new(), BTreeSet::new());
     for count in 0..LENGTH {
@@ -70,6 +72,7 @@ fn play(cause: Cause, seed: u64, rollouts: bool, wakes: Option<i64>) -> Ending {
         pass(&mut night);
         if wakes.is_some_and(|wakes| count >= wakes) && count % PAUSE == 0 {
             let screen = status(&night);
+            flaws.extend(reader::flaw(&screen).map(|flaw| format!("{flaw}:\n{screen}")));
             reader::follow(&screen, &mut trouble, &mut night.pool());
             screens += &format!("----- minute {count}\n{screen}");
         }
@@ -77,7 +80,7 @@ fn play(cause: Cause, seed: u64, rollouts: bool, wakes: Option<i64>) -> Ending {
     // The last Pods get some minutes to start.
     (LENGTH..LENGTH + 5).for_each(|count| advance(&night, &trouble, count));
     let old_nodes = night.pool().view.claims_of("web").filter(|claim| is_old(claim)).count();
-    Ending { harmed, interrupted, old_nodes, down: down(&night.pool()), is_pinned: trouble.pinned_at.is_some(), screens }
+    Ending { harmed, interrupted, old_nodes, down: down(&night.pool()), is_pinned: trouble.pinned_at.is_some(), screens, flaws }
 }
 
 /// `make test` plays one of twelve seeds. `--nocapture` shows the screens.
@@ -92,6 +95,7 @@ fn assert_advice_helps(cause: Cause) {
             let case = format!("{cause:?}, seed {seed}, rollouts {rollouts}");
             println!("===== {case}\n{}", advised.screens);
             wrong.extend(advised.harmed.difference(&alone.harmed).map(|workload| format!("{case}: the advice takes {workload} down")));
+            wrong.extend(advised.flaws.iter().map(|flaw| format!("{case}: {flaw}")));
             if cause.is_bad_ami() {
                 wrong.extend(advised.down.iter().map(|workload| format!("{case}: {workload} is never repaired")));
             }

@@ -48,8 +48,15 @@ pub fn describe_progress(rollout: &Progress, calendar: Calendar) -> Styled {
     Styled::plain(format!("{kind}: {count}{end}"))
 }
 
+/// How much the line of a rotation in flight says.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Detail {
+    State,
+    StateAndWait,
+}
+
 /// Describes a rotation in flight: its node, its state, and what it is waiting for.
-pub fn describe_rotation(flight: &RotationStatus, status: &Status) -> Styled {
+pub fn describe_rotation(flight: &RotationStatus, status: &Status, detail: Detail) -> Styled {
     let calendar = status.calendar;
     let is_held = status.held.iter().any(|held| held.claim == flight.claim);
     let name = flight.node.as_ref().unwrap_or(&flight.claim);
@@ -73,7 +80,8 @@ pub fn describe_rotation(flight: &RotationStatus, status: &Status) -> Styled {
     let is_draining = flight.state == State::Draining && flight.is_deleting;
     // What blocks a drain is among the problems.
     let is_explained = is_draining || status.needs_you.iter().any(|need| need.is_awaited && need.claim == flight.claim);
-    let why =
-        if is_explained || flight.is_on_schedule { String::new() } else { format!(": {}", status.localize_message(&flight.waiting_for)) };
-    Styled::plain(format!("{name} {state}{since}{why}"))
+    if is_explained || flight.is_on_schedule || detail == Detail::State {
+        return Styled::plain(format!("{name} {state}{since}"));
+    }
+    Styled::plain(format!("{name} {state}{since}: {}", status.localize_message(&flight.waiting_for)))
 }

@@ -5,20 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 
 use super::{
+    failed_attempts,
     freezes::{self, FrozenPool},
     history::{PoolHistory, Progress},
     incidents::Level,
-    model::Status,
+    model::{RotationStatus, Status},
     note::Note,
-    rotations::{describe_progress, describe_rotation, last_rollouts},
+    rotations::{Detail, describe_progress, describe_rotation, last_rollouts},
     wide,
 };
 use crate::{
     api::{
         history::{Gap, Tally},
-        last_failure::LastFailure,
         safe_text::first_of,
-        state::State,
         time::Time,
     },
     cli::{
@@ -34,24 +33,86 @@ const RECENT: TimeDelta = TimeDelta::days(7);
 /// The maximum number of lines of one kind, and of NodePools in a sentence.
 const NAMED: usize = 10;
 
+/// After a failure, the screen has at most this many words for each busy NodePool, if leaving out details is enough for that.
+const WORDS: usize = 120;
+/// How the sentences begin that give advice inside the message of a wait or a failure.
+const ADVICE: [&str; 3] = ["Check ", "If ", "Unless it is only late"];
+
+/// What a screen that is too long leaves out. Each step includes the earlier ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Omitted {
+    Nothing,
+    /// The outcomes of windows in which nothing came to harm.
+    RoutineHistory,
+    /// All but the first of a NodePool's problems of one kind, which are then counted.
+    SimilarProblems,
+    /// What each rotation in flight waits for, unless something stops its drain.
+    Waits,
+    /// The failed attempts, if the first lines show a problem.
+    FailedAttempts,
+    /// The progress of restarts and drift replacements, which failed attempts have made uncertain.
+    Progress,
+}
+
 /// Renders the whole default screen of `status`.
 pub fn render(status: &Status, screen: Screen) -> String {
-    let mut text = headline(status, screen);
+    let mut text = render_without(Omitted::Nothing, status, screen);
+    if status.failed.is_empty() && !has_problem(status, screen) {
+        return text;
+    }
+    let noted = status.needs_you.iter().chain(&status.warnings).map(|note| &note.pool);
+    let busy = status.failed.iter().map(|failed| &failed.pool).chain(status.in_flight.iter().map(|flight| &flight.pool));
+    let pools = BTreeSet::from_iter(noted.chain(busy)).len().max(1);
+    let mut steps = vec![Omitted::RoutineHistory, Omitted::SimilarProblems, Omitted::Waits];
+    if !status.failed.is_empty() {
+        steps.extend([Omitted::FailedAttempts, Omitted::Progress]);
+    }
+    for omitted in steps {
+        if text.split_whitespace().count() > WORDS * pools {
+            text = render_without(omitted, status, screen);
+        }
+    }
+    text
+}
+
+fn render_without(omitted: Omitted, status: &Status, screen: Screen) -> String {
+    let mut text = headline(status, screen, omitted);
     // A long freeze is among the problems, unless an outage hides it.
     let is_listed = |frozen: &FrozenPool| frozen.is_long(status.now) && (frozen.freeze.all || !has_outage(status, &frozen.pool));
     text += &screen.lines(&freezes::describe(status.freezes.iter().filter(|frozen| !is_listed(frozen)), status.calendar));
+    let has_problem = has_problem(status, screen);
     let table = |rows: Vec<(&str, Styled)>| {
-        let rows = rows.into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), sentence]).collect();
+        let shown = |sentence| if has_problem { sentence } else { without_advice(sentence) };
+        let rows = rows.into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), shown(sentence)]).collect();
         Screen { headers: false, ..screen }.table_or_list(&["", ""], rows, &[])
     };
     let passes = Some(wide::describe_passes(status, screen)).filter(|_| !status.passes.need_action());
     let passes = passes.map(|passes| screen.wrap(&passes, 0) + "\n").unwrap_or_default();
-    for part in [table(present_rows(status)), table(past_rows(status)), screen.lines(&describe_history(status)), passes] {
+    let mut history = describe_history(status);
+    history.retain(|Styled(_, tone)| omitted == Omitted::Nothing || *tone != Tone::Plain);
+    let mut past = if omitted >= Omitted::FailedAttempts && has_problem { Vec::new() } else { failed_attempts::rows(status) };
+    if omitted < Omitted::Progress {
+        past.extend(ended_rows(status));
+    }
+    past.sort_by_key(|(pool, _)| *pool);
+    let more = if omitted == Omitted::Nothing { "" } else { "Use -o json for more.\n" };
+    for part in [table(present_rows(status, omitted)), table(past), screen.lines(&history), passes + more] {
         if !part.is_empty() {
             text += &format!("\n{part}");
         }
     }
     text
+}
+
+/// Whether the first lines show a problem or a warning, instead of "No action needed".
+fn has_problem(status: &Status, screen: Screen) -> bool {
+    !describe_problems(status, screen).is_empty() || !describe_warnings(status).is_empty()
+}
+
+/// Removes the sentences that ask for an action. Events and JSON keep them.
+fn without_advice(Styled(text, tone): Styled) -> Styled {
+    let facts = text.split(". ").filter(|sentence| !ADVICE.iter().any(|start| sentence.starts_with(start)));
+    Styled(Vec::from_iter(facts).join(". "), tone)
 }
 
 /// Returns a sentence for each cause that needs action, the most serious first.
@@ -76,6 +137,19 @@ fn describe_shown(status: &Status, notes: &[Note]) -> Vec<String> {
     notes.iter().filter(|note| status.shows(note)).map(|note| describe_note(status, note)).collect()
 }
 
+/// The same, or with only the first of each NodePool's notes of one kind if the screen is too long.
+fn describe_unless_similar(status: &Status, notes: &[Note], omitted: Omitted) -> Vec<String> {
+    if omitted < Omitted::SimilarProblems {
+        return describe_shown(status, notes);
+    }
+    let shown = Vec::from_iter(notes.iter().filter(|note| status.shows(note)));
+    let describe = |similar: &[&Note]| match similar.len() - 1 {
+        0 => describe_note(status, similar[0]),
+        more => format!("{} ({more} more of this kind)", describe_note(status, similar[0])),
+    };
+    shown.chunk_by(|one, other| one.pool == other.pool && one.reason == other.reason).map(describe).collect()
+}
+
 fn describe_failing_passes(status: &Status, screen: Screen) -> Option<String> {
     status.passes.need_action().then(|| wide::describe_passes(status, Screen { color: false, ..screen }))
 }
@@ -89,13 +163,13 @@ fn describe_note(status: &Status, note: &Note) -> String {
 }
 
 /// Renders the first lines of the default screen: what is down, the other problems, and the number of rotations in flight.
-fn headline(status: &Status, screen: Screen) -> String {
+fn headline(status: &Status, screen: Screen, omitted: Omitted) -> String {
     let lines = [
         action_lines(describe_incidents(status, Level::ActionNeeded)),
         warning_lines(describe_incidents(status, Level::Warning)),
-        action_lines(describe_shown(status, &status.needs_you)),
+        action_lines(describe_unless_similar(status, &status.needs_you, omitted)),
         action_lines(Vec::from_iter(describe_failing_passes(status, screen))),
-        warning_lines(describe_shown(status, &status.warnings)),
+        warning_lines(describe_unless_similar(status, &status.warnings, omitted)),
     ];
     finish_headline(status, screen, lines.concat())
 }
@@ -140,15 +214,19 @@ fn finish_headline(status: &Status, screen: Screen, mut lines: Vec<Styled>) -> S
 }
 
 /// Returns (NodePool, sentence) rows for rotations in flight, unfinished restarts and drift, and notes, sorted by NodePool.
-fn present_rows(status: &Status) -> Vec<(&str, Styled)> {
+fn present_rows(status: &Status, omitted: Omitted) -> Vec<(&str, Styled)> {
     let calendar = status.calendar;
     let mut rows = Vec::new();
     for of_pool in status.in_flight.chunk_by(|one, other| one.pool == other.pool) {
-        rows.extend(of_pool.iter().take(NAMED).map(|one| (one.pool.as_str(), describe_rotation(one, status))));
+        let detail =
+            |one: &RotationStatus| if omitted >= Omitted::Waits && !is_stopped(one) { Detail::State } else { Detail::StateAndWait };
+        rows.extend(of_pool.iter().take(NAMED).map(|one| (one.pool.as_str(), describe_rotation(one, status, detail(one)))));
         rows.extend(of_pool.get(NAMED).map(|one| (one.pool.as_str(), Styled::plain(format!("and {} more", of_pool.len() - NAMED)))));
     }
     let unfinished = last_rollouts(status).filter(|rollout| rollout.ended_at.is_none() && !has_outage(status, &rollout.pool));
-    rows.extend(unfinished.map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
+    if omitted < Omitted::Progress {
+        rows.extend(unfinished.map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
+    }
     let notes = status.notes.iter().filter(|note| !note.reason.needs_action() && status.shows(note));
     for note in notes {
         let message = status.localize_message(&note.message);
@@ -158,41 +236,15 @@ fn present_rows(status: &Status) -> Vec<(&str, Styled)> {
     rows
 }
 
-/// Returns (NodePool, sentence) rows for failed attempts, and for restarts and drift that have ended, sorted by NodePool.
-fn past_rows(status: &Status) -> Vec<(&str, Styled)> {
-    let calendar = status.calendar;
-    let mut rows = Vec::new();
-    let is_in_headline = |claim: &str| status.warnings.iter().any(|note| note.reason == Kind::RolloutFailed && note.claim == claim);
-    let failed = status.failed.iter().filter(|failed| failed.state == State::Failed && failed.attempts > 0);
-    for failed in failed.filter(|failed| !is_in_headline(&failed.claim)).take(NAMED) {
-        let again =
-            failed.backoff_until.map(|until| format!(", and is not retried before {}", calendar.date_time(until))).unwrap_or_default();
-        let attempts = counted(failed.attempts as usize, "failed attempt", "failed attempts");
-        let node = status.nodes.get(&failed.claim).unwrap_or(&failed.claim);
-        rows.push((failed.pool.as_str(), Styled(format!("{node} has {attempts}{again}"), Tone::Warning)));
-    }
-    for totals in &status.outcomes {
-        let failure = totals.last_failure.as_ref().filter(|failure| !is_in_headline(&failure.claim));
-        let failure = failure.and_then(|failure| describe_last_failure(status, &totals.pool, failure));
-        rows.extend(failure.map(|sentence| (totals.pool.as_str(), sentence)));
-    }
-    let is_recent = |rollout: &&Progress| rollout.ended_at.is_some_and(|at| status.now - at < RECENT);
-    rows.extend(last_rollouts(status).filter(is_recent).map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
-    rows.sort_by_key(|(pool, _)| *pool);
-    rows
+/// Whether something keeps the drain from beginning. The stop after failed rollouts is not reported as a gate.
+fn is_stopped(flight: &RotationStatus) -> bool {
+    flight.gate.is_some() || flight.waiting_for.starts_with("the drain of ")
 }
 
-/// Describes why the NodePool's last attempt failed. Returns `None` if the NodeClaim is no longer listed as failed, and
-/// the failure is from before the last window.
-fn describe_last_failure(status: &Status, pool: &str, failure: &LastFailure) -> Option<Styled> {
-    let past = status.history.iter().find(|past| past.pool == pool);
-    let tallies = past.into_iter().flat_map(|past| past.windows.last().map(|window| &window.tally).into_iter().chain([&past.current]));
-    let is_counted = tallies.flat_map(|tally| &tally.failed.claims).any(|claim| *claim == failure.claim);
-    let is_waiting = status.failed.iter().any(|failed| failed.claim == failure.claim);
-    let node = status.nodes.get(&failure.claim).unwrap_or(&failure.claim);
-    let sentence =
-        format!("The attempt on {node} failed on {}: {}", status.calendar.date_time(failure.at), status.localize_message(&failure.why));
-    (is_counted || is_waiting).then_some(Styled(sentence, Tone::Warning))
+/// Returns (NodePool, sentence) rows for restarts and drift that have recently ended.
+fn ended_rows(status: &Status) -> Vec<(&str, Styled)> {
+    let is_recent = |rollout: &&Progress| rollout.ended_at.is_some_and(|at| status.now - at < RECENT);
+    last_rollouts(status).filter(is_recent).map(|one| (one.pool.as_str(), describe_progress(one, status.calendar))).collect()
 }
 
 /// Describes the outcomes of each NodePool's last window, the outcomes since then, and recent missed passes.

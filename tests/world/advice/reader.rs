@@ -23,6 +23,21 @@ pub fn follow(screen: &str, trouble: &mut Trouble, world: &mut World) {
     }
 }
 
+/// Says why an operator couldn't rely on this screen of one NodePool at night.
+pub fn flaw(screen: &str) -> Option<&'static str> {
+    let words = Vec::from_iter(screen.split_whitespace().map(|word| word.trim_start_matches('`').to_lowercase()));
+    let asks_for_action = words.iter().any(|word| ["check", "fix", "pin", "raise", "freeze", "rotate", "abort"].contains(&word.as_str()));
+    if words.len() > 120 {
+        Some("it has more than 120 words")
+    } else if screen.starts_with("No action needed") && asks_for_action {
+        Some("it asks for an action")
+    } else if screen.matches(" failed attempt").count() > 1 {
+        Some("failed attempts have several lines")
+    } else {
+        None
+    }
+}
+
 fn applies(sentence: &str, trouble: &Trouble, world: &World) -> bool {
     match sentence.split_once(", ").unwrap_or_default().0 {
         "If the AMI is bad" => trouble.cause.is_bad_ami(),

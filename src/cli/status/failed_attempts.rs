@@ -1,0 +1,50 @@
+//! Describes each NodePool's failed attempts for the default screen: one line for its nodes, and one for the last cause.
+
+use super::model::{FailedClaim, Status};
+use crate::{
+    api::{last_failure::LastFailure, safe_text::first_of, state::State},
+    cli::screen::{Styled, Tone, counted},
+    rotation::report::problems::Kind,
+};
+
+/// The maximum number of nodes that a line lists.
+const NAMED: usize = 3;
+
+/// Returns (NodePool, sentence) rows, except for the failed rollouts that the first lines show.
+pub fn rows(status: &Status) -> Vec<(&str, Styled)> {
+    let is_in_headline = |claim: &str| status.warnings.iter().any(|note| note.reason == Kind::RolloutFailed && note.claim == claim);
+    let failed = status.failed.iter().filter(|failed| failed.state == State::Failed && failed.attempts > 0);
+    let failed = Vec::from_iter(failed.filter(|failed| !is_in_headline(&failed.claim)));
+    let of_pools = failed.chunk_by(|one, other| one.pool == other.pool);
+    let mut rows = Vec::from_iter(of_pools.map(|failed| (failed[0].pool.as_str(), Styled(describe_nodes(status, failed), Tone::Warning))));
+    for totals in &status.outcomes {
+        let failure = totals.last_failure.as_ref().filter(|failure| !is_in_headline(&failure.claim));
+        let failure = failure.and_then(|failure| describe_last_failure(status, &totals.pool, failure));
+        rows.extend(failure.map(|sentence| (totals.pool.as_str(), sentence)));
+    }
+    rows
+}
+
+/// Lists these nodes of one NodePool, with the sum of their failed attempts and the earliest retry.
+fn describe_nodes(status: &Status, failed: &[&FailedClaim]) -> String {
+    let nodes = first_of(failed.iter().map(|failed| status.nodes.get(&failed.claim).unwrap_or(&failed.claim)), NAMED, [", "; 2]);
+    let attempts = counted(failed.iter().map(|failed| failed.attempts as usize).sum(), "failed attempt", "failed attempts");
+    let (have, are) = if failed.len() == 1 { ("has", "is") } else { ("have", "are") };
+    match failed.iter().map(|failed| failed.backoff_until).min().flatten() {
+        Some(until) => format!("{nodes} {have} {attempts}, and {are} not retried before {}", status.calendar.date_time(until)),
+        None => format!("{nodes} {have} {attempts}"),
+    }
+}
+
+/// Describes why the NodePool's last attempt failed. Returns `None` if the NodeClaim is no longer listed as failed, and
+/// the failure is from before the last window.
+fn describe_last_failure(status: &Status, pool: &str, failure: &LastFailure) -> Option<Styled> {
+    let past = status.history.iter().find(|past| past.pool == pool);
+    let tallies = past.into_iter().flat_map(|past| past.windows.last().map(|window| &window.tally).into_iter().chain([&past.current]));
+    let is_counted = tallies.flat_map(|tally| &tally.failed.claims).any(|claim| *claim == failure.claim);
+    let is_waiting = status.failed.iter().any(|failed| failed.claim == failure.claim);
+    let node = status.nodes.get(&failure.claim).unwrap_or(&failure.claim);
+    let sentence =
+        format!("The attempt on {node} failed on {}: {}", status.calendar.date_time(failure.at), status.localize_message(&failure.why));
+    (is_counted || is_waiting).then_some(Styled(sentence, Tone::Warning))
+}

@@ -53,9 +53,21 @@ pub fn record_counts<'a>(
     let since = context.now.trunc_subsecs(0);
     let counted = claims.into_iter().map(|claim| {
         let pods = context.view.pods_of_claim(claim)?;
-        Ok((claim.metadata.name.as_str(), count_ready_pods(context, pods.ready_workloads(), pods, since)?))
+        // Karpenter can begin its drain after the NodeClaims were listed, and no later pass would count this node.
+        let evicted = Vec::from_iter(pods.iter().filter(|pod| claim.is_leaving() && is_evicted_while_ready(pod)));
+        let mut workloads = pods.ready_workloads().clone();
+        workloads.extend(evicted.iter().copied().filter_map(Workload::of));
+        let serving = Vec::from_iter(pods.iter().filter(|pod| is_serving(pod)).chain(evicted));
+        Ok((claim.metadata.name.as_str(), count_ready_pods(context, &workloads, &serving, since)?))
     });
     Ok(store_counts(moved, Missing::all(counted)?, since, is_canary))
+}
+
+/// Whether the Pod is still Ready, but terminating after an eviction. A scale-down or a deploy sets no `DisruptionTarget`.
+fn is_evicted_while_ready(pod: &Pod) -> bool {
+    let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let is = |kind: &str| conditions.clone().any(|condition| condition.type_ == kind && condition.status == "True");
+    pod.metadata.is_deleting() && is("DisruptionTarget") && is("Ready")
 }
 
 /// Returns how many bytes [`record_counts`] adds to the record for a node that starts now.
@@ -104,13 +116,11 @@ pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, nam
 /// Each unready Pod created since then stands for one that was Ready. Pods that are still starting after another drain
 /// count too, or one of them would hide the loss of a Pod from this node.
 ///
-/// Karpenter can evict a Pod after `on_node` was listed. It counts as Ready, even if its successor doesn't exist yet.
-fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, on_node: &[Pod], since: Time) -> Result<Counts, Missing> {
+/// Karpenter can evict a Pod after it was found `serving` on the node. It counts as Ready, even if its successor doesn't exist yet.
+fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, serving: &[&Pod], since: Time) -> Result<Counts, Missing> {
     Missing::all(workloads.iter().map(|workload| {
         let Some(status) = WorkloadStatus::read(context, workload)? else { return Ok((workload.clone(), None)) };
-        let was_ready = |name: &str| {
-            on_node.iter().any(|pod| pod.metadata.name == name && pod.metadata.namespace == workload.namespace() && is_serving(pod))
-        };
+        let was_ready = |name: &str| serving.iter().any(|pod| pod.metadata.name == name && pod.metadata.namespace == workload.namespace());
         let just_evicted = status.replicas.terminating.iter().filter(|terminating| was_ready(&terminating.pod)).count();
         let ready = status.ready() + status.replicas.unready_since(since).count().max(just_evicted);
         let is_old = |pod: &Unready| pod.lost_at >= Some(later(pod.started, context.settings().settle_timeout));

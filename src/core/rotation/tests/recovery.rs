@@ -37,6 +37,19 @@ fn a_pod_that_is_evicted_between_two_lists_is_counted_as_ready_before_the_drain(
     assert_eq!(decide(&before, &view, &config()).steps["web"].before, undisturbed);
 }
 
+/// Or it can start between the list of NodeClaims and the list of the node's Pods.
+#[test]
+fn a_pod_that_is_evicted_before_the_first_count_is_counted_too() {
+    let elsewhere = launching(secs(5)).mostly_elsewhere();
+    let pod = format!("db-{}", elsewhere.objects.len());
+    let before = elsewhere.serving("node-a");
+    let scaled_down = before.clone().change(Kind::Pod, &pod, |pod| pod.deleting(secs(0)));
+    let evicted = scaled_down.clone().change(Kind::Pod, &pod, |pod| pod.condition("DisruptionTarget", "True"));
+    let writes = |fleet: &Fleet| decide(fleet, &read(fleet, &config()).0, &config()).steps["web"].before.clone();
+    assert_eq!(writes(&evicted), writes(&before));
+    assert_ne!(writes(&scaled_down), writes(&before));
+}
+
 #[test]
 fn a_recount_after_an_eviction_keeps_the_workload_and_its_count() {
     let drained = json!({"since": ago(mins(2)), "first": true, "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});

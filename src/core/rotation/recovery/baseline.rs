@@ -15,7 +15,7 @@ use crate::{
         time::{Time, later},
     },
     pods::{
-        template,
+        is_ready, template,
         workload::{Unready, Workload, is_serving},
     },
     rotation::{
@@ -65,9 +65,9 @@ pub fn record_counts<'a>(
 
 /// Whether the Pod is still Ready, but terminating after an eviction. A scale-down or a deploy sets no `DisruptionTarget`.
 fn is_evicted_while_ready(pod: &Pod) -> bool {
-    let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let is = |kind: &str| conditions.clone().any(|condition| condition.type_ == kind && condition.status == "True");
-    pod.metadata.is_deleting() && is("DisruptionTarget") && is("Ready")
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let is_evicted = conditions.any(|condition| condition.type_ == "DisruptionTarget" && condition.status == "True");
+    is_evicted && pod.metadata.is_deleting() && is_ready(pod)
 }
 
 /// Returns how many bytes [`record_counts`] adds to the record for a node that starts now.

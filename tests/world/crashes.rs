@@ -62,7 +62,7 @@ fn every_kind_of_rotation_survives_faults_at_its_writes() {
         assert!(plain.wrong.is_empty(), "{name}: {:#?}\n{}", plain.wrong, plain.log.join("\n"));
         assert!(plain.rotations > 0, "{name} rotates nothing:\n{}", plain.log.join("\n"));
         assert!(plain.notices.iter().any(|notice| notice.reason == outcome), "{name}: {:#?}", plain.log);
-        let every = (1..=plain.writes).flat_map(|write| FAULTS.map(|fault| (write, fault)));
+        let every = (1..=plain.attempted.len() as u64).flat_map(|write| FAULTS.map(|fault| (write, fault)));
         // 101 is prime to the number of faults, and each kind begins elsewhere.
         for (write, fault) in every.skip(7 * index % one_in(101)).step_by(one_in(101)) {
             let told = play(&scenario, None, Some((write, fault)));

@@ -46,7 +46,6 @@ pub struct Told {
     /// Every write.
     pub log: Vec<String>,
     pub rotations: u64,
-    pub writes: u64,
     /// The time and the words of each write, whether it landed or not.
     pub attempted: Vec<(Time, String)>,
     pub notices: Vec<Notice>,
@@ -105,7 +104,6 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
         wrong: ledger.wrong,
         log: ledger.log,
         rotations: ledger.rotations,
-        writes: attempted.len() as u64,
         attempted,
         notices,
         exceptions,

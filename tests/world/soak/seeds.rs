@@ -50,7 +50,7 @@ fn most_cases(exception: Exception) -> usize {
 struct Sums {
     worlds: u64,
     rotations: u64,
-    writes: u64,
+    writes: usize,
     /// The command that repeats each objection.
     failing: Vec<String>,
     /// The command that repeats each excused case.
@@ -72,7 +72,7 @@ impl Sums {
     fn add(&mut self, scenario: &Scenario, told: &Told) {
         self.worlds += 1;
         self.rotations += told.rotations;
-        self.writes += told.writes;
+        self.writes += told.attempted.len();
         let command = |words: &String| format!("make soak SEED={}    # {words}", scenario.seed);
         for (exception, words) in &told.exceptions {
             self.exceptions.entry(*exception).or_default().push(command(words));

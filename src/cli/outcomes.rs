@@ -21,9 +21,16 @@ pub struct PoolOutcomes<'a> {
     pub held: u32,
 }
 
+/// Whether a summary lists the broken workloads and the overridden safeguards, or only says that there were some.
+#[derive(Clone, Copy)]
+pub enum Names {
+    Listed,
+    Omitted,
+}
+
 /// Summarizes the outcomes, such as `11 nodes replaced (web), 2 nodes expired (jobs)`. Returns `None` if nothing
 /// happened.
-pub fn summarize(pools: &[PoolOutcomes<'_>]) -> Option<String> {
+pub fn summarize(pools: &[PoolOutcomes<'_>], names: Names) -> Option<String> {
     let part = |count: fn(&PoolOutcomes<'_>) -> u32, one: &str, more: &str| {
         let named: Vec<&str> = pools.iter().filter(|pool| count(pool) > 0).map(|pool| pool.pool).collect();
         let sum = pools.iter().map(|pool| count(pool) as usize).sum();
@@ -38,25 +45,30 @@ pub fn summarize(pools: &[PoolOutcomes<'_>]) -> Option<String> {
         part(|pool| pool.tally.unseen.count, "node probably expired while no pass ran", "nodes probably expired while no pass ran"),
         part(|pool| pool.held, "node held", "nodes held"),
         part(|pool| pool.tally.halted.into(), "NodePool halted", "NodePools halted"),
-        describe_broken(pools),
-        describe_overrides(pools),
+        list_broken(pools).map(|list| match names {
+            Names::Listed => format!("workloads were broken after their move ({list})"),
+            Names::Omitted => "workloads were broken after their move".into(),
+        }),
+        list_overrides(pools).map(|list| match names {
+            Names::Listed => format!("a safeguard was overridden for {list}"),
+            Names::Omitted => "a safeguard was overridden".into(),
+        }),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// Returns a phrase that names the first few workloads that were broken after their move, if any were.
-fn describe_broken(pools: &[PoolOutcomes<'_>]) -> Option<String> {
+/// Lists the first few workloads that were broken after their move, if any were.
+fn list_broken(pools: &[PoolOutcomes<'_>]) -> Option<String> {
     let broken = BTreeSet::from_iter(pools.iter().flat_map(|pool| &pool.tally.broken));
-    (!broken.is_empty()).then(|| format!("workloads were broken after their move ({})", first_of(broken, NAMED, [", "; 2])))
+    (!broken.is_empty()).then(|| first_of(broken, NAMED, [", "; 2]))
 }
 
-/// Returns a phrase that lists the NodeClaims for which a safeguard was overridden, each NodePool's latest first.
-/// Returns `None` if there are none.
-fn describe_overrides(pools: &[PoolOutcomes<'_>]) -> Option<String> {
+/// Lists the NodeClaims for which a safeguard was overridden, if any, each NodePool's latest first.
+fn list_overrides(pools: &[PoolOutcomes<'_>]) -> Option<String> {
     let all = pools.iter().flat_map(|pool| pool.tally.yielded.iter().rev());
     let named = Vec::from_iter(all.map(|Yield { claim, safeguard }| format!("{claim} ({})", label(safeguard))));
-    (!named.is_empty()).then(|| format!("a safeguard was overridden for {}", first_of(named, NAMED, [", "; 2])))
+    (!named.is_empty()).then(|| first_of(named, NAMED, [", "; 2]))
 }
 
 /// Returns the label of the blocker with this stored name.

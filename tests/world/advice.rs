@@ -137,6 +137,15 @@ fn with_instances_that_never_join() {
     assert_advice_helps(Cause::InstancesNeverJoin);
 }
 
+/// These nights have three problems at once, drains that a freeze stops, and long histories.
+#[test]
+fn the_busiest_nights_have_short_screens() {
+    for (cause, seed) in [(Cause::AmiBreaksAll, 2), (Cause::AmiBreaksAll, 5), (Cause::DatabaseFails, 11)] {
+        let flaws = play(cause, seed, true, Some(60)).flaws;
+        assert!(flaws.is_empty(), "{cause:?}, seed {seed}: {}", flaws.join("\n"));
+    }
+}
+
 /// A pin of the previous AMI leaves all nodes due by age. A StatefulSet is briefly down in any drain.
 #[test]
 fn with_rollouts_the_advice_finishes_a_night_with_a_bad_ami_without_an_outage() {

@@ -7,7 +7,7 @@ use crate::{
     api::safe_text::{first_of, for_chat},
     cli::{
         calendar::Calendar,
-        outcomes::{self, PoolOutcomes},
+        outcomes::{self, Names, PoolOutcomes},
     },
     report::{grouping, webhook::Webhook},
     rotation::report::history::digest::Digest,
@@ -52,7 +52,7 @@ fn build_message(digest: &Digest, cluster: Option<&str>) -> Value {
         "{}{policy}, {} {zone}: {}.",
         cluster.map(|cluster| format!("{cluster}, ")).unwrap_or_default(),
         calendar.time_range(window.start, window.end),
-        outcomes::summarize(&of_pools).unwrap_or("no node was replaced".into()),
+        outcomes::summarize(&of_pools, Names::Listed).unwrap_or("no node was replaced".into()),
     );
     if !not_back.is_empty() {
         text += &format!(" Not recovered after a drain: {}.", first_of(not_back, NAMED, [", "; 2]));

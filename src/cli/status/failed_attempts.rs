@@ -10,19 +10,28 @@ use crate::{
 /// The maximum number of nodes that a line lists.
 const NAMED: usize = 3;
 
-/// Returns (NodePool, sentence) rows, except for the failed rollouts that the first lines show.
-pub fn rows(status: &Status) -> Vec<(&str, Styled)> {
-    let is_in_headline = |claim: &str| status.warnings.iter().any(|note| note.reason == Kind::RolloutFailed && note.claim == claim);
+/// Returns a (NodePool, sentence) row for each NodePool's nodes with failed attempts.
+pub fn node_rows(status: &Status) -> Vec<(&str, Styled)> {
     let failed = status.failed.iter().filter(|failed| failed.state == State::Failed && failed.attempts > 0);
-    let failed = Vec::from_iter(failed.filter(|failed| !is_in_headline(&failed.claim)));
+    let failed = Vec::from_iter(failed.filter(|failed| !is_in_headline(status, &failed.claim)));
     let of_pools = failed.chunk_by(|one, other| one.pool == other.pool);
-    let mut rows = Vec::from_iter(of_pools.map(|failed| (failed[0].pool.as_str(), Styled(describe_nodes(status, failed), Tone::Warning))));
+    of_pools.map(|failed| (failed[0].pool.as_str(), Styled(describe_nodes(status, failed), Tone::Warning))).collect()
+}
+
+/// Returns a (NodePool, sentence) row for the cause of each NodePool's last failure.
+pub fn cause_rows(status: &Status) -> Vec<(&str, Styled)> {
+    let mut rows = Vec::new();
     for totals in &status.outcomes {
-        let failure = totals.last_failure.as_ref().filter(|failure| !is_in_headline(&failure.claim));
+        let failure = totals.last_failure.as_ref().filter(|failure| !is_in_headline(status, &failure.claim));
         let failure = failure.and_then(|failure| describe_last_failure(status, &totals.pool, failure));
         rows.extend(failure.map(|sentence| (totals.pool.as_str(), sentence)));
     }
     rows
+}
+
+/// Whether the first lines show a failed rollout from this NodeClaim, which then needs no row.
+fn is_in_headline(status: &Status, claim: &str) -> bool {
+    status.warnings.iter().any(|note| note.reason == Kind::RolloutFailed && note.claim == claim)
 }
 
 /// Lists these nodes of one NodePool, with the sum of their failed attempts and the earliest retry.

@@ -22,10 +22,10 @@ use crate::{
     },
     cli::{
         calendar::Calendar,
-        outcomes::{self, PoolOutcomes},
+        outcomes::{self, Names, PoolOutcomes},
         screen::{Screen, Styled, Tone, counted},
     },
-    rotation::report::problems::Kind,
+    rotation::{blocker_table::BlockerCode, report::problems::Kind},
 };
 
 /// How long finished restarts, finished drift replacements and missed passes are shown.
@@ -42,6 +42,8 @@ const ADVICE: [&str; 3] = ["Check ", "If ", "Unless it is only late"];
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Omitted {
     Nothing,
+    /// The names of the workloads that were broken, and of the safeguards that were overridden.
+    NamesInHistory,
     /// The outcomes of windows in which nothing came to harm.
     RoutineHistory,
     /// All but the first of a NodePool's problems of one kind, which are then counted.
@@ -52,27 +54,40 @@ enum Omitted {
     FailedAttempts,
     /// The progress of restarts and drift replacements, which failed attempts have made uncertain.
     Progress,
+    /// Why the last attempt failed.
+    LastFailure,
+    /// The advice below the first lines.
+    Advice,
+    /// All but the first sentence of each problem after the most serious one.
+    LaterProblems,
 }
 
 /// Renders the whole default screen of `status`.
 pub fn render(status: &Status, screen: Screen) -> String {
     let mut text = render_without(Omitted::Nothing, status, screen);
-    if status.failed.is_empty() && !has_problem(status, screen) {
-        return text;
-    }
     let noted = status.needs_you.iter().chain(&status.warnings).map(|note| &note.pool);
     let busy = status.failed.iter().map(|failed| &failed.pool).chain(status.in_flight.iter().map(|flight| &flight.pool));
     let pools = BTreeSet::from_iter(noted.chain(busy)).len().max(1);
-    let mut steps = vec![Omitted::RoutineHistory, Omitted::SimilarProblems, Omitted::Waits];
-    if !status.failed.is_empty() {
-        steps.extend([Omitted::FailedAttempts, Omitted::Progress]);
-    }
-    for omitted in steps {
+    for omitted in allowed_omissions(status, screen) {
         if text.split_whitespace().count() > WORDS * pools {
             text = render_without(omitted, status, screen);
         }
     }
     text
+}
+
+/// Returns the steps by which this screen may be shortened, in order. A healthy screen keeps all its details.
+fn allowed_omissions(status: &Status, screen: Screen) -> Vec<Omitted> {
+    let has_failed_attempt = !status.failed.is_empty() || !failed_attempts::cause_rows(status).is_empty();
+    let has_earlier_harm = describe_history(status, Names::Omitted).iter().any(|Styled(_, tone)| *tone != Tone::Plain);
+    let mut steps = Vec::new();
+    if has_failed_attempt || has_earlier_harm || has_problem(status, screen) {
+        steps.extend([Omitted::NamesInHistory, Omitted::RoutineHistory, Omitted::SimilarProblems, Omitted::Waits]);
+    }
+    if has_failed_attempt {
+        steps.extend([Omitted::FailedAttempts, Omitted::Progress, Omitted::LastFailure, Omitted::Advice, Omitted::LaterProblems]);
+    }
+    steps
 }
 
 fn render_without(omitted: Omitted, status: &Status, screen: Screen) -> String {
@@ -82,15 +97,21 @@ fn render_without(omitted: Omitted, status: &Status, screen: Screen) -> String {
     text += &screen.lines(&freezes::describe(status.freezes.iter().filter(|frozen| !is_listed(frozen)), status.calendar));
     let has_problem = has_problem(status, screen);
     let table = |rows: Vec<(&str, Styled)>| {
-        let shown = |sentence| if has_problem { sentence } else { without_advice(sentence) };
+        let shown = |sentence| if has_problem && omitted < Omitted::Advice { sentence } else { without_advice(sentence) };
         let rows = rows.into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), shown(sentence)]).collect();
         Screen { headers: false, ..screen }.table_or_list(&["", ""], rows, &[])
     };
     let passes = Some(wide::describe_passes(status, screen)).filter(|_| !status.passes.need_action());
     let passes = passes.map(|passes| screen.wrap(&passes, 0) + "\n").unwrap_or_default();
-    let mut history = describe_history(status);
-    history.retain(|Styled(_, tone)| omitted == Omitted::Nothing || *tone != Tone::Plain);
-    let mut past = if omitted >= Omitted::FailedAttempts && has_problem { Vec::new() } else { failed_attempts::rows(status) };
+    let mut history = describe_history(status, if omitted < Omitted::NamesInHistory { Names::Listed } else { Names::Omitted });
+    history.retain(|Styled(_, tone)| omitted < Omitted::RoutineHistory || *tone != Tone::Plain);
+    let mut past = Vec::new();
+    if omitted < Omitted::FailedAttempts || !has_problem {
+        past.extend(failed_attempts::node_rows(status));
+        if omitted < Omitted::LastFailure {
+            past.extend(failed_attempts::cause_rows(status));
+        }
+    }
     if omitted < Omitted::Progress {
         past.extend(ended_rows(status));
     }
@@ -112,7 +133,10 @@ fn has_problem(status: &Status, screen: Screen) -> bool {
 /// Removes the sentences that ask for an action. Events and JSON keep them.
 fn without_advice(Styled(text, tone): Styled) -> Styled {
     let facts = text.split(". ").filter(|sentence| !ADVICE.iter().any(|start| sentence.starts_with(start)));
-    Styled(Vec::from_iter(facts).join(". "), tone)
+    let facts = Vec::from_iter(facts).join(". ");
+    // The advice may have ended a parenthesis.
+    let unclosed = facts.matches('(').count().saturating_sub(facts.matches(')').count());
+    Styled(facts + &")".repeat(unclosed), tone)
 }
 
 /// Returns a sentence for each cause that needs action, the most serious first.
@@ -171,7 +195,15 @@ fn headline(status: &Status, screen: Screen, omitted: Omitted) -> String {
         action_lines(Vec::from_iter(describe_failing_passes(status, screen))),
         warning_lines(describe_unless_similar(status, &status.warnings, omitted)),
     ];
-    finish_headline(status, screen, lines.concat())
+    let mut lines = lines.concat();
+    if omitted >= Omitted::LaterProblems {
+        for Styled(problem, _) in lines.iter_mut().skip(1) {
+            if let Some(period) = problem.find(". ") {
+                problem.truncate(period + 1);
+            }
+        }
+    }
+    finish_headline(status, screen, lines)
 }
 
 /// Renders the first lines of `-o wide`, which has the entries behind each summary.
@@ -236,9 +268,13 @@ fn present_rows(status: &Status, omitted: Omitted) -> Vec<(&str, Styled)> {
     rows
 }
 
-/// Whether something keeps the drain from beginning. The stop after failed rollouts is not reported as a gate.
+/// Whether something other than a freeze, which the first lines show, keeps the drain from beginning.
 fn is_stopped(flight: &RotationStatus) -> bool {
-    flight.gate.is_some() || flight.waiting_for.starts_with("the drain of ")
+    match flight.gate {
+        Some(gate) => gate != BlockerCode::Frozen,
+        // The stop after failed rollouts is not reported as a gate.
+        None => flight.waiting_for.starts_with("the drain of "),
+    }
 }
 
 /// Returns (NodePool, sentence) rows for restarts and drift that have recently ended.
@@ -248,7 +284,7 @@ fn ended_rows(status: &Status) -> Vec<(&str, Styled)> {
 }
 
 /// Describes the outcomes of each NodePool's last window, the outcomes since then, and recent missed passes.
-fn describe_history(status: &Status) -> Vec<Styled> {
+fn describe_history(status: &Status, names: Names) -> Vec<Styled> {
     let calendar = status.calendar;
     let mut last: BTreeMap<(Time, Time), Vec<PoolOutcomes<'_>>> = BTreeMap::new();
     for PoolHistory { pool, windows, .. } in &status.history {
@@ -257,22 +293,22 @@ fn describe_history(status: &Status) -> Vec<Styled> {
     }
     let mut lines = Vec::new();
     for ((opens, closes), pools) in &last {
-        let names = if pools.len() < status.history.len() {
+        let of_pools = if pools.len() < status.history.len() {
             format!(" of {}", first_of(pools.iter().map(|of| of.pool), NAMED, [", "; 2]))
         } else {
             String::new()
         };
         let mut windows = status.history.iter().filter_map(|past| past.windows.last());
         let once = if windows.any(|window| window.once && window.closes_at == *closes) { " (one-off)" } else { "" };
-        let lead = format!("Last window{names}{once}, {}", calendar.time_range(*opens, *closes));
-        lines.push(describe_outcomes(&lead, pools, calendar).unwrap_or(Styled::plain(format!("{lead}: no node was replaced."))));
+        let lead = format!("Last window{of_pools}{once}, {}", calendar.time_range(*opens, *closes));
+        lines.push(describe_outcomes(&lead, pools, names, calendar).unwrap_or(Styled::plain(format!("{lead}: no node was replaced."))));
     }
     // A NodePool records its window only when its last rotation has ended.
     let (with_window, without): (Vec<_>, Vec<_>) = status.history.iter().partition(|past| !past.windows.is_empty());
     for (lead, histories) in [("Since then", with_window), ("So far", without)] {
         let current = Vec::from_iter(histories.into_iter().map(|past| (&past.pool, current_outcomes(status, past))));
         let outcomes = Vec::from_iter(current.iter().map(|(pool, tally)| PoolOutcomes { pool, tally, held: 0 }));
-        lines.extend(describe_outcomes(lead, &outcomes, calendar));
+        lines.extend(describe_outcomes(lead, &outcomes, names, calendar));
     }
     let gaps = status.history.iter().flat_map(|past| &past.gaps).filter(|gap| status.now - gap.to < RECENT);
     let gaps: Vec<&Gap> = BTreeSet::from_iter(gaps).into_iter().rev().collect();
@@ -294,8 +330,8 @@ fn has_outage(status: &Status, pool: &str) -> bool {
 
 /// Returns a line with `lead` and the NodePools' outcomes, highlighted after any harm. Returns `None` if nothing
 /// happened.
-fn describe_outcomes(lead: &str, pools: &[PoolOutcomes<'_>], calendar: Calendar) -> Option<Styled> {
-    let message = outcomes::summarize(pools)?;
+fn describe_outcomes(lead: &str, pools: &[PoolOutcomes<'_>], names: Names, calendar: Calendar) -> Option<Styled> {
+    let message = outcomes::summarize(pools, names)?;
     Some(match pools.iter().flat_map(|of| outcomes::expired_nodes(of.tally)).filter_map(|nodes| nodes.last).max() {
         Some(at) => Styled(format!("{lead}: {message}. The last expiration was on {}.", calendar.date_time(at)), Tone::Bad),
         None if pools.iter().any(|of| of.tally.halted || !of.tally.broken.is_empty()) => {

@@ -135,7 +135,8 @@ async fn a_node_is_launched_if_the_daemon_set_fails_on_the_empty_node_that_has_r
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_daemon_set_that_fails_on_the_new_ami_closes_the_budget_for_drift() {
-    let passes = Passes::quick().await;
+    // Before Karpenter 1.2, the pass that sees the drain only checks nodes of the last three cadences. A launch can take 7 s.
+    let passes = Passes::quick().await.with(&["--cadence=10s"]);
     passes.apply(&[agent("web")]).await;
     passes.launch(&pool("web"), &slow_to_stop(large("web", 4).without_budget())).await;
     passes.kubectl("wait --for=jsonpath={.status.numberReady}=4 daemonset/web").await;

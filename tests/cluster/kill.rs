@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::{
     chronicle::{Chronicle, History},
     churn::{self, POOLS, SLOW, WIDE},
-    passes::{NAMESPACE, OUR_PODS, Passes},
+    passes::{NAMESPACE, OUR_PODS, Passes, annotation},
     policy::POLICIES,
     pools::{is_deleting, name},
     shell::{Finish, Pass},
@@ -47,8 +47,9 @@ async fn passes_killed_at_random_moments_leave_correct_objects_and_counters() {
     assert!(successes >= 1, "nothing was rotated");
     for pool in POOLS {
         let slots = if pool == WIDE.0 { WIDE.1 as usize } else { 1 };
-        println!("{pool}: {} rotations and {} claims at once", history.in_flight_max(pool), history.claims_max(pool));
-        assert!(history.in_flight_max(pool) <= slots && (pool == SLOW || history.claims_max(pool) <= 2 * slots), "{pool}");
+        let spare = if pool == WIDE.0 { evicted_placeholders(&history, pool) } else { 0 };
+        println!("{pool}: {} rotations and {} claims at once, {spare} spare", history.in_flight_max(pool), history.claims_max(pool));
+        assert!(history.in_flight_max(pool) <= slots && (pool == SLOW || history.claims_max(pool) <= 2 * slots + spare), "{pool}");
     }
     starts_had_a_free_slot(&history, &max_surges);
     deletions_had_a_ready_replacement(&history, &stored);
@@ -92,6 +93,18 @@ async fn kill(passes: &Passes, kills: u64, seed: u64) -> BTreeMap<u64, u32> {
     }
     println!("kill: seed {seed}: {killed} killed, the others ended {ended:?}, in {:?}", start.elapsed());
     max_surges
+}
+
+/// Kubernetes can evict a placeholder for a taint that Karpenter has just removed from the new node. Here that empty node is
+/// due at once, so a free slot replaces it, and nothing consolidates the spare one.
+fn evicted_placeholders(history: &History, pool: &str) -> usize {
+    let is_evicted = |pod: &Value| {
+        let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+        conditions.any(|condition| condition["reason"] == "DeletionByTaintManager")
+    };
+    let is_of_pool = |pod: &Value| annotation(pod, "surge-for").is_some_and(|claim| claim.starts_with(pool));
+    let evicted = history.of("Pod").map(|pod| &pod.object).filter(|pod| is_of_pool(pod) && is_evicted(pod));
+    BTreeSet::from_iter(evicted.map(|pod| pod["metadata"]["uid"].as_str())).len()
 }
 
 /// Each start must fit the `maxSurge` of its moment. Rotations in flight may exceed a value that was lowered later.

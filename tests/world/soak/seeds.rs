@@ -17,6 +17,7 @@ use super::{Price, Told, play};
 use crate::{
     failing_pods::Theme,
     judges,
+    ledger::history,
     outcomes::{self, Exception},
     scenario::Scenario,
 };
@@ -86,15 +87,22 @@ impl Sums {
         self.failing.extend(firsts.into_iter().map(command));
     }
 
+    /// Names every exceeded ceiling, because another run takes long.
     fn assert_below_ceilings(&self) {
+        let mut exceeded = Vec::new();
         for (theme, most) in MOST_EXPIRATIONS {
             let expired: usize = self.prices.get(&theme).into_iter().flatten().map(|(_, price)| price.expired).sum();
-            assert!(expired <= most, "{theme:?} has {expired} expirations");
+            if expired > most {
+                exceeded.push(format!("{theme:?} has {expired} expirations"));
+            }
         }
         for (exception, cases) in &self.exceptions {
-            let listed = cases[..cases.len().min(LISTED_CASES)].join("\n");
-            assert!(cases.len() <= most_cases(*exception), "{exception:?} excuses {} cases, such as:\n{listed}", cases.len());
+            if cases.len() > most_cases(*exception) {
+                let listed = cases[..cases.len().min(LISTED_CASES)].join("\n");
+                exceeded.push(format!("{exception:?} excuses {} cases, such as:\n{listed}", cases.len()));
+            }
         }
+        assert!(exceeded.is_empty(), "{}", exceeded.join("\n"));
     }
 
     fn print(&self) {
@@ -125,6 +133,11 @@ fn play_with_its_log(seed: u64) {
     }
     println!("{:?}", scenario.model);
     told.log.iter().for_each(|line| println!("{line}"));
+    // After an objection, the log already has these lines.
+    if told.wrong.is_empty() {
+        history(&told.world).iter().for_each(|line| println!("{line}"));
+    }
+    told.exceptions.iter().for_each(|(exception, words)| println!("excused by {exception:?}: {words}"));
     BTreeSet::from_iter(told.notices.iter().map(|notice| &notice.message)).iter().for_each(|message| println!("told: {message}"));
     assert!(told.wrong.is_empty(), "{:#?}", told.wrong);
 }

@@ -43,7 +43,8 @@ fn most_cases(exception: Exception) -> usize {
         Exception::OnlyUnreadyPods => 30,
         Exception::AskedFor => 36,
         Exception::LargerHost => 10,
-        Exception::KarpentersDrift | Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
+        Exception::KarpentersDrift => 8,
+        Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }
 

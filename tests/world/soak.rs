@@ -94,9 +94,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     let count = |event| cluster.world.borrow().history.iter().filter(|entry| entry.event == event).count();
     let price =
         Price { expired: count(Event::Expired), launched: count(Event::Launched), at_the_end: cluster.world.borrow().view.claims.len() };
-    if !ledger.wrong.is_empty() {
-        ledger.log.extend(history(&cluster.world.borrow()));
-    }
+    ledger.log.extend(history(&cluster.world.borrow()));
     if panicked.is_err() {
         ledger.wrong.push("(0) it panicked".into());
     }

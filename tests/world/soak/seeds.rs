@@ -17,7 +17,6 @@ use super::{Price, Told, play};
 use crate::{
     failing_pods::Theme,
     judges,
-    ledger::history,
     outcomes::{self, Exception},
     scenario::Scenario,
 };
@@ -134,10 +133,6 @@ fn play_with_its_log(seed: u64) {
     }
     println!("{:?}", scenario.model);
     told.log.iter().for_each(|line| println!("{line}"));
-    // After an objection, the log already has these lines.
-    if told.wrong.is_empty() {
-        history(&told.world).iter().for_each(|line| println!("{line}"));
-    }
     told.exceptions.iter().for_each(|(exception, words)| println!("excused by {exception:?}: {words}"));
     BTreeSet::from_iter(told.notices.iter().map(|notice| &notice.message)).iter().for_each(|message| println!("told: {message}"));
     assert!(told.wrong.is_empty(), "{:#?}", told.wrong);

@@ -40,8 +40,12 @@ pub const PROBLEMS: &str = "555a0967";
 /// It has a failed rollout, two attempts that wait for two outages, and an open drift budget with a drifted node.
 pub const FAILED_ROLLOUTS: &str = "4688ae62";
 
+/// It has a drift budget with its closing entry, a second attempt after an excused timeout, and a history in which the stop
+/// after failed rollouts was overridden.
+pub const EXCUSED: &str = "47931c1b";
+
 /// All versions after those of [`VERSIONS`].
-pub const LATER_VERSIONS: [&str; 8] = [LATER, PARALLEL, CANARY, WATCHES, VERDICTS, POSTPONED, PROBLEMS, FAILED_ROLLOUTS];
+pub const LATER_VERSIONS: [&str; 9] = [LATER, PARALLEL, CANARY, WATCHES, VERDICTS, POSTPONED, PROBLEMS, FAILED_ROLLOUTS, EXCUSED];
 
 pub fn file(name: &str) -> String {
     std::fs::read_to_string(format!("tests/promises/{name}")).unwrap()

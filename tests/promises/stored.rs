@@ -5,7 +5,8 @@ use noderotation::{api::time::to_annotation, clock::wall};
 use serde_json::{Value, json};
 
 use crate::recorded::{
-    CANARY, FAILED_ROLLOUTS, LATER, LATER_VERSIONS, LEASE, PARALLEL, POSTPONED, PROBLEMS, Recorded, VERDICTS, VERSIONS, WATCHES, file, pool,
+    CANARY, EXCUSED, FAILED_ROLLOUTS, LATER, LATER_VERSIONS, LEASE, PARALLEL, POSTPONED, PROBLEMS, Recorded, VERDICTS, VERSIONS, WATCHES,
+    file, pool,
 };
 
 /// The object of this pool in a list.
@@ -264,16 +265,45 @@ fn an_attempt_waits_for_two_outages_until_their_pods_are_ready() {
 
 #[test]
 fn an_open_drift_budget_stays_open_until_a_freeze_and_the_users_budget_is_kept() {
-    let cluster = Recorded::now(FAILED_ROLLOUTS);
-    let allowed_after_pass = || {
+    for version in [FAILED_ROLLOUTS, EXCUSED] {
+        let cluster = Recorded::now(version);
+        let allowed_after_pass = || {
+            cluster.ok("run --rollouts");
+            let budgets = cluster.server().get(&pool("drift")).unwrap()["spec"]["disruption"]["budgets"].clone();
+            Vec::from_iter(budgets.as_array().unwrap().iter().map(|budget| budget["nodes"].clone()))
+        };
+        // The last entry closes it if passes stop.
+        assert_eq!(allowed_after_pass(), ["10%", "1", "0"]);
+        cluster.annotate(&pool("drift"), "freeze", Some("2999-01-01T00:00:00Z"));
+        assert_eq!(allowed_after_pass(), ["10%", "0"]);
+    }
+}
+
+#[test]
+fn after_an_excused_timeout_the_next_one_fails() {
+    let failures = |is_excuse_kept: bool| {
+        let cluster = Recorded::now(EXCUSED);
+        let claim = cluster.in_flight("excused").unwrap();
+        cluster.annotate(&claim, "started-at", Some(&to_annotation(wall() - TimeDelta::minutes(10))));
+        cluster.server().store(|store| store.objects.retain(|path, _| !path.contains("noderotation-surge")));
+        cluster.annotate(LEASE, "last-pass", None);
+        if !is_excuse_kept {
+            cluster.annotate(&claim, "failed-attempt", None);
+        }
         cluster.ok("run --rollouts");
-        let budgets = cluster.server().get(&pool("drift")).unwrap()["spec"]["disruption"]["budgets"].clone();
-        Vec::from_iter(budgets.as_array().unwrap().iter().map(|budget| budget["nodes"].clone()))
+        cluster.annotation(&claim, "retry-count")
     };
-    // The last entry closes it if passes stop.
-    assert_eq!(allowed_after_pass(), ["10%", "1", "0"]);
-    cluster.annotate(&pool("drift"), "freeze", Some("2999-01-01T00:00:00Z"));
-    assert_eq!(allowed_after_pass(), ["10%", "0"]);
+    assert_eq!([true, false].map(failures), [Some("1".into()), None]);
+}
+
+#[test]
+fn an_override_that_is_stored_under_a_shared_name_is_kept_and_shown() {
+    let cluster = Recorded::now(EXCUSED);
+    assert!(!reports_unreadable(&cluster.ok("run --rollouts").log));
+    let status: Value = serde_json::from_str(&cluster.run("status --rollouts -o json").stdout).unwrap();
+    let stored = json!([{"claim": "stopped-brst4", "safeguard": "Another node is the canary, and has not passed yet"}]);
+    assert_eq!(of(&status["history"], "stopped")["current"]["yielded"], stored);
+    cluster.run("status --rollouts").prints("stopped-brst4 (the wait for the outcome of earlier drains)");
 }
 
 #[test]

@@ -26,7 +26,8 @@ use crate::{
             canary,
             moved::{Drained, Moved},
         },
-        step::{OnRefused, Planned},
+        state::PoolState,
+        step::{Entry, Intent, OnRefused, Planned},
         surge::request::SurgeRequest,
     },
     schedule::window::{Occurrence, Schedule},
@@ -156,6 +157,11 @@ pub mod rotation_blockers {
 pub mod rotation_blockers_daemon_sets {
     use super::*;
 
+    #[deprecated = "only the rules need this"]
+    pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &str) -> Result<Option<Blocker>, Missing> {
+        Ok(crate::rotation::blockers::daemon_sets::find_hold(context, claim, new)?.map(Blocker::from))
+    }
+
     #[deprecated = "renamed to `override_reason`"]
     pub fn yields_to(
         context: &PoolContext<'_>,
@@ -170,9 +176,20 @@ pub mod rotation_blockers_daemon_sets {
 pub mod rotation_blockers_ready_replicas {
     use super::*;
 
-    #[deprecated = "renamed to `colocation_blocker`"]
+    #[deprecated = "only the rules need this"]
+    pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
+        Ok(crate::rotation::blockers::ready_replicas::find_holds(context, claim)?.into_iter().map(Blocker::from).collect())
+    }
+
+    #[deprecated = "only the rules need this"]
+    pub fn colocation_blocker(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
+        Ok(crate::rotation::blockers::ready_replicas::find_colocation(context, claim, host)?.map(Blocker::from))
+    }
+
+    #[deprecated = "only the rules need this"]
     pub fn gathering(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
-        crate::rotation::blockers::ready_replicas::colocation_blocker(context, claim, host)
+        #[expect(deprecated, reason = "it has two old names")]
+        colocation_blocker(context, claim, host)
     }
 }
 
@@ -181,8 +198,29 @@ pub mod rotation_records_moved {
     pub type Trial = crate::rotation::records::moved::LegacyCanary;
 }
 
+pub mod rotation_report_history {
+    use super::*;
+
+    #[deprecated = "only the rules need this"]
+    pub fn update<'a>(
+        context: &PoolContext<'_>,
+        state: &PoolState,
+        skipped: &[Blocker],
+        intents: &[&Intent],
+        notices: impl Iterator<Item = &'a Notice>,
+    ) -> Result<Option<Box<Entry>>, Missing> {
+        let skipped = Vec::from_iter(skipped.iter().map(Blocker::to_cause));
+        crate::rotation::report::history::next_entry(context, state, &skipped, intents, notices)
+    }
+}
+
 pub mod rotation_rollouts {
     use super::*;
+
+    #[deprecated = "only the rules need this"]
+    pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+        Ok(crate::rotation::rollouts::find_hold(context, claim)?.map(Blocker::from))
+    }
 
     #[deprecated = "renamed to `expected_outages`"]
     pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {

@@ -5,6 +5,7 @@
 pub mod blocker;
 pub mod blocker_table;
 pub mod blockers;
+pub(crate) mod cause;
 pub mod context;
 pub mod decide;
 mod drain;
@@ -18,7 +19,7 @@ pub mod report;
 pub mod rollouts;
 mod slots;
 mod stages;
-mod state;
+pub(crate) mod state;
 pub mod step;
 pub mod surge;
 mod taints;

@@ -1,17 +1,16 @@
-//! Defines a blocker, and the list of blockers of a NodePool.
+//! Defines a blocker as reports show it, with a code that several kinds may share. What a blocker means is defined in
+//! `cause.rs`.
 
 use std::fmt;
 
 use serde::{Serialize, Serializer};
 
 use crate::{
-    api::{
-        events::Reason,
-        time::{Time, to_annotation},
-    },
+    api::time::Time,
     candidates::Bucket,
     rotation::{
-        blocker_table::{Act, BlockerCode, Ends, Shown, Urgency},
+        blocker_table::{Act, BlockerCode},
+        cause,
         notice::Notice,
     },
     schedule::findings,
@@ -40,28 +39,34 @@ pub struct Blocker {
 #[derive(Debug, Default)]
 pub struct Blockers(pub Vec<Blocker>);
 
+impl From<cause::Blocker> for Blocker {
+    fn from(cause::Blocker { kind, detail, until, event, remedy, finding }: cause::Blocker) -> Self {
+        Self { code: kind.code(), detail, until, event, remedy, finding }
+    }
+}
+
 impl Blocker {
     pub fn new(code: BlockerCode, detail: impl Into<String>) -> Self {
-        Self { code, detail: detail.into(), until: None, event: None, remedy: None, finding: None }
+        cause::Blocker::new(code.into(), detail).into()
     }
 
     /// Creates a blocker that ends at a known time, and appends that time to its detail.
     pub fn until(code: BlockerCode, why: &str, until: Time) -> Self {
-        Self { until: Some(until), ..Self::new(code, format!("{why}, until {}", to_annotation(until))) }
+        cause::Blocker::until(code.into(), why, until).into()
     }
 
     /// Creates a blocker with an Event, whose message is also the blocker's detail.
     pub fn of_event(code: BlockerCode, event: Notice) -> Self {
-        Self::new(code, &event.message).with_event(event.explaining(code))
+        cause::Blocker::of_event(code.into(), event).into()
     }
 
     pub fn with_event(self, event: Notice) -> Self {
-        Self { event: Some(event.into()), ..self }
+        self.to_cause().with_event(event).into()
     }
 
     /// Returns a copy of the Event that reports this blocker, if it has one.
     pub fn event(&self) -> Option<Notice> {
-        self.event.as_deref().cloned()
+        self.to_cause().event()
     }
 
     /// Whether this blocker prevents the action.
@@ -71,42 +76,40 @@ impl Blocker {
 
     /// Whether the blocker applies to every node of the NodePool, even to one that a user requested by name.
     pub fn closes_pool(&self) -> bool {
-        !self.code.overridden_by().contains(&Urgency::Requested)
+        self.to_cause().closes_pool()
     }
 
-    /// Whether it is unknown when the blocker ends: it has no end time, and doesn't end when a rotation in flight
-    /// progresses.
+    /// Whether it is unknown when the blocker ends.
     pub fn is_open_ended(&self) -> bool {
-        self.until.is_none() && self.code.row().ends != Ends::Soon
+        self.to_cause().is_open_ended()
     }
 
-    /// Whether the blocker remains until a user acts. Estimates don't rely on windows that it blocks, and those don't
-    /// count as missed.
+    /// Whether the blocker remains until a user acts.
     pub fn is_lasting(&self) -> bool {
-        self.is_open_ended() && self.code.row().ends != Ends::ByItself
+        self.to_cause().is_lasting()
     }
 
     /// Whether the blocker remains until a user fixes something, as opposed to one that a user has chosen.
     pub fn needs_repair(&self) -> bool {
-        self.is_lasting() && self.code.row().ends != Ends::ByChoice
+        self.to_cause().needs_repair()
     }
 
     /// Whether this blocker makes the NodePool count as failed in this pass.
     pub fn fails_pass(&self) -> bool {
-        matches!(self.code.row().shown, Shown::Error | Shown::Unread)
+        self.to_cause().fails_pass()
     }
 
     /// Returns the name of the blocked NodeClaim and the census bucket to which it moves, or `None` if it stays
     /// eligible.
     pub fn bucket(&self) -> Option<(&str, Bucket)> {
-        let event = self.event.as_ref()?;
-        let bucket = match self.code.row().shown {
-            _ if event.is(Reason::AwaitingJobs) => return None,
-            Shown::Unread | Shown::Held => Bucket::Held,
-            Shown::Gate if self.code == BlockerCode::Refused => Bucket::Unwritable,
-            Shown::Error | Shown::Gate | Shown::Karpenter | Shown::Quiet => return None,
-        };
-        Some((&event.subject, bucket))
+        let (_, bucket) = self.to_cause().bucket()?;
+        Some((&self.event.as_ref()?.subject, bucket))
+    }
+
+    /// Returns this blocker with the kind that its code is named after.
+    pub(crate) fn to_cause(&self) -> cause::Blocker {
+        let Self { code, detail, until, event, remedy, finding } = self.clone();
+        cause::Blocker { kind: code.into(), detail, until, event, remedy, finding }
     }
 }
 

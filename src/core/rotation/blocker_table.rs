@@ -136,20 +136,54 @@ pub struct Row {
 }
 
 macro_rules! blockers {
-    ($($code:ident, $name:literal, $shown:ident, [$($act:ident),*], $yields:expr, $ends:ident, $check:expr, $remedy:expr;)*) => {
-        /// The kind of a blocker. If different gates block the candidates of a NodePool, the earliest variant is
-        /// reported.
+    (
+        $($code:ident, $name:literal, $shown:ident, $stops:tt, $yields:expr, $ends:ident, $check:expr, $remedy:expr;)*
+        @without_code $($more:tt)*
+    ) => {
+        /// The kind of a blocker, as reports name it. If different gates block the candidates of a NodePool, the earliest
+        /// variant is reported.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum BlockerCode { $(#[doc = $name] $code,)* }
 
         impl BlockerCode {
             pub const ALL: &[Self] = &[$(Self::$code),*];
+        }
+
+        impl From<BlockerCode> for BlockerKind {
+            fn from(code: BlockerCode) -> Self {
+                match code {
+                    $(BlockerCode::$code => Self::$code,)*
+                }
+            }
+        }
+
+        blockers!(@kinds $($code as $code, $name, $shown, $stops, $yields, $ends, $check, $remedy;)* $($more)*);
+    };
+    (
+        @kinds
+        $($kind:ident as $code:ident, $name:literal, $shown:ident, [$($act:ident),*], $yields:expr, $ends:ident, $check:expr, $remedy:expr;)*
+    ) => {
+        /// The kind of a blocker, as the rules know it. Each has its own row.
+        #[doc(hidden)]
+        #[non_exhaustive]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum BlockerKind { $(#[doc = $name] $kind,)* }
+
+        impl BlockerKind {
+            pub const ALL: &[Self] = &[$(Self::$kind),*];
+
+            /// Returns the code under which reports show this kind.
+            pub fn code(self) -> BlockerCode {
+                match self {
+                    $(Self::$kind => BlockerCode::$code,)*
+                }
+            }
 
             /// Returns the properties of this kind of blocker.
             pub fn row(self) -> &'static Row {
                 use {Check::*, Then::*, Urgency::*, Yields::*};
                 match self {
-                    $(Self::$code => &Row {
+                    $(Self::$kind => &Row {
                         name: $name,
                         shown: Shown::$shown,
                         stops: &[$(Act::$act),*],
@@ -176,7 +210,7 @@ const READ_LOG: &str = "Fix the object that the pass reports in its log";
 const RAISE_BUDGET: &str = "Fix the nodes that are not Ready, or raise `spec.disruption.budgets`";
 const NOTHING: &str = "Nothing";
 
-// Columns: code, name, how it is reported, what it stops, what overrides it, how it ends, check, remedy.
+// Columns: kind, name, how it is reported, what it stops, what overrides it, how it ends, check, remedy.
 blockers! {
     Conflict, "conflict", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain, KeepRotation], Never, ByRepair, None,
         CORRECT_POLICY;
@@ -279,33 +313,69 @@ blockers! {
     WindowCloses, "The window closes soon", Quiet, [KeepMark], Never, Routinely, None, NOTHING;
     PolicyUnreadable, "A policy or its selector can't be read", Quiet, [OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
 
-    // New rows come last, because the order of the variants is exported.
+    // The order of the rows up to this one is exported.
     TimeToAct, "time-to-act", Gate, [Start, Retry, KeepMark, OpenDrift], To(&[Backlog, RequestedForRepair], Lifted), AtItsTime, None,
         "[Check the AMI](#noderotationworkloadnotback) before rotations resume";
+
+    // The exported `BlockerCode` can't grow, so each further kind names the code that reports show for it.
+    @without_code
+    // The stop takes the rest of the window and wakes nobody, so a node in its last window would only lose time by it.
+    TwoFailedRollouts as CanaryPending, "Two rollouts in a row have failed", Quiet, [Start, OpenDrift, Drain],
+        To(&[Requested, Backlog, LastChance], Lifted), Soon, None, NOTHING;
+    TwoOutages as CanaryPending, "Two drains have left workloads without a Ready Pod", Quiet, [Start, OpenDrift, Drain],
+        To(&[Requested, Backlog], Lifted), Soon, None, NOTHING;
+    NewNodesUnchecked as CanaryPending, "The new nodes or moved workloads can't be checked", Quiet, [Start, OpenDrift, Drain],
+        To(&[Requested, Backlog], Lifted), Soon, None, NOTHING;
+    NewNodeUnhealthy as DaemonSetNotReady, "EKS reports a fault on the new node", Quiet, [Drain],
+        To(&[Requested, Backlog, LastAttempt], Lifted), ByItself, None, READ_EVENT;
+    PodPinned as WorkloadDown, "A Pod selects its node by name", Held, [Start, Retry, KeepMark, Drain],
+        To(&[Requested, Backlog], GoesLast), ByItself, Some(Services), "Contact the owner of the Pod in the `NodeHeld` Event";
 }
 
-/// Borrowed codes. The exported enum can't grow, so each of these uses a row that prevents the same actions.
+impl BlockerKind {
+    /// Whether this kind of blocker prevents the action.
+    pub(crate) fn stops(self, act: Act) -> bool {
+        self.row().stops.contains(&act)
+    }
+
+    /// Returns the urgencies that override this kind of blocker. The first one that applies is given as the reason.
+    pub(crate) fn overridden_by(self) -> &'static [Urgency] {
+        match self.row().yields {
+            Yields::Never => &[],
+            Yields::To(urgencies, _) => urgencies,
+        }
+    }
+
+    /// Whether this blocker is a safeguard against outages, whose override is reported. A row that lists the last moment
+    /// always is. Others are if they can be overridden, but not merely because a node's last window has opened, or a user
+    /// asks for another attempt or a repair.
+    pub(crate) fn is_safeguard(self) -> bool {
+        let urgencies = self.overridden_by();
+        if urgencies.contains(&Urgency::Backlog) {
+            return true;
+        }
+        let is_routine = |urgency: &Urgency| matches!(urgency, Urgency::RequestedSinceFailure | Urgency::RequestedForRepair);
+        !urgencies.contains(&Urgency::LastChance) && !urgencies.iter().all(is_routine)
+    }
+
+    /// Returns what happens when this blocker is overridden, or `None` if it never is.
+    pub(crate) fn override_effect(self) -> Option<Then> {
+        match self.row().yields {
+            Yields::Never => None,
+            Yields::To(_, then) => Some(then),
+        }
+    }
+}
+
 impl BlockerCode {
-    /// Several drains have left workloads without a Ready Pod.
-    pub(crate) const WORKLOADS_DOWN: Self = Self::CanaryPending;
-    /// Two rollouts in a row have failed on their new nodes.
-    pub(crate) const ROLLOUTS_FAILED: Self = Self::CanaryPending;
-    /// A read has failed that might have halted the NodePool.
-    pub(crate) const NEW_NODES_UNCHECKED: Self = Self::CanaryPending;
-    /// The EKS node monitoring agent reports a fault on the replacement.
-    pub(crate) const NEW_NODE_UNHEALTHY: Self = Self::DaemonSetNotReady;
-    /// A Pod selects nodes by name, and none of the others can take it.
-    pub(crate) const POD_PINNED: Self = Self::WorkloadDown;
     /// A command has no step for the NodePool.
     #[doc(hidden)]
     pub const NOT_EVALUATED: Self = Self::Refused;
     /// Broken workloads have their Pods again, and only have to stay Ready.
     #[doc(hidden)]
     pub const REPAIRED: Self = Self::Settling;
-}
 
-impl BlockerCode {
-    /// Returns its name for people. The stored name of a borrowed row describes only one of its causes.
+    /// Returns its name for people. The stored name of a shared code describes only one of its kinds.
     #[doc(hidden)]
     pub fn label(self) -> &'static str {
         match self {
@@ -316,38 +386,35 @@ impl BlockerCode {
         }
     }
 
-    /// Whether this kind of blocker prevents the action.
+    /// Returns the properties of the kind that this code is named after.
+    pub fn row(self) -> &'static Row {
+        BlockerKind::from(self).row()
+    }
+
+    /// Whether that kind prevents the action.
     pub fn stops(self, act: Act) -> bool {
-        self.row().stops.contains(&act)
+        BlockerKind::from(self).stops(act)
     }
 
-    /// Returns the urgencies that override this kind of blocker.
+    /// Returns the urgencies that override that kind.
     pub fn overridden_by(self) -> &'static [Urgency] {
-        match self.row().yields {
-            Yields::Never => &[],
-            Yields::To(urgencies, _) => urgencies,
-        }
+        BlockerKind::from(self).overridden_by()
     }
 
-    /// Whether this blocker is a safeguard against outages: it can be overridden, but not merely because a node's last
-    /// window has opened, or a user asks for another attempt or a repair.
+    /// Whether that kind is a safeguard against outages.
     pub fn is_safeguard(self) -> bool {
-        let is_routine = |urgency: &Urgency| matches!(urgency, Urgency::RequestedSinceFailure | Urgency::RequestedForRepair);
-        !self.overridden_by().contains(&Urgency::LastChance) && !self.overridden_by().iter().all(is_routine)
+        BlockerKind::from(self).is_safeguard()
     }
 
-    /// Returns what happens when this blocker is overridden, or `None` if it never is.
+    /// Returns what happens when that kind is overridden, or `None` if it never is.
     pub fn override_effect(self) -> Option<Then> {
-        match self.row().yields {
-            Yields::Never => None,
-            Yields::To(_, then) => Some(then),
-        }
+        BlockerKind::from(self).override_effect()
     }
 }
 
 impl Check {
     /// Whether this check can find a hold that prevents the action.
     pub fn may_stop(self, act: Act) -> bool {
-        BlockerCode::ALL.iter().any(|code| code.row().check == Some(self) && code.stops(act))
+        BlockerKind::ALL.iter().any(|kind| kind.row().check == Some(self) && kind.stops(act))
     }
 }

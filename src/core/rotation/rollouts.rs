@@ -27,9 +27,9 @@ use crate::{
         workload::{Workload, is_serving},
     },
     rotation::{
-        blocker::Blocker,
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         blockers::{pinned_pods, urgency},
+        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         recovery::workload_status::WorkloadStatus,
@@ -313,7 +313,7 @@ pub(super) fn next_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Option
 }
 
 /// Returns the blocker that holds a node because one of its Deployments can't move by a rollout now, but may later.
-pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn find_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let known = known_hold(context, claim)?;
     if known.is_none() {
         request_dry_runs(context, claim)?;
@@ -324,11 +324,11 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
 /// The same without requesting a dry run.
 pub(super) fn known_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let no_rollout =
-        |opted: &OptedIn<'_>, why: String| Blocker { remedy: remedy(context, opted), ..Blocker::new(BlockerCode::NoRollout, why) };
+        |opted: &OptedIn<'_>, why: String| Blocker { remedy: remedy(context, opted), ..Blocker::new(BlockerKind::NoRollout, why) };
     if let Some(opted) = first_failed(context, claim)? {
         let why = format!("the rollout of {} produced no Ready Pod, so only the old Pod is serving", opted.workload);
         let remedy = "Its Event RolloutFailed has the cause".to_owned();
-        return Ok(Some(Blocker { remedy: Some(remedy), ..Blocker::new(BlockerCode::NoRollout, why) }));
+        return Ok(Some(Blocker { remedy: Some(remedy), ..Blocker::new(BlockerKind::NoRollout, why) }));
     }
     // With a record, the rollouts in progress are noderotation's own.
     if Record::of(context, claim).is_some() {
@@ -336,10 +336,10 @@ pub(super) fn known_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
     }
     let holds = opted_in_with_obstacles(context, claim)?.into_iter().filter_map(|(opted, obstacle)| match obstacle? {
         Obstacle::Passing(why) => Some(no_rollout(&opted, format!("{} can't move by a rollout now, because {why}", opted.workload))),
-        Obstacle::OwnerDeploys => Some(Blocker::new(BlockerCode::OwnerDeploys, format!("{} is in the middle of a deploy", opted.workload))),
+        Obstacle::OwnerDeploys => Some(Blocker::new(BlockerKind::OwnerDeploys, format!("{} is in the middle of a deploy", opted.workload))),
         Obstacle::Lasting(_) | Obstacle::Abandoned(_) => None,
     });
-    Ok(holds.min_by_key(|hold| (hold.code, hold.detail.clone())))
+    Ok(holds.min_by_key(|hold| (hold.kind, hold.detail.clone())))
 }
 
 /// Returns the advice for a node that this Deployment's rollout holds.
@@ -375,7 +375,7 @@ fn is_rejected(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> bool {
 
 /// Returns why a Deployment on this node can't move by a rollout now, but may later; `None` if there is none.
 pub fn passing_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
-    Ok(hold(context, claim)?.map(|hold| hold.detail))
+    Ok(find_hold(context, claim)?.map(|hold| hold.detail))
 }
 
 /// Returns the first Deployment on the node whose rollout has failed recently, and that has not opted out since.
@@ -400,7 +400,7 @@ pub fn why_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) ->
 }
 
 /// Returns Events for the workloads whose Pods are evicted although they have opted in to rollouts. It only uses data
-/// that [`hold`] has already requested.
+/// that [`find_hold`] has already requested.
 pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
     let notice = |(opted, obstacle): (OptedIn<'_>, Option<Obstacle>)| match obstacle? {
         Obstacle::Lasting(why) | Obstacle::Passing(why) => skipped(context, claim, &opted, &why),

@@ -13,8 +13,8 @@ use crate::{
     effect::Ended,
     pods::workload::Workload,
     rotation::{
-        blocker::{Blocker, Blockers},
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
+        cause::{Blocker, Blockers},
         notice::Notice,
         records::{canary::Canary, moved::Moved, watch::Watch},
         step::{Awaited, Bookkeeping, InFlight, Wait},
@@ -239,7 +239,7 @@ impl PoolState {
 
     /// Whether a requested repair may use the slot of a finished rotation. That rotation's gate still holds all other nodes.
     pub fn lends_slot_to_repair(&self) -> bool {
-        self.of_each_node.0.iter().any(|gate| matches!(gate.code, BlockerCode::Cooldown | BlockerCode::Settling))
+        self.of_each_node.0.iter().any(|gate| matches!(gate.kind, BlockerKind::Cooldown | BlockerKind::Settling))
     }
 
     /// Returns the wait until a gate ends, a window opens or closes, or time alone changes a NodeClaim's status, as

@@ -16,7 +16,7 @@ mod wait;
 
 pub use action::Action;
 pub use assessment::{Assessment, Drain, Drift, InFlight};
-pub(super) use intent::{Intent, Next};
+pub(crate) use intent::{Intent, Next};
 pub use planned::{OnLanded, OnRefused, Planned};
 pub use shares::{Share, Shares};
 pub use wait::{Awaited, Wait};

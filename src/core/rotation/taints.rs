@@ -8,7 +8,7 @@ use crate::{
     headroom::{Spare, headroom},
     policy::ReplacementMethod,
     rotation::{
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
         context::PoolContext,
         state::PoolState,
         step::Planned,
@@ -100,7 +100,7 @@ fn are_wanted(context: &PoolContext<'_>, state: &PoolState) -> bool {
     if context.settings().by == ReplacementMethod::Karpenter {
         return state.blockers.allow(Act::GoByMarks) && !is_at_limits(context, state);
     }
-    let is_open = state.blockers.stopping(Act::GoByMarks).all(|blocker| blocker.code == BlockerCode::NotByKarpenter);
+    let is_open = state.blockers.stopping(Act::GoByMarks).all(|blocker| blocker.kind == BlockerKind::NotByKarpenter);
     // Rotations in flight fill the limits only for a while.
     is_open && (!context.anchors.is_empty() || !is_at_limits(context, state))
 }

@@ -8,7 +8,7 @@ use crate::{
     api::time::{later, to_annotation},
     pods::workload::Workload,
     rotation::{
-        blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, drain, records::Baseline,
+        blocker_table::BlockerKind, cause::Blocker, context::PoolContext, drain, records::Baseline,
         recovery::workload_status::WorkloadStatus,
     },
     view::Missing,
@@ -27,7 +27,7 @@ pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result
         return Ok(None);
     }
     let Some(status) = context.view.or_default(WorkloadStatus::read(context, workload))? else { return Ok(None) };
-    let held = |why: String| Ok(Some(Blocker::new(BlockerCode::NotAvailable, format!("{workload} has minReadySeconds, and {why}"))));
+    let held = |why: String| Ok(Some(Blocker::new(BlockerKind::NotAvailable, format!("{workload} has minReadySeconds, and {why}"))));
     let elsewhere = || status.serving.iter().filter(|(node, _)| *node != own);
     if let Some((node, _)) = elsewhere().find(|(node, _)| ready_replicas::is_being_rotated(context, node, own)) {
         return held(format!("its Pod on Node {node} is moved first"));

@@ -3,8 +3,8 @@
 use crate::{
     api::{karpenter::NodeClaim, keys},
     rotation::{
-        blocker::Blocker,
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
+        cause::Blocker,
         context::PoolContext,
         drain,
         records::canary::{Cause, Scope, Verdict},
@@ -19,7 +19,7 @@ use crate::{
 pub fn halt_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Blocker> {
     match &recovery.canary.verdict {
         Verdict::Retrying(halt) if halt.cause != Cause::Workloads || !is_outcome_pending(context, recovery) => None,
-        Verdict::Halted(halt) | Verdict::Retrying(halt) => Some(Blocker::new(BlockerCode::NewNodesBad, &halt.why)),
+        Verdict::Halted(halt) | Verdict::Retrying(halt) => Some(Blocker::new(BlockerKind::NewNodesBad, &halt.why)),
         Verdict::Untested | Verdict::Passed(_) => None,
     }
 }
@@ -27,7 +27,7 @@ pub fn halt_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Block
 /// Returns the blocker of a NodePool that may have to halt, but whose new nodes can't be checked without this read.
 pub(super) fn unchecked_gate(context: &PoolContext<'_>, need: &Need) -> Option<Blocker> {
     let why = context.view.facts.failed.get(need)?;
-    Some(Blocker::new(BlockerCode::NEW_NODES_UNCHECKED, format!("the new nodes or moved workloads can't be checked: {need}: {why}")))
+    Some(Blocker::new(BlockerKind::NewNodesUnchecked, format!("the new nodes or moved workloads can't be checked: {need}: {why}")))
 }
 
 /// Whether a drain has workloads that are about to recover or to break.
@@ -45,7 +45,7 @@ pub fn against_drain(context: &PoolContext<'_>, recovery: &Recovery, claim: &Nod
     match &recovery.canary.verdict {
         // The retry is for a node that is launched after the halt.
         Verdict::Retrying(halt) if started.is_some_and(|started| started < halt.at) => {
-            Ok(Some(Blocker::new(BlockerCode::NewNodesBad, &halt.why)))
+            Ok(Some(Blocker::new(BlockerKind::NewNodesBad, &halt.why)))
         }
         _ if context.has_several() && is_running(recovery) && !is_own_run => pending_blocker(context, recovery, claim),
         _ => Ok(None),
@@ -65,5 +65,5 @@ pub fn pending_blocker(context: &PoolContext<'_>, recovery: &Recovery, claim: &N
         Verdict::Passed(pass) => pass.scope == Scope::DaemonSets && new_nodes::scope_of(context, claim)? == Scope::Workloads,
         Verdict::Halted(_) => false,
     };
-    Ok(must_wait.then(|| Blocker::new(BlockerCode::CanaryPending, "another node is the canary, and has not passed yet")))
+    Ok(must_wait.then(|| Blocker::new(BlockerKind::CanaryPending, "another node is the canary, and has not passed yet")))
 }

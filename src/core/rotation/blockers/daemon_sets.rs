@@ -9,8 +9,8 @@ use crate::{
         time::{Time, later},
     },
     rotation::{
-        blocker::Blocker,
-        blocker_table::{BlockerCode, Urgency},
+        blocker_table::{BlockerKind, Urgency},
+        cause::Blocker,
         context::PoolContext,
         records::canary::Verdict,
         recovery::new_nodes,
@@ -25,14 +25,14 @@ const LAST_PASSES: i32 = 2;
 const EKS_CONDITIONS: [&str; 5] = ["NetworkingReady", "KernelReady", "ContainerRuntimeReady", "StorageReady", "AcceleratedHardwareReady"];
 
 /// Returns a hold if a DaemonSet is Ready on the old node, but not on the Node `new`, or if that is broken.
-pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &str) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn find_hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &str) -> Result<Option<Blocker>, Missing> {
     if context.settings().settle_timeout.is_zero() {
         return Ok(None);
     }
     let nodes = new_nodes::expectations_for(context, claim, context.now).map_err(|missing| missing.and(context.view.pods_on(new)))?;
     let message = |daemon_set| format!("DaemonSet {daemon_set} is Ready on the old node, but not on Node {new}");
     let (unready, broken) = Missing::both(new_nodes::unready_daemon_set(context, &nodes, new), hold_of_broken_node(context, claim, new))?;
-    Ok(broken.or(unready.map(|daemon_set| Blocker::new(BlockerCode::DaemonSetNotReady, message(daemon_set)))))
+    Ok(broken.or(unready.map(|daemon_set| Blocker::new(BlockerKind::DaemonSetNotReady, message(daemon_set)))))
 }
 
 /// Returns a hold if one of the conditions of EKS is `False` on the Node `new`, and not on the old node.
@@ -48,7 +48,7 @@ pub(in crate::rotation) fn hold_of_broken_node(
     let fails_on_old_node = |kind: &str| failed_conditions(old).any(|condition| condition.kind == kind);
     Ok(failed_conditions(host).find(|condition| !fails_on_old_node(&condition.kind)).map(|condition| {
         let state = format!("Node {new} reports {}=False", condition.kind);
-        Blocker::new(BlockerCode::NEW_NODE_UNHEALTHY, one_line(&with_colons(&[&state, &condition.reason, &condition.message])))
+        Blocker::new(BlockerKind::NewNodeUnhealthy, one_line(&with_colons(&[&state, &condition.reason, &condition.message])))
     }))
 }
 
@@ -68,7 +68,7 @@ pub fn override_reason(
     let settings = context.settings();
     let end = claim.deadline().into_iter().fold(later(started, settings.ready_timeout), Time::min);
     let is_ending = later(context.now, context.config.cadence * LAST_PASSES) >= end;
-    for &urgency in BlockerCode::DaemonSetNotReady.overridden_by() {
+    for &urgency in BlockerKind::DaemonSetNotReady.overridden_by() {
         let has_waited = match urgency {
             #[expect(deprecated, reason = "the match is exhaustive")]
             Urgency::Requested

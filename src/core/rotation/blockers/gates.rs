@@ -12,8 +12,8 @@ use crate::{
     },
     policy::{Policy, ReplacementMethod},
     rotation::{
-        blocker::Blocker,
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
+        cause::Blocker,
         context::PoolContext,
         drain,
         slots::surge,
@@ -28,37 +28,37 @@ pub fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -
     if !context.tied.is_empty() {
         let names: Vec<&str> = context.tied.iter().map(|policy| policy.name.as_str()).collect();
         let detail = format!("RotationPolicies {} select the NodePool with equal specificity", names.join(", "));
-        gates.push(Blocker::new(BlockerCode::Conflict, detail));
+        gates.push(Blocker::new(BlockerKind::Conflict, detail));
     }
     if !policy.is_valid() {
         let problems: Vec<String> = policy.problems.iter().map(ToString::to_string).collect();
-        gates.push(Blocker::new(BlockerCode::InvalidPolicy, format!("RotationPolicy {}: {}", policy.name, problems.join("; "))));
+        gates.push(Blocker::new(BlockerKind::InvalidPolicy, format!("RotationPolicy {}: {}", policy.name, problems.join("; "))));
     }
     for finding in state.findings.iter().filter(|finding| finding.code.level() == Level::Fatal) {
         let detail = format!("{}: {}", finding.code.name(), finding.message);
-        gates.push(Blocker { finding: Some(finding.code), ..Blocker::new(BlockerCode::Finding, detail) });
+        gates.push(Blocker { finding: Some(finding.code), ..Blocker::new(BlockerKind::Finding, detail) });
     }
     if policy.settings.suspend {
-        gates.push(Blocker::new(BlockerCode::Suspended, format!("suspended: spec.suspend of RotationPolicy {} is true", policy.name)));
+        gates.push(Blocker::new(BlockerKind::Suspended, format!("suspended: spec.suspend of RotationPolicy {} is true", policy.name)));
     }
     if context.pool.metadata.is_deleting() {
-        gates.push(Blocker::new(BlockerCode::Deleting, "the NodePool is being deleted"));
+        gates.push(Blocker::new(BlockerKind::Deleting, "the NodePool is being deleted"));
     }
     if let Some(ready) = context.pool.status.conditions.iter().find(|condition| condition.kind == "Ready" && condition.status != "True") {
         let message = with_colons(&[&ready.reason, &ready.message]);
         let detail = format!("the NodePool is not Ready, so Karpenter can't launch nodes for it ({message})");
-        gates.push(Blocker { until: context.pool.reconciling_until(context.now), ..Blocker::new(BlockerCode::PoolNotReady, detail) });
+        gates.push(Blocker { until: context.pool.reconciling_until(context.now), ..Blocker::new(BlockerKind::PoolNotReady, detail) });
     }
     if let Some(replicas) = context.pool.spec.replicas {
         let code = Code::StaticNodePool.name();
         let detail = format!("{code}: spec.replicas is {replicas}, and Karpenter doesn't launch nodes for Pods in a static NodePool");
-        gates.push(Blocker::new(BlockerCode::StaticPool, detail));
+        gates.push(Blocker::new(BlockerKind::StaticPool, detail));
     }
     gates.extend(orphaned_drain(context));
     gates.extend(stuck_drains(context));
     if let Some(max) = context.config.max_in_flight.filter(|max| context.in_flight >= *max) {
         gates
-            .push(Blocker::new(BlockerCode::MaxInFlight, format!("{}, with {} in flight", describe_max_in_flight(max), context.in_flight)));
+            .push(Blocker::new(BlockerKind::MaxInFlight, format!("{}, with {} in flight", describe_max_in_flight(max), context.in_flight)));
     }
     gates.extend(timed_gates(context, policy, &state.recovery).into_iter().chain(stagger_gate(context)));
     gates.extend(fresh_failure(context, &state.transitions));
@@ -74,32 +74,32 @@ fn timed_gates(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) 
         let detail = next.map_or("no maintenance window is scheduled".into(), |next| {
             format!("the next maintenance window opens at {}", to_annotation(next))
         });
-        gates.push(Blocker { until: next, ..Blocker::new(BlockerCode::WindowClosed, detail) });
+        gates.push(Blocker { until: next, ..Blocker::new(BlockerKind::WindowClosed, detail) });
     }
     if let Some(blackout) = context.schedule.blackouts.covering(context.now) {
         let why = if blackout.reason.is_empty() { "blackout".into() } else { format!("blackout ({})", blackout.reason) };
-        gates.push(Blocker::until(BlockerCode::Blackout, &why, blackout.end));
+        gates.push(Blocker::until(BlockerKind::Blackout, &why, blackout.end));
     }
     match context.freeze() {
         Stamp::Absent => {}
         Stamp::At(until) if context.pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some() => {
-            gates.push(Blocker::until(BlockerCode::Frozen, "all NodePools are paused (freeze --all)", until));
+            gates.push(Blocker::until(BlockerKind::Frozen, "all NodePools are paused (freeze --all)", until));
         }
-        Stamp::At(until) => gates.push(Blocker::until(BlockerCode::Frozen, "the NodePool is paused (freeze)", until)),
+        Stamp::At(until) => gates.push(Blocker::until(BlockerKind::Frozen, "the NodePool is paused (freeze)", until)),
         Stamp::Unreadable => {
             let value = context.pool.metadata.annotation(keys::FREEZE).unwrap_or_default();
             let place = context.pool.metadata.annotation(keys::FROZEN_BY_LEASE).map_or("", |_| " on the Lease");
             let detail = format!("{}{place}: {value:?} is not an RFC 3339 timestamp, so rotations stay paused", keys::FREEZE);
-            gates.push(Blocker::new(BlockerCode::Frozen, detail));
+            gates.push(Blocker::new(BlockerKind::Frozen, detail));
         }
     }
     if let Some(until) = surge::blocking_cooldown_end(context, recovery) {
         let why = format!("cooldownAfter {} after the last rotation", format_duration(settings.cooldown_after));
-        gates.push(Blocker::until(BlockerCode::Cooldown, &why, until));
+        gates.push(Blocker::until(BlockerKind::Cooldown, &why, until));
     }
     if let Some(until) = context.pause(keys::LAST_FAILURE_AT, settings.failure_pause) {
         let why = format!("failurePause {} after the last failure", format_duration(settings.failure_pause));
-        gates.push(Blocker::until(BlockerCode::FailurePause, &why, until));
+        gates.push(Blocker::until(BlockerKind::FailurePause, &why, until));
     }
     gates
 }
@@ -114,7 +114,7 @@ fn orphaned_drain(context: &PoolContext<'_>) -> Option<Blocker> {
     let is_orphaned = |claim: &&NodeClaim| !context.is_anchored(&claim.metadata.name) && !drain::is_stuck(context, claim);
     let name = &drain::in_slots(context).find(is_orphaned)?.metadata.name;
     let detail = format!("NodeClaim {name} is still draining, from a rotation that the NodePool no longer tracks");
-    Some(Blocker::new(BlockerCode::StillDraining, detail))
+    Some(Blocker::new(BlockerKind::StillDraining, detail))
 }
 
 /// Returns the gate of a NodePool in which every slot has a drain that is taking too long.
@@ -126,7 +126,7 @@ fn stuck_drains(context: &PoolContext<'_>) -> Option<Blocker> {
     }
     let drains = first_of(names, NAMED, [", "; 2]);
     let detail = format!("every slot has a stuck drain ({drains}); a slot is released when other nodes would otherwise expire");
-    Some(Blocker::new(BlockerCode::StuckDrains, detail))
+    Some(Blocker::new(BlockerKind::StuckDrains, detail))
 }
 
 /// Returns a `FailurePause` gate after an abort or a failure that is not yet recorded on the NodePool.
@@ -139,7 +139,7 @@ fn fresh_failure(context: &PoolContext<'_>, transitions: &[Transition]) -> Optio
         return None;
     };
     let until = later(context.now, context.settings().failure_pause);
-    Some(Blocker { until: Some(until), ..Blocker::new(BlockerCode::FailurePause, detail) })
+    Some(Blocker { until: Some(until), ..Blocker::new(BlockerKind::FailurePause, detail) })
 }
 
 /// The number of NodePools in each start group, and also the number of groups.
@@ -160,7 +160,7 @@ fn stagger_gate(context: &PoolContext<'_>) -> Option<Blocker> {
     let rank = context.view.pools.keys().take_while(|name| *name != context.name()).count();
     let until = begin(rank / STAGGER % STAGGER);
     (context.now < until)
-        .then(|| Blocker::until(BlockerCode::Staggered, "starts are staggered when a window opens, and other NodePools are first", until))
+        .then(|| Blocker::until(BlockerKind::Staggered, "starts are staggered when a window opens, and other NodePools are first", until))
 }
 
 /// Describes the `--max-in-flight` limit for a message.

@@ -13,8 +13,8 @@ use crate::{
     },
     candidates::{Excess, beyond_time_left},
     rotation::{
-        blocker::Blocker,
         blocker_table::{Shown, Then, Urgency},
+        cause::Blocker,
         context::PoolContext,
     },
     view::Missing,
@@ -102,17 +102,17 @@ fn remove_held(
 /// Returns the holds of the node's Pods and workloads that users see.
 fn lasting_holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
     let of_pods = Missing::both(pods::unschedulable_pod_blocker(context, claim), pods::hold(context, claim, Drainer::Pass));
-    let of_workloads = Missing::both(pinned_pods::hold(context, claim), ready_replicas::holds(context, claim));
+    let of_workloads = Missing::both(pinned_pods::hold(context, claim), ready_replicas::find_holds(context, claim));
     let ((irreplaceable, hold), (pinned, of_replicas)) = Missing::both(of_pods, of_workloads)?;
-    Ok([irreplaceable, hold, pinned].into_iter().flatten().chain(of_replicas).filter(|hold| hold.code.row().shown == Shown::Held).collect())
+    Ok([irreplaceable, hold, pinned].into_iter().flatten().chain(of_replicas).filter(|hold| hold.kind.row().shown == Shown::Held).collect())
 }
 
 /// Whether the node has a hold that prevents its replacement even when it is about to expire.
 fn stays_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    let stays = |hold: &Blocker| match hold.code.override_effect() {
+    let stays = |hold: &Blocker| match hold.kind.override_effect() {
         None => true,
         Some(Then::NeedsGrace) => claim.spec.grace().is_none() && !pods::is_held_by_moved_pods(context, claim, hold),
-        Some(Then::Lifted | Then::GoesLast | Then::AwaitsPods) => hold.code.overridden_by() == [Urgency::Requested],
+        Some(Then::Lifted | Then::GoesLast | Then::AwaitsPods) => hold.kind.overridden_by() == [Urgency::Requested],
     };
     Ok(lasting_holds(context, claim)?.iter().any(stays))
 }

@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 
 use crate::{
     api::karpenter::NodeClaim,
-    rotation::blocker_table::{BlockerCode, Then, Urgency},
+    rotation::blocker_table::{BlockerKind, Then, Urgency},
 };
 
 /// What happens to a held node at its last chance, or when a user requests it.
@@ -28,7 +28,7 @@ pub enum LastResort {
 
 impl LastResort {
     /// Returns the last resort of a node with this kind of hold, if no cordon ends it.
-    pub(crate) fn of(claim: &NodeClaim, hold: BlockerCode) -> Self {
+    pub(crate) fn of(claim: &NodeClaim, hold: BlockerKind) -> Self {
         match (hold.override_effect(), claim.spec.grace()) {
             _ if hold.overridden_by() == [Urgency::Requested] => Self::OnRequest,
             (None, _) | (Some(Then::NeedsGrace), None) => Self::None,

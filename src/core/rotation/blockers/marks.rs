@@ -10,7 +10,7 @@ use crate::{
         safe_text::{NAMED, first_of},
         time::{Time, later},
     },
-    rotation::{blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, drain, slots::nodepool_budget},
+    rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext, drain, slots::nodepool_budget},
     view::Missing,
 };
 
@@ -22,14 +22,14 @@ pub const PLACEHOLDER_FALLBACK_PERIOD: TimeDelta = TimeDelta::hours(1);
 pub fn ignored(context: &PoolContext<'_>, marks: &Marks) -> Option<Blocker> {
     let recently = later(context.now, -PLACEHOLDER_FALLBACK_PERIOD)..=context.horizon();
     let is_ignored = marks.ignored_at.is_some_and(|at| recently.contains(&at));
-    is_ignored.then(|| Blocker::new(BlockerCode::MarksIgnored, "Karpenter is not replacing marked nodes"))
+    is_ignored.then(|| Blocker::new(BlockerKind::MarksIgnored, "Karpenter is not replacing marked nodes"))
 }
 
 /// Returns a blocker if the NodePool disruption budgets forbid drift, or are exhausted by unready nodes and stuck
 /// drains.
 pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Option<Blocker>, Missing> {
     if nodepool_budget::allowed_by_user_entries(context) == 0 {
-        return Ok(Some(Blocker::new(BlockerCode::DriftForbidden, "the NodePool disruption budgets currently block drift")));
+        return Ok(Some(Blocker::new(BlockerKind::DriftForbidden, "the NodePool disruption budgets currently block drift")));
     }
     let is_advancing = |mark: &Mark| mark.phase.attempt().is_some() && !drain::is_hanging(context, mark.phase.deleted());
     let has_work = !context.candidates().is_empty() || marks.claims.values().any(|mark| mark.phase == Phase::Marked);
@@ -46,13 +46,13 @@ pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Op
         first_of(users, NAMED, [", "; 2])
     );
     let event = context.notice(Reason::DisruptionBlocked, message).on("budgets");
-    Ok(Some(Blocker::new(BlockerCode::BudgetUsedUp, "other nodes exhaust the NodePool disruption budgets").with_event(event)))
+    Ok(Some(Blocker::new(BlockerKind::BudgetUsedUp, "other nodes exhaust the NodePool disruption budgets").with_event(event)))
 }
 
 /// Returns a blocker if it is too late in the window to mark a node, or no window is open.
 pub fn window_closes(context: &PoolContext<'_>) -> Option<Blocker> {
     let is_over = latest_mark_time(context).is_none_or(|last| last <= context.now);
-    is_over.then(|| Blocker::new(BlockerCode::WindowCloses, "the maintenance window is about to close"))
+    is_over.then(|| Blocker::new(BlockerKind::WindowCloses, "the maintenance window is about to close"))
 }
 
 /// Returns the latest time at which a node can be marked so that its drain still begins inside the open window.

@@ -17,8 +17,8 @@ use crate::{
     },
     policy::ReplacementMethod,
     rotation::{
-        blocker::Blocker,
-        blocker_table::{Act, BlockerCode, Check, Shown, Then, Urgency},
+        blocker_table::{Act, BlockerCode, BlockerKind, Check, Shown, Then, Urgency},
+        cause::Blocker,
         context::{LookAhead, PoolContext},
         notice::{NODE_OF_CLAIM, Notice},
         recovery::repair,
@@ -56,7 +56,7 @@ pub fn veto(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Op
 /// possible overrides. If all are overridden, it picks the first.
 fn most_severe(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<EvaluatedHold>) -> Option<Blocker> {
     let most_severe_hold = holds.into_iter().min_by_key(|EvaluatedHold { hold, overridden }| match overridden {
-        false => (false, is_brief(context, claim, hold), hold.code.overridden_by().len()),
+        false => (false, is_brief(context, claim, hold), hold.kind.overridden_by().len()),
         true => (true, false, 0),
     });
     most_severe_hold.map(|evaluated| evaluated.hold)
@@ -66,7 +66,7 @@ fn most_severe(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<Evaluate
 /// precedence, because Karpenter doesn't know about their holds.
 pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let only_delays =
-        |EvaluatedHold { hold, overridden }: &EvaluatedHold| *overridden && hold.code.override_effect() == Some(Then::GoesLast);
+        |EvaluatedHold { hold, overridden }: &EvaluatedHold| *overridden && hold.kind.override_effect() == Some(Then::GoesLast);
     Ok(evaluated_holds(context, claim, Act::KeepMark)?
         .into_iter()
         .rfind(|evaluated| !only_delays(evaluated))
@@ -91,7 +91,7 @@ fn evaluated_holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Re
     let evaluated = all_holds(context, claim, act)?
         .into_iter()
         .map(|hold| Ok(EvaluatedHold { overridden: is_overridden(context, claim, &hold)?, hold }));
-    let is_lifted = |EvaluatedHold { hold, overridden }: &EvaluatedHold| *overridden && hold.code.override_effect() == Some(Then::Lifted);
+    let is_lifted = |EvaluatedHold { hold, overridden }: &EvaluatedHold| *overridden && hold.kind.override_effect() == Some(Then::Lifted);
     let mut holds = Vec::from_iter(Missing::all(evaluated)?.into_iter().filter(|evaluated| !is_lifted(evaluated)));
     let may_go_ahead = holds.iter().all(|evaluated| evaluated.overridden || is_time_to_await_jobs(context, claim, &evaluated.hold));
     if may_go_ahead
@@ -105,7 +105,7 @@ fn evaluated_holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Re
 
 /// Whether the hold is about Jobs, and the node is due to be cordoned for them.
 fn is_time_to_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    hold.code == BlockerCode::Work && jobs::outlook(context, claim).is_some_and(|outlook| outlook.cordon_at <= context.now)
+    hold.kind == BlockerKind::Work && jobs::outlook(context, claim).is_some_and(|outlook| outlook.cordon_at <= context.now)
 }
 
 /// Returns all holds of the node against this action, including overridden ones.
@@ -119,7 +119,7 @@ pub fn all_holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Resu
 fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
     let hold = match check {
         Check::Services => {
-            let (pinned, of_replicas) = Missing::both(pinned_pods::hold(context, claim), ready_replicas::holds(context, claim))?;
+            let (pinned, of_replicas) = Missing::both(pinned_pods::hold(context, claim), ready_replicas::find_holds(context, claim))?;
             return Ok(pinned.into_iter().chain(of_replicas).collect());
         }
         Check::Workloads => return unrecovered_workloads::holds(context, claim),
@@ -134,51 +134,51 @@ fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Ac
 
 /// Whether the node is urgent enough to override this hold now.
 pub fn is_overridden(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Result<bool, Missing> {
-    if hold.code == BlockerCode::WorkloadMoving && hold.until > Some(context.now) {
+    if hold.kind == BlockerKind::WorkloadMoving && hold.until > Some(context.now) {
         return Ok(false);
     }
-    Ok(overrides::reason_against(context, claim, hold)?.is_some())
+    Ok(overrides::reason_for(context, claim, hold.kind)?.is_some())
 }
 
 /// Whether a drain would finish even if the hold remains. A hold that blocks eviction needs a `terminationGracePeriod`
 /// for that.
 pub fn drain_ends(claim: &NodeClaim, hold: &Blocker) -> bool {
-    hold.code.override_effect() != Some(Then::NeedsGrace) || claim.spec.grace().is_some()
+    hold.kind.override_effect() != Some(Then::NeedsGrace) || claim.spec.grace().is_some()
 }
 
 /// Whether a held node is replaced before the nodes that have a later window, once it is at its last chance: only its
 /// own Pods hold it, and its drain will end. A missing or broken workload gets all the time that is left to recover.
 pub fn moves_up_at_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    let is_own = |hold: &Blocker| hold.code.row().check == Some(Check::Pods) && drain_ends(claim, hold);
-    Ok(all_holds(context, claim, Act::Start)?.iter().all(|hold| is_own(hold) || hold.code.row().shown == Shown::Quiet))
+    let is_own = |hold: &Blocker| hold.kind.row().check == Some(Check::Pods) && drain_ends(claim, hold);
+    Ok(all_holds(context, claim, Act::Start)?.iter().all(|hold| is_own(hold) || hold.kind.row().shown == Shown::Quiet))
 }
 
 /// Whether the hold is expected to end soon by itself, for example when moved Pods become Ready. Such a hold needs no
 /// warning.
 pub fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    hold.code.row().shown == Shown::Quiet || pods::is_held_by_moved_pods(context, claim, hold)
+    hold.kind.row().shown == Shown::Quiet || pods::is_held_by_moved_pods(context, claim, hold)
 }
 
-/// Returns the blocker code whose overrides decide how long the node's rotation waits for this hold. For a brief hold
-/// this can be a stricter code than its own.
-pub fn code_for_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
+/// Returns the kind of blocker whose overrides decide how long the node's rotation waits for this hold. For a brief hold
+/// this can be a stricter kind than its own.
+pub fn kind_for_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerKind {
     match context.settings().by {
-        _ if !is_brief(context, claim, hold) => hold.code,
-        ReplacementMethod::Karpenter => BlockerCode::MovedByMarks,
-        ReplacementMethod::Placeholder if context.has_several() && !context.anchors.is_empty() => BlockerCode::OtherSlots,
-        ReplacementMethod::Placeholder => hold.code,
+        _ if !is_brief(context, claim, hold) => hold.kind,
+        ReplacementMethod::Karpenter => BlockerKind::MovedByMarks,
+        ReplacementMethod::Placeholder if context.has_several() && !context.anchors.is_empty() => BlockerKind::OtherSlots,
+        ReplacementMethod::Placeholder => hold.kind,
     }
 }
 
 /// Returns the outlook for the node's Jobs if `hold` is about those Jobs, isn't overridden, and is its only lasting hold.
 fn outlook_of_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Outlook> {
-    if hold.code != BlockerCode::Work {
+    if hold.kind != BlockerKind::Work {
         return None;
     }
     let holds = evaluated_holds(context, claim, Act::Start).ok()?;
     let lasting = Vec::from_iter(holds.iter().filter(|evaluated| !is_brief(context, claim, &evaluated.hold)));
     match lasting[..] {
-        [EvaluatedHold { hold: Blocker { code: BlockerCode::Work, .. }, overridden: false }] => jobs::outlook(context, claim),
+        [EvaluatedHold { hold: Blocker { kind: BlockerKind::Work, .. }, overridden: false }] => jobs::outlook(context, claim),
         _ => None,
     }
 }
@@ -211,7 +211,7 @@ pub fn hold_of_repeated_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Op
 /// Returns the hold as it is reported to users: a lasting one with an Event, and a brief one as the quiet `OwnDrains`.
 pub fn for_report(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Blocker {
     if is_brief(context, claim, &hold) || will_drain_await_jobs(context, claim, &hold) {
-        return Blocker::new(BlockerCode::OwnDrains, hold.detail);
+        return Blocker::new(BlockerKind::OwnDrains, hold.detail);
     }
     let event = match planned_cordon(context, claim, &hold) {
         Some(cordon_at) => context.notice(Reason::AwaitingJobs, describe_jobs(context, claim, &hold, cordon_at)).on(&claim.metadata.name),
@@ -223,7 +223,7 @@ pub fn for_report(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -
 /// Whether a hold by young Jobs is overridden, and the node's grace period leaves them as much time as a cordon would.
 fn will_drain_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     let has_time = claim.spec.grace().is_none_or(|grace| grace >= jobs::LONGEST_WAIT);
-    hold.code == BlockerCode::Work
+    hold.kind == BlockerKind::Work
         && has_time
         && matches!(is_overridden(context, claim, hold), Ok(true))
         && jobs::outlook(context, claim).is_some()
@@ -259,28 +259,28 @@ fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
 /// Once those have been repaired, it is `REPAIRED`.
 pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
     let absent = unrecovered_workloads::served_by(context, claim).unwrap_or_default();
-    let follows = |hold: &Blocker| match hold.code {
-        BlockerCode::WorkloadNotBack => true,
+    let follows = |hold: &Blocker| match hold.kind {
+        BlockerKind::WorkloadNotBack => true,
         _ if is_brief(context, claim, hold) => true,
         _ if absent.iter().all(|absence| absence.recovers_at.is_some()) => false,
-        BlockerCode::WorkloadDown | BlockerCode::LastPods => true,
+        BlockerKind::WorkloadDown | BlockerKind::PodPinned | BlockerKind::LastPods => true,
         _ => pods::is_held_only_by_recovering_pdbs(context, claim, hold),
     };
     if absent.is_empty() || !all_holds(context, claim, Act::Start).is_ok_and(|holds| holds.iter().all(follows)) {
-        return hold.code;
+        return hold.kind.code();
     }
     if absent.iter().all(|absence| repair::is_done(context, absence)) { BlockerCode::REPAIRED } else { BlockerCode::WorkloadNotBack }
 }
 
 /// Returns what happens to a node if its hold remains, as the rest of a sentence about the other nodes.
 fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> String {
-    let last_resort = LastResort::of(claim, hold.code);
-    let (then, afterwards) = match (last_resort, hold.code.override_effect()) {
+    let last_resort = LastResort::of(claim, hold.kind);
+    let (then, afterwards) = match (last_resort, hold.kind.override_effect()) {
         (LastResort::None, Some(Then::NeedsGrace)) => ("cordoned", " It is drained as soon as nothing blocks the drain."),
         (LastResort::Drained, Some(Then::AwaitsPods)) => ("replaced anyway", " Its drain then waits until these Pods have finished."),
         _ => ("replaced anyway", ""),
     };
-    let when = match hold.code.overridden_by() {
+    let when = match hold.kind.overridden_by() {
         [] => String::new(),
         [Urgency::Requested, ..] if context.rules().is_asked_for(claim) => {
             format!("; then this one is {then}, because a user requested it")
@@ -302,10 +302,10 @@ fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blo
 
 /// Returns the remedy for a hold as a sentence with a leading space, or an empty string if there is none.
 pub fn advice(hold: &Blocker) -> String {
-    let remedy = match (&hold.remedy, hold.code.row().check) {
+    let remedy = match (&hold.remedy, hold.kind.row().check) {
         (Some(remedy), _) => remedy,
-        (None, _) if hold.code == BlockerCode::OwnerDeploys => return String::new(),
-        (None, _) if hold.code == BlockerCode::WorkloadDown => &format!(
+        (None, _) if hold.kind == BlockerKind::OwnerDeploys => return String::new(),
+        (None, _) if hold.kind == BlockerKind::WorkloadDown => &format!(
             "Fix the unavailable Pod. If it is unready by design, such as a standby that waits to become the leader, annotate it and \
              its Pod template with {}: \"true\". A change of the template restarts the Pods",
             keys::STANDBY

@@ -8,8 +8,7 @@ use crate::{
     api::safe_text::{NAMED, first_of},
     pods::workload::Workload,
     rotation::{
-        blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, drain, recovery::workload_status::WorkloadStatus,
-        state::Recovery,
+        blocker_table::BlockerKind, cause::Blocker, context::PoolContext, drain, recovery::workload_status::WorkloadStatus, state::Recovery,
     },
     view::Missing,
 };
@@ -29,7 +28,7 @@ pub fn blocker(context: &PoolContext<'_>, recovery: &Recovery) -> Result<Option<
     }
     let workloads = first_of(BTreeSet::from_iter(down.values()), NAMED, [", "; 2]);
     let detail = format!("{} drains have left {workloads} without a Ready Pod", down.len());
-    Ok(Some(Blocker::new(BlockerCode::WORKLOADS_DOWN, detail)))
+    Ok(Some(Blocker::new(BlockerKind::TwoOutages, detail)))
 }
 
 /// Whether that blocker is overridden for the whole NodePool. It is the only safeguard that slows healthy nodes enough to

@@ -3,7 +3,7 @@
 use super::{canary, node, overrides};
 use crate::{
     api::karpenter::NodeClaim,
-    rotation::{blocker::Blocker, blocker_table::Act, context::PoolContext, notice::Notice, state::PoolState},
+    rotation::{blocker_table::Act, cause::Blocker, context::PoolContext, notice::Notice, state::PoolState},
     view::Missing,
 };
 
@@ -25,8 +25,8 @@ pub fn for_safeguards<'a>(
     blockers: impl Iterator<Item = &'a Blocker>,
 ) -> Result<Vec<Notice>, Missing> {
     let event = |safeguard: &Blocker| {
-        Ok(overrides::reason_against(context, claim, safeguard)?
+        Ok(overrides::reason_for(context, claim, safeguard.kind)?
             .map(|urgency| overrides::override_event(context, claim, safeguard, urgency)))
     };
-    Ok(Missing::all(blockers.filter(|blocker| blocker.code.is_safeguard()).map(event))?.into_iter().flatten().collect())
+    Ok(Missing::all(blockers.filter(|blocker| blocker.kind.is_safeguard()).map(event))?.into_iter().flatten().collect())
 }

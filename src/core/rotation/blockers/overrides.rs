@@ -1,11 +1,11 @@
 //! Decides whether a node is urgent enough to override a blocker, and builds the Event that reports the override.
 
-use super::{last_moment, rollout_stop, urgency};
+use super::{last_moment, urgency};
 use crate::{
     api::{events::Reason, history::Yield, karpenter::NodeClaim, keys},
     rotation::{
-        blocker::Blocker,
-        blocker_table::{BlockerCode, Urgency},
+        blocker_table::{BlockerKind, Urgency},
+        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         state::Stage,
@@ -14,22 +14,13 @@ use crate::{
 };
 
 /// Returns the urgency that overrides this blocker for this node, or `None` if the blocker still applies.
-pub fn reason_for(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode) -> Result<Option<Urgency>, Missing> {
-    for &urgency in code.overridden_by() {
+pub fn reason_for(context: &PoolContext<'_>, claim: &NodeClaim, kind: BlockerKind) -> Result<Option<Urgency>, Missing> {
+    for &urgency in kind.overridden_by() {
         if has_urgency(context, claim, urgency)? {
             return Ok(Some(urgency));
         }
     }
     Ok(None)
-}
-
-/// The same for a blocker that may have more overrides than its row. The stop after failed rollouts takes the rest of the
-/// window and wakes nobody, so a node in its last window would only lose time by it.
-pub fn reason_against(context: &PoolContext<'_>, claim: &NodeClaim, blocker: &Blocker) -> Result<Option<Urgency>, Missing> {
-    match reason_for(context, claim, blocker.code)? {
-        None if rollout_stop::is_stop(blocker) && has_urgency(context, claim, Urgency::LastChance)? => Ok(Some(Urgency::LastChance)),
-        reason => Ok(reason),
-    }
 }
 
 /// Whether this urgency applies to the node now.
@@ -90,13 +81,14 @@ pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &
 
 /// Builds the Event that reports an overridden safeguard, with `why` as the explanation.
 pub fn override_event_because(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, why: &str) -> Notice {
-    let Blocker { code, detail, .. } = safeguard;
-    let is_pause = matches!(code, BlockerCode::Paused | BlockerCode::QueryFailed);
+    let Blocker { kind, detail, .. } = safeguard;
+    let is_pause = matches!(kind, BlockerKind::Paused | BlockerKind::QueryFailed);
     let reason = if is_pause { Reason::PauseOverridden } else { Reason::SafeguardYielded };
     let name = &claim.metadata.name;
+    let code = kind.code();
     let label = code.label();
     let message = format!("NodeClaim {name} is replaced although a safeguard ({label}) applies, because {why}. Overridden: {detail}.");
-    context.notice(reason, message).on_part_of(name, code).explaining(*code)
+    context.notice(reason, message).on_part_of(name, code).explaining(code)
 }
 
 /// Extracts the NodeClaim and the safeguard from an Event about an override. Returns `None` for other Events.

@@ -10,8 +10,8 @@ use crate::{
     },
     policy::ReplacementMethod,
     rotation::{
-        blocker::{Blocker, Blockers},
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
+        cause::{Blocker, Blockers},
         context::PoolContext,
     },
     view::Missing,
@@ -22,16 +22,16 @@ use crate::{
 pub fn find_blocker(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> Result<Option<Blocker>, Missing> {
     let Some(query) = context.settings().pause_while.as_ref().filter(|_| could_start(context, gates, marks)) else { return Ok(None) };
     let result = context.view.query(query)?;
-    let (code, reason, advice) = match result {
+    let (kind, reason, advice) = match result {
         QueryResult::Empty | QueryResult::NotAsked => return Ok(None),
-        QueryResult::Found { .. } => (BlockerCode::Paused, Reason::PausedByQuery, "Rotations resume when the query returns no result."),
+        QueryResult::Found { .. } => (BlockerKind::Paused, Reason::PausedByQuery, "Rotations resume when the query returns no result."),
         QueryResult::Failed { .. } => {
-            (BlockerCode::QueryFailed, Reason::QueryFailed, "Check the query and the CronJob's --prometheus flag.")
+            (BlockerKind::QueryFailed, Reason::QueryFailed, "Check the query and the CronJob's --prometheus flag.")
         }
     };
     let detail = format!("pauseWhile {result}");
     let event = context.notice(reason, format!("Rotations are paused, except for nodes about to expire: {detail}. {advice}"));
-    Ok(Some(Blocker::new(code, detail).with_event(event.explaining(code))))
+    Ok(Some(Blocker::new(kind, detail).with_event(event.explaining(kind.code()))))
 }
 
 /// Whether a start, a retry, a drain or a replacement for drift could happen now, if `pauseWhile` allowed it.

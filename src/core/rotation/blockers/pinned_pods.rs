@@ -15,7 +15,7 @@ use crate::{
         requests::{effective_requests, is_pinned, named_nodes},
         workload::{Workload, is_serving},
     },
-    rotation::{blocker::Blocker, blocker_table::BlockerCode, context::PoolContext},
+    rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext},
     view::Missing,
 };
 
@@ -35,7 +35,7 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
         pod_name(pod)
     );
     let remedy = format!("To accept that outage, run `noderotation rotate {}`", claim.node().unwrap_or_default());
-    Ok(Some(Blocker { remedy: Some(remedy), ..Blocker::new(BlockerCode::POD_PINNED, detail) }))
+    Ok(Some(Blocker { remedy: Some(remedy), ..Blocker::new(BlockerKind::PodPinned, detail) }))
 }
 
 /// Returns the first of these Pods of one node that must stay Ready, and for which no other node that it names has room.

@@ -17,7 +17,7 @@ use crate::{
         fit, is_pass, is_placeholder, limits, pod_name, template,
         workload::{Unready, Workload, is_serving},
     },
-    rotation::{blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
+    rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
     view::{Missing, Unread},
 };
 
@@ -58,19 +58,19 @@ pub fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -
     let detail = format!("Pod {pod} can't be scheduled on any new node of the NodePool: {why}");
     let outlook = claim.deadline().map(|at| format!(" Unless that changes, the node will expire on {}.", to_annotation(at)));
     let message = format!("NodeClaim {name} is skipped, because {detail}.{}", outlook.unwrap_or_default());
-    let event = context.notice(Reason::PodFitsNoNewNode, message).on(name).explaining(BlockerCode::FitsNoNewNode);
-    Ok(Some(Blocker::new(BlockerCode::FitsNoNewNode, detail).with_event(event)))
+    let event = context.notice(Reason::PodFitsNoNewNode, message).on(name).explaining(BlockerKind::FitsNoNewNode.code());
+    Ok(Some(Blocker::new(BlockerKind::FitsNoNewNode, detail).with_event(event)))
 }
 
 /// Converts cluster data that failed to load, or exceeds a size limit, into a hold for the node. Returns `Err` if the
 /// data can still be read.
 pub(super) fn hold_for_unreadable_fact(context: &PoolContext<'_>, claim: &NodeClaim, missing: Missing) -> Result<Blocker, Missing> {
     let (need, unread) = context.view.unread(missing)?;
-    let code = match unread {
-        Unread::OverLimit(_) | Unread::Forbidden(_) => BlockerCode::OverLimit,
-        Unread::Failed(_) | Unread::Postponed(_) => BlockerCode::Unreadable,
+    let kind = match unread {
+        Unread::OverLimit(_) | Unread::Forbidden(_) => BlockerKind::OverLimit,
+        Unread::Failed(_) | Unread::Postponed(_) => BlockerKind::Unreadable,
     };
-    Ok(unchecked_node_hold(context, claim, code, &format!("{need}: {unread}")))
+    Ok(unchecked_node_hold(context, claim, kind, &format!("{need}: {unread}")))
 }
 
 /// Returns a hold, with a remedy, if `do-not-disrupt`, a PDB or a local volume blocks the eviction of one of the node's
@@ -78,15 +78,15 @@ pub(super) fn hold_for_unreadable_fact(context: &PoolContext<'_>, claim: &NodeCl
 fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
     let Blocking { held, obstacle } = match blocking_pods(context, claim, drainer)? {
         Ok(blocking) => blocking,
-        Err(excess) => return Ok(Some(unchecked_node_hold(context, claim, BlockerCode::OverLimit, &excess))),
+        Err(excess) => return Ok(Some(unchecked_node_hold(context, claim, BlockerKind::OverLimit, &excess))),
     };
     if held.is_empty() {
         return Ok(None);
     }
-    let code = if held.iter().all(HeldPod::ends_by_itself) { BlockerCode::Work } else { BlockerCode::Protection };
+    let kind = if held.iter().all(HeldPod::ends_by_itself) { BlockerKind::Work } else { BlockerKind::Protection };
     let mut detail = eviction::describe(&held);
     detail.extend(context.view.or_default(unready_replica(context, &held))?.map(|unready| format!(". {unready}")));
-    Ok(Some(Blocker { remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)), ..Blocker::new(code, detail) }))
+    Ok(Some(Blocker { remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)), ..Blocker::new(kind, detail) }))
 }
 
 /// Returns an unready Pod that has used up the PDB of a Ready one. `ready_replicas` reads the same Pods, unless it is off.
@@ -140,10 +140,10 @@ fn is_own(context: &PoolContext<'_>, pod: &Pod) -> bool {
 }
 
 /// Builds the hold and the `NodeUnjudged` Event for a node whose Pods or PDBs can't be checked.
-fn unchecked_node_hold(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode, why: &str) -> Blocker {
+fn unchecked_node_hold(context: &PoolContext<'_>, claim: &NodeClaim, kind: BlockerKind, why: &str) -> Blocker {
     let name = &claim.metadata.name;
     let message = format!("{NODE_OF_CLAIM} {name} is skipped, because noderotation can't check whether it is safe to drain: {why}.");
-    Blocker::new(code, why).with_event(context.notice(Reason::NodeUnjudged, message).on(name))
+    Blocker::new(kind, why).with_event(context.notice(Reason::NodeUnjudged, message).on(name))
 }
 
 /// Whether the node is held only by PDBs that will allow a disruption once their Pods are healthy again.
@@ -155,7 +155,7 @@ pub fn is_held_only_by_recovering_pdbs(context: &PoolContext<'_>, claim: &NodeCl
     };
     let volumes = pods.iter().map(|pod| (pod, volumes::describe_local_volume(context, pod).unwrap_or_default()));
     let other_holds = || eviction::holding_within(volumes, &Default::default(), context.drain_period(claim));
-    matches!(hold.code, BlockerCode::Work | BlockerCode::Protection) && pdbs_of(context, claim).all(can_allow) && other_holds().is_empty()
+    matches!(hold.kind, BlockerKind::Work | BlockerKind::Protection) && pdbs_of(context, claim).all(can_allow) && other_holds().is_empty()
 }
 
 /// Whether the node is held only because recently moved Pods exhaust its PDBs. That applies for five minutes after any

@@ -5,8 +5,8 @@ use crate::{
     api::{budget, karpenter::NodeClaim, keys},
     policy::ReplacementMethod,
     rotation::{
-        blocker::{Blocker, Blockers},
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
+        cause::{Blocker, Blockers},
         context::PoolContext,
         recovery,
         slots::surge,
@@ -41,20 +41,20 @@ pub fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result<PoolSt
     let is_in_failure_pause = context.pause(keys::LAST_FAILURE_AT, context.settings().failure_pause).is_some();
     if is_in_failure_pause && (is_repair || is_any_requested_since_failure(context)) {
         // A failure in this pass has a second gate, which stays.
-        of_each_node.0.extend(all.0.extract_if(.., |gate| gate.code == BlockerCode::FailurePause).next());
+        of_each_node.0.extend(all.0.extract_if(.., |gate| gate.kind == BlockerKind::FailurePause).next());
     }
     all.0.extend(paused);
     // Messages list these two before all other gates.
     all.0.splice(..0, not_by_karpenter(context).into_iter().chain(bad_nodes));
     all.0.extend(marks::ignored(context, &state.marks));
     all.0.extend(
-        state.drift_watch.is_endless.then(|| Blocker::new(BlockerCode::EndlessDrift, "the NodePool's replacement nodes also drift")),
+        state.drift_watch.is_endless.then(|| Blocker::new(BlockerKind::EndlessDrift, "the NodePool's replacement nodes also drift")),
     );
     // This may require listing full Node objects, so it is only checked when it matters.
     if all.allow(Act::GoByMarks) {
         all.0.extend(marks::by_nodepool_budget(context, &state.marks)?);
     } else if waits_for_drift(context) && all.allow(Act::OpenDrift) {
-        all.0.extend(marks::by_nodepool_budget(context, &state.marks)?.filter(|blocker| blocker.code == BlockerCode::BudgetUsedUp));
+        all.0.extend(marks::by_nodepool_budget(context, &state.marks)?.filter(|blocker| blocker.kind == BlockerKind::BudgetUsedUp));
     }
     if all.allow(Act::GoByMarks) {
         all.0.extend(marks::window_closes(context));
@@ -69,7 +69,7 @@ pub fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result<PoolSt
     all.0.extend(rollout_stop::blocker(context));
     if is_repair {
         of_each_node.0.extend(
-            all.0.extract_if(.., |gate| matches!(gate.code, BlockerCode::Cooldown | BlockerCode::Settling | BlockerCode::TimeToAct)),
+            all.0.extract_if(.., |gate| matches!(gate.kind, BlockerKind::Cooldown | BlockerKind::Settling | BlockerKind::TimeToAct)),
         );
     }
     Ok(PoolState { blockers: all, of_each_node, pause_event, ..state })
@@ -103,5 +103,5 @@ fn waits_for_drift(context: &PoolContext<'_>) -> bool {
 /// Returns a blocker against marking nodes, unless the policy has `surge.by: Karpenter`.
 fn not_by_karpenter(context: &PoolContext<'_>) -> Option<Blocker> {
     let is_off = context.settings().by != ReplacementMethod::Karpenter;
-    is_off.then(|| Blocker::new(BlockerCode::NotByKarpenter, "the NodePool has no policy with surge.by: Karpenter"))
+    is_off.then(|| Blocker::new(BlockerKind::NotByKarpenter, "the NodePool has no policy with surge.by: Karpenter"))
 }

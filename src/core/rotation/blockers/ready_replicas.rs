@@ -11,8 +11,8 @@ use crate::{
     },
     pods::workload::{Unready, Workload},
     rotation::{
-        blocker::Blocker,
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
+        cause::Blocker,
         context::PoolContext,
         drain,
         records::flights::{By, Flight, Stage},
@@ -65,7 +65,7 @@ struct DrainImpact<'a> {
 
 /// Returns the holds of a node whose drain would leave a workload with too few Ready Pods, or whose workloads can't be
 /// checked.
-pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
+pub(crate) fn find_holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
     let statuses = match statuses_on_node(context, claim) {
         Ok(statuses) => statuses,
         Err(missing) => return Ok(vec![hold_for_unreadable_fact(context, claim, missing)?]),
@@ -86,7 +86,7 @@ fn hold_for_oversized_workload(context: &PoolContext<'_>, claim: &NodeClaim, wor
         read.filter(|(node, _)| *node != own && departure_cause(context, node, own).is_none()).map(|(_, ready)| ready.pods).sum();
     let detail = format!("only {left} Pods of {workload} are known to be Ready on other nodes: {why}");
     let remedy = format!("Check that the workload is healthy, then replace the node with `noderotation rotate {}`", claim.metadata.name);
-    (left < ENOUGH_READY_PODS).then(|| Blocker { remedy: Some(remedy), ..Blocker::new(BlockerCode::WorkloadUnknown, detail) })
+    (left < ENOUGH_READY_PODS).then(|| Blocker { remedy: Some(remedy), ..Blocker::new(BlockerKind::WorkloadUnknown, detail) })
 }
 
 /// Returns, for each workload, how many Ready Pods this node's drain evicts, and how many can be evicted in total by
@@ -104,13 +104,13 @@ pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Mi
 }
 
 /// Returns a blocker if moving this node's Pods to `host` would co-locate all Ready Pods of a workload there.
-pub fn colocation_blocker(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn find_colocation(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
     let is_colocated = |(workload, status): &(&Workload, WorkloadStatus<'_>)| {
         let on_host = status.serving.iter().find(|(node, _)| *node == host);
         on_host.is_some_and(|(_, ready)| ready.pods == drain_impact(context, claim, workload, status).left)
     };
     let colocated = context.view.or_default(statuses_on_node(context, claim))?.into_iter().find(is_colocated);
-    Ok(colocated.map(|(workload, _)| Blocker::new(BlockerCode::Gathering, format!("Node {host} would have all Ready Pods of {workload}"))))
+    Ok(colocated.map(|(workload, _)| Blocker::new(BlockerKind::Gathering, format!("Node {host} would have all Ready Pods of {workload}"))))
 }
 
 /// Returns the workloads with a Ready Pod on the node. There are none with `settleTimeout: 0s`, which disables this
@@ -140,17 +140,17 @@ fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &W
     let coming: usize = missing_pods.iter().filter(|missing| missing.cause != MissingCause::Lasting).map(|missing| missing.pods).sum();
     let has_last_pods = left == 0 && (status.is_fully_ready() || context.records.is_in_doubt(context.view, workload));
     let lasting = first(MissingCause::Lasting).filter(|_| is_too_few(left + coming));
-    let lasting = lasting.map(|missing| (if has_last_pods { BlockerCode::LastPods } else { BlockerCode::WorkloadDown }, missing));
+    let lasting = lasting.map(|missing| (if has_last_pods { BlockerKind::LastPods } else { BlockerKind::WorkloadDown }, missing));
     let brief = match (first(MissingCause::OwnDrain), first(MissingCause::Temporary)) {
-        (Some(missing), _) => Some((BlockerCode::WorkloadMoving, missing)),
-        (None, Some(missing)) if has_last_pods => Some((BlockerCode::WorkloadMoving, missing)),
-        (None, Some(missing)) => Some((BlockerCode::WorkloadStarting, missing)),
+        (Some(missing), _) => Some((BlockerKind::WorkloadMoving, missing)),
+        (None, Some(missing)) if has_last_pods => Some((BlockerKind::WorkloadMoving, missing)),
+        (None, Some(missing)) => Some((BlockerKind::WorkloadStarting, missing)),
         (None, None) => None,
     };
-    let blocker = |(code, missing): (BlockerCode, &MissingPods<'_>)| {
+    let blocker = |(kind, missing): (BlockerKind, &MissingPods<'_>)| {
         let detail = format!("{workload} would be left with {left} of {} Pods Ready. {}", status.wanted, missing.example.describe());
         let until = if missing.cause == MissingCause::OwnDrain { end_of_wait_for_request(context, claim, workload) } else { None };
-        Blocker { until, remedy: missing.example.remedy(), ..Blocker::new(code, detail) }
+        Blocker { until, remedy: missing.example.remedy(), ..Blocker::new(kind, detail) }
     };
     lasting.into_iter().chain(brief).map(blocker).collect()
 }

@@ -6,7 +6,7 @@ use crate::{
         karpenter::NodeClaim,
         rejections::{Rejection, RejectionKind},
     },
-    rotation::{blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, rollouts},
+    rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext, rollouts},
 };
 
 /// The message for a node whose rejection was stored without one.
@@ -14,10 +14,10 @@ const SAME_CAUSE: &str = "the API server rejects a dry run for this node, as it 
 
 /// Returns the stored form of a blocker of this node; `None` if it doesn't come from a rejected dry run.
 pub fn to_stored(context: &PoolContext<'_>, claim: &NodeClaim, blocker: &Blocker) -> Option<Rejection> {
-    let kind = match blocker.code {
-        BlockerCode::Refused => RejectionKind::Rotation,
-        BlockerCode::NoRollout if rollouts::is_any_rejected(context, claim) => RejectionKind::Rollout,
-        BlockerCode::Protection if rollouts::is_any_rejected(context, claim) => RejectionKind::Eviction,
+    let kind = match blocker.kind {
+        BlockerKind::Refused => RejectionKind::Rotation,
+        BlockerKind::NoRollout if rollouts::is_any_rejected(context, claim) => RejectionKind::Rollout,
+        BlockerKind::Protection if rollouts::is_any_rejected(context, claim) => RejectionKind::Eviction,
         _ => return None,
     };
     Some(Rejection { kind, why: Some(blocker.detail.clone()), remedy: blocker.remedy.clone() })
@@ -29,14 +29,14 @@ pub fn stored_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Block
     if context.config.rehearse {
         return None;
     }
-    stored(context, claim).filter(|blocker| blocker.code != BlockerCode::Refused)
+    stored(context, claim).filter(|blocker| blocker.kind != BlockerKind::Refused)
 }
 
 /// Returns the blocker and Event for a rotation whose dry run was rejected in an earlier pass.
 pub fn stored_refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
-    let refusal = stored(context, claim).filter(|blocker| blocker.code == BlockerCode::Refused)?;
+    let refusal = stored(context, claim).filter(|blocker| blocker.kind == BlockerKind::Refused)?;
     let event = context.notice(Reason::SurgeRefused, refusal.detail.clone()).on(&claim.metadata.name);
-    Some(refusal.with_event(event.explaining(BlockerCode::Refused)))
+    Some(refusal.with_event(event.explaining(BlockerKind::Refused.code())))
 }
 
 /// Returns the blocker for the rejected dry run that an earlier pass stored for this node. Returns `None` if the node
@@ -46,10 +46,10 @@ fn stored(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
         return None;
     }
     let Rejection { kind, why, remedy } = context.records.rejections.get(context.name())?.0.get(&claim.metadata.name)?.clone();
-    let code = match kind {
-        RejectionKind::Rotation => BlockerCode::Refused,
-        RejectionKind::Rollout => BlockerCode::NoRollout,
-        RejectionKind::Eviction => BlockerCode::Protection,
+    let kind = match kind {
+        RejectionKind::Rotation => BlockerKind::Refused,
+        RejectionKind::Rollout => BlockerKind::NoRollout,
+        RejectionKind::Eviction => BlockerKind::Protection,
     };
-    Some(Blocker { remedy, ..Blocker::new(code, why.unwrap_or(SAME_CAUSE.into())) })
+    Some(Blocker { remedy, ..Blocker::new(kind, why.unwrap_or(SAME_CAUSE.into())) })
 }

@@ -5,8 +5,8 @@ use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     headroom,
     rotation::{
-        blocker::Blocker,
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
+        cause::Blocker,
         context::PoolContext,
         surge::size::{self, Sizing, Surge},
     },
@@ -21,16 +21,16 @@ pub fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result
     }
     let name = &claim.metadata.name;
     Ok(match size::surge(context, claim)? {
-        Sizing::Failed(why) => Err(Blocker::new(BlockerCode::InvalidObject, why)),
+        Sizing::Failed(why) => Err(Blocker::new(BlockerKind::InvalidObject, why)),
         Sizing::Done(Surge { obstacle: Some(obstacle), .. }) => {
             let message = format!("NodeClaim {name} can't be replaced: {obstacle}. Lower minValues to 1, or remove it.");
-            Err(Blocker::of_event(BlockerCode::Unsatisfiable, context.notice(Reason::RequirementDropped, message).on(name)))
+            Err(Blocker::of_event(BlockerKind::Unsatisfiable, context.notice(Reason::RequirementDropped, message).on(name)))
         }
         Sizing::Done(Surge { shortfall: Some(shortfall), .. }) => {
             let detail = format!("the replacement node for {name} would exceed spec.limits: {shortfall}");
             let message = format!("Rotations are blocked: {detail}. {}.", headroom::remedy(context.pool, &context.view.all_pools()));
-            let event = context.notice(Reason::InsufficientHeadroom, message).explaining(BlockerCode::Headroom);
-            Err(Blocker::new(BlockerCode::Headroom, detail).with_event(event))
+            let event = context.notice(Reason::InsufficientHeadroom, message).explaining(BlockerKind::Headroom.code());
+            Err(Blocker::new(BlockerKind::Headroom, detail).with_event(event))
         }
         Sizing::Done(surge) => Ok(surge),
     })
@@ -38,5 +38,5 @@ pub fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result
 
 /// Returns the blocker for a node that Karpenter is already replacing.
 pub fn already_disrupting(claim: &NodeClaim) -> Blocker {
-    Blocker::new(BlockerCode::Disrupting, format!("Karpenter is replacing NodeClaim {}", claim.metadata.name))
+    Blocker::new(BlockerKind::Disrupting, format!("Karpenter is replacing NodeClaim {}", claim.metadata.name))
 }

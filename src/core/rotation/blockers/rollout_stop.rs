@@ -14,8 +14,8 @@ use crate::{
         time::{Time, later, to_annotation},
     },
     rotation::{
-        blocker::Blocker,
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
+        cause::Blocker,
         context::PoolContext,
         recovery::advice,
         rollouts::{self, TRIED_AGAIN},
@@ -43,12 +43,7 @@ pub fn blocker(context: &PoolContext<'_>) -> Option<Blocker> {
     let names = first_of(names.into_iter().map(one_line), NAMED, [", "; 2]);
     let why = format!("the rollouts of Deployments {names} have failed in a row, so nothing starts until {}", to_annotation(until));
     let detail = format!("{why}. {}, then run `noderotation rotate {}`", advice::PIN, first.node().unwrap_or_default());
-    Some(Blocker { until: Some(until), ..Blocker::new(BlockerCode::ROLLOUTS_FAILED, detail) })
-}
-
-/// Whether this is such a blocker. No other one of its row has an end.
-pub fn is_stop(blocker: &Blocker) -> bool {
-    blocker.code == BlockerCode::ROLLOUTS_FAILED && blocker.until.is_some()
+    Some(Blocker { until: Some(until), ..Blocker::new(BlockerKind::TwoFailedRollouts, detail) })
 }
 
 /// Returns when the node's first attempt failed, if a rollout's Pod failed on its node from `since` on, and no rotation has

@@ -6,8 +6,8 @@ use super::availability;
 use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     rotation::{
-        blocker::Blocker,
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
+        cause::Blocker,
         context::PoolContext,
         recovery::{progress, time_to_act, workload_status::WorkloadStatus},
         state::{Absence, Recovery, Stage},
@@ -35,7 +35,7 @@ pub fn holds_of_all(context: &PoolContext<'_>, claims: &[&NodeClaim]) -> Result<
     let (absent, unavailable) = Missing::both(progress::absent_in_all_pools(context, |_| true), availability::holds_by_node(context))?;
     // Any node may run the last Ready Pods of a workload that can't be read.
     if let Some(unread) = absent.iter().find(|absence| WorkloadStatus::read(context, &absence.workload).is_err()) {
-        return Ok(vec![Some(Blocker::new(BlockerCode::WorkloadLate, &unread.message)); claims.len()]);
+        return Ok(vec![Some(Blocker::new(BlockerKind::WorkloadLate, &unread.message)); claims.len()]);
     }
     let unavailable = BTreeMap::from_iter(unavailable);
     let hold = |claim: &&NodeClaim| {
@@ -58,10 +58,10 @@ fn hold_for_worst<'a>(absent: impl Iterator<Item = &'a Absence>) -> Option<Block
     let worst = absent.max_by_key(|absence| (absence.stage, absence.recovers_at.is_none()))?;
     match worst.stage {
         Stage::Starting => None,
-        Stage::Late => Some(Blocker::new(BlockerCode::WorkloadLate, &worst.message)),
+        Stage::Late => Some(Blocker::new(BlockerKind::WorkloadLate, &worst.message)),
         Stage::Overdue => {
             let remedy = worst.recovers_at.is_some().then(|| "The hold ends by itself if they stay Ready".into());
-            Some(Blocker { remedy, ..Blocker::new(BlockerCode::WorkloadNotBack, &worst.message) })
+            Some(Blocker { remedy, ..Blocker::new(BlockerKind::WorkloadNotBack, &worst.message) })
         }
     }
 }
@@ -71,13 +71,13 @@ pub fn settling_gate(recovery: &Recovery) -> Option<Blocker> {
     let absence = recovery.settling.values().min_by_key(|absence| absence.until)?;
     let until = absence.until?;
     let detail = format!("{}; the next rotation waits until {} at the latest (twice settleTimeout)", absence.message, to_annotation(until));
-    Some(Blocker { until: Some(until), ..Blocker::new(BlockerCode::Settling, detail) })
+    Some(Blocker { until: Some(until), ..Blocker::new(BlockerKind::Settling, detail) })
 }
 
 /// Returns the gate that gives whoever is paged time to stop the NodePool.
 pub fn time_to_act_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Blocker> {
     Some(Blocker::until(
-        BlockerCode::TimeToAct,
+        BlockerKind::TimeToAct,
         "a moved workload is down, so nothing starts while you check the AMI",
         time_to_act::end(context, recovery)?,
     ))

@@ -21,7 +21,7 @@ use crate::{
         template::{self, NewNodes},
         volume_claims,
     },
-    rotation::{blocker::Blocker, blocker_table::BlockerCode, context::PoolContext},
+    rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext},
     view::{Missing, NO_NODE, Volume},
 };
 
@@ -113,5 +113,5 @@ pub fn stranded_pod_gate(context: &PoolContext<'_>) -> Result<Option<Blocker>, M
          before a drain, apply the current manifests, which grant permission to read PersistentVolumeClaims and PersistentVolumes."
     );
     let event = (context.now - since >= STRANDED_AFTER).then(|| context.notice(Reason::PodStranded, message).on(pod));
-    Ok(Some(Blocker { event: event.map(Box::new), ..Blocker::new(BlockerCode::PodStranded, detail) }))
+    Ok(Some(Blocker { event: event.map(Box::new), ..Blocker::new(BlockerKind::PodStranded, detail) }))
 }

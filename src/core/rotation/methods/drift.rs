@@ -18,9 +18,9 @@ use crate::{
     effect::{Effect, PoolWrite},
     policy::ReplacementMethod,
     rotation::{
-        blocker::Blocker,
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
         blockers::policy::unclear_policy_blocker,
+        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         slots::cluster::DriftBudget,
@@ -214,6 +214,6 @@ fn kept_entries_event(context: &PoolContext<'_>) -> Option<Notice> {
 
 /// Returns an Event if an unreadable policy blocks drift. Other problems with policies have Events of their own.
 fn unreadable_policy_event(context: &PoolContext<'_>) -> Option<Notice> {
-    let blocker = unclear_policy_blocker(context).filter(|blocker| blocker.code == BlockerCode::PolicyUnreadable)?;
+    let blocker = unclear_policy_blocker(context).filter(|blocker| blocker.kind == BlockerKind::PolicyUnreadable)?;
     Some(context.notice(Reason::PolicyInvalid, format!("Drifted nodes are not replaced, because {}", blocker.detail)).on("drift"))
 }

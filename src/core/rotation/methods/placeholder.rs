@@ -52,9 +52,9 @@ use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, state::State},
     effect::Effect,
     rotation::{
-        blocker::Blocker,
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
         blockers::{canary, pool},
+        cause::Blocker,
         context::PoolContext,
         rollouts::Record,
         state::PoolState,
@@ -171,7 +171,7 @@ pub(in crate::rotation) fn rollback_if_due(context: &PoolContext<'_>, anchor: &A
     if !matches!(rotation.phase, Phase::Surging | Phase::RollingOut(_)) {
         return Ok(None);
     }
-    let unread = Blocker::new(BlockerCode::Unreadable, why);
+    let unread = Blocker::new(BlockerKind::Unreadable, why);
     let cause = if rotation.is_aborted {
         rollback::RollbackCause::Operator
     } else if rotation.has_timed_out {

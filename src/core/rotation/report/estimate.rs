@@ -22,8 +22,9 @@ use crate::{
     policy::{ReplacementMethod, drift::is_forbidden},
     rotation::{
         blocker::Blocker,
-        blocker_table::{BlockerCode, Urgency},
+        blocker_table::{BlockerCode, BlockerKind, Urgency},
         blockers::{overrides, rollout_stop, urgency::last_chance},
+        cause,
         context::{Config, PoolContext, Schedules},
         records,
         recovery::{progress, repair},
@@ -170,7 +171,7 @@ impl Node {
     /// Whether it waits because two rollouts have failed.
     #[doc(hidden)]
     pub fn awaits_end_of_stop(&self) -> bool {
-        matches!(&self.obstacle, Some(Obstacle::Gate(gate)) if rollout_stop::is_stop(gate))
+        matches!(&self.obstacle, Some(Obstacle::Gate(gate)) if gate.code == BlockerKind::TwoFailedRollouts.code())
     }
 
     /// Returns a sort key: nodes that are being replaced come first, then the others by time, and those without a time
@@ -236,7 +237,7 @@ fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -
     let slot_is_free = if is_stuck { hanging::first_release(context) } else { Some(context.now) };
 
     let stop = rollout_stop::blocker(context);
-    let stop_of = |claim: &NodeClaim| stop.as_ref().filter(|stop| overrides::reason_against(context, claim, stop) == Ok(None));
+    let stop_of = |claim: &NodeClaim| stop.as_ref().filter(|stop| overrides::reason_for(context, claim, stop.kind) == Ok(None));
 
     let mut queue = Vec::new();
     let mut nodes = Vec::new();
@@ -280,10 +281,10 @@ fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -
 }
 
 /// Sets the obstacle of each due node that waits for the end of a stop after failed rollouts.
-fn name_stop<'a>(context: &PoolContext<'_>, stop_of: impl Fn(&NodeClaim) -> Option<&'a Blocker>, nodes: &mut [Node]) {
+fn name_stop<'a>(context: &PoolContext<'_>, stop_of: impl Fn(&NodeClaim) -> Option<&'a cause::Blocker>, nodes: &mut [Node]) {
     for node in nodes.iter_mut().filter(|node| matches!(node.fate, Fate::Replaced(_)) && context.is_due(&node.claim)) {
         if let Some(stop) = context.claim(&node.claim).and_then(&stop_of) {
-            node.obstacle.get_or_insert_with(|| Obstacle::Gate(stop.clone()));
+            node.obstacle.get_or_insert_with(|| Obstacle::Gate(stop.clone().into()));
         }
     }
 }

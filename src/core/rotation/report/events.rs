@@ -10,7 +10,7 @@ use crate::{
         state::State,
         time::{duration_in_words, format_duration, parse_duration},
     },
-    rotation::{blocker_table::BlockerCode, context::PoolContext, notice::Notice, state::PoolState},
+    rotation::{blocker_table::BlockerKind, context::PoolContext, notice::Notice, state::PoolState},
 };
 
 const POOL_STAMPS: [&str; 3] = [keys::DRAINING_AT, keys::LAST_FAILURE_AT, keys::LAST_ROTATION_AT];
@@ -22,12 +22,12 @@ pub fn pool_events(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> 
     let pool = &context.pool.metadata;
     let mut events: Vec<Notice> = state.findings.iter().map(|finding| Notice::of_finding(finding, pool)).collect();
     for gate in state.blockers.gates() {
-        let reason = match gate.code {
-            BlockerCode::Conflict => Reason::PolicyConflict,
-            BlockerCode::InvalidPolicy => Reason::PolicyInvalid,
+        let reason = match gate.kind {
+            BlockerKind::Conflict => Reason::PolicyConflict,
+            BlockerKind::InvalidPolicy => Reason::PolicyInvalid,
             _ => continue,
         };
-        events.push(context.notice(reason, format!("Rotations are blocked: {}", gate.detail)).explaining(gate.code));
+        events.push(context.notice(reason, format!("Rotations are blocked: {}", gate.detail)).explaining(gate.kind.code()));
     }
     if context.policy.is_some() && pool.stamp(keys::FREEZE) == Stamp::Unreadable {
         let value = pool.annotation(keys::FREEZE).unwrap_or_default();

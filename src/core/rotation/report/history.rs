@@ -15,8 +15,8 @@ use crate::{
     candidates::Bucket,
     effect::{Effect, PoolWrite},
     rotation::{
-        blocker::Blocker,
         blockers::overrides,
+        cause::Blocker,
         context::{PoolContext, Recording},
         notice::Notice,
         report::{force, unsolved},
@@ -37,7 +37,7 @@ const HELD_BYTES: usize = 6 * 1024;
 
 /// Returns the history after this pass and its write, or `None` if no history is kept. `skipped` are the blockers of the
 /// skipped candidates, `intents` the next steps of the rotations, and `notices` their Events.
-pub fn update<'a>(
+pub(crate) fn next_entry<'a>(
     context: &PoolContext<'_>,
     state: &PoolState,
     skipped: &[Blocker],
@@ -177,3 +177,5 @@ fn unreadable_event(context: &PoolContext<'_>) -> Notice {
     let message = format!("{}: {} can't be parsed, so the history is reset", context.name(), keys::HISTORY);
     context.notice(Reason::StateUnreadable, message).on(format!("{}/{}", context.name(), keys::HISTORY))
 }
+
+pub use crate::compat::rotation_report_history::*;

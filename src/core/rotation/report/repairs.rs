@@ -15,12 +15,12 @@ use crate::{
     headroom,
     policy::ReplacementMethod,
     rotation::{
-        blocker::Blocker,
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         blockers::{
             node::{self, BATCH_SIZE},
             rejected, replacement,
         },
+        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         rollouts,
@@ -38,7 +38,7 @@ pub struct Repair {
     pub why: String,
     remedy: String,
     /// The blocker from which `why` comes, if any.
-    blocker: Option<BlockerCode>,
+    blocker: Option<BlockerKind>,
 }
 
 /// Returns why this due node needs a user's action, from what earlier passes have stored: a rejected dry run, or
@@ -48,7 +48,7 @@ pub fn from_stored_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Option
         return None;
     }
     let refusal = rejected::stored_refusal(context, claim);
-    let refusal = refusal.map(|refusal| Repair { why: refusal.detail, remedy: ALLOW_WRITE.into(), blocker: Some(refusal.code) });
+    let refusal = refusal.map(|refusal| Repair { why: refusal.detail, remedy: ALLOW_WRITE.into(), blocker: Some(refusal.kind) });
     refusal.or_else(|| repeated_failures(context, claim))
 }
 
@@ -84,7 +84,7 @@ pub fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Res
     let blocker = context.view.or_default(replacement::plan_surge(context, claim).map(Result::err))?;
     // Karpenter removes a NodeClaim without a Node by itself.
     let has_node = claim.node().is_some_and(|node| matches!(context.view.node(node), Ok(Some(_))));
-    Ok(blocker.filter(|blocker| has_node && !is_over_limit && blocker.code != BlockerCode::FitsNoNewNode))
+    Ok(blocker.filter(|blocker| has_node && !is_over_limit && blocker.kind != BlockerKind::FitsNoNewNode))
 }
 
 /// Returns the Events about all nodes of the NodePool that need a user's action. Nodes with the same remedy share one
@@ -103,13 +103,13 @@ pub fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
 
 /// Converts a blocker that prevents a placeholder into a cause with a remedy for the user.
 fn repair_of(context: &PoolContext<'_>, blocker: Blocker) -> Repair {
-    let remedy = match blocker.code {
-        BlockerCode::Headroom => headroom::remedy(context.pool, &context.view.all_pools()),
-        BlockerCode::InvalidObject => "Fix that object".into(),
+    let remedy = match blocker.kind {
+        BlockerKind::Headroom => headroom::remedy(context.pool, &context.view.all_pools()),
+        BlockerKind::InvalidObject => "Fix that object".into(),
         // Its detail ends with the remedy.
         _ => String::new(),
     };
-    Repair { why: blocker.detail, remedy, blocker: Some(blocker.code) }
+    Repair { why: blocker.detail, remedy, blocker: Some(blocker.kind) }
 }
 
 /// Builds one `NodeNeedsRepair` Event for nodes with the same remedy, with the cause of the first node.
@@ -123,7 +123,7 @@ fn event(context: &PoolContext<'_>, nodes: &[(&str, Repair)]) -> Option<Notice> 
         let names = first_of(others.iter().map(|(name, _)| format!("NodeClaim {name}")), NAMED, [", "; 2]);
         sentences.push(format!("The same applies to {names}."));
     }
-    Some(Notice { explains: *blocker, ..context.notice(Reason::NodeNeedsRepair, sentences.join(" ")).on(*name) })
+    Some(Notice { explains: blocker.map(BlockerKind::code), ..context.notice(Reason::NodeNeedsRepair, sentences.join(" ")).on(*name) })
 }
 
 /// Returns the `NodeHeld` Events for nodes that are in backoff after a failed rollout. The preview misses these,
@@ -133,7 +133,7 @@ fn failed_rollouts_in_backoff(context: &PoolContext<'_>) -> Result<Vec<Notice>, 
     let is_in_backoff =
         |claim: &&&NodeClaim| context.is_due(&claim.metadata.name) && !claim.is_leaving() && context.rules().backoff_until(claim).is_some();
     let holds = context.claims.iter().filter(has_failed_rollout).filter(is_in_backoff).take(BATCH_SIZE).map(|claim| {
-        let hold = context.view.or_default(rollouts::hold(context, claim))?.filter(|hold| hold.code == BlockerCode::NoRollout);
+        let hold = context.view.or_default(rollouts::find_hold(context, claim))?.filter(|hold| hold.kind == BlockerKind::NoRollout);
         Ok(hold.and_then(|hold| node::for_report(context, claim, hold).event()))
     });
     Ok(Missing::all(holds)?.into_iter().flatten().collect())

@@ -19,9 +19,9 @@ use crate::{
     headroom::headroom,
     policy::drift::{is_forbidden, remedy},
     rotation::{
-        blocker::Blocker,
         blocker_table::{Act, BlockerCode, Ends},
         blockers::{node, pods, policy::unclear_policy_blocker},
+        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         state::PoolState,
@@ -141,7 +141,7 @@ fn explain_stall(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim
         return Ok(StallCause { detail, gate: None });
     }
     match gate_against_drift(context, state) {
-        Some(gate) => Ok(StallCause { detail: gate.detail.clone(), gate: Some(gate.code) }),
+        Some(gate) => Ok(StallCause { detail: gate.detail.clone(), gate: Some(gate.kind.code()) }),
         None => Ok(StallCause { detail: cause_on_node(context, claim)?, gate: None }),
     }
 }
@@ -185,7 +185,7 @@ fn gate_against_drift<'a>(context: &PoolContext<'_>, state: &'a PoolState) -> Op
     let has_own_budget = budget::has_ours(context.pool);
     let stops = |gate: &&Blocker| {
         let stops_replacement = context.settings().replace_drifted || (has_own_budget && gate.stops(Act::OpenDrift));
-        gate.stops(Act::Launch) || (stops_replacement && gate.code.row().ends != Ends::Routinely)
+        gate.stops(Act::Launch) || (stops_replacement && gate.kind.row().ends != Ends::Routinely)
     };
     state.blockers.gates().find(stops)
 }

@@ -8,7 +8,7 @@ use crate::{
         karpenter::NodeClaim,
     },
     rotation::{
-        blocker::Blocker, blocker_table::BlockerCode, blockers::unrecovered_workloads, context::PoolContext, notice::Notice,
+        blocker_table::BlockerKind, blockers::unrecovered_workloads, cause::Blocker, context::PoolContext, notice::Notice,
         recovery::repair, state::Recovery,
     },
     view::Missing,
@@ -68,7 +68,7 @@ fn check(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Obstacle
 fn obstacle_in(event: &Notice) -> Option<Obstacle> {
     match Kind::of(event)? {
         _ if event.is_settling() => None,
-        Kind::NodeHeld if event.explains == Some(BlockerCode::WorkloadNotBack) => Some(Obstacle::MovedWorkload),
+        Kind::NodeHeld if event.explains == Some(BlockerKind::WorkloadNotBack.code()) => Some(Obstacle::MovedWorkload),
         Kind::NodeHeld => Some(Obstacle::Held),
         Kind::NodeUnjudged => Some(Obstacle::Unjudged),
         Kind::PodFitsNoNewNode => Some(Obstacle::FitsNoNewNode),
@@ -77,7 +77,7 @@ fn obstacle_in(event: &Notice) -> Option<Obstacle> {
 }
 
 fn lacks_replacement(blocker: &Blocker) -> bool {
-    matches!(blocker.code, BlockerCode::Headroom | BlockerCode::Unsatisfiable)
+    matches!(blocker.kind, BlockerKind::Headroom | BlockerKind::Unsatisfiable)
 }
 
 /// Whether the moved workloads that have held this node no longer need action. Each pass reads those.

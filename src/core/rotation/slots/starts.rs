@@ -12,9 +12,9 @@ use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     headroom::Spare,
     rotation::{
-        blocker::Blocker,
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
         blockers::{self, overrides, ready_replicas},
+        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         recovery::baseline,
@@ -104,14 +104,14 @@ impl<'a> Slots<'a> {
             return Ok(None);
         }
         let fits = self.pdbs.shares_if_allowed(self.context, &self.state.marks, claim)?.is_some();
-        let waits = !fits && self.can_wait(claim, BlockerCode::OwnDrains)?;
+        let waits = !fits && self.can_wait(claim, BlockerKind::OwnDrains)?;
         Ok(waits.then(own_drains_blocker))
     }
 
     /// Returns a blocker if this node has a workload and must wait for the canary, after a canary without one has
     /// opened the slots.
     pub fn canary_blocker(&self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-        if !self.is_canary_taken || overrides::reason_for(self.context, claim, BlockerCode::CanaryPending)?.is_some() {
+        if !self.is_canary_taken || overrides::reason_for(self.context, claim, BlockerKind::CanaryPending)?.is_some() {
             return Ok(None);
         }
         blockers::canary::pending_blocker(self.context, &self.state.recovery, claim)
@@ -144,7 +144,7 @@ impl<'a> Slots<'a> {
             return Ok(Err(own_drains_blocker()));
         }
         let mut pdbs = PdbUse::default();
-        let can_wait = self.can_wait(claim, BlockerCode::SharedBudget)?;
+        let can_wait = self.can_wait(claim, BlockerKind::SharedBudget)?;
         if can_wait && !pdbs.try_reserve(context, marks, claim)? {
             return Ok(Err(own_drains_blocker()));
         }
@@ -156,9 +156,9 @@ impl<'a> Slots<'a> {
 
     /// Whether the node has time to wait for a shared PDB, that is, no urgency overrides `code`. `OtherSlots` is used
     /// instead of `code` while other slots are in use.
-    fn can_wait(&self, claim: &NodeClaim, code: BlockerCode) -> Result<bool, Missing> {
-        let code = if self.is_beside_placeholders() { BlockerCode::OtherSlots } else { code };
-        Ok(overrides::reason_for(self.context, claim, code)?.is_none())
+    fn can_wait(&self, claim: &NodeClaim, kind: BlockerKind) -> Result<bool, Missing> {
+        let kind = if self.is_beside_placeholders() { BlockerKind::OtherSlots } else { kind };
+        Ok(overrides::reason_for(self.context, claim, kind)?.is_none())
     }
 
     /// Whether the record of moved workloads has room for this node beside the rotations in flight.
@@ -186,7 +186,7 @@ impl<'a> Slots<'a> {
 
 /// Returns the quiet blocker for a node that waits for other rotations.
 fn own_drains_blocker() -> Blocker {
-    Blocker::new(BlockerCode::OwnDrains, "other nodes are being replaced")
+    Blocker::new(BlockerKind::OwnDrains, "other nodes are being replaced")
 }
 
 /// Builds the `ForceExpected` warning for a node that can't wait for the other drains behind its PDB.

@@ -10,7 +10,7 @@ use crate::{
     effect::{ClaimWrite, Effect},
     policy::ReplacementMethod,
     rotation::{
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         blockers::{node, override_events},
         context::PoolContext,
         drain,
@@ -114,10 +114,10 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
     events.extend(bookkeeping.events);
     let of_start = planning.start.iter().flat_map(|start| &start.command.events);
     let intents = Vec::from_iter(intents.iter().chain([&planning.intent]));
-    let history = history::update(&context, &state, &planning.skipped, &intents, events.iter().chain(of_start))?;
+    let history = history::next_entry(&context, &state, &planning.skipped, &intents, events.iter().chain(of_start))?;
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
     let mut assessment = assessment::build(context, state, &planning.skipped, &running, flights, budget.state);
-    assessment.gates.extend(planning.gate);
+    assessment.gates.extend(planning.gate.map(Into::into));
     assessment.findings.extend(planning.finding);
     let step = Step {
         history,
@@ -147,7 +147,7 @@ fn drift_budget(context: &PoolContext<'_>, state: &PoolState, running: &[Command
     // Karpenter only counts a rotation by placeholder once its node is draining.
     let by_placeholder = placeholder::surging(context).max(usize::from(planning.wants_placeholder));
     // A node that can't be read might have started.
-    let unread = planning.skipped.iter().filter(|skip| skip.code == BlockerCode::Unreadable).count();
+    let unread = planning.skipped.iter().filter(|skip| skip.kind == BlockerKind::Unreadable).count();
     let slots = if releases_drifted_node(context, running) { 0 } else { slots.saturating_sub(by_placeholder + unread) };
     let started = planning.start.as_ref().map_or(0, |start| start.slots);
     cluster::drift_budget(context, &state.marks, slots, started)

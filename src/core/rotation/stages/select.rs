@@ -36,12 +36,12 @@ use crate::{
     pods::{fit, template},
     policy::ReplacementMethod,
     rotation::{
-        blocker::Blocker,
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
         blockers::{
             node::{self, BATCH_SIZE},
             overrides, pods, pool, replacement, urgency,
         },
+        cause::Blocker,
         context::PoolContext,
         methods::placeholder,
         postponement, rollouts,
@@ -93,7 +93,7 @@ pub enum Choice {
 pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Selected<'a>> {
     let select = |candidate: &'a Candidate| Some(Selected { candidate, claim: context.claim(&candidate.claim)? });
     let is_broken = |candidate: &Candidate| state.recovery.is_broken(&candidate.node);
-    let is_used_up = state.blockers.0.iter().any(|blocker| blocker.code == BlockerCode::BudgetUsedUp);
+    let is_used_up = state.blockers.0.iter().any(|blocker| blocker.kind == BlockerKind::BudgetUsedUp);
     let takes_over = context.settings().drift_in_windows && is_used_up;
     let is_wanted = |candidate: &Candidate| context.settings().replace_drifted || takes_over || is_broken(candidate);
     let is_handled = |candidate: &&Candidate| candidate.due != Due::Drift || (is_wanted(candidate) && !state.drift_watch.is_endless);
@@ -186,7 +186,7 @@ pub fn choose(
     }
     if is_drifted(context, claim) {
         let detail = format!("NodeClaim {} is drifted, so Karpenter replaces it without a mark", candidate.claim);
-        return Ok(Choice::Skip(Blocker::new(BlockerCode::AlreadyDrifted, detail)));
+        return Ok(Choice::Skip(Blocker::new(BlockerKind::AlreadyDrifted, detail)));
     }
     let Some(object) = object()?.filter(|node| !node.is_disrupted()) else {
         return Ok(Choice::Skip(replacement::already_disrupting(claim)));
@@ -204,7 +204,7 @@ fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> R
     if node::may_await_jobs(context, claim, &hold) {
         return Ok(Choice::Held(hold));
     }
-    let wait = node::code_for_wait(context, claim, &hold);
+    let wait = node::kind_for_wait(context, claim, &hold);
     if node::is_overridden(context, claim, &hold)? && overrides::reason_for(context, claim, wait)?.is_some() {
         return Ok(Choice::Held(hold));
     }

@@ -4,7 +4,7 @@ use super::mutation;
 use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     effect::{ClaimWrite, Effect, Fresh, PlaceholderWrite},
-    rotation::{blocker::Blocker, blocker_table::BlockerCode, blockers::rejected, context::PoolContext, notice::Notice},
+    rotation::{blocker_table::BlockerKind, blockers::rejected, cause::Blocker, context::PoolContext, notice::Notice},
     view::{Answer, Missing},
 };
 
@@ -22,7 +22,7 @@ pub fn check_rotation<'a>(
     let name = &claim.metadata.name;
     let writes = writes.into_iter().cloned().chain([delete(claim)]);
     let answers = Missing::all(writes.map(|write| Ok((context.view.dry_run(write.clone())?, write))))?;
-    let refused = |event| Ok(Err(Blocker::of_event(BlockerCode::Refused, event)));
+    let refused = |event| Ok(Err(Blocker::of_event(BlockerKind::Refused, event)));
     for (answer, write) in answers {
         if let Answer::Refused { status, words: text } = answer {
             return refused(rejection_event(context, name, &write, *status, text));

@@ -54,7 +54,7 @@ pub fn protect_held_nodes(context: &PoolContext<'_>, state: &PoolState) -> Resul
     }
     for (claim, hold) in held {
         // For a short time, a closed budget is cheaper than a write on each held node.
-        if hold.code.row().ends == Ends::Soon || guard.protected.len() == MOST {
+        if hold.kind.row().ends == Ends::Soon || guard.protected.len() == MOST {
             guard.closes_budget = true;
             continue;
         }

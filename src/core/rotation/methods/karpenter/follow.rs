@@ -19,12 +19,12 @@ use crate::{
     effect::{Ended, PoolWrite, Record},
     policy::ReplacementMethod,
     rotation::{
-        blocker::Blocker,
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
         blockers::{
             marks::{PLACEHOLDER_FALLBACK_PERIOD, latest_mark_time},
             node, pods, pool,
         },
+        cause::Blocker,
         context::PoolContext,
         drain,
         notice::{Notice, Regarding},
@@ -350,6 +350,6 @@ fn fallback_events(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> 
         );
         events.push(context.notice(Reason::MarkIgnored, message));
     }
-    events.extend(state.blockers.0.iter().filter(|blocker| blocker.code == BlockerCode::BudgetUsedUp).filter_map(Blocker::event));
+    events.extend(state.blockers.0.iter().filter(|blocker| blocker.kind == BlockerKind::BudgetUsedUp).filter_map(Blocker::event));
     events
 }

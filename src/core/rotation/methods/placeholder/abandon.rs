@@ -14,9 +14,9 @@ use super::{
 use crate::{
     api::keys,
     rotation::{
-        blocker::Blocker,
         blocker_table::{Act, Check},
         blockers::node,
+        cause::Blocker,
         context::PoolContext,
         rollouts::{
             OptedIn, Record,
@@ -96,7 +96,7 @@ pub fn step_at_timeout(context: &PoolContext<'_>, rotation: &Rotation<'_>, recor
 /// evicted now hold the node. Without the Namespace label, the attempt would not have started.
 pub fn cancel_if_held(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<Command>, Missing> {
     cancel_if(context, rotation, |hold| {
-        hold.code.row().check == Some(Check::Pods) && !hold.fails_pass() && !node::is_brief(context, rotation.claim, hold)
+        hold.kind.row().check == Some(Check::Pods) && !hold.fails_pass() && !node::is_brief(context, rotation.claim, hold)
     })
 }
 

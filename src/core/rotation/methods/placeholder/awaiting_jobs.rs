@@ -17,12 +17,12 @@ use crate::{
         time::{later, to_annotation},
     },
     rotation::{
-        blocker::Blocker,
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
         blockers::{
             jobs::{self, LONGEST_WAIT},
             node, pool,
         },
+        cause::Blocker,
         context::PoolContext,
         notice::NODE_OF_CLAIM,
         state::PoolState,
@@ -77,14 +77,14 @@ pub fn next_command(context: &PoolContext<'_>, state: &PoolState, rotation: &Rot
     let Some(window) = context.open_part() else {
         // A cordon late in a window says nothing about the Jobs, so the node is replaced first in the next one.
         let was_late = context.schedule.open_at(cordoned_at).is_some_and(|window| window.end - cordoned_at < cordoned_at - window.start);
-        let closed = Blocker::new(BlockerCode::WindowClosed, "the window has closed before its Jobs had finished");
+        let closed = Blocker::new(BlockerKind::WindowClosed, "the window has closed before its Jobs had finished");
         return if was_late { Ok(cancel(context, claim, Cancellation::GateClosed(&closed))) } else { give_up("the window has closed") };
     };
     let mut next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
     next.effects = attempt::cordon(context, claim, &[State::Pending]);
     let hold = node::veto(context, claim, Act::Drain)?;
     let limit = later(cordoned_at, LONGEST_WAIT);
-    if context.now >= limit || (hold.as_ref().is_some_and(|hold| hold.code == BlockerCode::Work) && jobs::outlook(context, claim).is_none())
+    if context.now >= limit || (hold.as_ref().is_some_and(|hold| hold.kind == BlockerKind::Work) && jobs::outlook(context, claim).is_none())
     {
         return give_up(&format!("{} hours have passed since the cordon or the start of a Job", LONGEST_WAIT.num_hours()));
     }

@@ -5,8 +5,8 @@ use crate::{
     api::karpenter::{Node, NodeClaim},
     pods::fit,
     rotation::{
-        blocker::Blocker,
         blockers::daemon_sets,
+        cause::Blocker,
         context::PoolContext,
         surge::{
             pod::{PlaceholderState, placeholder_of},
@@ -51,7 +51,7 @@ fn read_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacemen
         Err(message) => return Ok(Replacement::Awaited(message)),
     };
     let node = host.metadata.name.clone();
-    Ok(match Missing::both(reason_pods_do_not_fit(context, claim, host), daemon_sets::hold(context, claim, &node))? {
+    Ok(match Missing::both(reason_pods_do_not_fit(context, claim, host), daemon_sets::find_hold(context, claim, &node))? {
         (None, None) => Replacement::Ready(node),
         (None, Some(hold)) => Replacement::AwaitingDaemonSets(node, hold),
         (Some(why), _) => Replacement::Misfit(format!("the placeholder's node {node} can't run the Pods of the old node: {why}")),

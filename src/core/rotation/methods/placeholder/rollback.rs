@@ -23,9 +23,9 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, End, PoolWrite},
     rotation::{
-        blocker::Blocker,
         blocker_table::{Act, Check},
         blockers::{daemon_sets, node},
+        cause::Blocker,
         context::PoolContext,
         step::{Action, Command, Planned},
         surge::affinity,
@@ -169,7 +169,7 @@ fn awaited_workload(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Op
         Some(_) if rotation.rollouts().is_some() => return Ok(None),
         Some(_) | None => {}
     }
-    let is_for_workload = |hold: &Blocker| matches!(hold.code.row().check, Some(Check::Workloads | Check::Services));
+    let is_for_workload = |hold: &Blocker| matches!(hold.kind.row().check, Some(Check::Workloads | Check::Services));
     Ok(node::veto(context, claim, Act::Drain)?.filter(|hold| is_for_workload(hold) || node::is_brief(context, claim, hold)))
 }
 
@@ -194,7 +194,7 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     let replacement = replacement::find_state(context, claim)?;
     let is_rolling_out = rotation.rollouts().is_some();
     let waits_only_for_gate = is_rolling_out || rotation.placeholder.is_none() || matches!(replacement, Replacement::Ready(_));
-    let rejected = rotation.rejected_hosts.iter().map(|node| daemon_sets::hold(context, claim, node));
+    let rejected = rotation.rejected_hosts.iter().map(|node| daemon_sets::find_hold(context, claim, node));
     let rejected = context.view.or_default(Missing::all(rejected))?.into_iter().flatten().next();
     let is_unusable = matches!(replacement, Replacement::Misfit(_) | Replacement::AwaitingDaemonSets(..));
     let has_waited_for_node = unscheduled.is_some() && *cause != RollbackCause::Operator;
@@ -221,7 +221,7 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     Ok(match cause {
         RollbackCause::Timeout { gate: Some(gate) } if waits_only_for_gate => (
             format!("the drain of NodeClaim {name} was still blocked after readyTimeout {timeout}"),
-            format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.code.label(), gate.detail),
+            format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.kind.code().label(), gate.detail),
         ),
         RollbackCause::Timeout { .. } => {
             let state = if is_unusable || rejected.is_some() { "usable" } else { "Ready" };

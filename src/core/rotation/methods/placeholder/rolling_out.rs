@@ -21,7 +21,7 @@ use crate::{
     },
     effect::{ClaimWrite, Effect},
     rotation::{
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         blockers::overrides,
         context::PoolContext,
         recovery::advice,
@@ -183,7 +183,7 @@ pub fn find_failure(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: 
 /// another attempt.
 pub fn evict_if_out_of_time(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     let pods = context.view.or_default(record.staying(context, claim))?;
-    if pods.is_empty() || overrides::reason_for(context, claim, BlockerCode::NoRollout)?.is_none() {
+    if pods.is_empty() || overrides::reason_for(context, claim, BlockerKind::NoRollout)?.is_none() {
         return Ok(None);
     }
     let mut next = Command::new(Action::AwaitSurge, "");

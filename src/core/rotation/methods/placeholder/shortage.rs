@@ -22,7 +22,7 @@ use crate::{
     },
     pods::required_terms,
     rotation::{
-        blocker::Blocker, blocker_table::BlockerCode, blockers::overrides, context::PoolContext, notice::Notice, state::Shortage,
+        blocker_table::BlockerKind, blockers::overrides, cause::Blocker, context::PoolContext, notice::Notice, state::Shortage,
         step::Planned, surge::pod::unbound_placeholder,
     },
     view::Missing,
@@ -96,11 +96,11 @@ pub fn blocker_for(context: &PoolContext<'_>, shortages: &[Shortage], claim: &No
         .filter(|(_, placeholder)| other_rotations::has_labels(claim, placeholder));
     if let Some((other, _)) = retrying.next() {
         let detail = format!("{}, and NodeClaim {} is waiting for one", describe(first), other.metadata.name);
-        return Ok(Some(Blocker::new(BlockerCode::ShortageRetry, detail)));
+        return Ok(Some(Blocker::new(BlockerKind::ShortageRetry, detail)));
     }
     let Some(until) = own.filter_map(|shortage| shortage.until).max() else { return Ok(None) };
-    let waits = overrides::reason_for(context, claim, BlockerCode::NoCapacity)?.is_none();
-    Ok(waits.then(|| Blocker::until(BlockerCode::NoCapacity, &describe(first), until)))
+    let waits = overrides::reason_for(context, claim, BlockerKind::NoCapacity)?.is_none();
+    Ok(waits.then(|| Blocker::until(BlockerKind::NoCapacity, &describe(first), until)))
 }
 
 /// Returns an Event for each shortage, while a window is open.

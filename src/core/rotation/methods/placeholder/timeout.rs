@@ -20,9 +20,9 @@ use crate::{
         time::{Time, format_duration},
     },
     rotation::{
-        blocker::Blocker,
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
         blockers::{node, pool},
+        cause::Blocker,
         context::PoolContext,
         rollouts::Record,
         state::PoolState,
@@ -85,7 +85,7 @@ fn long_pause(context: &PoolContext<'_>) -> Option<TimeDelta> {
 /// Whether the attempt's next step was up to a pass, and not to Karpenter, a kubelet or a Deployment.
 fn has_only_lacked_passes(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<bool, Missing> {
     // A rollback deletes the empty node of a halted NodePool, and an interrupted one has already removed its evidence.
-    if gate.is_some_and(|gate| gate.code == BlockerCode::NewNodesBad) || rollback::has_stored_cause(context, rotation) {
+    if gate.is_some_and(|gate| gate.kind == BlockerKind::NewNodesBad) || rollback::has_stored_cause(context, rotation) {
         return Ok(false);
     }
     if let Some(record) = rotation.rollouts() {

@@ -75,7 +75,7 @@ fn forced_end(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
         return None;
     }
     let hold = pods::hold(context, claim, Drainer::Pass).ok()??;
-    match LastResort::of(claim, hold.code) {
+    match LastResort::of(claim, hold.kind) {
         LastResort::Forced(grace) if !node::is_brief(context, claim, &hold) => claim.forced_at().or(Some(later(context.now, grace))),
         _ => None,
     }

@@ -5,9 +5,9 @@ use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     headroom,
     rotation::{
-        blocker::Blocker,
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerCode, BlockerKind},
         blockers::{jobs, node, overrides, pods, remedy},
+        cause::Blocker,
         context::PoolContext,
         report::repairs,
         rollouts,
@@ -25,11 +25,11 @@ pub(super) enum HoldCheck {
 /// Checks whether something lasting keeps this node from being replaced, and what happens at its last chance.
 pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<HoldCheck, Missing> {
     let Some(hold) = lasting_hold(context, claim)? else { return Ok(HoldCheck::Free) };
-    if hold.code == BlockerCode::Unreadable {
+    if hold.kind == BlockerKind::Unreadable {
         return Ok(HoldCheck::Unread);
     }
     // Its Jobs have probably finished long before it is due.
-    if hold.code == BlockerCode::Work && !context.is_due(&claim.metadata.name) && jobs::outlook(context, claim).is_some() {
+    if hold.kind == BlockerKind::Work && !context.is_due(&claim.metadata.name) && jobs::outlook(context, claim).is_some() {
         return Ok(HoldCheck::Free);
     }
     let cordon = match node::planned_cordon(context, claim, &hold) {
@@ -41,12 +41,12 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
     if let Some(cordon) = cordon {
         return Ok(HoldCheck::Held(Held { why: format!("{}; {cordon}", hold.detail), last_resort: LastResort::AfterJobs }));
     }
-    let last_resort = LastResort::of(claim, hold.code);
+    let last_resort = LastResort::of(claim, hold.kind);
     let why = match last_resort {
         LastResort::None if remedy::may_operator_end_hold(context, claim) => {
             format!("{}; {}", hold.detail, describe_operator(context, claim))
         }
-        _ if hold.code == BlockerCode::NoRollout
+        _ if hold.kind == BlockerKind::NoRollout
             && let Some(retry) = rollouts::next_retry(context, claim) =>
         {
             let node = claim.node().unwrap_or_default();
@@ -86,5 +86,5 @@ fn describe_operator(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
 
 /// Whether the node is cordoned for its Jobs, and no request or deadline overrides their hold.
 fn is_awaiting_jobs(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    claim.awaits_jobs() && matches!(overrides::reason_for(context, claim, BlockerCode::Work), Ok(None))
+    claim.awaits_jobs() && matches!(overrides::reason_for(context, claim, BlockerKind::Work), Ok(None))
 }

@@ -11,13 +11,13 @@ use crate::{
     },
     policy::ReplacementMethod,
     rotation::{
-        blocker::Blocker,
-        blocker_table::{Act, BlockerCode, Check, Shown, Then, Urgency},
+        blocker_table::{Act, BlockerKind, Check, Shown, Then, Urgency},
         blockers::{
             last_moment, node, overrides,
             pods::{self, Drainer},
             urgency, volumes,
         },
+        cause::Blocker,
         context::PoolContext,
         methods::{karpenter, placeholder},
         notice::Notice,
@@ -166,26 +166,26 @@ fn result_if_gated(context: &PoolContext<'_>, state: &PoolState) -> Result<Optio
     }
     if let Some(first) = state.blockers.gates().next() {
         let details: Vec<&str> = state.blockers.gates().map(|gate| gate.detail.as_str()).collect();
-        return closed(Command::gated(&Blocker::new(first.code, details.join("; "))), None);
+        return closed(Command::gated(&Blocker::new(first.kind, details.join("; ")).into()), None);
     }
     if context.candidates().is_empty() {
         return Ok(None);
     }
     // Anyone may create unscheduled Pods, so a list that can't be read blocks nothing.
     match context.view.or_default(volumes::stranded_pod_gate(context))? {
-        Some(gate) => closed(Command { events: Vec::from_iter(gate.event()), ..Command::gated(&gate) }, Some(gate)),
+        Some(gate) => closed(Command { events: Vec::from_iter(gate.event()), ..Command::gated(&gate.clone().into()) }, Some(gate)),
         None => Ok(None),
     }
 }
 
 /// Returns when a NodePool that is blocked by a gate must be looked at again.
 fn wait_behind_gates(context: &PoolContext<'_>, state: &PoolState) -> Wait {
-    let is_cluster_full = state.blockers.gates().any(|gate| gate.code == BlockerCode::MaxInFlight);
+    let is_cluster_full = state.blockers.gates().any(|gate| gate.kind == BlockerKind::MaxInFlight);
     if is_cluster_full && state.window.is_some() && !context.candidates().is_empty() {
         return Wait { on: Awaited::Slot, ..state.wait() };
     }
     // A node can run out of time without any change in the cluster.
-    let may_override = state.window.is_some() && state.blockers.gates().any(|gate| gate.code.is_safeguard());
+    let may_override = state.window.is_some() && state.blockers.gates().any(|gate| gate.kind.is_safeguard());
     if may_override { Wait::until(context.horizon()) } else { state.wait() }
 }
 
@@ -317,12 +317,12 @@ impl<'a> Search<'a> {
         if node::may_await_jobs(self.context, selected.claim, hold) {
             return if self.is_another_node_next() { Ok(()) } else { self.try_placeholder(selected) };
         }
-        let is_for_backlog = overrides::reason_for(self.context, selected.claim, hold.code)? == Some(Urgency::Backlog);
+        let is_for_backlog = overrides::reason_for(self.context, selected.claim, hold.kind)? == Some(Urgency::Backlog);
         // No more held nodes start than the remaining time requires.
         if is_for_backlog && self.count_undrained_marks() >= last_moment::excess_nodes(self.context)?.nodes {
             return Ok(());
         }
-        match hold.code.override_effect() {
+        match hold.kind.override_effect() {
             Some(Then::Lifted | Then::GoesLast) => self.try_either_way(selected, Turn::Held),
             Some(Then::AwaitsPods | Then::NeedsGrace) => self.try_placeholder(selected),
             None => Ok(()),
@@ -331,7 +331,7 @@ impl<'a> Search<'a> {
 
     /// Whether an unblocked node starts now or soon. A wait for Jobs would keep the slot from it for hours.
     fn is_another_node_next(&self) -> bool {
-        self.is_any_queued || !self.to_mark.is_empty() || self.skipped.iter().any(|skip| skip.code.row().shown == Shown::Quiet)
+        self.is_any_queued || !self.to_mark.is_empty() || self.skipped.iter().any(|skip| skip.kind.row().shown == Shown::Quiet)
     }
 
     /// Calls `turn` for each candidate until a placeholder starts or enough reads are requested. The error has the
@@ -367,7 +367,7 @@ impl<'a> Search<'a> {
 
     /// Whether further dry runs would probably be rejected for as long as the NodePool has a placeholder.
     fn awaits_quota(&self) -> bool {
-        let mut rejected = self.skipped.iter().filter(|skip| skip.code == BlockerCode::Refused);
+        let mut rejected = self.skipped.iter().filter(|skip| skip.kind == BlockerKind::Refused);
         placeholder::surging(self.context) > 0 && rejected.nth(REJECTIONS - 1).is_some()
     }
 
@@ -457,18 +457,18 @@ fn explain_idle(
 ) -> (Command, Option<Blocker>) {
     let in_flight = state.marks.in_flight();
     // Pods, PDBs and time end such a wait, without a change to any object of the NodePool.
-    let ends_unseen = |skip: &Blocker| skip.code.row().shown == Shown::Quiet || skip.code.row().check == Some(Check::Services);
-    let may_end_unseen = planning.skipped.iter().any(|skip| ends_unseen(skip) || skip.code.overridden_by().contains(&Urgency::Backlog));
+    let ends_unseen = |skip: &Blocker| skip.kind.row().shown == Shown::Quiet || skip.kind.row().check == Some(Check::Services);
+    let may_end_unseen = planning.skipped.iter().any(|skip| ends_unseen(skip) || skip.kind.overridden_by().contains(&Urgency::Backlog));
     if planning.wants_placeholder || (state.blockers.allow(Act::GoByMarks) && in_flight > 0) {
         let command = Command::new(Action::AwaitKarpenter, format!("NodeClaims that Karpenter is replacing: {in_flight}"));
         return (Command { wait: state.wait().and(Wait::until(may_end_unseen.then(|| context.horizon()))), ..command }, None);
     }
     let weight = |blocker: &&Blocker| {
-        let shown = blocker.code.row().shown;
-        (shown, (shown == Shown::Gate).then_some(blocker.code))
+        let shown = blocker.kind.row().shown;
+        (shown, (shown == Shown::Gate).then_some(blocker.kind))
     };
     let weightiest = planning.skipped.iter().min_by_key(weight);
-    let gate = weightiest.filter(|blocker| blocker.code.row().shown == Shown::Gate).cloned();
+    let gate = weightiest.filter(|blocker| blocker.kind.row().shown == Shown::Gate).cloned();
     let mut command = weightiest.and_then(command_for_blocker).unwrap_or_else(|| {
         let drifted = context.census.as_ref().and_then(|census| census.reasons.get(&Due::Drift));
         let detail = match (&budget_event, drifted.filter(|_| context.settings().drift_in_windows)) {
@@ -487,9 +487,9 @@ fn explain_idle(
 
 /// Returns the command that shows this blocker as the reason why nothing starts; `None` if it isn't shown.
 fn command_for_blocker(blocker: &Blocker) -> Option<Command> {
-    match blocker.code.row().shown {
+    match blocker.kind.row().shown {
         Shown::Error => Some(Command::new(Action::Undecided, &blocker.detail)),
-        Shown::Gate => Some(Command::gated(blocker)),
+        Shown::Gate => Some(Command::gated(&blocker.clone().into())),
         Shown::Unread | Shown::Held => Some(Command::new(Action::Idle, &blocker.event.as_ref()?.message)),
         Shown::Karpenter => Some(Command::new(Action::AwaitKarpenter, &blocker.detail)),
         Shown::Quiet => None,

@@ -4,7 +4,7 @@ use super::start::{self, Planning};
 use crate::{
     candidates::Candidate,
     rotation::{
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerKind},
         blockers::{node, overrides},
         context::PoolContext,
         methods::placeholder::awaiting_jobs::Queue,
@@ -81,7 +81,7 @@ fn find_rival<'a>(context: &PoolContext<'a>, context_of: impl Fn(&str) -> PoolCo
 /// Returns the NodeClaim that would start in this NodePool if only those that override a hold by Jobs were due.
 fn urgent_start(context: PoolContext<'_>) -> Result<Option<String>, Missing> {
     let is_urgent = |name: &str| {
-        context.claim(name).is_some_and(|claim| matches!(overrides::reason_for(&context, claim, BlockerCode::Work), Ok(Some(_))))
+        context.claim(name).is_some_and(|claim| matches!(overrides::reason_for(&context, claim, BlockerKind::Work), Ok(Some(_))))
     };
     let urgent = Vec::from_iter(context.candidates().iter().filter(|candidate| is_urgent(&candidate.claim)).cloned());
     Ok(search_among(context, urgent)?.start.map(|start| start.candidate.claim))

@@ -19,7 +19,7 @@ use noderotation::{
         keys::{self, ANNOTATIONS, Key},
     },
     report::metrics::METRICS,
-    rotation::blocker_table::{BlockerCode, Shown},
+    rotation::blocker_table::{BlockerKind, Shown},
     schedule::findings::{FINDINGS, Level},
 };
 use serde_json::{Value, json};
@@ -139,7 +139,7 @@ fn each_flag_of_a_pass_has_a_variable_of_its_name() {
 #[test]
 fn blockers_are_documented() {
     let mut rows: Vec<Vec<String>> = Vec::new();
-    for blocker in BlockerCode::ALL.iter().filter(|blocker| blocker.row().remedy != "Nothing") {
+    for blocker in BlockerKind::ALL.iter().filter(|blocker| blocker.row().remedy != "Nothing") {
         let row = blocker.row();
         if row.shown != Shown::Gate && ["Wait", "Read the last", "See ["].iter().any(|words| row.remedy.starts_with(words)) {
             continue;

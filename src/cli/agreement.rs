@@ -16,7 +16,7 @@ use crate::{
     fleet::{Fleet, ago, config, due, mins, now, secs, surged, troubles},
     pass::Look,
     rotation::{
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         context::{Config, LookAhead, Recording},
         decide::{decide, schedules},
         report::estimate::{Basis, Holds},
@@ -183,18 +183,18 @@ fn stages() -> [(&'static str, Fleet); 4] {
 #[test]
 fn no_two_screens_or_events_disagree_about_a_node() {
     let (mut table, mut wrong) = (String::new(), String::new());
-    for (code, (stage, fleet)) in BlockerCode::ALL.iter().flat_map(|code| stages().map(|stage| (*code, stage))) {
+    for (kind, (stage, fleet)) in BlockerKind::ALL.iter().flat_map(|kind| stages().map(|stage| (*kind, stage))) {
         let mut answers = Vec::new();
         for (case, change) in CASES {
-            let fleet = change(troubles::add(fleet.clone(), code));
-            let max_in_flight = (code == BlockerCode::MaxInFlight).then_some(1);
+            let fleet = change(troubles::add(fleet.clone(), kind));
+            let max_in_flight = (kind == BlockerKind::MaxInFlight).then_some(1);
             let (nodes, others) = texts(&fleet, &Config { max_in_flight, rollouts: fleet.rollouts, drains: fleet.drains, ..config() });
             let of_nodes = read_table(&nodes);
             for (source, text) in others {
                 let mut said = read_sentences(&text);
                 said.extend((source == "plan").then(|| read_table(&text)));
                 if !said.iter().all(|answer| answer.agrees_with(&of_nodes)) {
-                    writeln!(wrong, "{code:?}, {stage}, {case}: nodes says {of_nodes:?}, {source} says {said:?}\n{nodes}{text}").unwrap();
+                    writeln!(wrong, "{kind:?}, {stage}, {case}: nodes says {of_nodes:?}, {source} says {said:?}\n{nodes}{text}").unwrap();
                 }
             }
             answers.push(match of_nodes {
@@ -202,7 +202,7 @@ fn no_two_screens_or_events_disagree_about_a_node() {
                 other => format!("{other:?}"),
             });
         }
-        writeln!(table, "{code:?}, {stage}: {}", answers.join(" | ")).unwrap();
+        writeln!(table, "{kind:?}, {stage}: {}", answers.join(" | ")).unwrap();
     }
     assert!(wrong.is_empty(), "{wrong}");
     insta::assert_snapshot!("alone_requested_frozen", table);

@@ -15,7 +15,7 @@ use crate::{
     effect::{Effect, Kind, PoolWrite},
     fleet::{Fleet, ago, config, due, hours, losing, mins, now, secs, troubles},
     rotation::{
-        blocker_table::{BlockerCode, Ends},
+        blocker_table::{BlockerKind, Ends},
         context::Config,
         report::estimate::Fate,
         step::Step,
@@ -54,7 +54,7 @@ fn halted(hours_ago: i64, template: &str) -> Fleet {
 fn states() -> Vec<(String, Fleet, bool)> {
     let [(_, due), ..] = stages();
     let blocked =
-        BlockerCode::ALL.iter().map(|code| (format!("{code:?}"), troubles::add(due.clone(), *code), code.row().ends == Ends::Soon));
+        BlockerKind::ALL.iter().map(|kind| (format!("{kind:?}"), troubles::add(due.clone(), *kind), kind.row().ends == Ends::Soon));
     let halts = [("halted", 0, "1/0"), ("halted, and pinned since", 0, "0/0"), ("halted last night", 20, "1/0")];
     blocked.chain(halts.map(|(name, hours, template)| (name.into(), halted(hours, template), false))).collect()
 }

@@ -4,6 +4,7 @@ use super::*;
 use crate::{
     cli::open::outlook::Outlook,
     fleet::{days, hours},
+    rotation::blocker_table::BlockerCode,
 };
 
 #[test]

@@ -53,16 +53,16 @@ fn progress_counts_the_nodes_that_are_up_to_date_and_not_the_replacements() {
 fn whatever_keeps_a_due_node_waiting_in_an_open_window_is_on_the_screen() {
     let calm = status_in(Format::Table, &fleet());
     let mut table = String::new();
-    for code in BlockerCode::ALL.iter().filter(|code| **code != BlockerCode::WindowClosed) {
-        let status = status_in(Format::Table, &troubles::add(due(), *code));
-        assert!(status != calm || *code == BlockerCode::AlreadyDrifted, "{code:?}");
+    for kind in BlockerKind::ALL.iter().filter(|kind| **kind != BlockerKind::WindowClosed) {
+        let status = status_in(Format::Table, &troubles::add(due(), *kind));
+        assert!(status != calm || *kind == BlockerKind::AlreadyDrifted, "{kind:?}");
         let mut rows = status.lines().filter(|line| line.starts_with("web ") && !line.contains("in the next pass"));
         if let Some(row) = rows.find(|row| row.contains("Next node") || row.contains("due node")) {
-            writeln!(table, "{code:?}: {}", row["web".len()..].trim()).unwrap();
+            writeln!(table, "{kind:?}: {}", row["web".len()..].trim()).unwrap();
         }
     }
     insta::assert_snapshot!(table);
-    assert_eq!(screen(&troubles::add(due(), BlockerCode::WindowClosed), "status"), calm);
+    assert_eq!(screen(&troubles::add(due(), BlockerKind::WindowClosed), "status"), calm);
 }
 
 #[test]

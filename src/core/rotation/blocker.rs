@@ -9,7 +9,7 @@ use crate::{
     api::time::Time,
     candidates::Bucket,
     rotation::{
-        blocker_table::{Act, BlockerCode},
+        blocker_table::{Act, BlockerCode, BlockerKind},
         cause,
         notice::Notice,
     },
@@ -133,6 +133,12 @@ impl Blockers {
     /// out marks altogether.
     pub fn against_marks(&self) -> Option<&Blocker> {
         self.stopping(Act::KeepMark).min_by_key(|blocker| !blocker.stops(Act::GoByMarks))
+    }
+}
+
+impl fmt::Display for BlockerKind {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.row().name)
     }
 }
 

@@ -10,7 +10,7 @@ use crate::{
     effect::{ClaimWrite, Effect, NodeWrite},
     rotation::{
         blocker::Blocker,
-        blocker_table::{Act, BlockerCode, Shown, Then, Urgency},
+        blocker_table::{Act, BlockerKind, Shown, Then, Urgency},
         context::Config,
         step::Step,
     },
@@ -29,9 +29,9 @@ const URGENCIES: [Urgency; 7] = [
 ];
 
 /// The step of the pool `web`.
-fn step(code: Option<BlockerCode>, fleet: Fleet) -> Step {
-    let max_in_flight = (code == Some(BlockerCode::MaxInFlight)).then_some(1);
-    let fleet = code.into_iter().fold(fleet, troubles::add);
+fn step(kind: Option<BlockerKind>, fleet: Fleet) -> Step {
+    let max_in_flight = (kind == Some(BlockerKind::MaxInFlight)).then_some(1);
+    let fleet = kind.into_iter().fold(fleet, troubles::add);
     decided(&fleet, &Config { max_in_flight, rehearse: true, ..config() }).steps.remove("web").unwrap()
 }
 
@@ -45,31 +45,31 @@ fn starts_a(step: &Step) -> bool {
 }
 
 /// Whether this happens to the node `a`, in a cluster in which nothing else is against it.
-fn happens(code: Option<BlockerCode>, act: Act) -> bool {
+fn happens(kind: Option<BlockerKind>, act: Act) -> bool {
     let writes = |step: &Step, is_it: fn(&Effect) -> bool| step.writes().any(|planned| is_it(&planned.effect));
     let drifted = |claim: Object| claim.drifted_since(days(6));
     match act {
-        Act::Start => starts_a(&step(code, hashed(due()))),
+        Act::Start => starts_a(&step(kind, hashed(due()))),
         Act::Retry => {
             let failed = hashed(due()).anchored("a").old_claim(|claim| claim.failed(hours(2)));
-            step(code, failed.note(keys::LAST_FAILURE_AT, ago(hours(2)))).action == Action::Retry
+            step(kind, failed.note(keys::LAST_FAILURE_AT, ago(hours(2)))).action == Action::Retry
         }
-        Act::KeepMark => !writes(&step(code, waiting(secs(30))), |write| matches!(write, Effect::Claim(_, ClaimWrite::Unmark { .. }))),
+        Act::KeepMark => !writes(&step(kind, waiting(secs(30))), |write| matches!(write, Effect::Claim(_, ClaimWrite::Unmark { .. }))),
         Act::GoByMarks => {
             let is_tainted = |write: &Effect| matches!(write, Effect::Node(node, NodeWrite::Taint { is_due: true }) if node == "node-a");
             let draining = by_karpenter().claim("y", |claim| claim.state("draining").deleting(mins(1))).mirrored("y", mins(1));
-            writes(&step(code, draining.anchored("y").hashed("a", |claim| claim)), is_tainted)
+            writes(&step(kind, draining.anchored("y").hashed("a", |claim| claim)), is_tainted)
         }
         Act::OpenDrift => {
             let young = hashed(due()).old_claim(|claim| claim.age(days(1)).drifted());
-            let step = step(code, young.setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).proven());
+            let step = step(kind, young.setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).proven());
             // Drift gets the slots of `--max-in-flight` that starts leave.
-            code == Some(BlockerCode::MaxInFlight) || budgets(&step).last().is_some_and(|nodes| nodes != "0")
+            kind == Some(BlockerKind::MaxInFlight) || budgets(&step).last().is_some_and(|nodes| nodes != "0")
         }
-        Act::Drain => step(code, hashed(surged(mins(5)))).action == Action::Drain,
-        Act::KeepRotation => step(code, hashed(surged(mins(5)))).action != Action::GovernanceLost,
+        Act::Drain => step(kind, hashed(surged(mins(5)))).action == Action::Drain,
+        Act::KeepRotation => step(kind, hashed(surged(mins(5)))).action != Action::GovernanceLost,
         Act::Launch => {
-            let step = step(code, hashed(due()).old_claim(drifted));
+            let step = step(kind, hashed(due()).old_claim(drifted));
             let blames = |detail: &str| step.events().any(|event| event.reason == "DriftStalled" && event.message.contains(detail));
             !step.assessment.gates.iter().any(|gate| blames(&gate.detail))
         }
@@ -95,10 +95,10 @@ fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
     }
 }
 
-fn yields_to(code: BlockerCode) -> Vec<Urgency> {
-    let goes = |urgency: &Urgency| match (happens(Some(code), Act::Start), happens(Some(code), Act::Drain)) {
-        (false, _) => starts_a(&step(Some(code), urgent(hashed(due()), *urgency))),
-        (true, false) => step(Some(code), urgent(hashed(surged(mins(5))), *urgency)).action == Action::Drain,
+fn yields_to(kind: BlockerKind) -> Vec<Urgency> {
+    let goes = |urgency: &Urgency| match (happens(Some(kind), Act::Start), happens(Some(kind), Act::Drain)) {
+        (false, _) => starts_a(&step(Some(kind), urgent(hashed(due()), *urgency))),
+        (true, false) => step(Some(kind), urgent(hashed(surged(mins(5))), *urgency)).action == Action::Drain,
         (true, true) => false,
     };
     let mut found = Vec::from_iter(URGENCIES.into_iter().filter(goes));
@@ -109,8 +109,8 @@ fn yields_to(code: BlockerCode) -> Vec<Urgency> {
     found
 }
 
-fn then(code: BlockerCode, urgency: Urgency) -> Then {
-    let step = |fleet: Fleet| step(Some(code), urgent(fleet, urgency));
+fn then(kind: BlockerKind, urgency: Urgency) -> Then {
+    let step = |fleet: Fleet| step(Some(kind), urgent(fleet, urgency));
     if starts_a(&step(hashed(due()).hashed("free", |claim| claim.age(days(6) - mins(1))))) {
         return Then::Lifted;
     }
@@ -122,15 +122,16 @@ fn then(code: BlockerCode, urgency: Urgency) -> Then {
     if launches { Then::AwaitsPods } else { Then::NeedsGrace }
 }
 
-fn shown(code: BlockerCode) -> Shown {
-    let step = step(Some(code), hashed(due()));
+fn shown(kind: BlockerKind) -> Shown {
+    let step = step(Some(kind), hashed(due()));
     match (step.error.is_some(), buckets(&step).contains("held")) {
         (true, true) => Shown::Unread,
-        (true, false) => Shown::Error,
+        // A failed read fails the pass even if its blocker only waits.
+        (true, false) if step.action == Action::Undecided => Shown::Error,
         (false, true) => Shown::Held,
-        (false, false) if step.assessment.gates.iter().any(|gate| gate.code == code) => Shown::Gate,
-        (false, false) if step.detail.contains("without a mark") => Shown::Karpenter,
-        (false, false) => Shown::Quiet,
+        (_, false) if step.assessment.gates.iter().any(|gate| gate.code == kind.code()) => Shown::Gate,
+        (_, false) if step.detail.contains("without a mark") => Shown::Karpenter,
+        (_, false) => Shown::Quiet,
     }
 }
 
@@ -141,8 +142,8 @@ fn without_a_blocker_everything_happens() {
 
 #[test]
 fn the_gates_that_only_a_repair_opens_need_repair() {
-    let needs_repair = |code: &&BlockerCode| step(Some(**code), hashed(due())).assessment.gates.iter().any(Blocker::needs_repair);
-    let names: Vec<String> = BlockerCode::ALL.iter().filter(needs_repair).map(ToString::to_string).collect();
+    let needs_repair = |kind: &&BlockerKind| step(Some(**kind), hashed(due())).assessment.gates.iter().any(Blocker::needs_repair);
+    let names: Vec<String> = BlockerKind::ALL.iter().filter(needs_repair).map(ToString::to_string).collect();
     assert_snapshot!(names.join(" "), @"conflict invalid-policy finding pool-not-ready query-failed headroom refused refused pod-stranded");
     assert!(only_step(&due().note(keys::FREEZE, "soon")).assessment.gates[0].needs_repair());
 }
@@ -150,19 +151,19 @@ fn the_gates_that_only_a_repair_opens_need_repair() {
 #[test]
 fn each_blocker_does_what_its_row_says() {
     let (mut seen, mut wrong) = (Vec::new(), Vec::new());
-    for &code in BlockerCode::ALL {
-        let stops: Vec<Act> = ACTS.into_iter().filter(|act| !happens(Some(code), *act)).collect();
-        let yields_to = yields_to(code);
-        let then = yields_to.first().map(|urgency| then(code, *urgency));
-        let line = format!("{code:?}: {:?}, stops {stops:?}, yields to {yields_to:?}, {then:?}", shown(code));
+    for &kind in BlockerKind::ALL {
+        let stops: Vec<Act> = ACTS.into_iter().filter(|act| !happens(Some(kind), *act)).collect();
+        let yields_to = yields_to(kind);
+        let then = yields_to.first().map(|urgency| then(kind, *urgency));
+        let line = format!("{kind:?}: {:?}, stops {stops:?}, yields to {yields_to:?}, {then:?}", shown(kind));
 
-        let row = code.row();
+        let row = kind.row();
         // A node at its last moment, or in its last attempt, is at its last chance, too.
         let is_implied = |urgency: &Urgency| {
-            matches!(urgency, Urgency::Backlog | Urgency::LastAttempt) && code.overridden_by().contains(&Urgency::LastChance)
+            matches!(urgency, Urgency::Backlog | Urgency::LastAttempt) && kind.overridden_by().contains(&Urgency::LastChance)
         };
-        let said = Vec::from_iter(URGENCIES.into_iter().filter(|urgency| code.overridden_by().contains(urgency) || is_implied(urgency)));
-        let of_row = format!("{code:?}: {:?}, stops {:?}, yields to {said:?}, {:?}", row.shown, row.stops, code.override_effect());
+        let said = Vec::from_iter(URGENCIES.into_iter().filter(|urgency| kind.overridden_by().contains(urgency) || is_implied(urgency)));
+        let of_row = format!("{kind:?}: {:?}, stops {:?}, yields to {said:?}, {:?}", row.shown, row.stops, kind.override_effect());
         wrong.extend((line != of_row).then(|| format!("seen {line}\nsaid {of_row}")));
         seen.push(line);
     }

@@ -1,7 +1,7 @@
 //! What starts while a moved workload is failing.
 
 use super::*;
-use crate::rotation::blocker_table::BlockerCode;
+use crate::rotation::blocker_table::BlockerKind;
 
 fn requested(claim: Object) -> Object {
     claim.note(keys::ROTATE_REQUESTED, ago(mins(2)))
@@ -28,7 +28,7 @@ fn only_a_request_for_the_node_of_a_late_workload_skips_settling_and_the_pauses(
 
 /// A workload broke a quarter of an hour ago, and is down on the node of `bad`. No pass has stored the alert.
 fn down() -> Fleet {
-    troubles::add(due().host("bad", |claim| claim.age(mins(29))), BlockerCode::TimeToAct)
+    troubles::add(due().host("bad", |claim| claim.age(mins(29))), BlockerKind::TimeToAct)
 }
 
 #[test]

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     effect::{ClaimWrite, Effect},
     rotation::{
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         context::{Config, LookAhead},
     },
     view::Answer,
@@ -69,7 +69,7 @@ fn a_stored_rejection_never_stops_a_pass_that_does_its_own_dry_run() {
 
 #[test]
 fn a_node_for_which_no_placeholder_can_be_built_needs_repair_outside_the_window_too() {
-    for code in [BlockerCode::Headroom, BlockerCode::Unsatisfiable, BlockerCode::InvalidObject] {
+    for code in [BlockerKind::Headroom, BlockerKind::Unsatisfiable, BlockerKind::InvalidObject] {
         assert_eq!(repairs(&troubles::add(due(), code).when(now() + hours(8))).len(), 1, "{code:?}");
     }
 }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     api::query::QueryResult,
-    rotation::blocker_table::BlockerCode,
+    rotation::blocker_table::BlockerKind,
     view::{Answer, Need, Volume},
 };
 
@@ -35,7 +35,7 @@ fn moved_by_a_mark(fleet: Fleet) -> Fleet {
 }
 
 #[allow(clippy::too_many_lines, reason = "one arm for each blocker")]
-pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
+pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
     let pool = |fleet: Fleet, patch: Value| fleet.patch(Kind::NodePool, "web", patch);
     let pod = |fleet: Fleet, patch: Value| fleet.patch(Kind::Pod, "app-a", patch);
     let window = |fleet: Fleet, start: &str, end: &str| {
@@ -44,98 +44,98 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
     let seeing = |fleet: Fleet, result| Fleet { query: Some(result), ..fleet.setting("pauseWhile", json!("ALERTS")) };
     let by_karpenter = |fleet: Fleet| fleet.surge("by", json!("Karpenter")).surge("atOnce", json!(3));
     let volume = json!({"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}});
-    match code {
-        BlockerCode::Conflict => {
+    match kind {
+        BlockerKind::Conflict => {
             let spec = fleet.policies["weekly"]["spec"].clone();
             fleet.policy("weekly-too", json!({}), |other| *other = spec)
         }
-        BlockerCode::InvalidPolicy => fleet.surge("readyTimeout", json!("soon")),
-        BlockerCode::Finding => fleet.template(json!({"expireAfter": "1h"})),
-        BlockerCode::Suspended => fleet.setting("suspend", json!(true)),
-        BlockerCode::Deleting => fleet.change(Kind::NodePool, "web", |pool| pool.deleting(mins(1))),
-        BlockerCode::PoolNotReady => pool(fleet, json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}})),
-        BlockerCode::StaticPool => pool(fleet, json!({"spec": {"replicas": 3}})),
-        BlockerCode::StillDraining => fleet.host("x", |claim| claim.state("draining").deleting(mins(1))),
-        BlockerCode::StuckDrains => fleet.budget("9").host("x", |claim| claim.state("draining").deleting(hours(2))),
-        BlockerCode::MaxInFlight => fleet.pool("busy", |pool| pool.note(keys::ACTIVE_ROTATION, "x")),
-        BlockerCode::WindowClosed => window(fleet, "04:00", "06:00"),
-        BlockerCode::Blackout => fleet.setting("blackouts", json!([{"timezone": "UTC", "from": "2026-12-02", "to": "2026-12-02"}])),
-        BlockerCode::Frozen => fleet.note(keys::FREEZE, ago(-hours(1))),
-        BlockerCode::Cooldown => fleet.note(keys::LAST_ROTATION_AT, ago(mins(1))),
-        BlockerCode::FailurePause => fleet.note(keys::LAST_FAILURE_AT, ago(mins(1))),
-        BlockerCode::Staggered => {
+        BlockerKind::InvalidPolicy => fleet.surge("readyTimeout", json!("soon")),
+        BlockerKind::Finding => fleet.template(json!({"expireAfter": "1h"})),
+        BlockerKind::Suspended => fleet.setting("suspend", json!(true)),
+        BlockerKind::Deleting => fleet.change(Kind::NodePool, "web", |pool| pool.deleting(mins(1))),
+        BlockerKind::PoolNotReady => pool(fleet, json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}})),
+        BlockerKind::StaticPool => pool(fleet, json!({"spec": {"replicas": 3}})),
+        BlockerKind::StillDraining => fleet.host("x", |claim| claim.state("draining").deleting(mins(1))),
+        BlockerKind::StuckDrains => fleet.budget("9").host("x", |claim| claim.state("draining").deleting(hours(2))),
+        BlockerKind::MaxInFlight => fleet.pool("busy", |pool| pool.note(keys::ACTIVE_ROTATION, "x")),
+        BlockerKind::WindowClosed => window(fleet, "04:00", "06:00"),
+        BlockerKind::Blackout => fleet.setting("blackouts", json!([{"timezone": "UTC", "from": "2026-12-02", "to": "2026-12-02"}])),
+        BlockerKind::Frozen => fleet.note(keys::FREEZE, ago(-hours(1))),
+        BlockerKind::Cooldown => fleet.note(keys::LAST_ROTATION_AT, ago(mins(1))),
+        BlockerKind::FailurePause => fleet.note(keys::LAST_FAILURE_AT, ago(mins(1))),
+        BlockerKind::Staggered => {
             (0..5).fold(window(fleet, "03:00", "06:00"), |fleet, index| fleet.pool(&format!("p{index}"), |pool| pool))
         }
-        BlockerCode::Settling => fleet.unready("node-x", mins(1)).drained("web", 1, just_gone()),
-        BlockerCode::Paused => seeing(fleet, QueryResult::Found { series: 1, names: String::new() }),
-        BlockerCode::QueryFailed => seeing(fleet, QueryResult::Failed { why: "no answer".into() }),
-        BlockerCode::NewNodesBad => losing(fleet, &["one", "two"]),
-        BlockerCode::TimeToAct => losing(fleet, &["crashing"]),
-        BlockerCode::Headroom => fleet.limits(json!({"cpu": "100"}), json!({"cpu": "100"})),
-        BlockerCode::Refused => {
+        BlockerKind::Settling => fleet.unready("node-x", mins(1)).drained("web", 1, just_gone()),
+        BlockerKind::Paused => seeing(fleet, QueryResult::Found { series: 1, names: String::new() }),
+        BlockerKind::QueryFailed => seeing(fleet, QueryResult::Failed { why: "no answer".into() }),
+        BlockerKind::NewNodesBad => losing(fleet, &["one", "two"]),
+        BlockerKind::TimeToAct => losing(fleet, &["crashing"]),
+        BlockerKind::Headroom => fleet.limits(json!({"cpu": "100"}), json!({"cpu": "100"})),
+        BlockerKind::Refused => {
             let refusal = Answer::Refused { status: 403, words: "no".into() };
             Fleet { answers: [(("delete", "a".into()), refusal)].into(), ..fleet }
         }
-        BlockerCode::Unsatisfiable => {
+        BlockerKind::Unsatisfiable => {
             let choice = json!([{"key": keys::ZONE_LABEL, "operator": "In", "values": ["a", "b"], "minValues": 2}]);
             pod(fleet.template(json!({"requirements": choice})), volume)
         }
-        BlockerCode::PodStranded => {
+        BlockerKind::PodStranded => {
             let fleet = fleet.note(keys::LAST_ROTATION_AT, ago(mins(11))).pod("db", "", |pod| pod.age(mins(12)));
             Fleet { volume: Some(Volume::Forbidden), ..fleet.patch(Kind::Pod, "db", volume) }
         }
-        BlockerCode::NoLaunches => {
+        BlockerKind::NoLaunches => {
             let failed = |fleet: Fleet, name| fleet.pool(name, |pool| pool.note(keys::NO_NODE_AT, ago(secs(30))));
             ["p0", "p1", "p2"].into_iter().fold(fleet.other_pool("first", days(6)), failed)
         }
-        BlockerCode::SharedBudget => {
+        BlockerKind::SharedBudget => {
             fleet.other_pool("first", days(7)).serving("node-first").serving("node-a").mostly_elsewhere().allowing(1)
         }
-        BlockerCode::Work => {
+        BlockerKind::Work => {
             pod(fleet, json!({"metadata": {"annotations": {keys::DO_NOT_DISRUPT: "9h"}, "creationTimestamp": ago(days(30))}}))
         }
-        BlockerCode::Protection => fleet.budgeted(),
-        BlockerCode::WorkloadLate => {
+        BlockerKind::Protection => fleet.budgeted(),
+        BlockerKind::WorkloadLate => {
             let fleet = fleet.other_pool("other", mins(20)).serving("node-a").unready("node-other", mins(5));
             fleet.mostly_elsewhere().drained("other", 5, just_gone())
         }
-        BlockerCode::WorkloadNotBack => fleet.half_down().mostly_elsewhere().drained("other", 5, overdue()),
-        BlockerCode::NotAvailable => just_moved(fleet.other_pool("other", mins(20)), "other", mins(1)),
-        BlockerCode::WorkloadMoving => {
+        BlockerKind::WorkloadNotBack => fleet.half_down().mostly_elsewhere().drained("other", 5, overdue()),
+        BlockerKind::NotAvailable => just_moved(fleet.other_pool("other", mins(20)), "other", mins(1)),
+        BlockerKind::WorkloadMoving => {
             let fleet = fleet.other_pool("other", mins(20)).serving("node-a").serving("node-other");
             let anchored = fleet.change(Kind::NodePool, "other", |pool| pool.note(keys::ACTIVE_ROTATION, "other"));
             anchored.change(Kind::NodeClaim, "other", |claim| claim.state("draining").deleting(mins(1)))
         }
-        BlockerCode::WorkloadStarting => fleet.serving("node-a").unready("node-x", mins(1)),
-        BlockerCode::WorkloadDown => fleet.serving("node-a").unready("node-x", hours(1)),
-        BlockerCode::WorkloadUnknown => over_limit(fleet.serving("node-a")),
-        BlockerCode::LastPods => {
+        BlockerKind::WorkloadStarting => fleet.serving("node-a").unready("node-x", mins(1)),
+        BlockerKind::WorkloadDown => fleet.serving("node-a").unready("node-x", hours(1)),
+        BlockerKind::WorkloadUnknown => over_limit(fleet.serving("node-a")),
+        BlockerKind::LastPods => {
             fleet.other_pool("other", mins(20)).serving("node-a").unready("node-x", hours(1)).watching("other", "db", 2, mins(1))
         }
-        BlockerCode::CanaryPending => {
+        BlockerKind::CanaryPending => {
             let canary = merged(passed("daemonSets"), &json!({"run": run("x", "workloads")}));
             let starting = fleet.host("new", |claim| claim.age(mins(2))).agent("node-new", "False");
             with_slots(starting).serving("node-a").canary(canary)
         }
-        BlockerCode::DaemonSetNotReady => {
+        BlockerKind::DaemonSetNotReady => {
             fleet.proven().surge("settleTimeout", json!("1m")).agent("node-a", "True").agent("node-b", "False")
         }
-        BlockerCode::Gathering => fleet.serving("node-a").serving("node-b"),
-        BlockerCode::NoRollout => fleet.opting_in("a").patch(Kind::Deployment, "a", json!({"status": {"replicas": 2}})),
-        BlockerCode::OwnerDeploys => fleet.opting_in_by_label("a").patch(Kind::Deployment, "a", json!({"status": {"replicas": 2}})),
-        BlockerCode::OverLimit => pod(fleet, json!({"spec": {"tolerations": vec![json!({"key": "k"}); 10_001]}})),
-        BlockerCode::Unreadable => Fleet { failing: [(Need::BudgetsIn("shop".into()), "timeout".into())].into(), ..fleet },
-        BlockerCode::FitsNoNewNode => {
+        BlockerKind::Gathering => fleet.serving("node-a").serving("node-b"),
+        BlockerKind::NoRollout => fleet.opting_in("a").patch(Kind::Deployment, "a", json!({"status": {"replicas": 2}})),
+        BlockerKind::OwnerDeploys => fleet.opting_in_by_label("a").patch(Kind::Deployment, "a", json!({"status": {"replicas": 2}})),
+        BlockerKind::OverLimit => pod(fleet, json!({"spec": {"tolerations": vec![json!({"key": "k"}); 10_001]}})),
+        BlockerKind::Unreadable => Fleet { failing: [(Need::BudgetsIn("shop".into()), "timeout".into())].into(), ..fleet },
+        BlockerKind::FitsNoNewNode => {
             let other = json!([{"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64"]}]);
             pod(fleet.template(json!({"requirements": other})), json!({"spec": {"nodeSelector": {"kubernetes.io/arch": "arm64"}}}))
         }
-        BlockerCode::InvalidObject => fleet.old_claim(|claim| claim.status("allocatable", json!({"cpu": "many"}))),
-        BlockerCode::AlreadyDrifted => by_karpenter(fleet).old_claim(Object::drifted),
-        BlockerCode::Disrupting => {
+        BlockerKind::InvalidObject => fleet.old_claim(|claim| claim.status("allocatable", json!({"cpu": "many"}))),
+        BlockerKind::AlreadyDrifted => by_karpenter(fleet).old_claim(Object::drifted),
+        BlockerKind::Disrupting => {
             let taint = json!({"key": keys::DISRUPTED_TAINT, "effect": "NoSchedule"});
             fleet.patch(Kind::Node, "node-a", json!({"spec": {"taints": [taint]}}))
         }
-        BlockerCode::OwnDrains => {
+        BlockerKind::OwnDrains => {
             let entry = json!({"at": ago(mins(2)), "begun": ago(mins(2)), "deleted": ago(mins(1)), "reason": "Drifted"});
             let draining = by_karpenter(fleet).budget("100%").proven().hashed("x", |claim| claim.deleting(mins(1))).recorded("x", entry);
             // Only a placeholder may share a tight budget.
@@ -146,33 +146,61 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
                 .allowing(1)
                 .old_claim(|claim| claim.note(keys::HASH_VERSION, "v2"))
         }
-        BlockerCode::NoCapacity => with_slots(fleet).host("x", |claim| starved(claim.age(days(1)), mins(5))),
-        BlockerCode::ShortageRetry => {
+        BlockerKind::NoCapacity => with_slots(fleet).host("x", |claim| starved(claim.age(days(1)), mins(5))),
+        BlockerKind::ShortageRetry => {
             let pending = in_another_slot(fleet, |claim| claim.state("pending").note(keys::STARTED_AT, ago(mins(1))));
             pending.placeholder("x", |pod| pod).event("karpenter", "InsufficientCapacityError", "none")
         }
-        BlockerCode::OtherSlots => {
+        BlockerKind::OtherSlots => {
             let sharing = fleet.proven().serving("node-x").serving("node-a").mostly_elsewhere().allowing(1);
             in_another_slot(sharing, |claim| claim.state("draining").deleting(mins(1)))
         }
-        BlockerCode::MovedByMarks => moved_by_a_mark(by_karpenter(fleet).proven()),
-        BlockerCode::NotByKarpenter => fleet.setting("surge", json!({})),
-        BlockerCode::MarksIgnored => {
+        BlockerKind::MovedByMarks => moved_by_a_mark(by_karpenter(fleet).proven()),
+        BlockerKind::NotByKarpenter => fleet.setting("surge", json!({})),
+        BlockerKind::MarksIgnored => {
             let stored = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MARKS].clone();
             let marks = serde_json::from_str(stored.as_str().unwrap_or("{}")).unwrap();
             fleet.note(keys::MARKS, merged(marks, &json!({"ignoredAt": ago(mins(1))})).to_string())
         }
-        BlockerCode::EndlessDrift => {
+        BlockerKind::EndlessDrift => {
             let drifted = json!([[ago(mins(50)), "one", ago(mins(49))], [ago(mins(30)), "two", ago(mins(29))]]);
             let watch = json!({"template": "1", "since": ago(hours(1)), "drifted": drifted, "stoppedAt": ago(mins(29))});
             fleet.setting("driftInWindows", json!(true)).note(keys::DRIFT_WATCH, watch.to_string())
         }
-        BlockerCode::DriftForbidden => fleet.budget("0"),
-        BlockerCode::BudgetUsedUp => {
+        BlockerKind::DriftForbidden => fleet.budget("0"),
+        BlockerKind::BudgetUsedUp => {
             let lost = fleet.budget("1").host("lost", |claim| claim);
             lost.change(Kind::Node, "node-lost", |node| node.condition("Ready", "Unknown"))
         }
-        BlockerCode::WindowCloses => window(fleet, "02:00", "03:02"),
-        BlockerCode::PolicyUnreadable => fleet.garbled("RotationPolicy", "other"),
+        BlockerKind::WindowCloses => window(fleet, "02:00", "03:02"),
+        BlockerKind::PolicyUnreadable => fleet.garbled("RotationPolicy", "other"),
+        BlockerKind::TwoFailedRollouts => {
+            let fail = |fleet: Fleet, name| {
+                fleet.failed_rollout(name, mins(15), CRASHED).change(Kind::NodeClaim, name, |claim| claim.age(days(1)))
+            };
+            ["cart", "search"].into_iter().fold(fleet, fail)
+        }
+        BlockerKind::TwoOutages => {
+            let drains = json!({"one": drain_of("one", mins(4)), "two": drain_of("two", mins(3))});
+            let start = |fleet: Fleet, name| fleet.running(name, "node-x", |pod| pod.age(mins(1)).condition("Ready", "False"));
+            let slots = if fleet.policies["weekly"]["spec"]["surge"]["by"].is_null() { "maxSurge" } else { "atOnce" };
+            ["one", "two"].into_iter().fold(fleet.surge(slots, json!(6)).budget("100%").proven().moved("web", "drains", drains), start)
+        }
+        BlockerKind::NewNodesUnchecked => {
+            let fleet = fleet.proven().running("watched", "node-x", |pod| pod).watching("web", "watched", 1, mins(1));
+            let workload = typed(&json!(["shop", "StatefulSet", "watched", [1, ""]]));
+            Fleet { failing: [(Need::PodsOf(workload), "timeout".into())].into(), ..fleet }
+        }
+        BlockerKind::NewNodeUnhealthy if !fleet.objects.contains_key(&(Kind::Node, "node-b".into())) => fleet,
+        BlockerKind::NewNodeUnhealthy => {
+            let fleet = fleet.proven().surge("settleTimeout", json!("1m"));
+            fleet.change(Kind::Node, "node-b", |node| node.condition("NetworkingReady", "False"))
+        }
+        BlockerKind::PodPinned => {
+            let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "app", "uid": "app", "controller": true});
+            pod(fleet, json!({"metadata": {"ownerReferences": [owner]}, "spec": {"nodeSelector": {keys::HOSTNAME_LABEL: "node-a"}}}))
+        }
+        #[allow(unreachable_patterns, reason = "in the program's crate, the enum is not exhaustive")]
+        _ => panic!("{kind:?} needs an arm here"),
     }
 }

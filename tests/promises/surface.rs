@@ -14,7 +14,7 @@ use noderotation::{
     },
     cli::{Cli, ExitCode},
     report::{log::FILTER_VARIABLE, metrics::METRICS},
-    rotation::{blocker_table::BlockerCode, report::problems::Kind},
+    rotation::{blocker_table::BlockerKind, report::problems::Kind},
     schedule::findings::FINDINGS,
 };
 use serde::Deserialize;
@@ -96,7 +96,7 @@ fn names() -> Lines {
     let listed = Kind::ALL.iter().filter(|kind| kind.needs_action() || kind.is_warning() || kind.is_note());
     lines.extend(listed.map(|kind| format!("problem {}", kind.name())));
     // These names are JSON values and stored state, including those that are English sentences.
-    lines.extend(BlockerCode::ALL.iter().map(|code| format!("blocker {}", code.row().name)));
+    lines.extend(BlockerKind::ALL.iter().map(|kind| format!("blocker {kind}")));
     lines.extend(keys::ANNOTATIONS.iter().flat_map(|key| key.on.split(", ").map(|kind| format!("key {} {kind}", key.key))));
     let names = [keys::PROGRAM, keys::REPORTING_CONTROLLER, keys::DEFAULT_NAMESPACE, keys::SURGE_PRIORITY_CLASS, keys::PLACEHOLDER_PREFIX];
     lines.extend(names.map(|name| format!("name {name}")));

@@ -40,7 +40,7 @@ fn a_window_that_only_an_idle_nodepool_has_recorded_is_not_that_of_the_others() 
 }
 
 #[test]
-fn an_overridden_safeguard_with_several_causes_names_none_of_them() {
+fn a_stored_name_that_several_safeguards_have_shared_names_none_of_them() {
     let yielded = [BlockerCode::CanaryPending, BlockerCode::DaemonSetNotReady].map(|code| json!({"claim": "old", "safeguard": code}));
     let status = screen(&with_history(due(), "web", json!([]), json!({"yielded": yielded})), "status");
     assert!(status.contains("a safeguard was overridden") && !status.contains("canary") && !status.contains("DaemonSet"), "{status}");
@@ -59,4 +59,11 @@ fn a_terminating_pod_is_not_called_a_job() {
     let stopping = json!({"creationTimestamp": ago(hours(1)), "deletionTimestamp": ago(mins(-50)), "deletionGracePeriodSeconds": 3600});
     let nodes = screen(&due().patch(Kind::Pod, "app-a", json!({"metadata": stopping})), "nodes");
     assert!(nodes.contains("when its terminating Pods are gone") && !nodes.contains("Jobs"), "{nodes}");
+}
+
+#[test]
+fn the_history_names_the_safeguard_that_was_overridden() {
+    let yielded = json!([{"claim": "old", "safeguard": BlockerKind::TwoFailedRollouts.to_string()}]);
+    let status = screen(&with_history(due(), "web", json!([]), json!({"yielded": yielded})), "status");
+    assert!(status.contains("old (Two rollouts in a row have failed)"), "{status}");
 }

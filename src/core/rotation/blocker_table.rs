@@ -375,7 +375,7 @@ impl BlockerCode {
     #[doc(hidden)]
     pub const REPAIRED: Self = Self::Settling;
 
-    /// Returns its name for people. The stored name of a shared code describes only one of its kinds.
+    /// Returns what to show for a stored name. Earlier versions stored the name of a shared code for each of its kinds.
     #[doc(hidden)]
     pub fn label(self) -> &'static str {
         match self {

@@ -132,6 +132,11 @@ impl Notice {
         Self { about_claim: Some(claim.into()), ..self.on(format!("{claim}: {part}")) }
     }
 
+    /// Returns the part that [`Self::on_part_of`] has set.
+    pub(crate) fn part(&self) -> Option<&str> {
+        self.subject.strip_prefix(self.about_claim.as_deref()?)?.strip_prefix(": ")
+    }
+
     /// Sets the subject, which distinguishes this Event from others with the same reason on the same object.
     pub fn on(mut self, subject: impl Into<String>) -> Self {
         self.subject = subject.into();

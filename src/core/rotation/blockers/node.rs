@@ -263,7 +263,7 @@ pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) 
         BlockerKind::WorkloadNotBack => true,
         _ if is_brief(context, claim, hold) => true,
         _ if absent.iter().all(|absence| absence.recovers_at.is_some()) => false,
-        BlockerKind::WorkloadDown | BlockerKind::PodPinned | BlockerKind::LastPods => true,
+        BlockerKind::WorkloadDown | BlockerKind::LastPods => true,
         _ => pods::is_held_only_by_recovering_pdbs(context, claim, hold),
     };
     if absent.is_empty() || !all_holds(context, claim, Act::Start).is_ok_and(|holds| holds.iter().all(follows)) {

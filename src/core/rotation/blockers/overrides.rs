@@ -85,15 +85,15 @@ pub fn override_event_because(context: &PoolContext<'_>, claim: &NodeClaim, safe
     let is_pause = matches!(kind, BlockerKind::Paused | BlockerKind::QueryFailed);
     let reason = if is_pause { Reason::PauseOverridden } else { Reason::SafeguardYielded };
     let name = &claim.metadata.name;
-    let code = kind.code();
-    let label = code.label();
-    let message = format!("NodeClaim {name} is replaced although a safeguard ({label}) applies, because {why}. Overridden: {detail}.");
-    context.notice(reason, message).on_part_of(name, code).explaining(code)
+    let message = format!("NodeClaim {name} is replaced although a safeguard ({kind}) applies, because {why}. Overridden: {detail}.");
+    context.notice(reason, message).on_part_of(name, kind).explaining(kind.code())
 }
 
 /// Extracts the NodeClaim and the safeguard from an Event about an override. Returns `None` for other Events.
 pub fn parse_override_event(event: &Notice) -> Option<Yield> {
     let is_override = event.is(Reason::PauseOverridden) || event.is(Reason::SafeguardYielded);
-    let safeguard = event.explains?.to_string();
-    is_override.then(|| Yield { claim: event.claim().into(), safeguard })
+    if !is_override {
+        return None;
+    }
+    Some(Yield { claim: event.claim().into(), safeguard: event.part()?.into() })
 }

@@ -221,3 +221,16 @@ fn each_problem_that_a_search_finds_stays_by_day_without_a_request_and_ends_in_t
         assert_eq!(exported(&fixed.when(now() + days(3))), [].into(), "{code:?}");
     }
 }
+
+#[test]
+fn an_override_is_recorded_under_the_name_of_its_own_rule() {
+    use crate::rotation::blocker_table::BlockerKind::*;
+    let requested = surged(mins(5)).old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(6))));
+    let recorded =
+        |fleet: Fleet| Vec::from_iter(step(&fleet).history.unwrap().history.current.yielded.into_iter().map(|one| one.safeguard));
+    for kind in [TwoFailedRollouts, TwoOutages, NewNodesUnchecked, NewNodeUnhealthy, PodPinned, DaemonSetNotReady, WorkloadDown] {
+        assert_eq!(recorded(troubles::add(requested.clone(), kind)), [kind.to_string()]);
+    }
+    let of_one_code = [TwoOutages, TwoFailedRollouts];
+    assert_eq!(recorded(of_one_code.into_iter().fold(requested, troubles::add)), of_one_code.map(|kind| kind.to_string()));
+}

@@ -55,7 +55,7 @@ fn a_request_and_the_last_moment_override_it_and_the_event_names_the_workloads()
     let requested = surged(mins(5)).old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(6))));
     let expiring = surged(mins(5)).old_claim(|claim| claim.age(days(14) - mins(20)));
     for fleet in [requested, expiring] {
-        assert_tells(&two_down(fleet), &["web: drain", "a safeguard (the wait for the outcome of earlier drains)", WAITS]);
+        assert_tells(&two_down(fleet), &["web: drain", "a safeguard (Two drains have left workloads without a Ready Pod)", WAITS]);
     }
 }
 

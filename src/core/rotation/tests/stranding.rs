@@ -2,7 +2,10 @@
 
 use super::{marks::starts, recovery::LAST_MOMENT, *};
 use crate::{
-    rotation::context::{Config, LookAhead},
+    rotation::{
+        blocker_table::BlockerKind,
+        context::{Config, LookAhead},
+    },
     view::{Need, Volume},
 };
 
@@ -146,7 +149,7 @@ fn only_a_request_or_the_last_moment_overrides_that_hold() {
     assert_tells(&in_flight, &["web: await-surge:", "selects nodes by name"]);
     // The new Pod of a rollout would stay Pending, and hold the node again.
     for fleet in [in_flight.clone(), in_flight.opting_in("a")] {
-        assert_tells(&requested(fleet), &["delete claim a", "a safeguard (the check for workloads that a drain would take down) applies"]);
+        assert_tells(&requested(fleet), &["delete claim a", "a safeguard (A Pod selects its node by name) applies"]);
     }
 }
 
@@ -190,4 +193,11 @@ fn it_holds_nothing_if_another_node_that_it_names_can_take_it() {
     ] {
         assert!(check(&fleet).contains("selects nodes by name"), "{case}");
     }
+}
+
+#[test]
+fn a_workload_that_has_not_recovered_is_not_blamed_for_a_pinned_pod() {
+    let fleet = [BlockerKind::WorkloadLate, BlockerKind::PodPinned].into_iter().fold(due(), troubles::add);
+    let step = decided(&fleet, &config()).steps.remove("web").unwrap();
+    assert_eq!(step.events().find(|event| event.reason == "NodeHeld").unwrap().explains, Some(BlockerKind::PodPinned.code()));
 }

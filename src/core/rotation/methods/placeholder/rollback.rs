@@ -221,7 +221,7 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     Ok(match cause {
         RollbackCause::Timeout { gate: Some(gate) } if waits_only_for_gate => (
             format!("the drain of NodeClaim {name} was still blocked after readyTimeout {timeout}"),
-            format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.kind.code().label(), gate.detail),
+            format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.kind, gate.detail),
         ),
         RollbackCause::Timeout { .. } => {
             let state = if is_unusable || rejected.is_some() { "usable" } else { "Ready" };

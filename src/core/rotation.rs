@@ -24,5 +24,8 @@ pub mod step;
 pub mod surge;
 mod taints;
 
+#[doc(hidden)]
+pub use recovery::advice::without_advice;
+
 #[cfg(test)]
 pub(crate) mod tests;

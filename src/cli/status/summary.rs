@@ -25,7 +25,7 @@ use crate::{
         outcomes::{self, Names, PoolOutcomes},
         screen::{Screen, Styled, Tone, counted},
     },
-    rotation::{blocker_table::BlockerCode, report::problems::Kind},
+    rotation::{blocker_table::BlockerCode, methods::placeholder::is_about_stopped_drain, report::problems::Kind, without_advice},
 };
 
 /// How long finished restarts, finished drift replacements and missed passes are shown.
@@ -35,8 +35,6 @@ const NAMED: usize = 10;
 
 /// After a failure, the screen has at most this many words for each busy NodePool, if leaving out details is enough for that.
 const WORDS: usize = 120;
-/// How the sentences begin that give advice inside the message of a wait or a failure.
-const ADVICE: [&str; 3] = ["Check ", "If ", "Unless it is only late"];
 
 /// What a screen that is too long leaves out. Each step includes the earlier ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,7 +95,8 @@ fn render_without(omitted: Omitted, status: &Status, screen: Screen) -> String {
     text += &screen.lines(&freezes::describe(status.freezes.iter().filter(|frozen| !is_listed(frozen)), status.calendar));
     let has_problem = has_problem(status, screen);
     let table = |rows: Vec<(&str, Styled)>| {
-        let shown = |sentence| if has_problem && omitted < Omitted::Advice { sentence } else { without_advice(sentence) };
+        let shows_advice = has_problem && omitted < Omitted::Advice;
+        let shown = |Styled(text, tone)| Styled(if shows_advice { text } else { without_advice(&text) }, tone);
         let rows = rows.into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), shown(sentence)]).collect();
         Screen { headers: false, ..screen }.table_or_list(&["", ""], rows, &[])
     };
@@ -128,15 +127,6 @@ fn render_without(omitted: Omitted, status: &Status, screen: Screen) -> String {
 /// Whether the first lines show a problem or a warning, instead of "No action needed".
 fn has_problem(status: &Status, screen: Screen) -> bool {
     !describe_problems(status, screen).is_empty() || !describe_warnings(status).is_empty()
-}
-
-/// Removes the sentences that ask for an action. Events and JSON keep them.
-fn without_advice(Styled(text, tone): Styled) -> Styled {
-    let facts = text.split(". ").filter(|sentence| !ADVICE.iter().any(|start| sentence.starts_with(start)));
-    let facts = Vec::from_iter(facts).join(". ");
-    // The advice may have ended a parenthesis.
-    let unclosed = facts.matches('(').count().saturating_sub(facts.matches(')').count());
-    Styled(facts + &")".repeat(unclosed), tone)
 }
 
 /// Returns a sentence for each cause that needs action, the most serious first.
@@ -272,8 +262,7 @@ fn present_rows(status: &Status, omitted: Omitted) -> Vec<(&str, Styled)> {
 fn is_stopped(flight: &RotationStatus) -> bool {
     match flight.gate {
         Some(gate) => gate != BlockerCode::Frozen,
-        // The stop after failed rollouts is not reported as a gate.
-        None => flight.waiting_for.starts_with("the drain of "),
+        None => is_about_stopped_drain(&flight.waiting_for),
     }
 }
 

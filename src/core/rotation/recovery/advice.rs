@@ -1,5 +1,5 @@
-//! Says what to do about Pods that fail. No pass knows their cause, or whether a user has pinned an AMI: after a new one,
-//! every good node has drifted too.
+//! Says what to do about attempts and Pods that fail, and finds that advice in a message again. No pass knows why a Pod
+//! fails, or whether a user has pinned an AMI: after a new one, every good node has drifted too.
 
 use crate::{
     pods::workload::Unready,
@@ -8,10 +8,28 @@ use crate::{
 
 /// The step that must come before any `rotate`, which would otherwise move more Pods to the bad AMI.
 pub const PIN: &str = "If the AMI is bad, pin a good one";
+pub const RAISE_SETTLE_TIMEOUT: &str = "If it only starts slowly, raise surge.settleTimeout";
+pub const CHECK_BOOT: &str = "Check the instance's boot log, IAM role and network";
+pub const CHECK_BOOT_UNLESS_LATE: &str = "Unless it is only late, check the instance's boot log, IAM role and network";
+pub const CHECK_KARPENTER: &str = "Check that Karpenter is running";
+pub const CHECK_CRONJOB: &str = "Check the CronJob's schedule, and that its Pods start";
+pub const ALLOW_ON_DEMAND: &str = "A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too";
+/// How each sentence of advice begins. `status` also shows messages that earlier versions have stored, so these stay.
+const ADVICE: [&str; 4] = ["Check ", "If ", "Unless it is only late", "A full capacity reservation "];
 /// The words by which later passes recognize a Pod that failed on its node. They are stored, so they must not change.
 const ON_NODE: &str = " not Ready on Node ";
 /// The reasons of a container that waits for its image (`pkg/kubelet/images/types.go` in Kubernetes).
 const PULL_ERRORS: [&str; 4] = ["ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "InvalidImageName"];
+
+/// Returns the message of a wait or a failure without the sentences that ask for an action.
+#[doc(hidden)]
+pub fn without_advice(message: &str) -> String {
+    let facts = message.split(". ").filter(|sentence| !ADVICE.iter().any(|start| sentence.starts_with(start)));
+    let facts = Vec::from_iter(facts).join(". ");
+    // The advice may have ended a parenthesis.
+    let unclosed = facts.matches('(').count().saturating_sub(facts.matches(')').count());
+    facts + &")".repeat(unclosed)
+}
 
 /// Returns a sentence without its period if this text quotes a kubelet that can't pull a container image.
 fn check_image(text: &str) -> Option<String> {
@@ -64,4 +82,19 @@ fn describe_new_pod(new: &Unready, verb: &str) -> String {
     let symptom = new.symptom();
     let step = check_image(&new.reason).unwrap_or_else(|| PIN.into());
     format!("its new Pod {} {verb}{ON_NODE}{node}: {symptom}. {step}", new.pod)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_sentence_of_advice_is_left_out_and_the_facts_stay() {
+        let image = check_image("ErrImagePull: \"app:1.2\"").unwrap();
+        let all = [PIN, RAISE_SETTLE_TIMEOUT, CHECK_BOOT, CHECK_BOOT_UNLESS_LATE, CHECK_KARPENTER, CHECK_CRONJOB, ALLOW_ON_DEMAND, &image];
+        for advice in all {
+            assert_eq!(without_advice(&format!("It failed. {advice}. It waits")), "It failed. It waits");
+            assert_eq!(without_advice(&format!("It waits (it failed. {advice})")), "It waits (it failed)");
+        }
+    }
 }

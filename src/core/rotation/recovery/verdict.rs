@@ -3,7 +3,7 @@
 
 use chrono::{SubsecRound, TimeDelta};
 
-use super::workload_status::WorkloadStatus;
+use super::{advice, workload_status::WorkloadStatus};
 use crate::{
     api::time::{Time, later, to_annotation},
     pods::workload::{Unready, Workload},
@@ -212,7 +212,7 @@ impl Move<'_> {
             && status.ready() + starting < self.enough
         {
             let may_be_slow = pod.node.is_some() && pod.lost_at.is_none();
-            return Some(format!("{pod}{}", if may_be_slow { ". If it only starts slowly, raise surge.settleTimeout" } else { "" }));
+            return Some(if may_be_slow { format!("{pod}. {}", advice::RAISE_SETTLE_TIMEOUT) } else { pod.to_string() });
         }
         if !is_long_ago(context, watch.ended) {
             return None;

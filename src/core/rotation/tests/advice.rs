@@ -7,6 +7,7 @@ use super::{
 use crate::{
     api::last_failure::LastFailure,
     effect::{Effect, PoolWrite},
+    rotation::{blocker_table::BlockerKind::*, methods::placeholder::is_about_stopped_drain, without_advice},
 };
 
 #[track_caller]
@@ -88,4 +89,23 @@ fn a_used_up_pdb_is_reported_with_the_failing_pod() {
     let mut failing = due().serving("node-a").mostly_elsewhere().unready("node-bad", mins(7)).allowing(0);
     failing.budgets[0]["status"]["expectedPods"] = json!(10);
     assert_tells(&failing, &["allows no disruption", "is on Node node-bad"]);
+}
+
+#[test]
+fn status_can_tell_the_advice_of_a_failure_from_its_cause() {
+    let on_reserved = requiring(&[term(keys::CAPACITY_TYPE_LABEL, "In", &["reserved"])]);
+    let reserved = fleet().awaiting(mins(16)).placeholder("a", |pod| pod.spec("affinity", on_reserved));
+    let failure = stored_failure(&reserved);
+    assert!(failure.ends_with("allow on-demand in the NodePool too"), "{failure}");
+    assert!(without_advice(&failure).ends_with("is not scheduled yet"), "{failure}");
+}
+
+#[test]
+fn status_can_tell_a_stopped_drain_from_other_waits() {
+    let is_stopped = |kind| {
+        let step = decided(&troubles::add(surged(mins(5)), kind), &config()).steps.remove("web").unwrap();
+        is_about_stopped_drain(&step.assessment.in_flight[0].waiting_for)
+    };
+    assert_eq!([Paused, TwoFailedRollouts, TwoOutages, NewNodesUnchecked].map(is_stopped), [true; 4]);
+    assert_eq!([DaemonSetNotReady, WorkloadStarting, Protection].map(is_stopped), [false; 3]);
 }

@@ -27,6 +27,7 @@ use crate::{
         blockers::{daemon_sets, node},
         cause::Blocker,
         context::PoolContext,
+        recovery::advice::{ALLOW_ON_DEMAND, CHECK_CRONJOB},
         step::{Action, Command, Planned},
         surge::affinity,
     },
@@ -189,8 +190,7 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     let name = &claim.metadata.name;
     let unscheduled = rotation.unscheduled_placeholder();
     let is_full = unscheduled.is_some_and(affinity::is_reserved);
-    let hint =
-        if is_full { ". A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too" } else { "" };
+    let hint = if is_full { format!(". {ALLOW_ON_DEMAND}") } else { String::new() };
     let replacement = replacement::find_state(context, claim)?;
     let is_rolling_out = rotation.rollouts().is_some();
     let waits_only_for_gate = is_rolling_out || rotation.placeholder.is_none() || matches!(replacement, Replacement::Ready(_));
@@ -234,8 +234,8 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
         RollbackCause::MissedPasses(pause) => (
             format!("passes were missed again during the rotation of NodeClaim {name}"),
             format!(
-                "passes run too rarely for readyTimeout {timeout}: none ran for {}, and an earlier attempt also ran out of time. Check the \
-                 CronJob's schedule, and that its Pods start",
+                "passes run too rarely for readyTimeout {timeout}: none ran for {}, and an earlier attempt also ran out of time. \
+                 {CHECK_CRONJOB}",
                 format_duration(*pause)
             ),
         ),

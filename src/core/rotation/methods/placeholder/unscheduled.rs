@@ -8,6 +8,7 @@ use crate::{
     pods::eviction,
     rotation::{
         context::PoolContext,
+        recovery::advice::{CHECK_BOOT, CHECK_BOOT_UNLESS_LATE, CHECK_KARPENTER},
         step::{Action, Command},
         surge::{affinity, startup::unlisted_taint},
     },
@@ -17,7 +18,6 @@ use crate::{
 /// How long Karpenter gets to react to a placeholder. It records an Event within seconds, whether or not it can launch
 /// a node (`pkg/controllers/provisioning/scheduling/events.go`).
 pub const SILENCE: TimeDelta = TimeDelta::minutes(2);
-const BOOT_CHECKS: &str = "the instance's boot log, IAM role and network";
 const SCHEDULER: &str = "default-scheduler";
 /// The reason of Karpenter's Event about a launch without capacity (`pkg/controllers/nodeclaim/lifecycle/events.go`).
 const NO_CAPACITY: &str = "InsufficientCapacityError";
@@ -67,7 +67,7 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
     } else if is_silent {
         let silence = format_duration(SILENCE);
         let message = format!(
-            "Karpenter has not reacted to the placeholder {pod} for {silence}. Check that Karpenter is running. Its log lists the \
+            "Karpenter has not reacted to the placeholder {pod} for {silence}. {CHECK_KARPENTER}. Its log lists the \
              Pods that it ignores, for example because an admission controller added a node selector. It also reports nothing if a \
              capacity reservation is full. {text}"
         );
@@ -87,7 +87,7 @@ pub(super) fn describe_late_node(context: &PoolContext<'_>, claim: &NodeClaim) -
         Some(eviction::describe_condition(new_claim, condition))
     };
     match early_launches(context, claim).find(|new_claim| is_unregistered(new_claim)) {
-        Some(late) => Some(format!("NodeClaim {} was launched, but its Node has not registered. Check {BOOT_CHECKS}", late.metadata.name)),
+        Some(late) => Some(format!("NodeClaim {} was launched, but its Node has not registered. {CHECK_BOOT}", late.metadata.name)),
         None => early_launches(context, claim).find_map(describe),
     }
 }
@@ -100,8 +100,8 @@ pub(super) fn describe_unjoined_node(context: &PoolContext<'_>, claim: &NodeClai
         &launched.filter(|new_claim| is_unregistered(new_claim)).max_by_key(|new_claim| new_claim.metadata.creation_timestamp)?.metadata;
     let age = format_duration(TimeDelta::seconds((context.now - last.creation_timestamp?).num_seconds()));
     Some(format!(
-        "its last instance never joined the cluster: NodeClaim {} was launched, but its Node has not registered after {age}. Unless it is \
-         only late, check {BOOT_CHECKS}",
+        "its last instance never joined the cluster: NodeClaim {} was launched, but its Node has not registered after {age}. \
+         {CHECK_BOOT_UNLESS_LATE}",
         last.name
     ))
 }

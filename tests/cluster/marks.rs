@@ -103,7 +103,8 @@ async fn karpenter_replaces_marked_nodes_behind_our_budget() {
     passes.idle(1).await;
     passes.assert_settled(&[("web", json!({"success": 2}))]).await;
     let history = chronicle.history().await;
-    assert_eq!((history.pods("web"), history.rotations("web").len()), (20, 0));
+    assert_eq!(history.pods("web"), 20, "10 Pods, each moved once");
+    assert_eq!(history.rotations("web"), [""; 0], "no node gets a placeholder");
     passes.assert_rights_sufficed();
 }
 

@@ -12,7 +12,7 @@ use noderotation::{
 use serde_json::{Value, json};
 
 use crate::{
-    marks::night::Night,
+    marks::night::{Night, Outcomes},
     scenario::{Scenario, begin},
 };
 
@@ -74,7 +74,7 @@ fn the_other_slots_open_while_the_old_pod_of_the_canary_terminates() {
     for policy in both_ways(3) {
         let night = night(&policy, |scenario| terminate_in(oldest(scenario), 3400));
         night.until("02:22");
-        assert!(night.outcomes()[0] >= 2 && night.old_claims().contains(&"web-0".into()), "{policy}: {:?}", night.outcomes());
+        assert!(night.outcomes().successes >= 2 && night.old_claims().contains(&"web-0".into()), "{policy}: {:?}", night.outcomes());
     }
 }
 
@@ -114,7 +114,7 @@ fn the_second_replica_moves_when_the_first_is_available() {
             scenario.pools[0].placed = vec![Placed { workload: ingress, nodes: vec!["node-web-0".into(), "node-web-1".into()] }];
         });
         night.until("02:40");
-        assert_eq!(night.outcomes(), [2, 0, 0]);
+        assert_eq!(night.outcomes(), Outcomes::of_successes(2));
         let pool = night.pool();
         let drains = Vec::from_iter(pool.history.iter().filter(|entry| matches!(entry.event, Event::Draining | Event::Drifted)));
         (drains[1].at - drains[0].at).num_minutes()

@@ -15,7 +15,7 @@ use crate::{
 };
 use chrono::TimeDelta;
 use control_plane::one_in;
-use night::Night;
+use night::{Night, Outcomes};
 use noderotation::{
     api::{keys, time::later},
     effect::{ClaimWrite, Effect, Kind, PoolWrite},
@@ -55,7 +55,7 @@ fn one_node_is_replaced_first_then_many_and_each_pod_moves_once() {
     let moved = night.pool().pools[0].moved;
     assert_eq!((most, moved.inside + moved.outside), ([1, 4], 60));
     assert_eq!((night.told("RotationStarted", "by Karpenter; reason: age"), night.told("RotationCompleted", "")), (12, 12));
-    assert_eq!(night.settled(), [12, 0, 0]);
+    assert_eq!(night.settled(), Outcomes::of_successes(12));
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn the_budgets_of_the_pool_and_the_limit_of_the_cluster_bound_the_marks() {
             night.pass();
             most = night.marked().len().max(most);
         });
-        assert_eq!((most, night.settled()), (2, [8, 0, 0]));
+        assert_eq!((most, night.settled()), (2, Outcomes::of_successes(8)));
     }
     assert!(by_budget.told("AtOnceAboveBudget", "allows 2 of 8 nodes") > 0);
 }
@@ -82,7 +82,7 @@ fn no_drain_begins_after_the_window() {
     });
     night.until("03:30");
     assert!(night.times(Event::Draining).iter().all(|time| time.as_str() < "02:40"), "{:?}", night.times(Event::Draining));
-    assert!(night.told("MarkRemoved", "the maintenance window is about to close") > 0 && night.settled()[0] > 3);
+    assert!(night.told("MarkRemoved", "the maintenance window is about to close") > 0 && night.settled().successes > 3);
 }
 
 /// Full nodes that take 5 minutes to start.
@@ -101,7 +101,7 @@ fn placeholders_launch_the_nodes_of_a_queue_side_by_side() {
     night.until("02:08");
     assert_eq!((night.count(Event::Launched), night.count(Event::Ready)), (9, 1));
     night.until("02:25");
-    assert_eq!(night.settled(), [9, 0, 0]);
+    assert_eq!(night.settled(), Outcomes::of_successes(9));
     assert!(night.count(Event::Launched) <= 12, "{:?}", night.times(Event::Launched));
 }
 
@@ -164,7 +164,7 @@ fn marks_are_taken_back_when_their_reason_goes() {
         night.pool().view.policies.clear();
         night.until("02:40");
         assert!(waiting.iter().all(|claim| night.pool().view.claims.contains_key(claim)));
-        assert_eq!(night.settled()[1], failures);
+        assert_eq!(night.settled().failures, failures);
     }
 }
 
@@ -196,7 +196,7 @@ fn a_node_that_becomes_held_loses_its_mark_and_is_replaced_by_placeholder_at_its
     assert_eq!((night.told("MarkRemoved", "its node is held"), night.count(Event::Draining)), (1, 7));
     night.pool().annotate(Kind::NodeClaim, &claim, keys::ROTATE_REQUESTED, Some("2026-12-01T00:00:00Z"));
     night.until("04:40");
-    assert_eq!((night.settled(), night.told("RotationCompleted", "surge")), ([8, 0, 0], 1));
+    assert_eq!((night.settled(), night.told("RotationCompleted", "surge")), (Outcomes::of_successes(8), 1));
 }
 
 #[test]
@@ -205,13 +205,13 @@ fn a_node_that_is_replaced_for_another_reason_is_no_success() {
     let claim = night.waiting().remove(0);
     night.pool().delete_claim(&claim);
     night.until("04:05");
-    assert_eq!(night.settled(), [7, 0, 0]);
+    assert_eq!(night.settled(), Outcomes::of_successes(7));
 
     let night = Night::new(1, &by_karpenter(4), |scenario| {
         scenario.pools[0].nodes[0].created = later(begin(), TimeDelta::seconds(7220) - TimeDelta::hours(336))
     });
     night.until("02:30");
-    assert_eq!(night.settled(), [0, 0, 1]);
+    assert_eq!(night.settled(), Outcomes { successes: 0, failures: 0, expirations: 1 });
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn a_node_that_karpenter_leaves_alone_is_reported_and_the_next_gets_its_turn() {
     assert!(night.told("DisruptionBlocked", "web-0: no instance is to be had") > 0);
     assert_eq!(night.marked(), ["web-1"]);
     night.until("04:05");
-    assert_eq!((night.settled(), night.told("WindowMissed", "")), ([0, 0, 0], 1));
+    assert_eq!((night.settled(), night.told("WindowMissed", "")), (Outcomes::default(), 1));
 }
 
 #[test]
@@ -248,7 +248,7 @@ fn an_empty_node_that_karpenter_skipped_is_replaced_by_placeholder() {
         Night::new(2, &by_karpenter(4), |scenario| (scenario.pools[0].workloads, scenario.model.consolidate_after) = (Vec::new(), None));
     night.pool().annotate(Kind::NodeClaim, "web-0", keys::STATE, Some("failed"));
     night.until("02:15");
-    assert_eq!((night.told("RotationCompleted", "surge"), night.settled()), (1, [2, 0, 0]));
+    assert_eq!((night.told("RotationCompleted", "surge"), night.settled()), (1, Outcomes::of_successes(2)));
 }
 
 fn bad_image() -> Night {
@@ -265,7 +265,7 @@ fn attempts_that_karpenter_gives_up_pause_the_pool() {
     night.until("02:20");
     assert_eq!((night.marked().len(), night.told("RotationFailed", "Attempt 1 to replace NodeClaim web-0")), (0, 1));
     night.until("04:20");
-    assert_eq!(night.settled(), [0, night.count(Event::Launched) as u64, 0]);
+    assert_eq!(night.settled(), Outcomes { successes: 0, failures: night.count(Event::Launched) as u64, expirations: 0 });
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn without_an_answer_or_a_budget_the_pool_goes_on_by_placeholder() {
     for (night, reason) in [(silence(), "MarkIgnored"), (refused, "SurgeRefused"), (closed, "BudgetForbidsDrift")] {
         night.until("03:00");
         assert!(night.told(reason, "") > 0, "{reason}");
-        assert_eq!((night.settled(), night.told("RotationCompleted", "surge")), ([3, 0, 0], 3), "{reason}");
+        assert_eq!((night.settled(), night.told("RotationCompleted", "surge")), (Outcomes::of_successes(3), 3), "{reason}");
     }
 }
 
@@ -294,7 +294,7 @@ fn a_pass_may_die_after_each_write() {
             (night.settled(), night.writes.get())
         };
         let (outcomes, writes) = play(usize::MAX);
-        assert_ne!(outcomes, [0; 3]);
+        assert_ne!(outcomes, Outcomes::default());
         (1..=writes).step_by(one_in(13)).for_each(|write| assert_eq!(play(write).0, outcomes, "kind {index}, write {write}"));
     }
 }
@@ -315,7 +315,7 @@ fn a_restart_waits_for_a_freeze_and_ends_by_itself() {
         night.until("04:05");
         assert_eq!(
             (night.settled(), night.told("RotationStarted", "reason: restart"), night.told("RestartCompleted", "")),
-            ([7, 0, 0], 7, 1)
+            (Outcomes::of_successes(7), 7, 1)
         );
     }
 }

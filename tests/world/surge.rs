@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use crate::{
     canary::with_single_workloads,
-    marks::night::Night,
+    marks::night::{Night, Outcomes},
     scenario::{Scenario, begin},
 };
 
@@ -75,7 +75,7 @@ impl Night {
 
     /// The outcomes, once nothing is in flight or cordoned.
     #[track_caller]
-    fn at_rest(&self) -> [u64; 3] {
+    fn at_rest(&self) -> Outcomes {
         let notes = keys::ROTATION_SCOPED.map(|key| self.pool().view.pools["web"].metadata.annotation(key).map(str::to_owned));
         assert!(notes.iter().all(Option::is_none), "{notes:?}");
         assert!(self.pool().pools[0].nodes.values().all(|node| !node.spec.unschedulable));
@@ -88,7 +88,7 @@ fn eighteen_nodes_are_replaced_six_at_a_time_and_each_pod_moves_once() {
     let night = night(&surge(6), |_| ());
     assert_eq!(night.most_in_flight_until("02:08"), 1, "the first node goes alone");
     assert_eq!(night.most_in_flight_until("03:00"), 6);
-    assert_eq!(night.at_rest(), [18, 0, 0]);
+    assert_eq!(night.at_rest(), Outcomes::of_successes(18));
     assert_eq!((night.count(Event::Launched), night.pods_moved()), (18, 90));
     for event in [Event::Started, Event::Draining] {
         assert_eq!(BTreeSet::from_iter(night.times(event)).len(), night.count(event), "one in a pass");
@@ -116,7 +116,7 @@ fn a_pool_with_one_slot_has_no_annotation_of_parallel_rotations() {
         let new = [keys::FURTHER_ROTATIONS, keys::COOLDOWNS, keys::FAILURES_COUNTED_AT];
         assert_eq!(new.map(|key| pool.view.pools["web"].metadata.annotation(key)), [None; 3]);
     });
-    assert_eq!(night.outcomes(), [3, 0, 0]);
+    assert_eq!(night.outcomes(), Outcomes::of_successes(3));
 }
 
 /// `docs/cost.md` has this figure. Each cooldown removes the taints, and the next rotation sets them again.
@@ -125,7 +125,7 @@ fn ten_rotations_with_one_slot_patch_nodes_129_times() {
     let window = json!({"timezone": "UTC", "days": ["Mon-Sun"], "start": "02:00", "end": "07:00"});
     let night = Night::new(10, &json!({"maintenanceWindows": [window], "surge": {"cooldownAfter": "10m"}}), |_| ());
     night.until("07:00");
-    assert_eq!(night.at_rest(), [10, 0, 0]);
+    assert_eq!(night.at_rest(), Outcomes::of_successes(10));
     assert_eq!(night.node_patches.get(), 129);
 }
 
@@ -138,10 +138,10 @@ fn a_percentage_is_taken_of_the_pool_without_its_replacements() {
 fn each_slot_has_its_own_cooldown() {
     let night = night(&json!({"surge": {"maxSurge": 3, "cooldownAfter": "1h"}}), |_| ());
     night.until("03:05");
-    assert_eq!(night.outcomes(), [3, 0, 0]);
+    assert_eq!(night.outcomes(), Outcomes::of_successes(3));
     assert_eq!(night.pass().gates[0].code.to_string(), "cooldown");
     night.until("03:50");
-    assert_eq!(night.outcomes(), [6, 0, 0]);
+    assert_eq!(night.outcomes(), Outcomes::of_successes(6));
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn the_limits_hold_also_for_nodes_that_are_not_launched_yet() {
         scenario.pools[0].pool.spec.limits = Some([("nodes".into(), json!(NODES + 3))].into());
     });
     assert_eq!(night.most_in_flight_until("04:00"), 3);
-    assert_eq!((night.at_rest(), night.most_claims()), ([18, 0, 0], NODES + 3));
+    assert_eq!((night.at_rest(), night.most_claims()), (Outcomes::of_successes(18), NODES + 3));
     assert_eq!(night.told("InsufficientHeadroom", ""), 0);
 }
 
@@ -178,7 +178,7 @@ fn a_shortage_in_one_zone_lets_the_other_go_on() {
         scenario.model.short_zone = Some("b".into());
     });
     night.until("02:25");
-    assert_eq!(night.outcomes(), [9, 1, 0], "one placeholder is enough to find the shortage");
+    assert_eq!(night.outcomes(), Outcomes { successes: 9, failures: 1, expirations: 0 }, "one placeholder is enough to find the shortage");
     let is_short = |claim: &String| night.pool().view.claims[claim].metadata.annotation(keys::SHORTAGE).is_some();
     assert_eq!(night.old_claims().into_iter().filter(is_short).count(), 1);
 }
@@ -193,7 +193,11 @@ fn a_shortage_all_night_leaves_only_the_nodes_of_its_zone() {
         scenario.pools[0].nodes.iter_mut().filter(|node| node.zone == 1).for_each(|node| node.created -= TimeDelta::hours(1));
     });
     night.until("03:10");
-    assert_eq!(night.outcomes(), [9, 3, 0], "one node of the zone at a time is tried, after the failure pause");
+    assert_eq!(
+        night.outcomes(),
+        Outcomes { successes: 9, failures: 3, expirations: 0 },
+        "one node of the zone at a time is tried, after the failure pause"
+    );
     assert!(night.told("CapacityShortage", "topology.kubernetes.io/zone=b") > 0);
     assert_eq!(night.pool().view.pools["web"].metadata.annotation(keys::LAST_FAILURE_AT), None);
 }
@@ -217,7 +221,7 @@ fn small_pods_leave_a_large_one_its_room() {
         }
     });
     night.until("03:30");
-    assert_eq!(night.at_rest(), [18, 0, 0]);
+    assert_eq!(night.at_rest(), Outcomes::of_successes(18));
     assert_eq!((night.count(Event::Launched), night.pods_moved()), (18, 10 + 8 * 8));
     assert_eq!(night.pool().pools[0].nodes.len(), NODES);
 }
@@ -232,7 +236,7 @@ fn nodes_that_share_a_tight_budget_go_together_only_at_the_last_moment() {
     assert_eq!((night.most_in_flight_until("02:20"), night.told("ForceExpected", "")), (1, 0));
     night.until("04:30");
     assert!(night.told("ForceExpected", "shares a PDB with nodes that are being replaced") > 0);
-    assert_eq!(night.at_rest(), [18, 0, 0]);
+    assert_eq!(night.at_rest(), Outcomes::of_successes(18));
 }
 
 #[test]
@@ -245,9 +249,9 @@ fn six_in_flight_end_well_if_max_surge_is_lowered() {
         let in_flight = night.in_flight();
         assert!(in_flight.len() <= 1 || in_flight.iter().all(|claim| six.contains(claim)), "{in_flight:?}");
     });
-    assert!(night.outcomes()[0] >= 7);
+    assert!(night.outcomes().successes >= 7);
     night.until("04:20");
-    assert_eq!(night.at_rest()[1..], [0, 0]);
+    assert!(matches!(night.at_rest(), Outcomes { failures: 0, expirations: 0, .. }));
 }
 
 #[test]
@@ -256,7 +260,7 @@ fn six_in_flight_are_rolled_back_under_a_freeze_and_leave_no_node() {
     night.until_six_are_in_flight();
     night.note(keys::FREEZE, Some("2026-12-02T00:00:00Z"));
     night.until("02:45");
-    assert_eq!((night.at_rest(), night.pool().view.claims.len()), ([1, 6, 0], NODES));
+    assert_eq!((night.at_rest(), night.pool().view.claims.len()), (Outcomes { successes: 1, failures: 6, expirations: 0 }, NODES));
 }
 
 #[test]
@@ -265,7 +269,7 @@ fn six_in_flight_are_undone_without_their_policy() {
     night.until_six_are_in_flight();
     night.pool().view.policies.clear();
     night.until("02:25");
-    assert_eq!((night.at_rest(), night.told("GovernanceLost", "")), ([1, 0, 0], 6));
+    assert_eq!((night.at_rest(), night.told("GovernanceLost", "")), (Outcomes::of_successes(1), 6));
 }
 
 #[test]
@@ -279,7 +283,11 @@ fn an_abort_counts_each_of_six_failures_once_wherever_its_pass_dies() {
         night.until("02:23");
         night.note(keys::FREEZE, Some("2026-12-02T00:00:00Z"));
         night.until("02:45");
-        assert_eq!((night.at_rest(), night.pool().view.claims.len()), ([1, 6, 0], NODES), "{dies_at}");
+        assert_eq!(
+            (night.at_rest(), night.pool().view.claims.len()),
+            (Outcomes { successes: 1, failures: 6, expirations: 0 }, NODES),
+            "{dies_at}"
+        );
     };
     (0..32).step_by(one_in(3)).for_each(aborted);
 }
@@ -289,5 +297,5 @@ fn a_refused_write_of_one_rotation_ends_no_other() {
     let mut night = night(&surge(6), |_| ());
     night.refuses = |effect| matches!(effect, Effect::Claim(claim, ClaimWrite::SetDraining { .. }) if claim == "web-1");
     night.until("04:20");
-    assert_eq!((night.at_rest(), night.old_claims()), ([17, 0, 0], vec!["web-1".into()]));
+    assert_eq!((night.at_rest(), night.old_claims()), (Outcomes::of_successes(17), vec!["web-1".into()]));
 }

@@ -1,6 +1,9 @@
 //! Nights on which something is wrong with some nodes, or the pool is at its limits.
 
-use super::{by_karpenter, night::Night};
+use super::{
+    by_karpenter,
+    night::{Night, Outcomes},
+};
 use crate::{
     operator::Operator,
     scenario::{Scenario, begin, pool},
@@ -76,7 +79,7 @@ fn placeholders_that_launch_ahead_stay_within_the_limits() {
     });
     night.until("04:05");
     assert!(night.most_claims() <= 9, "{}", night.most_claims());
-    assert_eq!(night.settled(), [7, 0, 0]);
+    assert_eq!(night.settled(), Outcomes::of_successes(7));
 }
 
 #[test]
@@ -87,7 +90,7 @@ fn with_room_for_one_more_node_one_is_replaced_at_a_time() {
             limit(scenario, resource, amount);
         });
         night.until("04:05");
-        assert_eq!((night.most_claims(), night.settled()), (7, [6, 0, 0]), "{resource}");
+        assert_eq!((night.most_claims(), night.settled()), (7, Outcomes::of_successes(6)), "{resource}");
     }
 }
 
@@ -99,7 +102,7 @@ fn nearly_empty_nodes_at_or_above_their_limit_are_replaced_without_a_fourth() {
             limit(scenario, "nodes", nodes);
         });
         night.until("04:05");
-        assert_eq!((night.most_claims(), night.settled()), (3, [3, 0, 0]), "a limit of {nodes}");
+        assert_eq!((night.most_claims(), night.settled()), (3, Outcomes::of_successes(3)), "a limit of {nodes}");
     }
 }
 
@@ -165,7 +168,7 @@ fn a_launch_that_fails_once_is_no_failure() {
     });
     night.pool().fail_next_launch(0);
     night.until("03:00");
-    assert_eq!((night.count(Event::LaunchFailed), night.told("RotationFailed", ""), night.settled()), (1, 0, [3, 0, 0]));
+    assert_eq!((night.count(Event::LaunchFailed), night.told("RotationFailed", ""), night.settled()), (1, 0, Outcomes::of_successes(3)));
 }
 
 #[test]
@@ -186,6 +189,6 @@ fn an_end_that_no_pass_can_know_is_counted_nowhere() {
         night.until("02:01");
         night.pool().advance(later(begin(), TimeDelta::hours(5)));
         night.until("05:05");
-        assert_eq!((night.count(Event::Draining), night.outcomes()), (1, [0, 0, 0]), "{life}");
+        assert_eq!((night.count(Event::Draining), night.outcomes()), (1, Outcomes::default()), "{life}");
     }
 }

@@ -14,7 +14,7 @@ use noderotation::{
 };
 use serde_json::{Value, json};
 
-use super::night::Night;
+use super::night::{Night, Outcomes};
 use crate::{
     operator::Operator,
     scenario::{Scenario, begin},
@@ -50,7 +50,7 @@ fn drift_waits_for_the_window_and_for_the_end_of_a_freeze() {
     let night = drifted(6, |_| ());
     night.note(keys::FREEZE, Some("2026-12-01T02:30:00Z"));
     night.until("04:00");
-    assert_eq!((night.times(Event::Drifted)[0].as_str(), night.settled()), ("02:30", [6, 0, 0]));
+    assert_eq!((night.times(Event::Drifted)[0].as_str(), night.settled()), ("02:30", Outcomes::of_successes(6)));
     assert_eq!((night.told("RotationStarted", "reason: drift"), night.budgets()), (6, json!([{"nodes": "100%"}, closed()])));
     night.pool().view.policies.clear();
     night.pass();
@@ -126,14 +126,14 @@ fn endless_drift_stops_after_two_new_nodes_until_one_stays_sound() {
     assert!(night.count(Event::Launched) == 2 && night.told("EndlessDrift", "NodePoolDrifted") > 0);
     night.pool().annotate(Kind::NodeClaim, "web-5", keys::ROTATE_REQUESTED, Some("2026-12-01T00:00:00Z"));
     night.until("04:05");
-    assert_eq!((night.told("RotationCompleted", "surge"), night.settled()), (1, [7, 0, 0]));
+    assert_eq!((night.told("RotationCompleted", "surge"), night.settled()), (1, Outcomes::of_successes(7)));
 }
 
 #[test]
 fn young_nodes_that_drift_with_all_others_are_no_endless_drift() {
     let night = drifted(4, |scenario| scenario.pools[0].nodes.iter_mut().for_each(|node| node.created = begin()));
     night.until("03:00");
-    assert_eq!(night.settled(), [4, 0, 0]);
+    assert_eq!(night.settled(), Outcomes::of_successes(4));
 }
 
 #[test]
@@ -149,5 +149,5 @@ fn new_nodes_that_drift_in_the_same_minutes_are_one_event() {
         }
     });
     assert_eq!(night.told("EndlessDrift", ""), 0);
-    assert!(night.settled()[0] > 6, "new nodes are replaced again");
+    assert!(night.settled().successes > 6, "new nodes are replaced again");
 }

@@ -47,6 +47,21 @@ pub struct Night {
     pub fails: fn(&Effect) -> bool,
 }
 
+/// How the NodePool's rotations have ended.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub struct Outcomes {
+    pub successes: u64,
+    pub failures: u64,
+    pub expirations: u64,
+}
+
+impl Outcomes {
+    /// Returns so many successes, and nothing else.
+    pub fn of_successes(successes: u64) -> Self {
+        Self { successes, ..Self::default() }
+    }
+}
+
 impl Night {
     pub fn new(nodes: usize, policy: &Value, change: impl FnOnce(&mut Scenario)) -> Self {
         let mut scenario = Scenario { pools: vec![pool("web", nodes, "336h", Some("1h"), 0)], ..Scenario::quiet() };
@@ -143,10 +158,9 @@ impl Night {
         self.pool().pools[0].nodes.values().filter(|node| is_tainted(node)).count()
     }
 
-    /// Successes, failures and expired nodes.
-    pub fn outcomes(&self) -> [u64; 3] {
+    pub fn outcomes(&self) -> Outcomes {
         let outcomes = Totals::of(&self.pool().view.pools["web"].metadata).unwrap().outcomes;
-        [outcomes.success, outcomes.failure, outcomes.expired]
+        Outcomes { successes: outcomes.success, failures: outcomes.failure, expirations: outcomes.expired }
     }
 
     pub fn times(&self, event: Event) -> Vec<String> {
@@ -167,7 +181,7 @@ impl Night {
 
     /// The outcomes. No mark may be left, and each replacement must be one success.
     #[track_caller]
-    pub fn settled(&self) -> [u64; 3] {
+    pub fn settled(&self) -> Outcomes {
         let replaced = self.count(Event::Draining) + self.count(Event::Drifted);
         let outcomes = self.outcomes();
         let pool = self.pool();
@@ -181,7 +195,7 @@ impl Night {
         );
         assert!(pool.pools[0].nodes.values().all(|node| node.spec.taints.is_empty() && node.metadata.label(keys::DUE).is_none()));
         assert!(pool.view.placeholders.is_empty() && pool.view.marked.is_empty());
-        assert_eq!(outcomes[0], replaced as u64);
+        assert_eq!(outcomes.successes, replaced as u64);
         outcomes
     }
 }

@@ -6,7 +6,10 @@ use noderotation::{
 };
 use serde_json::{Value, json};
 
-use super::{by_karpenter, night::Night};
+use super::{
+    by_karpenter,
+    night::{Night, Outcomes},
+};
 
 /// Three nodes, each with a protected Pod that has opted in.
 fn night(policy: &Value) -> Night {
@@ -40,7 +43,7 @@ fn they_move_in_the_window_in_either_way_even_if_a_pass_dies_after_any_write() {
         for write in (1..).step_by(control_plane::one_in(5)) {
             let night = Night { dies_after: write, ..night(&policy) };
             night.each_minute("02:45", || assert_protected_on_nodes_that_stay(&night));
-            assert_eq!((night.settled(), night.count(Event::Forced)), ([3, 0, 0], 0), "{policy}, write {write}");
+            assert_eq!((night.settled(), night.count(Event::Forced)), (Outcomes::of_successes(3), 0), "{policy}, write {write}");
             if night.writes.get() < write {
                 break;
             }
@@ -55,7 +58,7 @@ fn an_abort_leaves_them_protected() {
     let claim = night.pool().view.pools["web"].metadata.annotation(keys::ACTIVE_ROTATION).unwrap().to_owned();
     night.note(keys::ABORT, Some(&claim));
     night.each_minute("02:08", || assert_protected_on_nodes_that_stay(&night));
-    assert_eq!((night.outcomes(), night.told("ProtectionRemoved", "")), ([0, 1, 0], 0));
+    assert_eq!((night.outcomes(), night.told("ProtectionRemoved", "")), (Outcomes { successes: 0, failures: 1, expirations: 0 }, 0));
 }
 
 #[test]
@@ -73,10 +76,10 @@ fn a_stuck_drain_releases_its_slot_before_other_nodes_expire_and_counts_once_whe
         let claim = claim.unwrap_or_else(|| night.old_claims().remove(0));
         night.pool().hang_drain(&claim, true);
         night.until("03:00");
-        assert_eq!((night.outcomes(), night.old_claims()), ([2, 0, 0], vec![claim.clone()]), "write {write}");
+        assert_eq!((night.outcomes(), night.old_claims()), (Outcomes::of_successes(2), vec![claim.clone()]), "write {write}");
         night.pool().hang_drain(&claim, false);
         night.until("03:05");
-        assert_eq!(night.settled(), [3, 0, 0], "write {write}");
+        assert_eq!(night.settled(), Outcomes::of_successes(3), "write {write}");
         assert!(night.told("DrainStuck", "") > 0);
         if night.writes.get() < write {
             break;

@@ -18,7 +18,10 @@ use rand::{Rng, SeedableRng, seq::IndexedRandom};
 use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 
-use super::{by_karpenter, night::Night};
+use super::{
+    by_karpenter,
+    night::{Night, Outcomes},
+};
 use crate::scenario::{Scenario, begin};
 
 /// Three nodes, and on two of them a Pod whose budget allows nothing.
@@ -49,7 +52,11 @@ fn no_pod_is_down_in_either_way_even_if_a_pass_dies_after_any_write() {
         for write in (1..).step_by(control_plane::one_in(5)) {
             let night = Night { dies_after: write, ..night(&policy, 90) };
             night.until("02:45");
-            assert_eq!((night.settled(), most_down(&night), night.count(Event::Forced)), ([3, 0, 0], 0, 0), "{policy}, write {write}");
+            assert_eq!(
+                (night.settled(), most_down(&night), night.count(Event::Forced)),
+                (Outcomes::of_successes(3), 0, 0),
+                "{policy}, write {write}"
+            );
             assert!(night.count(Event::Launched) <= 3, "{policy}, write {write}");
             if night.writes.get() < write {
                 break;
@@ -66,7 +73,7 @@ fn a_pod_that_never_becomes_ready_keeps_the_old_one_and_its_node() {
         let pods: Vec<usize> = night.pool().workloads.iter().map(|workload| workload.pods.len()).collect();
         // After the two failures, the third node waits for the next window.
         assert_eq!((pods, most_down(&night), night.old_claims().len()), (vec![1, 1], 0, 3), "write {write}");
-        assert_eq!(night.outcomes(), [0, 2, 0], "write {write}");
+        assert_eq!(night.outcomes(), Outcomes { successes: 0, failures: 2, expirations: 0 }, "write {write}");
         if night.writes.get() < write {
             break;
         }
@@ -132,7 +139,7 @@ fn in_a_labelled_namespace_only_deployments_that_opted_out_have_downtime() {
         let night = Night { dies_after, ..labelled_night(&policy, deployments) };
 
         assert_eq!(gaps(&night, "03:00"), opted_out, "seed {seed}");
-        assert_eq!((night.settled(), night.count(Event::Forced)), ([3, 0, 0], 0), "seed {seed}");
+        assert_eq!((night.settled(), night.count(Event::Forced)), (Outcomes::of_successes(3), 0), "seed {seed}");
         assert!(by_label.iter().all(|index| night.told("RolloutSkipped", &format!("/app-{index} ")) == 0), "seed {seed}");
         assert!(night.pool().workloads.iter().all(|workload| workload.pods.len() == workload.wanted as usize), "seed {seed}");
         seen[usize::from(opted_out.is_empty())] += 1;
@@ -153,7 +160,7 @@ fn if_one_rollout_of_ten_fails_its_pod_stays_the_nine_move_once_and_the_other_no
         // The second window tries the one again.
         for (until, failures) in [("04:00", 1), ("02:00", 1), ("04:00", 2)] {
             assert_eq!(gaps(&night, until), BTreeSet::new());
-            assert_eq!((night.outcomes()[1], night.old_claims().len()), (failures, 1), "node {node}");
+            assert_eq!((night.outcomes().failures, night.old_claims().len()), (failures, 1), "node {node}");
             assert_eq!(night.pool().workloads[0].pods, old_pod);
             let rollouts = Vec::from_iter((1..10).map(|index| night.told("RolloutStarted", &format!("/app-{index} "))));
             assert_eq!(rollouts, [1; 9], "node {node}");
@@ -201,7 +208,7 @@ fn with_only_single_replicas_that_roll_the_canary_passes_and_each_pod_moves_once
     let night = parallel_night(|node| vec![(if node == 0 { 1500 } else { 100 }, keys::BY_ROLLOUT); 4], |_| ());
     let mut most_at_once = 0;
     night.each_minute("03:30", || most_at_once = most_at_once.max(Anchor::all(&night.pool().view.pools["web"].metadata).len()));
-    assert_eq!((night.settled(), most_at_once, night.told("RolloutStarted", "")), ([6, 0, 0], 3, 24));
+    assert_eq!((night.settled(), most_at_once, night.told("RolloutStarted", "")), (Outcomes::of_successes(6), 3, 24));
 }
 
 #[test]
@@ -211,7 +218,7 @@ fn rollouts_and_drains_go_on_if_the_smaller_placeholder_cannot_be_created() {
     let slow = || night(&json!({"surge": {"cooldownAfter": "0s"}}), 200);
     for (night, why) in [(Night { refuses: is_smaller, ..slow() }, "no"), (Night { fails: is_smaller, ..slow() }, "HTTP 500")] {
         night.until("03:30");
-        assert_eq!((night.settled(), most_down(&night)), ([3, 0, 0], 0));
+        assert_eq!((night.settled(), most_down(&night)), (Outcomes::of_successes(3), 0));
         assert!(night.told("SurgeUnreserved", &format!(": {why}")) > night.told("RolloutStarted", ""), "{why}");
     }
 }
@@ -220,5 +227,5 @@ fn rollouts_and_drains_go_on_if_the_smaller_placeholder_cannot_be_created() {
 fn parallel_rollouts_cause_no_further_launch_and_move_each_pod_once() {
     let night = parallel_night(|_| vec![(3200, keys::BY_EVICTION), (2200, keys::BY_ROLLOUT), (2200, keys::BY_ROLLOUT)], |_| ());
     night.until("02:50");
-    assert_eq!((night.settled(), night.count(Event::Launched), night.told("RolloutStarted", "")), ([6, 0, 0], 6, 12));
+    assert_eq!((night.settled(), night.count(Event::Launched), night.told("RolloutStarted", "")), (Outcomes::of_successes(6), 6, 12));
 }

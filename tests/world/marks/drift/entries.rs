@@ -10,7 +10,7 @@ use noderotation::{
 };
 use serde_json::{Value, json};
 
-use super::{Night, closed, drifted, stop, with_waiting_node};
+use super::{Night, Outcomes, closed, drifted, stop, with_waiting_node};
 
 fn wide() -> Value {
     json!({"nodes": "100%"})
@@ -54,7 +54,7 @@ fn our_entries_are_kept_up_and_removed_whoever_owns_the_list() {
     night.until("01:52");
     shared_with_a_tool();
     night.until("04:05");
-    assert_eq!((night.settled(), night.told("DriftNotHeld", "")), ([3, 0, 0], 0));
+    assert_eq!((night.settled(), night.told("DriftNotHeld", "")), (Outcomes::of_successes(3), 0));
     shared_with_a_tool();
     delete_policy(&night);
     assert_eq!(night.budgets(), json!([wide()]));

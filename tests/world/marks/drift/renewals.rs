@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 use noderotation::{api::time::later, rotation::step::Drift};
 use serde_json::json;
 
-use super::{Night, closed, drifted, with_waiting_node};
+use super::{Night, Outcomes, closed, drifted, with_waiting_node};
 
 /// Counts how often the budgets change from just before the window until just after it.
 fn budget_writes(night: &Night) -> usize {
@@ -32,7 +32,7 @@ fn drift_finishes_although_passes_are_much_slower_than_the_cadence() {
         night.pool().advance(next);
         night.pass();
     }
-    assert_eq!(night.settled(), [20, 0, 0]);
+    assert_eq!(night.settled(), Outcomes::of_successes(20));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use noderotation::{
 };
 use serde_json::json;
 
-use super::{Night, drifted, stop};
+use super::{Night, Outcomes, drifted, stop};
 use crate::{
     operator::Operator,
     scenario::{Scenario, begin},
@@ -37,7 +37,7 @@ fn drifted_nodes_are_replaced_by_placeholder_in_the_window() {
     night.until("01:59");
     assert_eq!((night.pass().drift, night.count(Event::Launched)), (Drift::ByPlaceholder, 0));
     night.until("04:00");
-    assert_eq!((night.settled(), night.count(Event::Drifted)), ([3, 0, 0], 0));
+    assert_eq!((night.settled(), night.count(Event::Drifted)), (Outcomes::of_successes(3), 0));
     assert_eq!((night.told("RotationStarted", "reason: drift"), night.told("RotationCompleted", "surge")), (3, 3));
     let warning =
         night.notices.borrow().iter().map(|notice| notice.reason).find(|reason| reason.contains("Drift") || reason.contains("Budget"));

@@ -79,7 +79,7 @@ fn with_deployment(random: &mut StdRng, fleet: Fleet) -> Fleet {
 fn begin(random: &mut StdRng) -> Fleet {
     let noted = |object: Object| object.note("example.com/note", "mine");
     let draining = || {
-        due().mirrored("a", mins(1)).old_claim(|claim| claim.state("draining")).host("b", |claim| claim).change(
+        due().with_draining_anchor("a", mins(1)).old_claim(|claim| claim.state("draining")).host("b", |claim| claim).change(
             Kind::Node,
             "node-b",
             |node| noted(node.frozen("a")),

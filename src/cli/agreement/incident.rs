@@ -91,7 +91,7 @@ fn an_ordinary_night_of_two_nodepools_is_short() {
     let stages = [
         fleet().awaiting(mins(1)).placeholder("a", |pod| pod),
         surged(mins(2)),
-        fleet().mirrored("a", mins(2)).claim("a", |claim| claim.state("draining").deleting(mins(2))),
+        fleet().with_draining_anchor("a", mins(2)).claim("a", |claim| claim.state("draining").deleting(mins(2))),
         fleet().note(keys::LAST_ROTATION_AT, ago(mins(1))),
     ];
     let screens = stages.map(|web| {

@@ -44,7 +44,7 @@ fn progress_counts_the_nodes_that_are_up_to_date_and_not_the_replacements() {
     assert_status_says(&second_ami, &["Drift: 0 of 4 nodes are up to date"]);
     assert_status_says(&in_flight(second_ami.clone()), &["0 of 4 nodes are up to date"]);
     assert_status_says(&in_flight(second_ami).without(Kind::NodeClaim, "a"), &["1 of 4 nodes are up to date"]);
-    let unaffected = recorded(drifted(&["c"]), 1).mirrored("a", mins(2)).host("b", |claim| claim);
+    let unaffected = recorded(drifted(&["c"]), 1).with_draining_anchor("a", mins(2)).host("b", |claim| claim);
     let draining = unaffected.claim("a", |claim| claim.state("draining").note(keys::STARTED_AT, ago(mins(9))).deleting(mins(2)));
     assert_status_says(&draining, &["1 of 2 nodes are up to date"]);
 }

@@ -12,7 +12,7 @@ use crate::{
 
 #[track_caller]
 fn assert_says(fleet: &Fleet, said: &[&str], not_said: &[&str]) {
-    assert_tells(fleet, said);
+    assert_step_contains(fleet, said);
     let told = check(fleet);
     assert!(!not_said.iter().any(|words| told.contains(words)), "{not_said:?}\n{told}");
 }
@@ -71,7 +71,7 @@ fn stored_failure(fleet: &Fleet) -> String {
 
 #[test]
 fn a_drain_that_nothing_holds_points_to_karpenter() {
-    let deleted = fleet().mirrored("a", mins(12)).claim("a", |claim| claim.state("draining").deleting(mins(12)));
+    let deleted = fleet().with_draining_anchor("a", mins(12)).claim("a", |claim| claim.state("draining").deleting(mins(12)));
     assert_says(&deleted, &["DrainBlocked", "check that Karpenter is running", "`kubectl drain node-a ", "before that time"], &[]);
     for held in [deleted.clone().budgeted(), deleted.change(Kind::Pod, "app-a", |pod| pod.deleting(-hours(1)))] {
         assert_says(&held, &["DrainBlocked"], &["kubectl drain"]);
@@ -88,7 +88,7 @@ fn a_ready_pod_on_a_node_whose_drain_hangs_needs_no_fix() {
 fn a_used_up_pdb_is_reported_with_the_failing_pod() {
     let mut failing = due().serving("node-a").mostly_elsewhere().unready("node-bad", mins(7)).allowing(0);
     failing.budgets[0]["status"]["expectedPods"] = json!(10);
-    assert_tells(&failing, &["allows no disruption", "is on Node node-bad"]);
+    assert_step_contains(&failing, &["allows no disruption", "is on Node node-bad"]);
 }
 
 #[test]

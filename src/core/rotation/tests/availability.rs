@@ -23,7 +23,7 @@ fn a_pod_that_no_drain_has_moved_holds_no_node() {
 #[test]
 fn nodes_of_such_a_workload_are_drained_one_after_the_other_although_most_pods_stay() {
     let wide = |fleet: Fleet| fleet.serving("node-a").mostly_elsewhere().mostly_elsewhere();
-    let marking = wide(by_karpenter().proven().hashed("a", |claim| claim).hashed("b", |claim| claim)).serving("node-b");
+    let marking = wide(by_karpenter().with_passed_canary().hashed("a", |claim| claim).hashed("b", |claim| claim)).serving("node-b");
     assert_eq!([marking.clone(), with_min_ready(marking)].map(|fleet| starts(&fleet)), ["a b", "a"]);
 
     let other_pool = wide(due().other_pool("other", mins(20)));

@@ -57,12 +57,12 @@ fn happens(kind: Option<BlockerKind>, act: Act) -> bool {
         Act::KeepMark => !writes(&step(kind, waiting(secs(30))), |write| matches!(write, Effect::Claim(_, ClaimWrite::Unmark { .. }))),
         Act::GoByMarks => {
             let is_tainted = |write: &Effect| matches!(write, Effect::Node(node, NodeWrite::Taint { is_due: true }) if node == "node-a");
-            let draining = by_karpenter().claim("y", |claim| claim.state("draining").deleting(mins(1))).mirrored("y", mins(1));
+            let draining = by_karpenter().claim("y", |claim| claim.state("draining").deleting(mins(1))).with_draining_anchor("y", mins(1));
             writes(&step(kind, draining.anchored("y").hashed("a", |claim| claim)), is_tainted)
         }
         Act::OpenDrift => {
             let young = hashed(due()).old_claim(|claim| claim.age(days(1)).drifted());
-            let step = step(kind, young.setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).proven());
+            let step = step(kind, young.setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).with_passed_canary());
             // Drift gets the slots of `--max-in-flight` that starts leave.
             kind == Some(BlockerKind::MaxInFlight) || budgets(&step).last().is_some_and(|nodes| nodes != "0")
         }

@@ -31,7 +31,7 @@ fn a_condition_that_fails_on_the_old_node_too_holds_nothing() {
 #[test]
 fn the_attempt_fails_with_the_condition_and_halts_nothing() {
     let timed_out = broken(surged(mins(16))).change(Kind::NodeClaim, "b", |claim| claim.age(mins(14)));
-    assert_tells(&timed_out, &["RotationFailed", "Node node-b reports NetworkingReady=False: IPAMDNotReady"]);
+    assert_step_contains(&timed_out, &["RotationFailed", "Node node-b reports NetworkingReady=False: IPAMDNotReady"]);
     assert!(stored(&timed_out).verdict.halt().is_none());
 }
 
@@ -46,7 +46,7 @@ fn a_node_that_breaks_during_the_rollouts_holds_the_drain_too() {
 fn it_has_the_overrides_of_an_unready_daemon_set() {
     let requested = |claim: Object| claim.note(keys::ROTATE_REQUESTED, ago(mins(9)));
     for fleet in [surged(mins(5)).old_claim(requested), surged(mins(14)).old_claim(|claim| claim.age(LAST_MOMENT))] {
-        assert_tells(&fleet.clone().agent("node-a", "True").agent("node-b", "False"), &[DRAINS]);
-        assert_tells(&broken(fleet), &[DRAINS, "SafeguardYielded", "NetworkingReady=False"]);
+        assert_step_contains(&fleet.clone().agent("node-a", "True").agent("node-b", "False"), &[DRAINS]);
+        assert_step_contains(&broken(fleet), &[DRAINS, "SafeguardYielded", "NetworkingReady=False"]);
     }
 }

@@ -48,7 +48,7 @@ fn slots() -> Fleet {
 
 /// The canary `old` has been draining for five minutes, with the new node `new`. `c` is due.
 fn canary_draining() -> Fleet {
-    let draining = slots().mirrored("old", mins(5)).claim("old", |claim| claim.state("draining").deleting(mins(5)));
+    let draining = slots().with_draining_anchor("old", mins(5)).claim("old", |claim| claim.state("draining").deleting(mins(5)));
     let recorded = draining.canary(json!({"run": run("old", "workloads")})).moved("web", "drains", json!({"old": drain_of("db", mins(5))}));
     recorded.host("new", |claim| claim.age(mins(7))).with_workload("c")
 }
@@ -76,7 +76,7 @@ fn a_drifted_node_that_karpenter_replaces_between_two_passes_can_be_the_canary_f
 #[test]
 fn the_canary_is_replaced_alone() {
     let beside = slots().awaiting(mins(1)).placeholder("a", |pod| pod.on("node-b")).with_workload("c");
-    assert_eq!([beside.clone(), beside.proven()].map(|fleet| starts(&fleet)), ["", "placeholder c"]);
+    assert_eq!([beside.clone(), beside.with_passed_canary()].map(|fleet| starts(&fleet)), ["", "placeholder c"]);
 }
 
 #[test]
@@ -125,8 +125,8 @@ fn a_rotation_in_flight_waits_for_the_canary_and_does_not_fail_for_that() {
             .running("cart", "node-x", |pod| pod.age(mins(3)).condition("Ready", "False"))
             .canary(json!({"run": run("old", "workloads")}))
     };
-    assert_tells(&beside(mins(5)), &["the drain of a is waiting", "another node is the canary"]);
-    assert_tells(
+    assert_step_contains(&beside(mins(5)), &["the drain of a is waiting", "another node is the canary"]);
+    assert_step_contains(
         &beside(mins(16)),
         &["web: release: canceling the rotation of NodeClaim a: its replacement node is Ready, but another node is the canary"],
     );
@@ -138,7 +138,7 @@ fn has_passed_for_workloads(fleet: &Fleet) -> bool {
 
 #[test]
 fn a_pass_ends_with_its_window_a_failure_or_a_lost_workload() {
-    let passed = slots().proven();
+    let passed = slots().with_passed_canary();
     assert!(has_passed_for_workloads(&passed.clone().note(keys::LAST_FAILURE_AT, ago(mins(21)))));
     assert!(!has_passed_for_workloads(&passed.clone().note(keys::LAST_FAILURE_AT, ago(mins(19)))));
     assert!(!has_passed_for_workloads(&passed.when(now() + days(3))));
@@ -148,7 +148,9 @@ fn a_pass_ends_with_its_window_a_failure_or_a_lost_workload() {
 #[test]
 fn a_pass_lasts_for_the_rotations_in_flight_when_its_window_closes() {
     let closed = |fleet: Fleet| {
-        fleet.proven().setting("maintenanceWindows", json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": "00:00", "end": "02:59"}]))
+        fleet
+            .with_passed_canary()
+            .setting("maintenanceWindows", json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": "00:00", "end": "02:59"}]))
     };
     assert_eq!([slots(), slots().awaiting(mins(5))].map(|fleet| has_passed_for_workloads(&closed(fleet))), [false, true]);
 }
@@ -182,7 +184,7 @@ fn a_halt_holds_rotations_in_flight_whatever_max_surge_says_and_also_after_the_w
     let closed = json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": "00:00", "end": "02:59"}]);
     let in_flight = halted(surged(mins(20)).surge("readyTimeout", json!("30m")));
     for fleet in [in_flight.clone().surge("maxSurge", json!(3)), in_flight.clone(), in_flight.setting("maintenanceWindows", closed)] {
-        assert_tells(&fleet, &["the drain of a is blocked (new-nodes-bad)"]);
+        assert_step_contains(&fleet, &["the drain of a is blocked (new-nodes-bad)"]);
     }
 }
 
@@ -227,7 +229,7 @@ fn a_halt_ends_when_the_workloads_of_a_later_canary_have_recovered_and_not_when_
 
 #[test]
 fn the_next_window_retries_one_node_and_halts_again_if_its_pod_crashes() {
-    assert_tells(&halted(due()).when(now() + days(3)), &["web: start:", "Warning NewNodesBad"]);
+    assert_step_contains(&halted(due()).when(now() + days(3)), &["web: start:", "Warning NewNodesBad"]);
     let retried = after_pass(with_canary(losing(due(), &["one", "two"]), retrying(), "workloads"), mins(5));
     assert!(is_halted(&retried.crashed("db")));
 }
@@ -271,17 +273,17 @@ pub fn running_again(node: &str, age: TimeDelta) -> Fleet {
 #[test]
 fn a_halt_lasts_for_its_window_if_the_pods_were_only_moved_back_to_old_nodes() {
     let moved_back = after_pass(running_again("node-a", mins(11)), mins(1));
-    assert_tells(&moved_back, &["(new-nodes-bad)", "Their Pods now run on old nodes"]);
+    assert_step_contains(&moved_back, &["(new-nodes-bad)", "Their Pods now run on old nodes"]);
     assert_eq!(stored(&moved_back.when(at("2026-12-02T06:00:00Z"))).verdict, Verdict::Untested);
     assert!(!is_halted(&running_again("node-new", mins(11))), "they were recreated on a new node");
     assert!(!is_halted(&running_again("node-a", mins(15))), "they have started where they were");
     let not_yet = running_again("node-a", mins(11)).when(now() - mins(1));
-    assert_tells(&not_yet, &["are recovering until"]);
+    assert_step_contains(&not_yet, &["are recovering until"]);
 }
 
 #[test]
 fn of_two_rotations_that_are_ready_only_the_older_one_drains_in_a_pass() {
-    let second = surged(mins(5)).surge("maxSurge", json!(2)).proven().note(keys::FURTHER_ROTATIONS, r#"[{"claim": "c"}]"#);
+    let second = surged(mins(5)).surge("maxSurge", json!(2)).with_passed_canary().note(keys::FURTHER_ROTATIONS, r#"[{"claim": "c"}]"#);
     let second = second.claim("c", |claim| claim.state("pending").note(keys::STARTED_AT, ago(mins(4))));
     let both = second.placeholder("c", |pod| pod.on("node-d").phase("Running")).host("d", |claim| claim);
     let next = Vec::from_iter(only_step(&both).assessment.in_flight.iter().map(|flight| flight.next));
@@ -304,7 +306,7 @@ fn the_events_say_what_follows_a_broken_workload_and_a_halt() {
         (new_ami.clone(), "so one node tests it as a canary. "),
         (frozen(new_ami), "so one node tests it as a canary after the freeze. "),
     ] {
-        assert_tells(&fleet, &[words]);
+        assert_step_contains(&fleet, &[words]);
     }
 }
 

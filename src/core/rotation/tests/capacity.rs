@@ -63,7 +63,7 @@ fn a_rollback_notes_a_shortage_and_no_other_cause() {
 #[test]
 fn after_a_shortage_zone_and_capacity_type_are_preferences_unless_the_policy_names_them() {
     assert_snapshot!(asked(&after_shortage()), @"arch arm64; then capacity-type spot, zone a; then capacity-type spot; then zone a");
-    assert_tells(
+    assert_step_contains(
         &after_shortage(),
         &["RequirementRelaxed", "may have a different topology.kubernetes.io/zone or karpenter.sh/capacity-type."],
     );
@@ -84,7 +84,7 @@ fn pods_that_depend_on_their_zone_keep_it() {
     ] {
         let fleet = after_shortage().change(Kind::Pod, "app-a", |pod| pod.spec(field, value.clone()));
         assert_eq!(asked(&fleet), "arch arm64, zone a; then capacity-type spot", "{value}");
-        assert_tells(&fleet, &["Its Pods still require the same topology.kubernetes.io/zone."]);
+        assert_step_contains(&fleet, &["Its Pods still require the same topology.kubernetes.io/zone."]);
         assert_eq!(asked(&fleet.surge("matchNodeRequirements", json!({"required": [], "preferred": [keys::ZONE_LABEL]}))), "zone a");
     }
 }
@@ -93,10 +93,10 @@ fn pods_that_depend_on_their_zone_keep_it() {
 fn the_next_rotation_tries_the_original_capacity_type_first() {
     let note = "NodeClaim b: record that its replacement should be spot";
     assert!(!check(&surged(mins(5))).contains(note));
-    assert_tells(&paid(surged(mins(5)), "b", "on-demand"), &[note]);
-    assert_tells(&paid(surged(mins(5)), "b", "reserved"), &[note]);
+    assert_step_contains(&paid(surged(mins(5)), "b", "on-demand"), &[note]);
+    assert_step_contains(&paid(surged(mins(5)), "b", "reserved"), &[note]);
     let fallen_back = |fleet| paid(fleet, "a", "on-demand").old_claim(|claim| claim.note(keys::ORIGINAL_CAPACITY_TYPE, "spot"));
-    assert_tells(&paid(fallen_back(surged(mins(5))), "b", "on-demand"), &[note]);
+    assert_step_contains(&paid(fallen_back(surged(mins(5))), "b", "on-demand"), &[note]);
     let next = |types| asked(&allowing(fallen_back(due()), types));
     assert_snapshot!(next(&["spot", "on-demand"]), @"zone a, arch arm64, capacity-type on-demand spot; then capacity-type spot");
     assert_snapshot!(next(&["on-demand"]), @"zone a, arch arm64, capacity-type on-demand");

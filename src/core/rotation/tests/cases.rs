@@ -22,21 +22,24 @@ fn a_start_that_may_lack_room_is_tried_with_a_warning() {
     let fleet = requesting("2")
         .patch(Kind::NodePool, "web", json!({"spec": {"limits": {"cpu": "48"}}, "status": {"resources": {"cpu": "45"}}}))
         .patch(Kind::NodeClaim, "a", json!({"status": {"capacity": {"cpu": "4"}}}));
-    assert_tells(&fleet, &["web: start", "HeadroomDoubtful", "cpu: 2 requested, 3 remaining of limit 48"]);
+    assert_step_contains(&fleet, &["web: start", "HeadroomDoubtful", "cpu: 2 requested, 3 remaining of limit 48"]);
 }
 
 #[test]
 fn a_rollback_names_the_image_that_cannot_be_pulled() {
     let status = json!({"containerStatuses": [{"name": "pause", "image": "pause", "state": {"waiting": {"reason": "ErrImagePull"}}}]});
     let fleet = fleet().awaiting(mins(16)).placeholder("a", |pod| pod.on("node-b"));
-    assert_tells(&fleet.patch(Kind::Pod, "noderotation-surge-a", json!({"status": status})), &["RotationFailed", "pause: ErrImagePull"]);
+    assert_step_contains(
+        &fleet.patch(Kind::Pod, "noderotation-surge-a", json!({"status": status})),
+        &["RotationFailed", "pause: ErrImagePull"],
+    );
 }
 
 #[test]
 fn a_zone_that_the_pool_no_longer_allows_is_reported_if_the_policy_asks_for_it() {
     let spec = json!({"requirements": [{"key": keys::ZONE_LABEL, "operator": "In", "values": ["b"]}]});
     let fleet = requesting("1").template(spec);
-    assert_tells(
+    assert_step_contains(
         &fleet,
         &["web: start", "RequirementDropped", "zone a: not requested for the replacement node, because NodePool web allows"],
     );
@@ -47,11 +50,11 @@ fn a_zone_that_the_pool_no_longer_allows_is_reported_if_the_policy_asks_for_it()
 fn a_cordoned_or_tainted_node_is_no_replacement() {
     let with = |spec: Value| surged(mins(5)).patch(Kind::Node, "node-b", json!({"spec": spec}));
     let tainted = |effect| with(json!({"taints": [{"key": "disk", "effect": effect}]}));
-    assert_tells(&with(json!({"unschedulable": true})), &["web: await-surge", "can't accept other Pods: it is cordoned"]);
+    assert_step_contains(&with(json!({"unschedulable": true})), &["web: await-surge", "can't accept other Pods: it is cordoned"]);
     for effect in ["NoSchedule", "NoExecute"] {
-        assert_tells(&tainted(effect), &["web: await-surge", &format!("it has the taint disk:{effect}")]);
+        assert_step_contains(&tainted(effect), &["web: await-surge", &format!("it has the taint disk:{effect}")]);
     }
-    assert_tells(&tainted("PreferNoSchedule"), &["web: drain"]);
+    assert_step_contains(&tainted("PreferNoSchedule"), &["web: drain"]);
 }
 
 /// It would block the drain of this Node, while another Node could still come in time.
@@ -59,13 +62,13 @@ fn a_cordoned_or_tainted_node_is_no_replacement() {
 fn a_placeholder_on_a_node_that_is_being_deleted_is_created_again() {
     for phase in ["Pending", "Running"] {
         let fleet = placed(|pod| pod.on("node-b").phase(phase)).host("b", |claim| claim.deleting(secs(1)));
-        assert_tells(&fleet, &["node-b is being deleted", "[delete the placeholder]", "\n  create the placeholder"]);
+        assert_step_contains(&fleet, &["node-b is being deleted", "[delete the placeholder]", "\n  create the placeholder"]);
     }
 }
 
 #[test]
 fn after_an_unreadable_candidate_the_next_one_is_tried() {
-    assert_tells(
+    assert_step_contains(
         &requesting("1 Gi").claim("b", |claim| claim),
         &["anchor web on b", "error: can't size a placeholder in NodePool web: Pod shop/app-a"],
     );
@@ -74,14 +77,14 @@ fn after_an_unreadable_candidate_the_next_one_is_tried() {
 #[test]
 fn a_node_without_allocatable_limits_the_request_and_gives_no_warning() {
     let fleet = requesting("5").patch(Kind::Node, "node-a", json!({"status": {"allocatable": null}}));
-    assert_tells(&fleet, &["SurgeClamped", "(cpu 4)"]);
+    assert_step_contains(&fleet, &["SurgeClamped", "(cpu 4)"]);
     assert_eq!(only_step(&fleet).events().count(), 1);
 }
 
 #[test]
 fn two_claims_of_one_node_are_rotated_one_after_the_other() {
     let fleet = requesting("1").claim("twin", |claim| claim).patch(Kind::NodeClaim, "twin", json!({"status": {"nodeName": "node-a"}}));
-    assert_tells(&fleet, &["anchor web on a"]);
+    assert_step_contains(&fleet, &["anchor web on a"]);
     assert!(!check(&fleet.anchored("a")).contains("twin"));
 }
 

@@ -89,7 +89,7 @@ fn a_rotation_counts_from_its_start_also_while_it_drains() {
     assert_eq!(begun(pending), Some(now() - mins(4)));
     let drains = |change: fn(Object) -> Object| {
         let claim = |claim: Object| change(claim.state("draining").deleting(mins(3)));
-        fleet().mirrored("a", mins(3)).claim("a", claim).change(Kind::Node, "node-a", |node| node.held("a"))
+        fleet().with_draining_anchor("a", mins(3)).claim("a", claim).change(Kind::Node, "node-a", |node| node.held("a"))
     };
     assert_eq!(begun(drains(|claim| claim.note(keys::STARTED_AT, ago(mins(9))))), Some(now() - mins(9)));
     // Without a surge there was no attempt.

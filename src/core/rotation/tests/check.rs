@@ -29,7 +29,7 @@ pub fn check(fleet: &Fleet) -> String {
 }
 
 #[track_caller]
-pub fn assert_tells(fleet: &Fleet, words: &[&str]) {
+pub fn assert_step_contains(fleet: &Fleet, words: &[&str]) {
     let told = check(fleet);
     assert!(words.iter().all(|words| told.contains(words)), "{words:?}\n{told}");
 }

@@ -64,7 +64,7 @@ fn a_workload_that_an_earlier_move_has_broken_is_recorded_as_already_unhealthy()
 #[test]
 fn a_count_during_a_launch_belongs_to_the_canary_until_one_has_passed() {
     let fleet = launching(mins(2)).serving("node-a");
-    assert_eq!([fleet.clone(), fleet.proven()].map(|fleet| record(&fleet).drains["a"].is_canary), [true, false]);
+    assert_eq!([fleet.clone(), fleet.with_passed_canary()].map(|fleet| record(&fleet).drains["a"].is_canary), [true, false]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::rotation::{context::Config, step::OnLanded};
 
 fn drains(since: TimeDelta) -> Fleet {
     fleet()
-        .mirrored("a", since)
+        .with_draining_anchor("a", since)
         .claim("a", |claim| claim.state("draining").deleting(since))
         .change(Kind::Node, "node-a", |node| node.held("a"))
         .host("b", |claim| claim)
@@ -18,7 +18,7 @@ fn drains(since: TimeDelta) -> Fleet {
 
 /// A pass set `a` to `draining` that long ago, and did not delete it.
 fn interrupted(since: TimeDelta) -> Fleet {
-    let fleet = fleet().mirrored("a", since).claim("a", |claim| claim.state("draining")).placeholder("a", |pod| pod);
+    let fleet = fleet().with_draining_anchor("a", since).claim("a", |claim| claim.state("draining")).placeholder("a", |pod| pod);
     fleet.host("b", |claim| claim).change(Kind::Node, "node-b", |node| node.frozen("a"))
 }
 
@@ -50,7 +50,7 @@ fn a_delete_that_was_lost_is_issued_again() {
 /// The right to annotate NodePools and NodeClaims suffices for all this.
 #[test]
 fn annotations_alone_delete_no_node() {
-    let forged = fleet().mirrored("a", mins(1)).claim("a", |claim| claim.state("draining"));
+    let forged = fleet().with_draining_anchor("a", mins(1)).claim("a", |claim| claim.state("draining"));
     assert_snapshot!(check(&forged), @"
     asks nodes of web
     asks pods on node-a
@@ -135,7 +135,7 @@ fn before_its_last_chance_a_stuck_drain_releases_its_slot_only_when_another_node
         assert!(!check(&fleet).contains(RELEASES) && step.start.is_none(), "{case}");
         assert!(step.assessment.gates.iter().any(|gate| gate.detail.starts_with("every slot has a stuck drain (a)")), "{case}");
     }
-    assert_tells(&stuck_beside(|claim| claim.age(LAST_MOMENT)), &[RELEASES]);
+    assert_step_contains(&stuck_beside(|claim| claim.age(LAST_MOMENT)), &[RELEASES]);
 }
 
 /// The drain of `a` began that long ago, at its last chance, and `c` is due.
@@ -150,7 +150,7 @@ fn protected(fleet: Fleet) -> Fleet {
 #[test]
 fn the_blocked_drain_of_a_node_at_its_last_chance_releases_its_slot_for_any_due_node() {
     let blocked = protected(at_last_chance(mins(25)));
-    assert_tells(&blocked, &[RELEASES]);
+    assert_step_contains(&blocked, &[RELEASES]);
     for (case, fleet) in [
         ("not overlong", protected(at_last_chance(mins(24)))),
         ("not blocked", at_last_chance(mins(25))),
@@ -187,7 +187,8 @@ fn a_stuck_drain_takes_one_slot_but_not_the_turn_of_the_canary() {
 
 #[test]
 fn a_stuck_drain_by_placeholder_takes_no_slot_of_a_mark() {
-    let stuck = by_karpenter().budget("9").mirrored("a", hours(2)).claim("a", |claim| claim.state("draining").deleting(hours(2)));
+    let stuck =
+        by_karpenter().budget("9").with_draining_anchor("a", hours(2)).claim("a", |claim| claim.state("draining").deleting(hours(2)));
     assert_eq!(starts(&stuck.surge("atOnce", json!(1)).hashed("c", |claim| claim)), "c");
 }
 

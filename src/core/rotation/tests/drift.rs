@@ -14,7 +14,7 @@ fn the_placeholder_takes_over_while_an_unready_node_uses_up_the_budget() {
         let fleet = drifted(way, json!([{"nodes": "1"}, ours])).hashed("b", |claim| claim.age(days(1)));
         assert!(only_step(&fleet).start.is_none());
         let unready = fleet.change(Kind::Node, "node-b", |node| node.condition("Ready", "False"));
-        assert_tells(&unready, &["create the placeholder of a", "Nodes are replaced with a placeholder"]);
+        assert_step_contains(&unready, &["create the placeholder of a", "Nodes are replaced with a placeholder"]);
     }
 }
 

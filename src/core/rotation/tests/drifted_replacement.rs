@@ -22,7 +22,7 @@ fn the_attempt_is_canceled_without_a_failure_and_its_empty_node_is_deleted() {
     for fleet in
         [ready(), ready().setting("replaceDrifted", json!(true)), ready().note(keys::FREEZE, ago(-hours(1))), drifted(surged(mins(16)))]
     {
-        assert_tells(&fleet, &["web: release", CANCELED, "write noderotation.io/drifted-replacement", "reap claim b"]);
+        assert_step_contains(&fleet, &["web: release", CANCELED, "write noderotation.io/drifted-replacement", "reap claim b"]);
         assert!(!check(&fleet).contains("RotationFailed"));
     }
 }
@@ -67,7 +67,7 @@ fn with_moved_pod(fleet: Fleet, since: TimeDelta, age: TimeDelta) -> Fleet {
 #[test]
 fn an_older_host_that_has_drifted_counts_as_also_due() {
     for fleet in [on_host_in_use(), on_host_in_use().setting("replaceDrifted", json!(true))] {
-        assert_tells(&fleet, &["so the placeholder is recreated with the size of a whole node"]);
+        assert_step_contains(&fleet, &["so the placeholder is recreated with the size of a whole node"]);
     }
 }
 
@@ -105,7 +105,7 @@ fn a_larger_host_whose_ami_may_be_withdrawn_is_cordoned() {
         (on_host_in_use().surge("maxSurge", json!(2)).change(Kind::NodeClaim, "b", of_earlier_attempt), "was launched for this attempt"),
     ] {
         let fleet = whole(fleet);
-        assert_tells(&fleet, &[&format!("has drifted, and {why}"), "cordon node-b"]);
-        assert_tells(&fleet.old_claim(|claim| claim.note(keys::SHORTAGE, "true")), &["web: drain:"]);
+        assert_step_contains(&fleet, &[&format!("has drifted, and {why}"), "cordon node-b"]);
+        assert_step_contains(&fleet.old_claim(|claim| claim.note(keys::SHORTAGE, "true")), &["web: drain:"]);
     }
 }

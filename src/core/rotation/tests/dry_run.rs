@@ -157,7 +157,7 @@ fn nodes_that_wait_for_room_in_the_record_of_moved_workloads_get_no_dry_run() {
     let workloads = Vec::from_iter(names.iter().map(|name| json!(["shop", "StatefulSet", name, null])));
     let counts = Vec::from_iter(workloads.iter().map(|workload| json!([workload, 1])));
     let entry = json!({"since": ago(mins(1)), "workloads": counts, "ill": workloads, "unsteady": workloads});
-    let in_flight = fleet().awaiting(mins(1)).placeholder("a", |pod| pod).surge("maxSurge", json!(3)).proven();
+    let in_flight = fleet().awaiting(mins(1)).placeholder("a", |pod| pod).surge("maxSurge", json!(3)).with_passed_canary();
     let full =
         names.iter().fold(in_flight, |fleet, name| fleet.running(name, "node-a", |pod| pod)).moved("web", "drains", json!({"a": entry}));
     let waiting = ["b", "c", "d"]

@@ -28,8 +28,8 @@ fn an_unaccounted_failure_is_counted_first_whatever_else_is_true() {
 #[test]
 fn a_backoff_after_an_earlier_failure_is_not_counted_as_another() {
     let backed_off = |since| failed(mins(1)).old_claim(|claim| claim.note(keys::BACKED_OFF_AT, ago(since)));
-    assert_tells(&backed_off(mins(1)), &["release web from a now: NoRetry"]);
-    assert_tells(&backed_off(mins(40)), &["release web from a now: Failed"]);
+    assert_step_contains(&backed_off(mins(1)), &["release web from a now: NoRetry"]);
+    assert_step_contains(&backed_off(mins(40)), &["release web from a now: Failed"]);
 }
 
 #[test]

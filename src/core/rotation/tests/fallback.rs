@@ -7,7 +7,7 @@ fn near(left: TimeDelta) -> Fleet {
 }
 
 fn begun(change: impl FnOnce(Object) -> Object) -> Fleet {
-    let near = near(mins(60)).mirrored("a", mins(2)).note(keys::ROTATION_MODE, "forceful-fallback");
+    let near = near(mins(60)).with_draining_anchor("a", mins(2)).note(keys::ROTATION_MODE, "forceful-fallback");
     near.old_claim(change)
 }
 

@@ -335,8 +335,8 @@ impl Fleet {
         self.note(keys::ACTIVE_ROTATION, claim)
     }
 
-    /// Anchored, and mirrored as draining for that long.
-    pub fn mirrored(self, claim: &str, since: TimeDelta) -> Self {
+    /// Its anchor has been in the state `draining` for that long.
+    pub fn with_draining_anchor(self, claim: &str, since: TimeDelta) -> Self {
         self.anchored(claim).note(keys::ACTIVE_ROTATION_STATE, "draining").note(keys::DRAINING_AT, ago(since)).note(keys::SURGE_WAIT, "90s")
     }
 

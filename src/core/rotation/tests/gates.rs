@@ -94,7 +94,7 @@ fn all_reasons_are_reported_none_hides_another() {
         .change(Kind::NodePool, "web", |pool| pool.spec("replicas", json!(3)));
     assert_snapshot!(action(&fleet), @"gated: no rotation can start (static-pool): StaticNodePool: spec.replicas is 3, and Karpenter doesn't launch nodes for Pods in a static NodePool; the NodePool is paused (freeze), until 2026-12-03T00:00:00Z; failurePause 10m after the last failure, until 2026-12-02T03:09:00Z");
     assert_snapshot!(action(&fleet.when(at("2026-12-02T06:00:00Z"))), @"gated: no rotation can start (static-pool): StaticNodePool: spec.replicas is 3, and Karpenter doesn't launch nodes for Pods in a static NodePool; the next maintenance window opens at 2026-12-05T02:00:00Z; the NodePool is paused (freeze), until 2026-12-03T00:00:00Z; cooldownAfter 10m after the last rotation, until 2026-12-02T06:09:00Z");
-    assert_tells(&fleet, &["! Warning StaticNodePool on NodePool web: spec.replicas is 3"]);
+    assert_step_contains(&fleet, &["! Warning StaticNodePool on NodePool web: spec.replicas is 3"]);
 }
 
 #[test]

@@ -44,7 +44,7 @@ fn a_node_that_lost_its_owner_is_restored_with_its_claim() {
 
 #[test]
 fn a_claim_that_is_gone_leaves_only_the_anchor() {
-    let fleet = fleet().mirrored("a", mins(5)).ungoverned();
+    let fleet = fleet().with_draining_anchor("a", mins(5)).ungoverned();
     assert_snapshot!(check(&fleet), @"
     asks nodes of web
     web: governance-lost: no RotationPolicy matches this NodePool anymore: NodeClaim a no longer exists, and its rotation is not counted
@@ -78,16 +78,16 @@ fn invalid(fleet: Fleet) -> Fleet {
 fn a_tie_or_an_invalid_policy_rolls_back_a_rotation_that_is_not_draining() {
     assert_snapshot!(action(&tied(surged(mins(5)))), @"governance-lost: RotationPolicies also, weekly select the NodePool with equal specificity: the rotation of NodeClaim a is rolled back");
     for fleet in [tied, invalid].map(|change| change(surged(mins(5)))) {
-        assert_tells(&fleet, &["[delete the placeholder]", "restore node-a from a", "WithoutOutcome | says GovernanceLost"]);
+        assert_step_contains(&fleet, &["[delete the placeholder]", "restore node-a from a", "WithoutOutcome | says GovernanceLost"]);
     }
 }
 
 #[test]
 fn a_drain_that_has_begun_is_still_followed_and_counted_then() {
-    let draining = fleet().mirrored("a", mins(1)).claim("a", |claim| claim.state("draining").deleting(mins(1)));
+    let draining = fleet().with_draining_anchor("a", mins(1)).claim("a", |claim| claim.state("draining").deleting(mins(1)));
     for change in [tied, invalid] {
-        assert_tells(&change(draining.clone()), &["web: await-drain:"]);
-        assert_tells(&change(draining.clone().without(Kind::NodeClaim, "a")), &["web: complete:", "says the outcome"]);
+        assert_step_contains(&change(draining.clone()), &["web: await-drain:"]);
+        assert_step_contains(&change(draining.clone().without(Kind::NodeClaim, "a")), &["web: complete:", "says the outcome"]);
     }
 }
 

@@ -30,7 +30,7 @@ const B: &str = "starting the rotation of NodeClaim b";
 fn a_node_whose_pod_fits_no_new_node_steps_aside() {
     let tainted = two().template(json!({"taints": [{"key": "team", "effect": "NoSchedule"}]}));
     let tainted = tainted.patch(Kind::Pod, "app-b", json!({"spec": {"tolerations": [{"key": "team", "operator": "Exists"}]}}));
-    assert_tells(
+    assert_step_contains(
         &tainted,
         &[
             B,
@@ -41,35 +41,44 @@ fn a_node_whose_pod_fits_no_new_node_steps_aside() {
 
     let moved = two().template(json!({"requirements": [{"key": keys::ZONE_LABEL, "operator": "In", "values": ["b"]}]}));
     let zone = |operator, value| term(keys::ZONE_LABEL, operator, &[value]);
-    assert_tells(&app(moved.clone(), affinity(&[zone("In", "a")])), &[B, "requires a different value of topology.kubernetes.io/zone"]);
-    assert_tells(&app(moved.clone(), affinity(&[zone("NotIn", "b")])), &[B]);
-    assert_tells(&app(moved, affinity(&[zone("In", "a"), zone("In", "b")])), &[A]);
+    assert_step_contains(
+        &app(moved.clone(), affinity(&[zone("In", "a")])),
+        &[B, "requires a different value of topology.kubernetes.io/zone"],
+    );
+    assert_step_contains(&app(moved.clone(), affinity(&[zone("NotIn", "b")])), &[B]);
+    assert_step_contains(&app(moved, affinity(&[zone("In", "a"), zone("In", "b")])), &[A]);
 
     let drifted = two().old_claim(|claim| claim.label("team", "x").condition("Drifted", "True"));
     let drifted = drifted.change(Kind::Node, "node-a", |node| node.label("team", "x"));
-    assert_tells(&app(drifted.clone(), json!({"spec": {"nodeSelector": {"team": "x"}}})), &[B, "requires a different value of team"]);
-    assert_tells(&app(drifted, affinity(&[zone("In", "a")])), &[A]);
+    assert_step_contains(
+        &app(drifted.clone(), json!({"spec": {"nodeSelector": {"team": "x"}}})),
+        &[B, "requires a different value of team"],
+    );
+    assert_step_contains(&app(drifted, affinity(&[zone("In", "a")])), &[A]);
 }
 
 #[test]
 fn no_room_is_ordered_for_needs_that_nobody_has() {
     let device = json!({"spec": {"containers": [{"name": "c", "resources": {"requests": {"cpu": "1", "example.com/nothing": "1"}}}]}});
-    assert_tells(&app(two(), device), &["placeholder of a (cpu 1)"]);
+    assert_step_contains(&app(two(), device), &["placeholder of a (cpu 1)"]);
     let empty = "placeholder of a ()";
-    assert_tells(&app(two(), json!({"spec": {"nodeSelector": {"disk": "none"}}})), &[empty]);
-    assert_tells(
+    assert_step_contains(&app(two(), json!({"spec": {"nodeSelector": {"disk": "none"}}})), &[empty]);
+    assert_step_contains(
         &app(two(), json!({"metadata": {"ownerReferences": null}})),
         &[empty, "PodNotRecreated", "won't be recreated: shop/app-a."],
     );
-    assert_tells(&app(two(), json!({"metadata": {"deletionTimestamp": ago(secs(-20)), "deletionGracePeriodSeconds": 30}})), &[empty]);
+    assert_step_contains(
+        &app(two(), json!({"metadata": {"deletionTimestamp": ago(secs(-20)), "deletionGracePeriodSeconds": 30}})),
+        &[empty],
+    );
 }
 
 #[test]
 fn a_pod_that_stops_slowly_is_reported_and_holds_its_node_while_it_stops() {
     let slow = app(two(), json!({"spec": {"terminationGracePeriodSeconds": 43200}}));
-    assert_tells(&slow, &[A, "PodGraceTooLong", "terminationGracePeriod 1h", "shop/app-a (12h)"]);
+    assert_step_contains(&slow, &[A, "PodGraceTooLong", "terminationGracePeriod 1h", "shop/app-a (12h)"]);
     let stopping = json!({"metadata": {"deletionTimestamp": ago(hours(-10)), "deletionGracePeriodSeconds": 43200}});
-    assert_tells(&app(slow, stopping), &[B, "Pod shop/app-a: terminating since"]);
+    assert_step_contains(&app(slow, stopping), &[B, "Pod shop/app-a: terminating since"]);
 }
 
 #[test]
@@ -105,7 +114,7 @@ fn a_budget_holds_a_node_by_any_kind_of_selector() {
     for selector in [json!({"matchLabels": {"tier": "db"}}), json!({"matchExpressions": [{"key": "tier", "operator": "Exists"}]})] {
         let mut fleet = app(two(), json!({"metadata": {"labels": {"tier": "db"}}}));
         fleet.budgets.push(json!({"metadata": {"namespace": "shop", "name": "db"}, "spec": {"selector": selector}}));
-        assert_tells(&fleet, &[B, "PodDisruptionBudget db allows no disruption"]);
+        assert_step_contains(&fleet, &[B, "PodDisruptionBudget db allows no disruption"]);
     }
 }
 
@@ -114,36 +123,42 @@ fn a_volume_on_the_node_holds_it() {
     let mount = json!({"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}});
     let with =
         |term: Value| Fleet { volume: Some(Volume::Bound { name: "disk".into(), terms: vec![typed(&term)] }), ..app(two(), mount.clone()) };
-    assert_tells(&with(term(keys::HOSTNAME_LABEL, "In", &["host"])), &[B, "Pod shop/app-a: PersistentVolume disk is local to the node"]);
-    assert_tells(&with(term("driver.example.com/node", "In", &["node-a"])), &[B]);
-    assert_tells(&with(term(keys::ZONE_LABEL, "In", &["a"])), &[A]);
+    assert_step_contains(
+        &with(term(keys::HOSTNAME_LABEL, "In", &["host"])),
+        &[B, "Pod shop/app-a: PersistentVolume disk is local to the node"],
+    );
+    assert_step_contains(&with(term("driver.example.com/node", "In", &["node-a"])), &[B]);
+    assert_step_contains(&with(term(keys::ZONE_LABEL, "In", &["a"])), &[A]);
 
     let waiting = |age, volume| {
         let fleet = two().note(keys::LAST_ROTATION_AT, ago(mins(11))).pod("db", "", |pod| pod.age(age));
         Fleet { volume: Some(volume), ..fleet.patch(Kind::Pod, "db", mount.clone()) }
     };
-    assert_tells(&waiting(mins(12), Volume::Forbidden), &["no rotation can start (pod-stranded)", "PodStranded on NodePool web (shop/db)"]);
-    assert_tells(&waiting(days(1), Volume::Forbidden), &[A]);
-    assert_tells(&waiting(mins(12), Volume::Unbound), &[A]);
+    assert_step_contains(
+        &waiting(mins(12), Volume::Forbidden),
+        &["no rotation can start (pod-stranded)", "PodStranded on NodePool web (shop/db)"],
+    );
+    assert_step_contains(&waiting(days(1), Volume::Forbidden), &[A]);
+    assert_step_contains(&waiting(mins(12), Volume::Unbound), &[A]);
 }
 
 #[test]
 fn a_node_behind_a_limit_lets_the_others_go_first() {
     let terms = |count| app(two(), affinity(&vec![term(keys::ZONE_LABEL, "In", &["a"]); count]));
-    assert_tells(&terms(100), &[A]);
-    assert_tells(&terms(101), &[B, "NodeUnjudged", "Pod shop/app-a has 101 scheduling terms"]);
-    assert_tells(&app(two(), json!({"spec": {"tolerations": vec![json!({}); 10_000]}})), &[B, "10001 scheduling entries"]);
+    assert_step_contains(&terms(100), &[A]);
+    assert_step_contains(&terms(101), &[B, "NodeUnjudged", "Pod shop/app-a has 101 scheduling terms"]);
+    assert_step_contains(&app(two(), json!({"spec": {"tolerations": vec![json!({}); 10_000]}})), &[B, "10001 scheduling entries"]);
     let expressions = json!([{"key": "k", "operator": "In", "values": vec!["v"; 5000]}]);
     for labels in [json!({}), json!({"of": "another"})] {
         let mut crowded = (0..100).fold(two(), |fleet, index| fleet.pod(&format!("p{index}"), "node-a", |pod| pod));
         let selector = json!({"matchLabels": labels, "matchExpressions": expressions});
         crowded.budgets.push(json!({"metadata": {"namespace": "shop"}, "spec": {"selector": selector}}));
-        assert_tells(&crowded, &[B, "more than 500000 comparisons"]);
+        assert_step_contains(&crowded, &[B, "more than 500000 comparisons"]);
     }
 
     let unread = |fleet| Fleet { failing: [(Need::PodsOn("node-a".into()), "too large".into())].into(), ..fleet };
-    assert_tells(&unread(two()), &[B, "can't check whether it is safe to drain: the Pods on Node node-a: too large"]);
-    assert_tells(&unread(surged(mins(16))), &["rollback: ", "restore node-a"]);
+    assert_step_contains(&unread(two()), &[B, "can't check whether it is safe to drain: the Pods on Node node-a: too large"]);
+    assert_step_contains(&unread(surged(mins(16))), &["rollback: ", "restore node-a"]);
 }
 
 #[test]
@@ -169,22 +184,22 @@ fn last_chance(fleet: Fleet) -> Fleet {
 fn without_a_grace_period_a_held_node_is_cordoned_first_and_given_up_without_a_failure() {
     let held = |fleet| last_chance(protected(fleet));
     let alone = held(due());
-    assert_tells(&held(two()), &[B]);
+    assert_step_contains(&held(two()), &[B]);
     for fleet in [&alone, &held(fleet().awaiting(mins(5)))] {
         let told = check(fleet);
         assert!(told.contains("cordon node-a") && !told.contains("create the placeholder"), "{told}");
     }
-    assert_tells(&last_chance(fleet().awaiting(mins(5))), &["create the placeholder"]);
-    assert_tells(
+    assert_step_contains(&last_chance(fleet().awaiting(mins(5))), &["create the placeholder"]);
+    assert_step_contains(
         &held(fleet().awaiting(mins(16))),
         &["release: canceling the rotation of NodeClaim a: its node is still held", "back off a", "WithoutOutcome"],
     );
     let again = alone.clone().old_claim(|claim| claim.state("failed").note(keys::FAILED_AT, ago(mins(40))));
-    assert_tells(&again, &["anchor web on a |"]);
-    assert_tells(&again.anchored("a"), &["NoRetry"]);
+    assert_step_contains(&again, &["anchor web on a |"]);
+    assert_step_contains(&again.anchored("a"), &["NoRetry"]);
 
     let job = |fleet| app(fleet, json!({"spec": {"restartPolicy": "Never"}}));
-    assert_tells(&job(alone), &["create the placeholder"]);
+    assert_step_contains(&job(alone), &["create the placeholder"]);
     assert!(deletes(&job(held(surged(mins(5))))) && !deletes(&held(surged(mins(5)))));
 }
 
@@ -211,7 +226,7 @@ fn each_check_stops_the_deletion_of_the_old_claim() {
     assert!(!deletes(&resumed.clone().change(Kind::Node, "node-b", |node| node.frozen("other"))));
     let starting = resumed.change(Kind::NodeClaim, "b", |claim| claim.condition("Initialized", "False"));
     assert_eq!([0, 11].map(|later| only_step(&starting.when(now() + mins(later))).action), [Action::AwaitSurge, Action::Release]);
-    assert_tells(&protected(surged(mins(16))), &["RotationFailed", "the old node is held: Pod shop/app-a"]);
+    assert_step_contains(&protected(surged(mins(16))), &["RotationFailed", "the old node is held: Pod shop/app-a"]);
 
     let fallback = last_chance(due().surge("forcefulFallback", json!({"enabled": true})));
     for good in [fallback.clone(), fallback.anchored("a").note(keys::ROTATION_MODE, keys::MODE_FORCEFUL_FALLBACK)] {
@@ -229,7 +244,7 @@ fn a_rollback_deletes_only_the_node_that_came_for_its_placeholder() {
     assert!(!check(&nominated("bb")).contains("SurgeNodeNotReady"));
     let serving = nominated("b").pod("there", "node-b", |pod| pod).change(Kind::NodeClaim, "b", |claim| claim.age(mins(14)));
     assert!(!deletes(&serving));
-    assert_tells(&serving, &["SurgeNodeNotReady on NodePool web (b)"]);
+    assert_step_contains(&serving, &["SurgeNodeNotReady on NodePool web (b)"]);
 }
 
 #[test]
@@ -238,7 +253,7 @@ fn an_anchor_opens_no_gate_and_an_empty_one_is_none() {
         action(&two().anchored("a").when(now() + hours(5)))
             .starts_with("release: canceling the rotation of NodeClaim a: the next maintenance window")
     );
-    assert_tells(&two().anchored(""), &["sweep: drop orphans of web", A]);
+    assert_step_contains(&two().anchored(""), &["sweep: drop orphans of web", A]);
 }
 
 /// So many pools, each with a due node.
@@ -267,25 +282,28 @@ fn while_no_node_comes_one_pool_tries_for_all() {
         [5, 1, 0, 5]
     );
     assert_eq!(starts(protected(failed(3).awaiting(mins(1)))), 1, "a node that is only cordoned tries for nobody");
-    assert_tells(&failed(3), &["NoLaunches on NodePool p00", "only NodePool p03 keeps retrying"]);
+    assert_step_contains(&failed(3), &["NoLaunches on NodePool p00", "only NodePool p03 keeps retrying"]);
 }
 
 #[test]
 fn karpenter_is_not_called_silent_if_it_lacks_capacity_or_launches_a_node() {
     let waiting = placed(|pod| pod.age(mins(5)));
-    assert_tells(&waiting, &["SurgeIgnored"]);
+    assert_step_contains(&waiting, &["SurgeIgnored"]);
     let starting = json!({"spec": {"taints": [{"key": "readiness.k8s.io/network", "effect": "NoSchedule"}]}});
     assert_eq!(
         only_step(&waiting.clone().host("b", |claim| claim).patch(Kind::Node, "node-b", starting)).events().cloned().collect::<Vec<_>>(),
         []
     );
-    assert_tells(&waiting.event("karpenter", "InsufficientCapacityError", "sold out"), &["SurgeUnschedulable", "karpenter: sold out"]);
+    assert_step_contains(
+        &waiting.event("karpenter", "InsufficientCapacityError", "sold out"),
+        &["SurgeUnschedulable", "karpenter: sold out"],
+    );
 }
 
 #[test]
 fn volumes_block_a_drain_only_while_karpenter_waits_for_them() {
     let blames = |reason: &str| {
-        let fleet = fleet().mirrored("a", mins(20)).host("a", |claim| claim.state("draining").deleting(mins(20)));
+        let fleet = fleet().with_draining_anchor("a", mins(20)).host("a", |claim| claim.state("draining").deleting(mins(20)));
         let status = json!({"status": {"conditions": [{"type": "VolumesDetached", "status": "False", "reason": reason}]}});
         action(&fleet.patch(Kind::NodeClaim, "a", status)).contains("VolumesDetached is False")
     };

@@ -11,7 +11,7 @@ fn held() -> Fleet {
 fn a_held_node_lets_the_others_go_first_and_is_reported() {
     let words = "NodeHeld on NodePool web (a): The node of NodeClaim a can't be drained now: Pod shop/app-a: PodDisruptionBudget app allows \
                  no disruption (1 healthy, 1 desired). Other nodes are replaced first; this one can be replaced anyway from ";
-    assert_tells(&held(), &["web: start: starting the rotation of NodeClaim b on Node node-b", words]);
+    assert_step_contains(&held(), &["web: start: starting the rotation of NodeClaim b on Node node-b", words]);
     assert_eq!(buckets(&only_step(&held())), "held 1, eligible 1");
 }
 
@@ -24,8 +24,8 @@ fn the_protected_pod_of_a_pass_holds_no_node() {
     };
     let own = config().placeholder.namespace;
     assert_eq!(action(&with_job(&own, "noderotation")), STARTS);
-    assert_tells(&with_job(&own, "backup"), &["NodeHeld"]);
-    assert_tells(&with_job("shop", "noderotation"), &["NodeHeld"]);
+    assert_step_contains(&with_job(&own, "backup"), &["NodeHeld"]);
+    assert_step_contains(&with_job("shop", "noderotation"), &["NodeHeld"]);
 }
 
 #[test]
@@ -35,12 +35,12 @@ fn many_held_nodes_do_not_hide_a_free_one() {
         let name = format!("held-{index}");
         fleet = fleet.claim(&name, |claim| claim.age(days(8))).change(Kind::Pod, &format!("app-{name}"), |pod| pod.label("app", "a"));
     }
-    assert_tells(&fleet, &["start: starting the rotation of NodeClaim b"]);
+    assert_step_contains(&fleet, &["start: starting the rotation of NodeClaim b"]);
 }
 
 #[test]
 fn a_held_node_is_drained_at_its_last_chance_if_that_ends() {
-    assert_tells(&due().budgeted().old_claim(|claim| claim.age(days(14) - hours(3))), &["create the placeholder of a"]);
+    assert_step_contains(&due().budgeted().old_claim(|claim| claim.age(days(14) - hours(3))), &["create the placeholder of a"]);
     let told = check(&held().old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null)));
     assert!(told.contains("It is drained as soon as nothing blocks the drain. Relax the PDB") && !told.contains("never"), "{told}");
 }
@@ -53,7 +53,7 @@ fn a_node_that_karpenter_replaces_itself_is_left_alone() {
     };
     assert_eq!(disrupted(due()).map(|fleet| action(&fleet)), ["idle: no node can start yet: Karpenter is replacing NodeClaim a", IDLE]);
     for fleet in disrupted(surged(mins(5))) {
-        assert_tells(
+        assert_step_contains(
             &fleet,
             &["release: canceling the rotation of NodeClaim a: Karpenter is already replacing its node\n", "WithoutOutcome"],
         );
@@ -91,10 +91,10 @@ fn a_host_that_cannot_take_the_pods_gets_a_larger_successor() {
         (hosted(&json!({"nodeSelector": {"disk": "fast"}}), &plain, "9"), "Pod shop/app-a requires a different value of disk"),
     ] {
         let why = format!("await-surge: the placeholder's node node-b can't run the Pods of the old node: {why}");
-        assert_tells(&fleet, &[&why, "so the placeholder is recreated with the size of a whole node\n"]);
+        assert_step_contains(&fleet, &[&why, "so the placeholder is recreated with the size of a whole node\n"]);
     }
     for fleet in [hosted(&plain, &plain, "2"), may_spread, must_spread.change(Kind::Pod, "there", |pod| pod.unlabel("app"))] {
-        assert_tells(&fleet, &["drain: Node node-b (provisioned) is Ready"]);
+        assert_step_contains(&fleet, &["drain: Node node-b (provisioned) is Ready"]);
     }
 }
 
@@ -103,7 +103,7 @@ fn a_misfit_that_takes_even_a_whole_node_is_cordoned_also_after_a_shortage() {
     let port = json!({"containers": [{"name": "c", "ports": [{"hostPort": 9100}]}]});
     let whole = hosted(&port, &port, "9").change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, keys::WHOLE_NODE));
     let older = whole.change(Kind::NodeClaim, "b", |claim| claim.age(days(1)));
-    assert_tells(&older.old_claim(|claim| claim.note(keys::SHORTAGE, "true")), &["cordon node-b"]);
+    assert_step_contains(&older.old_claim(|claim| claim.note(keys::SHORTAGE, "true")), &["cordon node-b"]);
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn with_several_slots_a_misfit_that_was_launched_for_an_earlier_rotation_is_cord
 fn a_startup_taint_that_the_pool_does_not_list_is_reported() {
     let taint = json!([{"key": "cni.example.com/starting", "effect": "NoSchedule"}]);
     let fleet = placed(|pod| pod).host("b", |claim| claim).change(Kind::Node, "node-b", |node| node.spec("taints", taint.clone()));
-    assert_tells(
+    assert_step_contains(
         &fleet,
         &[
             "StartupTaintUnlisted on NodePool web (cni.example.com/starting): [the words of the action]",

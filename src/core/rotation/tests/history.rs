@@ -49,7 +49,7 @@ fn an_idle_pass_adds_nothing_until_a_window_closes() {
 
 #[test]
 fn a_window_waits_for_its_rotation_and_names_it() {
-    let draining = after(fleet().claim("a", |claim| claim.state("draining").deleting(mins(1))).mirrored("a", mins(1)));
+    let draining = after(fleet().claim("a", |claim| claim.state("draining").deleting(mins(1))).with_draining_anchor("a", mins(1)));
     assert_eq!(history(&later(&draining, mins(181))).windows, []);
     assert_eq!(history(&later(&draining, hours(5))).windows.len(), 1, "but not for ever");
     let done = later(&later(&draining.without(Kind::NodeClaim, "a"), mins(182)), mins(183));
@@ -60,7 +60,7 @@ fn a_window_waits_for_its_rotation_and_names_it() {
 fn our_own_deletion_just_before_a_deadline_is_no_expiry() {
     let near = after(fleet().claim("a", |claim| claim.age(days(14) - secs(30))).setting("suspend", json!(true)));
     assert_eq!(history(&near).deadlines.len(), 1);
-    let drained = near.mirrored("a", secs(1)).without(Kind::NodeClaim, "a");
+    let drained = near.with_draining_anchor("a", secs(1)).without(Kind::NodeClaim, "a");
     let tally = history(&later(&later(&drained, mins(1)), mins(2))).current;
     assert_eq!((tally.replaced.count, tally.expired.count, tally.unseen.count), (1, 0, 0));
 }
@@ -170,7 +170,7 @@ fn a_marked_node_that_was_replaced_while_no_pass_ran_is_no_expiry() {
 
 /// The drain of `a` began that long ago. No PDB selects its Pod, and a DaemonSet waits for its turn.
 fn draining_for(span: TimeDelta) -> Fleet {
-    fleet().mirrored("a", span).claim("a", |claim| claim.state("draining").deleting(span)).agent("node-a", "True")
+    fleet().with_draining_anchor("a", span).claim("a", |claim| claim.state("draining").deleting(span)).agent("node-a", "True")
 }
 
 /// Returns the Pods that `DrainForced` lists.

@@ -33,8 +33,8 @@ fn down() -> Fleet {
 
 #[test]
 fn nothing_starts_for_twice_the_settle_timeout_after_the_alert() {
-    assert_tells(&down(), &["(time-to-act)", "write noderotation.io/alerted-at", "Rotations resume at 2026-12-02T03:20:00Z"]);
-    assert_eq!(started(&down().surge("maxSurge", json!(3)).proven()), "");
+    assert_step_contains(&down(), &["(time-to-act)", "write noderotation.io/alerted-at", "Rotations resume at 2026-12-02T03:20:00Z"]);
+    assert_eq!(started(&down().surge("maxSurge", json!(3)).with_passed_canary()), "");
     assert_eq!([mins(20) - secs(1), mins(20)].map(|since| started(&down().note(keys::ALERTED_AT, ago(since)))), ["", "a"]);
 }
 
@@ -66,6 +66,6 @@ fn a_workload_that_was_unhealthy_before_or_only_raises_a_warning_causes_no_wait(
         .into_iter()
         .fold(with(json!({"workloads": [[workload, 3]]})), |fleet, node| fleet.running("crashing", node, |pod| pod));
     for fleet in [with(json!({"ill": [workload]})), two_of_three] {
-        assert_tells(&fleet, &["web: start", "WorkloadNotBack"]);
+        assert_step_contains(&fleet, &["web: start", "WorkloadNotBack"]);
     }
 }

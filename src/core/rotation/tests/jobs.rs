@@ -94,7 +94,7 @@ fn a_single_long_job_or_another_hold_keeps_the_node_uncordoned() {
 
 #[test]
 fn a_long_job_among_new_ones_is_reported_as_a_hold() {
-    assert_tells(&restarted(days(3)).with_job("a", mins(5)).with_job("a", hours(7)), &["Warning NodeHeld"]);
+    assert_step_contains(&restarted(days(3)).with_job("a", mins(5)).with_job("a", hours(7)), &["Warning NodeHeld"]);
 }
 
 #[test]
@@ -123,14 +123,14 @@ fn the_wait_outlasts_ready_timeout_without_a_warning() {
 #[test]
 fn when_the_jobs_have_finished_the_attempt_gets_a_full_ready_timeout() {
     let finished = long_lived(fleet().claim("a", |claim| claim.age(days(11)))).cordoned(mins(50));
-    assert_tells(&finished, &["web: await-surge", "NodeClaim a: write noderotation.io/started-at"]);
-    assert_tells(&finished.old_claim(|claim| claim.note(keys::STARTED_AT, ago(mins(1)))), &["create the placeholder of a"]);
+    assert_step_contains(&finished, &["web: await-surge", "NodeClaim a: write noderotation.io/started-at"]);
+    assert_step_contains(&finished.old_claim(|claim| claim.note(keys::STARTED_AT, ago(mins(1)))), &["create the placeholder of a"]);
 }
 
 #[test]
 fn a_request_ends_the_wait() {
     let requested = busy().cordoned(mins(50)).old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
-    assert_tells(&requested, &["NodeClaim a: write noderotation.io/started-at"]);
+    assert_step_contains(&requested, &["NodeClaim a: write noderotation.io/started-at"]);
 }
 
 #[test]
@@ -149,18 +149,18 @@ fn the_node_is_uncordoned_without_a_failure_when_its_time_is_over() {
         (waiting().note(keys::ABORT, "a"), "a user aborted that"),
         (waiting().with_job("a", hours(7)), "6 hours have passed"),
     ] {
-        assert_tells(&fleet, &[why, UNCORDONS_A, "WithoutOutcome"]);
+        assert_step_contains(&fleet, &[why, UNCORDONS_A, "WithoutOutcome"]);
     }
     assert!(!check(&always_open(busy()).cordoned(hours(6) - secs(1))).contains(UNCORDONS_A));
 }
 
 #[test]
 fn unblocked_nodes_come_first_and_busy_nodes_take_turns() {
-    assert_tells(&busy().claim("b", |claim| claim), &["starting the rotation of NodeClaim b"]);
+    assert_step_contains(&busy().claim("b", |claim| claim), &["starting the rotation of NodeClaim b"]);
     let both = long_lived(fleet().busy("a").busy("b"));
-    assert_tells(&both, &["starting the rotation of NodeClaim a"]);
+    assert_step_contains(&both, &["starting the rotation of NodeClaim a"]);
     let tried = both.old_claim(|claim| claim.state("failed").note(keys::FAILED_AT, ago(days(3))));
-    assert_tells(&tried, &["starting the rotation of NodeClaim b"]);
+    assert_step_contains(&tried, &["starting the rotation of NodeClaim b"]);
 }
 
 fn requested(claim: Object) -> Object {
@@ -172,7 +172,7 @@ fn the_wait_gives_its_slot_only_to_a_node_that_is_requested_or_at_its_last_chanc
     let waiting = || busy().cordoned(mins(50));
     let at_last_chance = waiting().claim("b", |claim| claim.age(days(13))).with_job("b", mins(5));
     for fleet in [waiting().claim("b", requested), at_last_chance.clone(), at_last_chance.claim("c", |claim| claim)] {
-        assert_tells(&fleet, &["NodeClaim b needs its slot", UNCORDONS_A]);
+        assert_step_contains(&fleet, &["NodeClaim b needs its slot", UNCORDONS_A]);
     }
     let with_free_slot = waiting().claim("b", requested).surge("maxSurge", json!(2));
     let cannot_start = waiting().claim("b", requested).note(keys::LAST_ROTATION_AT, ago(mins(1)));
@@ -183,7 +183,10 @@ fn the_wait_gives_its_slot_only_to_a_node_that_is_requested_or_at_its_last_chanc
 
 #[test]
 fn the_wait_is_not_the_canary() {
-    assert_tells(&long_lived(busy().cordoned(mins(50)).busy("b")).surge("maxSurge", json!(3)), &["starting the rotation of NodeClaim b"]);
+    assert_step_contains(
+        &long_lived(busy().cordoned(mins(50)).busy("b")).surge("maxSurge", json!(3)),
+        &["starting the rotation of NodeClaim b"],
+    );
 }
 
 /// `a` has been cordoned for 50 minutes, and its Jobs have finished.
@@ -254,7 +257,7 @@ fn a_node_with_young_jobs_is_only_held_once_a_cordon_has_run_out() {
 #[test]
 fn a_node_with_a_job_of_over_six_hours_is_held_and_the_next_one_is_cordoned() {
     let fleet = long_lived(fleet().busy("a").busy("b")).with_job("a", hours(7));
-    assert_tells(&fleet, &["starting the rotation of NodeClaim b"]);
+    assert_step_contains(&fleet, &["starting the rotation of NodeClaim b"]);
     assert_eq!(held(&fleet), (1, true));
 }
 
@@ -272,7 +275,7 @@ fn entangled(fleet: &Fleet) -> [Fleet; 2] {
 #[test]
 fn the_wait_does_not_hold_a_node_that_shares_a_workload_or_a_pdb() {
     for fleet in entangled(&busy().cordoned(mins(50)).claim("b", |claim| claim)) {
-        assert_tells(&fleet.surge("maxSurge", json!(2)).proven(), &["starting the rotation of NodeClaim b"]);
+        assert_step_contains(&fleet.surge("maxSurge", json!(2)).with_passed_canary(), &["starting the rotation of NodeClaim b"]);
     }
 }
 
@@ -280,7 +283,7 @@ fn the_wait_does_not_hold_a_node_that_shares_a_workload_or_a_pdb() {
 fn beside_b(change: impl FnOnce(Object) -> Object) -> Fleet {
     let started = |claim: Object| change(claim.state("pending").note(keys::STARTED_AT, ago(mins(1))));
     let both = long_lived(due().cordoned(mins(50)).claim("b", started));
-    both.surge("maxSurge", json!(2)).proven().note(keys::FURTHER_ROTATIONS, r#"[{"claim": "b"}]"#)
+    both.surge("maxSurge", json!(2)).with_passed_canary().note(keys::FURTHER_ROTATIONS, r#"[{"claim": "b"}]"#)
 }
 
 fn ends_wait(fleet: &Fleet, claim: &str) -> bool {
@@ -333,7 +336,7 @@ fn a_finished_wait_launches_nothing_while_another_nodepool_tries_for_all() {
 
 #[test]
 fn a_node_that_is_no_longer_due_is_uncordoned() {
-    assert_tells(&busy().cordoned(mins(50)).setting("ageThreshold", json!("400h")), &[UNCORDONS_A, "no longer due"]);
+    assert_step_contains(&busy().cordoned(mins(50)).setting("ageThreshold", json!("400h")), &[UNCORDONS_A, "no longer due"]);
 }
 
 #[test]
@@ -371,8 +374,8 @@ fn a_job_that_a_pdb_protects_is_waited_for_even_in_its_init_containers() {
         fleet.budgets[0]["status"] = json!({"currentHealthy": 0, "desiredHealthy": 0, "disruptionsAllowed": 0, "expectedPods": 0});
         fleet
     };
-    assert_tells(&with_job(mins(1)), &["web: idle", "Normal AwaitingJobs"]);
-    assert_tells(&with_job(hours(7)), &["web: idle", "Warning NodeHeld", "Wait until the Pod completes"]);
+    assert_step_contains(&with_job(mins(1)), &["web: idle", "Normal AwaitingJobs"]);
+    assert_step_contains(&with_job(hours(7)), &["web: idle", "Warning NodeHeld", "Wait until the Pod completes"]);
 }
 
 #[test]

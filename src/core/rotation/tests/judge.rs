@@ -82,10 +82,13 @@ fn effects_on_a_pool() {
         ("on a", pool(fleet().anchored("a"))),
         ("on a, signed by us", pool(fleet().anchored("a").note(keys::WRITTEN_BY, PASS))),
         ("on a, with totals", pool(fleet().anchored("a").note(keys::TOTALS, totals).note(keys::LAST_FAILURE_AT, ago(mins(5))))),
-        ("on a, draining", pool(fleet().mirrored("a", mins(3)))),
-        ("on a, draining since the future", pool(fleet().mirrored("a", mins(-3)))),
-        ("on a, draining, broken times", pool(fleet().mirrored("a", mins(3)).note(keys::SURGE_WAIT, "x").note(keys::DRAINING_AT, "x"))),
-        ("on a, fallback", pool(fleet().mirrored("a", mins(3)).note(keys::ROTATION_MODE, "forceful-fallback"))),
+        ("on a, draining", pool(fleet().with_draining_anchor("a", mins(3)))),
+        ("on a, draining since the future", pool(fleet().with_draining_anchor("a", mins(-3)))),
+        (
+            "on a, draining, broken times",
+            pool(fleet().with_draining_anchor("a", mins(3)).note(keys::SURGE_WAIT, "x").note(keys::DRAINING_AT, "x")),
+        ),
+        ("on a, fallback", pool(fleet().with_draining_anchor("a", mins(3)).note(keys::ROTATION_MODE, "forceful-fallback"))),
         ("on b", pool(fleet().anchored("b"))),
         ("on b, signed by us", pool(fleet().anchored("b").note(keys::WRITTEN_BY, PASS))),
     ];

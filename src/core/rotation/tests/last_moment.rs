@@ -39,12 +39,12 @@ fn nodes_that_cannot_be_replaced_do_not_use_up_the_time_of_one_that_can() {
 
 #[test]
 fn only_the_node_that_is_out_of_time_is_marked_and_an_event_names_it() {
-    let fleet = out_of_time(by_karpenter().proven().hashed("a", |claim| claim).hashed("b", |claim| claim));
+    let fleet = out_of_time(by_karpenter().with_passed_canary().hashed("a", |claim| claim).hashed("b", |claim| claim));
     assert_eq!(starts(&fleet), "a b");
     for (safeguard, reason) in OF_A_POOL.into_iter().zip(["PauseOverridden", "PauseOverridden", "SafeguardYielded"]) {
         let fleet = troubles::add(fleet.clone(), safeguard);
         assert_eq!(starts(&fleet), "a", "{safeguard}");
-        assert_tells(
+        assert_step_contains(
             &fleet,
             &[
                 reason,
@@ -57,21 +57,21 @@ fn only_the_node_that_is_out_of_time_is_marked_and_an_event_names_it() {
 #[test]
 fn the_mark_of_a_node_that_has_time_is_taken_back_while_another_one_has_none() {
     let fleet = troubles::add(waiting(mins(1)).hashed("late", |claim| claim.age(LAST_MOMENT)), Paused);
-    assert_tells(&fleet, &["NodeClaim a: remove the mark"]);
+    assert_step_contains(&fleet, &["NodeClaim a: remove the mark"]);
 }
 
 #[test]
 fn the_drain_of_a_node_that_has_time_waits_while_another_one_has_none() {
     let fleet = troubles::add(surged(mins(5)).claim("late", |claim| claim.age(LAST_MOMENT)), Paused);
-    assert_tells(&fleet, &["is blocked (paused)"]);
-    assert_tells(&out_of_time(fleet), &["delete claim a", "PauseOverridden"]);
+    assert_step_contains(&fleet, &["is blocked (paused)"]);
+    assert_step_contains(&out_of_time(fleet), &["delete claim a", "PauseOverridden"]);
 }
 
 #[test]
 fn drifted_nodes_that_have_time_are_kept_from_karpenter_while_another_one_has_none() {
     let fleet = out_of_time(by_karpenter().hashed("a", |claim| claim)).setting("driftInWindows", json!(true)).host("x", Object::drifted);
     let paused = troubles::add(fleet, Paused);
-    assert_tells(&paused, &["protect node-x for x"]);
+    assert_step_contains(&paused, &["protect node-x for x"]);
     assert_eq!(budgets(&only_step(&paused)), ["0"]);
 }
 
@@ -89,9 +89,12 @@ fn a_long_grace_period_leaves_the_nodes_their_last_windows() {
 #[test]
 fn an_overridden_hold_is_reported_at_the_drain() {
     let ill = troubles::add(surged(mins(5)), WorkloadDown);
-    assert_tells(
+    assert_step_contains(
         &out_of_time(ill.clone()),
         &["delete claim a", "Warning SafeguardYielded", "shop/db would be left with 0 of 2 Pods Ready"],
     );
-    assert_tells(&ill.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))), &["SafeguardYielded", "a user requested it"]);
+    assert_step_contains(
+        &ill.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))),
+        &["SafeguardYielded", "a user requested it"],
+    );
 }

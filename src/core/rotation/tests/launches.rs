@@ -48,7 +48,7 @@ fn many_small_pods_and_whole_nodes_prefer_the_old_type() {
 fn a_node_that_is_too_small_goes_when_the_placeholder_grows() {
     let unbound = launched(of_type(placed(|pod| pod.requesting(json!({"cpu": "5"}))), "a", "large"), "b", |claim| claim);
     let unbound = launched(unbound, "c", starting);
-    assert_tells(
+    assert_step_contains(
         &unbound,
         &[
             "the new node node-b has less allocatable capacity than Karpenter expected, so the placeholder is recreated with the size of a whole node",
@@ -58,7 +58,7 @@ fn a_node_that_is_too_small_goes_when_the_placeholder_grows() {
     assert_eq!(reaped(&of_type(unbound.clone(), "c", "large")), ["b"], "the larger placeholder can use it");
 
     let whole = unbound.change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"));
-    assert_tells(&whole, &["web: rollback", "was rolled back: the new node node-b has less allocatable capacity"]);
+    assert_step_contains(&whole, &["web: rollback", "was rolled back: the new node node-b has less allocatable capacity"]);
     assert_eq!(reaped(&whole), ["b", "c"]);
 
     let no_slots =
@@ -71,7 +71,7 @@ fn the_fourth_node_that_does_not_take_the_placeholder_ends_the_attempt() {
     let with = |names: &[&str]| names.iter().fold(placed(|pod| pod), |fleet, name| launched(fleet, name, |claim| claim));
     assert_eq!(only_step(&with(&["b", "c", "d"])).action, Action::AwaitSurge);
     let four = with(&["b", "c", "d", "e"]);
-    assert_tells(&four, &["was rolled back: the placeholder was not scheduled on any of 4 new nodes"]);
+    assert_step_contains(&four, &["was rolled back: the placeholder was not scheduled on any of 4 new nodes"]);
     assert_eq!(reaped(&four), ["b", "c", "d", "e"]);
     assert_eq!(only_step(&four.pod("work", "node-b", |pod| pod)).action, Action::AwaitSurge, "others have taken one");
 }
@@ -130,9 +130,11 @@ fn only_the_reason_of_this_pool_is_quoted_and_none_while_a_node_starts() {
 
 #[test]
 fn nodes_without_our_label_are_restored_too() {
-    let done =
-        fleet().mirrored("a", mins(1)).host("b", |claim| claim).change(Kind::Node, "node-b", |node| node.frozen("a").unlabel(keys::MARKED));
-    assert_tells(&done, &["web: complete", "restore node-b from a"]);
+    let done = fleet()
+        .with_draining_anchor("a", mins(1))
+        .host("b", |claim| claim)
+        .change(Kind::Node, "node-b", |node| node.frozen("a").unlabel(keys::MARKED));
+    assert_step_contains(&done, &["web: complete", "restore node-b from a"]);
 }
 
 #[test]
@@ -160,6 +162,6 @@ fn a_failed_attempt_gives_the_age_of_its_last_instance_that_never_joined_however
             claim.status("nodeName", Value::Null).status("conditions", json!([{"type": "Launched", "status": "True"}]))
         };
         let why = format!("never joined the cluster: NodeClaim b was launched, but its Node has not registered after {age}m");
-        assert_tells(&fleet.host("b", unjoined).without(Kind::Node, "node-b"), &["RotationFailed", &why]);
+        assert_step_contains(&fleet.host("b", unjoined).without(Kind::Node, "node-b"), &["RotationFailed", &why]);
     }
 }

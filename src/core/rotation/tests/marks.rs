@@ -75,10 +75,10 @@ fn taints(fleet: &Fleet) -> [usize; 2] {
 fn one_node_is_replaced_first_then_as_many_as_the_strictest_limit_allows() {
     let fleet = by_karpenter().with("a b c d");
     assert_snapshot!(check(&fleet));
-    assert_eq!(starts(&fleet.clone().proven()), "a b c");
-    assert_eq!(starts(&fleet.clone().proven().budget("2")), "a b");
-    assert_eq!(starts(&draining(mins(1)).with("b c d").proven()), "b c");
-    let limited = decided(&fleet.proven(), &Config { max_in_flight: Some(1), ..config() });
+    assert_eq!(starts(&fleet.clone().with_passed_canary()), "a b c");
+    assert_eq!(starts(&fleet.clone().with_passed_canary().budget("2")), "a b");
+    assert_eq!(starts(&draining(mins(1)).with("b c d").with_passed_canary()), "b c");
+    let limited = decided(&fleet.with_passed_canary(), &Config { max_in_flight: Some(1), ..config() });
     assert_eq!(started(&limited.steps["web"]), "a");
 }
 
@@ -135,7 +135,7 @@ fn if_other_nodes_use_up_the_budgets_for_long_the_pool_uses_placeholders() {
     let fleet = by_karpenter().with("a").budget("10%").host("b", |claim| claim);
     let unready = fleet.clone().change(Kind::Node, "node-b", |node| node.condition("Ready", "Unknown"));
     assert_eq!([&fleet, &unready, &unready.clone().budget("2")].map(starts), ["a", "placeholder a", "a"]);
-    assert_tells(&unready, &["DisruptionBlocked", "Node node-b is not Ready"]);
+    assert_step_contains(&unready, &["DisruptionBlocked", "Node node-b is not Ready"]);
     let drains = |minutes| fleet.clone().change(Kind::NodeClaim, "b", |claim| claim.deleting(mins(minutes)));
     assert_eq!([&drains(5), &drains(30)].map(starts), ["", "placeholder a"]);
 }
@@ -143,7 +143,8 @@ fn if_other_nodes_use_up_the_budgets_for_long_the_pool_uses_placeholders() {
 #[test]
 fn each_mark_needs_room_for_a_whole_node_beside_all_that_are_in_flight() {
     for (resource, limit) in [("nodes", ["6", "5"]), ("cpu", ["24", "23"])] {
-        let limited = |fleet: Fleet, limit| starts(&fleet.proven().limits(json!({resource: limit}), json!({"cpu": "12", "nodes": "3"})));
+        let limited =
+            |fleet: Fleet, limit| starts(&fleet.with_passed_canary().limits(json!({resource: limit}), json!({"cpu": "12", "nodes": "3"})));
         assert_eq!(limit.map(|limit| limited(by_karpenter().with("a b c d"), limit)), ["a b", "a"], "{resource}");
         assert_eq!(limit.map(|limit| limited(waiting(mins(1)).with("b c d"), limit)), ["b", ""], "{resource}");
         assert_eq!(limit.map(|limit| limited(draining(mins(1)).with("b c d e"), limit)), ["b", ""], "{resource}");
@@ -160,7 +161,7 @@ fn a_prelaunch_needs_room_of_its_own() {
 
 #[test]
 fn a_pool_at_its_limits_gets_one_mark_at_a_time_and_no_taint() {
-    let fleet = by_karpenter().with("a b c").proven().change(Kind::Node, "node-b", |node| node.label(keys::DUE, "true"));
+    let fleet = by_karpenter().with("a b c").with_passed_canary().change(Kind::Node, "node-b", |node| node.label(keys::DUE, "true"));
     let limited = |cpu: &str| fleet.clone().limits(json!({"cpu": cpu}), json!({"cpu": "12"}));
     let seen = ["8", "12", "16"].map(|cpu| (starts(&limited(cpu)), taints(&limited(cpu))));
     assert_eq!(seen, [("a".into(), [0, 1]), ("a".into(), [0, 1]), ("a".into(), [2, 0])]);
@@ -252,7 +253,7 @@ pub fn budgets(step: &Step) -> Vec<String> {
 
 #[test]
 fn drift_gets_the_slots_that_the_placeholder_and_other_pools_leave() {
-    let drifting = fleet().setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).proven();
+    let drifting = fleet().setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).with_passed_canary();
     let drifting = ["x", "y", "z"].into_iter().fold(drifting, |fleet, name| fleet.host(name, Object::drifted));
     assert_eq!(budgets(&only_step(&drifting)), ["3"]);
     assert_eq!(budgets(&only_step(&drifting.clone().claim("a", |claim| claim))), ["2"]);
@@ -263,7 +264,8 @@ fn drift_gets_the_slots_that_the_placeholder_and_other_pools_leave() {
 
 #[test]
 fn a_start_without_a_place_leaves_the_rotation_in_flight_alone() {
-    let running = by_karpenter().with("b c").mirrored("a", mins(1)).hashed("a", |claim| claim.state("draining").deleting(mins(1)));
+    let running =
+        by_karpenter().with("b c").with_draining_anchor("a", mins(1)).hashed("a", |claim| claim.state("draining").deleting(mins(1)));
     let fleet = running.other_pool("api", days(8));
     let step = &decided(&fleet, &Config { max_in_flight: Some(2), ..config() }).steps["web"];
     assert_eq!((step.action, &step.start, step.running.len()), (Action::AwaitDrain, &None, 1));
@@ -277,13 +279,13 @@ fn without_record(fleet: Fleet) -> Fleet {
 #[test]
 fn a_mark_and_a_record_each_go_alone_after_a_change_to_the_placeholder() {
     let changed = |fleet: Fleet| fleet.surge("by", json!("Placeholder")).surge("atOnce", Value::Null);
-    assert_tells(&changed(without_record(waiting(mins(1)))), &["NodeClaim a: remove the mark"]);
-    assert_tells(&changed(by_karpenter().recorded("gone", json!({"at": ago(hours(2))}))), &["record 0 NodeClaims"]);
+    assert_step_contains(&changed(without_record(waiting(mins(1)))), &["NodeClaim a: remove the mark"]);
+    assert_step_contains(&changed(by_karpenter().recorded("gone", json!({"at": ago(hours(2))}))), &["record 0 NodeClaims"]);
 }
 
 #[test]
 fn drifted_nodes_are_recorded_in_a_pool_that_uses_placeholders() {
-    assert_tells(&fleet().setting("driftInWindows", json!(true)).host("x", Object::drifted), &["record 1 NodeClaims"]);
+    assert_step_contains(&fleet().setting("driftInWindows", json!(true)).host("x", Object::drifted), &["record 1 NodeClaims"]);
 }
 
 #[test]
@@ -294,8 +296,8 @@ fn a_record_that_only_notes_an_ignored_mark_is_not_written_again() {
 
 #[test]
 fn a_mark_without_a_record_is_taken_back_before_another_is_set() {
-    let fleet = without_record(waiting(mins(1))).with("b").proven();
-    assert_tells(&fleet, &["NodeClaim a: remove the mark", "MarkRemoved"]);
+    let fleet = without_record(waiting(mins(1))).with("b").with_passed_canary();
+    assert_step_contains(&fleet, &["NodeClaim a: remove the mark", "MarkRemoved"]);
     assert_eq!(starts(&fleet), "");
 }
 
@@ -337,7 +339,7 @@ fn a_node_that_is_not_ready_uses_up_our_own_budget_for_drift_too() {
 
 #[test]
 fn a_mark_whose_place_older_drift_has_taken_waits_for_another() {
-    let fleet = waiting(mins(1)).setting("driftInWindows", json!(true)).proven();
+    let fleet = waiting(mins(1)).setting("driftInWindows", json!(true)).with_passed_canary();
     let fleet =
         fleet.hashed("x", |claim| claim.age(days(1)).drifted().disrupted("Drifted", secs(50))).recorded("x", json!({"due": "drift"}));
     let under = |max| budgets(&decided(&fleet, &Config { max_in_flight: Some(max), ..config() }).steps["web"]);
@@ -347,7 +349,7 @@ fn a_mark_whose_place_older_drift_has_taken_waits_for_another() {
 #[test]
 fn a_mark_that_the_record_has_lost_is_taken_back_and_its_name_stays_for_one_pass() {
     let lost = waiting(mins(1)).change(Kind::NodePool, "web", |pool| pool.unnote(keys::MARKS));
-    assert_tells(&lost, &["MarkRemoved", "record 1 NodeClaims"]);
+    assert_step_contains(&lost, &["MarkRemoved", "record 1 NodeClaims"]);
 }
 
 #[test]

@@ -135,8 +135,8 @@ fn the_budget_only_opens_for_a_drifted_or_marked_node_but_is_reported_as_open() 
     let draining = with_drifted_node().old_claim(|claim| claim.deleting(mins(1)));
     for (case, fleet, allowed) in [
         ("idle", in_windows(by_karpenter()), 0),
-        ("a placeholder starts", in_windows(due()).surge("atOnce", json!(3)).proven(), 0),
-        ("the last drifted node drains", draining.surge("atOnce", json!(3)).proven(), 0),
+        ("a placeholder starts", in_windows(due()).surge("atOnce", json!(3)).with_passed_canary(), 0),
+        ("the last drifted node drains", draining.surge("atOnce", json!(3)).with_passed_canary(), 0),
         ("drifted", with_drifted_node(), 1),
         ("marked", in_windows(waiting(mins(1))), 1),
         ("marked in this pass", in_windows(by_karpenter()).hashed("a", |claim| claim), 1),

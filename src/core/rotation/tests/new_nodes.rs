@@ -33,14 +33,17 @@ fn halted(fleet: Fleet, since: TimeDelta) -> Fleet {
 
 /// Three due nodes, and a first one that has gone.
 fn marking() -> Fleet {
-    ["a", "b", "c"].into_iter().fold(by_karpenter().proven(), |fleet, name| fleet.hashed(name, |claim| claim))
+    ["a", "b", "c"].into_iter().fold(by_karpenter().with_passed_canary(), |fleet, name| fleet.hashed(name, |claim| claim))
 }
 
 #[test]
 fn the_drain_waits_for_the_daemon_sets_of_the_new_node_and_the_failure_stops_the_pool() {
     let drains = |(old, new)| check(&surged(mins(5)).agent("node-a", old).agent("node-b", new)).contains(DRAINS);
     assert_eq!([("True", "True"), ("False", "False"), ("True", "False")].map(drains), [true, true, false]);
-    assert_tells(&failing(mins(16)), &["RotationFailed", "NewNodesBad", "DaemonSet shop/agent was Ready on the old node", keys::MOVED]);
+    assert_step_contains(
+        &failing(mins(16)),
+        &["RotationFailed", "NewNodesBad", "DaemonSet shop/agent was Ready on the old node", keys::MOVED],
+    );
     assert_eq!(starts(&halted(due(), mins(40))), "");
 }
 
@@ -50,7 +53,7 @@ fn a_daemon_set_can_pre_pull_if_the_timeouts_cover_the_pull() {
     let raised = |fleet: Fleet| fleet.surge("readyTimeout", json!("40m")).surge("settleTimeout", json!("30m"));
     let pulling = check(&raised(failing(mins(27))));
     assert!(pulling.contains("web: await-surge") && !pulling.contains("NewNodesBad"), "{pulling}");
-    assert_tells(&raised(surged(mins(28)).agent("node-a", "True").agent("node-b", "True")), &[DRAINS]);
+    assert_step_contains(&raised(surged(mins(28)).agent("node-a", "True").agent("node-b", "True")), &[DRAINS]);
 
     // A node that Karpenter has launched for other Pods pulls too.
     let beside_canary = running(due()).host("x", |claim| claim.age(mins(25))).agent("node-x", "False");
@@ -61,7 +64,7 @@ fn a_daemon_set_can_pre_pull_if_the_timeouts_cover_the_pull() {
 #[test]
 fn a_daemon_set_that_was_already_failing_on_an_existing_host_makes_the_placeholder_request_a_whole_node() {
     let with_host = |age| failing(mins(2)).change(Kind::NodeClaim, "b", |claim| claim.age(age));
-    assert_tells(&with_host(days(1)), &["but not on Node node-b, so the placeholder is recreated with the size of a whole node"]);
+    assert_step_contains(&with_host(days(1)), &["but not on Node node-b, so the placeholder is recreated with the size of a whole node"]);
     assert!(!check(&with_host(mins(3))).contains("recreated"), "its DaemonSet may still be starting");
     assert!(!check(&failing(mins(14))).contains("recreated"), "the next node would have the same AMI");
 }
@@ -84,7 +87,7 @@ fn an_existing_host_that_takes_even_a_whole_node_is_cordoned_if_another_node_can
 fn an_attempt_that_gets_no_other_node_names_the_daemon_set_and_uncordons_its_host() {
     let cordoned = rejected_twice(mins(16)).change(Kind::Node, "node-b", |node| node.held("a"));
     let waiting = cordoned.placeholder("a", |pod| pod.note(keys::RESERVATION, "whole-node"));
-    assert_tells(&waiting, &["no replacement node was usable", "shop/agent", "restore node-b"]);
+    assert_step_contains(&waiting, &["no replacement node was usable", "shop/agent", "restore node-b"]);
 }
 
 #[test]
@@ -107,7 +110,8 @@ fn a_daemon_set_without_a_pod_on_the_new_node_holds_the_drain_only_while_its_con
 
 #[test]
 fn it_holds_marks_and_drift_no_longer() {
-    let drifting = by_karpenter().proven().setting("driftInWindows", json!(true)).host("x", |claim| claim.age(days(1)).drifted());
+    let drifting =
+        by_karpenter().with_passed_canary().setting("driftInWindows", json!(true)).host("x", |claim| claim.age(days(1)).drifted());
     let with_new_node = |fleet: &Fleet, age| running(fleet.clone()).host("new", |claim| claim.age(age));
     assert_eq!([secs(59), secs(60)].map(|age| starts(&with_new_node(&marking(), age))), ["", "a b c"]);
     assert_eq!([secs(59), secs(60)].map(|age| budgets(&only_step(&with_new_node(&drifting, age))).concat()), ["0", "3"]);
@@ -129,15 +133,15 @@ fn the_canary_tests_the_ami_although_it_is_out_of_time() {
     let crowd = |fleet: Fleet| (0..8).fold(fleet, |fleet, index| fleet.claim(&format!("n{index}"), |claim| claim.age(days(13))));
     let pressed = |since| crowd(failing(since).old_claim(|claim| claim.age(days(13))));
     assert_eq!([mins(6), mins(14)].map(|since| check(&pressed(since)).contains(DRAINS)), [false, false]);
-    assert_tells(&pressed(mins(6)).proven(), &[DRAINS, "SafeguardYielded", "DaemonSet shop/agent"]);
-    assert_tells(&halted(pressed(mins(6)), mins(30)), &[DRAINS]);
+    assert_step_contains(&pressed(mins(6)).with_passed_canary(), &[DRAINS, "SafeguardYielded", "DaemonSet shop/agent"]);
+    assert_step_contains(&halted(pressed(mins(6)), mins(30)), &[DRAINS]);
 }
 
 #[test]
 fn at_the_last_attempt_a_daemon_set_gets_all_time_that_is_left() {
     let last = |since| failing(since).old_claim(|claim| claim.age(LAST_MOMENT));
     assert!(!check(&last(mins(11))).contains(DRAINS));
-    assert_tells(&last(mins(13)), &[DRAINS, "SafeguardYielded", "a retry would be too late"]);
+    assert_step_contains(&last(mins(13)), &[DRAINS, "SafeguardYielded", "a retry would be too late"]);
 }
 
 #[test]
@@ -197,7 +201,7 @@ fn a_halt_ends_when_the_daemon_set_recovers() {
 #[test]
 fn a_failure_that_an_earlier_version_stored_still_halts_the_pool() {
     let trial = json!({"since": ago(mins(40)), "daemonSets": ["shop/agent"], "hasWorkload": false, "failure": "it fails"});
-    assert_tells(&due().agent("node-a", "True").moved("web", "trial", trial), &["no rotation can start (new-nodes-bad): it fails"]);
+    assert_step_contains(&due().agent("node-a", "True").moved("web", "trial", trial), &["no rotation can start (new-nodes-bad): it fails"]);
 }
 
 #[test]

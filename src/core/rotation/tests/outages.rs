@@ -10,7 +10,7 @@ const WAITS: &str = "2 drains have left StatefulSet shop/one, StatefulSet shop/t
 /// The NodePool has free slots, and the NodeClaims `one` and `two` have each lost the only Pod of a workload of their name.
 fn after_two_drains(fleet: Fleet) -> Fleet {
     let drains = json!({"one": drain_of("one", mins(4)), "two": drain_of("two", mins(3))});
-    fleet.surge("maxSurge", json!(6)).proven().moved("web", "drains", drains).other_pool("other", mins(20))
+    fleet.surge("maxSurge", json!(6)).with_passed_canary().moved("web", "drains", drains).other_pool("other", mins(20))
 }
 
 fn with_new_pod(fleet: Fleet, workload: &str, ready: &str) -> Fleet {
@@ -37,7 +37,7 @@ fn no_rotation_starts_and_no_drain_begins_until_one_of_the_workloads_is_ready() 
         (rolled_out_within(mins(1)), [Action::AwaitSurge, Action::Drain]),
     ] {
         assert_eq!([two_down, one_down].map(|down| action_of(&down(fleet.clone()))), actions);
-        assert_tells(&two_down(fleet), &[WAITS]);
+        assert_step_contains(&two_down(fleet), &[WAITS]);
     }
 }
 
@@ -55,7 +55,7 @@ fn a_request_and_the_last_moment_override_it_and_the_event_names_the_workloads()
     let requested = surged(mins(5)).old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(6))));
     let expiring = surged(mins(5)).old_claim(|claim| claim.age(days(14) - mins(20)));
     for fleet in [requested, expiring] {
-        assert_tells(&two_down(fleet), &["web: drain", "a safeguard (Two drains have left workloads without a Ready Pod)", WAITS]);
+        assert_step_contains(&two_down(fleet), &["web: drain", "a safeguard (Two drains have left workloads without a Ready Pod)", WAITS]);
     }
 }
 
@@ -76,7 +76,7 @@ fn protecting(fleet: Fleet, name: &str, count: usize) -> Fleet {
 #[test]
 fn it_is_overridden_if_more_than_two_nodes_would_exceed_max_age_and_an_event_reports_that() {
     assert_eq!([1, 2, 3].map(|count| action_of(&near_max_age(count))), [Action::AwaitSurge, Action::AwaitSurge, Action::Drain]);
-    assert_tells(&near_max_age(3), &["SafeguardYielded", "because nodes would otherwise exceed maxAge", WAITS]);
+    assert_step_contains(&near_max_age(3), &["SafeguardYielded", "because nodes would otherwise exceed maxAge", WAITS]);
     assert_eq!(action_of(&beside(two_down(surged(mins(5))), "early", 3, days(6))), Action::AwaitSurge);
 }
 
@@ -114,7 +114,7 @@ fn an_attempt_that_only_waited_is_canceled_even_if_the_wait_ends_at_its_timeout(
 
 #[test]
 fn it_is_rolled_back_with_an_unfinished_rollout_without_a_ready_replacement_or_after_a_halt() {
-    assert_tells(&two_down(rolling(mins(16))), &["web: rollback", "Deployment shop/a: ", WAITS]);
+    assert_step_contains(&two_down(rolling(mins(16))), &["web: rollback", "Deployment shop/a: ", WAITS]);
     for fleet in [surged(mins(16)), rolled_out_within(mins(16))].map(two_down) {
         let not_ready = fleet.clone().change(Kind::Node, "node-b", |node| node.condition("Ready", "False"));
         assert_eq!([not_ready, losing(fleet, &["three", "four"])].map(|fleet| action_of(&fleet)), [Action::Rollback; 2]);

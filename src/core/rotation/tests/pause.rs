@@ -23,8 +23,8 @@ fn failing(fleet: Fleet) -> Fleet {
 #[test]
 fn a_result_or_a_failure_stops_a_start_and_is_reported() {
     assert_eq!(action(&seeing(due(), QueryResult::Empty)), STARTS);
-    assert_tells(&firing(due()), &["no rotation can start (paused): pauseWhile finds 2 series (Outage)", "Normal PausedByQuery"]);
-    assert_tells(
+    assert_step_contains(&firing(due()), &["no rotation can start (paused): pauseWhile finds 2 series (Outage)", "Normal PausedByQuery"]);
+    assert_step_contains(
         &failing(due()),
         &["no rotation can start (query-failed): pauseWhile can't be evaluated: no answer", "Warning QueryFailed"],
     );
@@ -36,7 +36,7 @@ fn no_mark_is_set_and_waiting_marks_are_taken_back() {
     assert_eq!(starts(&seeing(fleet.clone(), QueryResult::Empty)), "a");
     for closed in [firing, failing] {
         assert_eq!(starts(&closed(fleet.clone())), "");
-        assert_tells(&closed(waiting(mins(1))), &["MarkRemoved"]);
+        assert_step_contains(&closed(waiting(mins(1))), &["MarkRemoved"]);
     }
 }
 
@@ -52,7 +52,7 @@ fn the_budget_for_drift_stays_closed() {
 #[test]
 fn drifted_nodes_that_are_replaced_by_placeholder_wait_too() {
     let fleet = fleet().setting("replaceDrifted", json!(true)).host("x", Object::drifted);
-    assert_tells(&firing(fleet), &["no rotation can start (paused)"]);
+    assert_step_contains(&firing(fleet), &["no rotation can start (paused)"]);
 }
 
 #[test]
@@ -78,14 +78,14 @@ fn the_gate_is_overridden_only_when_the_time_that_is_left_is_just_enough() {
     let never_closing =
         |age| fleet().claim("a", |claim| claim.age(age)).setting("maintenanceWindows", always.clone()).setting("ageThreshold", json!("1h"));
     for closed in [firing, failing] {
-        assert_tells(&closed(one_chance()), &["no rotation can start ("]);
-        assert_tells(&closed(one_chance()).when(now() + mins(160)), &["web: start:"]);
-        assert_tells(&closed(never_closing(days(14) - mins(70))), &["no rotation can start ("]);
-        assert_tells(&closed(never_closing(days(14) - mins(30))), &["web: start:"]);
+        assert_step_contains(&closed(one_chance()), &["no rotation can start ("]);
+        assert_step_contains(&closed(one_chance()).when(now() + mins(160)), &["web: start:"]);
+        assert_step_contains(&closed(never_closing(days(14) - mins(70))), &["no rotation can start ("]);
+        assert_step_contains(&closed(never_closing(days(14) - mins(30))), &["web: start:"]);
     }
 }
 
 #[test]
 fn the_gate_holds_a_drain_whose_replacement_is_ready() {
-    assert_tells(&firing(surged(mins(5))), &["is blocked (paused): pauseWhile finds 2 series"]);
+    assert_step_contains(&firing(surged(mins(5))), &["is blocked (paused): pauseWhile finds 2 series"]);
 }

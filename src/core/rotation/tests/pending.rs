@@ -51,9 +51,9 @@ fn a_suspended_policy_holds_a_drain_that_has_not_begun() {
 fn a_timeout_behind_a_gate_names_the_gate_unless_the_replacement_is_missing_too() {
     let frozen = |fleet: Fleet| fleet.note(keys::FREEZE, "2026-12-02T04:00:00Z");
     let held = "rolled back: its drain was still blocked (frozen) after readyTimeout 15m: the NodePool is paused (freeze)";
-    assert_tells(&frozen(surged(mins(16))), &[held]);
-    assert_tells(&frozen(fleet().awaiting(mins(16))), &[held]);
-    assert_tells(
+    assert_step_contains(&frozen(surged(mins(16))), &[held]);
+    assert_step_contains(&frozen(fleet().awaiting(mins(16))), &[held]);
+    assert_step_contains(
         &frozen(fleet().awaiting(mins(16)).placeholder("a", |pod| pod)),
         &["rolled back: no replacement node was Ready within readyTimeout"],
     );

@@ -28,7 +28,7 @@ fn the_drain_waits_for_a_free_slot_and_asks_for_no_other_node() {
     let told = check(&with_slots(full(mins(5)), "node-a", "2"));
     assert!(told.contains("only 1 of its 2 Pod slots are free") && !told.contains("create the placeholder"), "{told}");
     assert_eq!(only_step(&with_slots(full(mins(5)), "node-b", "3")).action, Action::Drain);
-    assert_tells(&full(mins(16)), &["RotationFailed", "only 1 of its 2 Pod slots are free"]);
+    assert_step_contains(&full(mins(16)), &["RotationFailed", "only 1 of its 2 Pod slots are free"]);
 }
 
 #[test]

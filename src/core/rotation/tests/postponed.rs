@@ -111,7 +111,7 @@ fn one_held_node_makes_a_search_read_two_more() {
 
 #[test]
 fn a_quota_that_rejects_the_next_placeholders_delays_no_drain_and_is_named() {
-    let mut fleet = surged(mins(5)).surge("maxSurge", json!(3)).proven();
+    let mut fleet = surged(mins(5)).surge("maxSurge", json!(3)).with_passed_canary();
     for name in (0..100).map(|index| format!("n{index}")) {
         fleet = fleet.claim(&name, |claim| claim);
         fleet
@@ -185,8 +185,11 @@ fn a_postponed_search_widens_no_drift_budget_and_clears_no_rejection_or_hold() {
     let history = json!(History { held: ["a".into()].into(), ..History::default() });
     let known = due().note(keys::REJECTIONS, json!({"a": {"kind": "rotation"}}).to_string()).note(keys::HISTORY, history.to_string());
     let closed = json!([{"nodes": "0", "reasons": ["Drifted"]}]);
-    let fleet =
-        known.proven().setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).note(keys::DRIFT_BUDGETS, closed.to_string());
+    let fleet = known
+        .with_passed_canary()
+        .setting("driftInWindows", json!(true))
+        .surge("atOnce", json!(3))
+        .note(keys::DRIFT_BUDGETS, closed.to_string());
     let fleet = fleet.change(Kind::NodePool, "web", |pool| pool.spec("disruption", json!({"budgets": closed})));
     let fleet = fleet.host("drifted", Object::drifted);
     let outcome = |lists| {

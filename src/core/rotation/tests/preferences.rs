@@ -93,13 +93,16 @@ fn many_preferences_stay_within_the_weights_that_kubernetes_accepts() {
 #[test]
 fn an_existing_node_that_lacks_the_preferred_value_is_not_accepted_as_the_replacement() {
     let on_existing_node = |spec| on_demand(surged(mins(5)), spec).change(Kind::NodeClaim, "b", |claim| claim.age(days(1)));
-    assert_tells(&on_existing_node(preferring_on_demand()), &["karpenter.sh/capacity-type=on-demand", "with the size of a whole node"]);
+    assert_step_contains(
+        &on_existing_node(preferring_on_demand()),
+        &["karpenter.sh/capacity-type=on-demand", "with the size of a whole node"],
+    );
 
     let at_limit = on_existing_node(preferring_on_demand()).limits(json!({"nodes": "2"}), json!({"nodes": "2"}));
     let launched_in_a_shortage = on_demand(surged(mins(5)), preferring_on_demand());
     let suitable = on_existing_node(preferring_on_demand()).change(Kind::Node, "node-b", |node| node.label(CAPACITY, "on-demand"));
     let could_only_be_cordoned = on_existing_node(preferring_on_demand()).surge("wholeNodeReservation", json!(true));
     for fleet in [could_only_be_cordoned, on_existing_node(json!({})), suitable, at_limit, launched_in_a_shortage] {
-        assert_tells(&fleet, &["delete claim a"]);
+        assert_step_contains(&fleet, &["delete claim a"]);
     }
 }

@@ -63,12 +63,12 @@ fn a_recount_after_an_eviction_keeps_the_workload_and_its_count() {
 fn the_next_node_waits_until_the_pods_have_recovered_or_their_time_is_over() {
     let after = |entry| due().unready("node-x", mins(3)).drained("web", 1, entry);
     let is_over = due().unready("node-x", mins(10)).drained("web", 1, json!({"ended": ago(mins(10))}));
-    assert_tells(
+    assert_step_contains(
         &after(just_gone()),
         &["no rotation can start (settling): StatefulSet shop/db has not recovered", "0 of 1 Pods are Ready", "on Node node-x"],
     );
-    assert_tells(&after(json!({"ended": ago(mins(10))})), &["no rotation can start (settling)"]);
-    assert_tells(&is_over.alerted_earlier(), &["web: start:", "Warning WorkloadNotBack"]);
+    assert_step_contains(&after(json!({"ended": ago(mins(10))})), &["no rotation can start (settling)"]);
+    assert_step_contains(&is_over.alerted_earlier(), &["web: start:", "Warning WorkloadNotBack"]);
     assert_eq!(action(&after(just_gone()).surge("settleTimeout", json!("0s"))), STARTS);
 }
 
@@ -87,19 +87,19 @@ fn unreadable_after(drain: Value) -> Fleet {
 
 #[test]
 fn a_workload_whose_pods_cannot_be_read_is_not_reported_as_recovered() {
-    assert_tells(&unreadable_after(just_gone()), &["no rotation can start (settling)", "HTTP 500"]);
+    assert_step_contains(&unreadable_after(just_gone()), &["no rotation can start (settling)", "HTTP 500"]);
 }
 
 #[test]
 fn a_ready_pod_holds_its_node_in_every_pool_until_the_last_moment() {
-    assert_tells(&due().half_down(), &["web: idle:", "NodeHeld", "StatefulSet shop/db has not recovered"]);
-    assert_tells(&by_karpenter().hashed("a", |claim| claim).half_down(), &["web: idle:", "NodeHeld"]);
+    assert_step_contains(&due().half_down(), &["web: idle:", "NodeHeld", "StatefulSet shop/db has not recovered"]);
+    assert_step_contains(&by_karpenter().hashed("a", |claim| claim).half_down(), &["web: idle:", "NodeHeld"]);
     for grace in [json!("1h"), Value::Null] {
         let aged = |fleet: Fleet, age| fleet.old_claim(|claim| claim.age(age).spec("terminationGracePeriod", grace.clone()));
         let one_of_five_down = |fleet: Fleet| fleet.half_down().mostly_elsewhere().drained("other", 5, overdue());
-        assert_tells(&one_of_five_down(aged(due(), days(13))), &["web: idle:"]);
-        assert_tells(&one_of_five_down(aged(due(), LAST_MOMENT)), &["web: start:"]);
-        assert_tells(&one_of_five_down(aged(surged(mins(5)), LAST_MOMENT)), &["delete claim a"]);
+        assert_step_contains(&one_of_five_down(aged(due(), days(13))), &["web: idle:"]);
+        assert_step_contains(&one_of_five_down(aged(due(), LAST_MOMENT)), &["web: start:"]);
+        assert_step_contains(&one_of_five_down(aged(surged(mins(5)), LAST_MOMENT)), &["delete claim a"]);
     }
     assert!(!check(&surged(mins(5)).half_down()).contains("delete claim a"));
 }
@@ -110,7 +110,7 @@ fn each_of_many_workloads_of_a_drain_holds_its_nodes() {
         let names = (0..others).map(|other| format!("other-{other}")).chain(["db".into()]);
         let workloads = Vec::from_iter(names.map(|name| json!([["shop", "StatefulSet", name, [1, ""]], 2])));
         let fleet = due().half_down().drained("other", 2, merged(overdue(), &json!({"workloads": workloads})));
-        assert_tells(&fleet, &["web: idle:", "StatefulSet shop/db has not recovered"]);
+        assert_step_contains(&fleet, &["web: idle:", "StatefulSet shop/db has not recovered"]);
     }
 }
 
@@ -138,21 +138,21 @@ fn a_drifted_node_is_kept_from_karpenter_before_the_budget_opens() {
     let fleet = fleet().setting("driftInWindows", json!(true)).host("a", Object::drifted).half_down();
     let step = decided(&fleet, &config()).steps.remove("web").unwrap();
     assert_eq!(budgets(&step), ["0"]);
-    assert_tells(&fleet, &["protect node-a for a"]);
+    assert_step_contains(&fleet, &["protect node-a for a"]);
 }
 
 #[test]
 fn the_budget_closes_for_the_pass_that_cancels_the_rotation_of_a_drifted_node() {
     let held = |since| {
         let drifted = surged(since).setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).old_claim(Object::drifted);
-        budgets(&decided(&drifted.proven().half_down(), &config()).steps["web"]).concat()
+        budgets(&decided(&drifted.with_passed_canary().half_down(), &config()).steps["web"]).concat()
     };
     assert_eq!([mins(5), mins(16)].map(held), ["2", "0"]);
 }
 
 #[test]
 fn nodes_are_replaced_together_only_if_their_budget_allows_all_their_pods() {
-    let fleet = by_karpenter().proven();
+    let fleet = by_karpenter().with_passed_canary();
     let fleet = ["a", "b", "c"].into_iter().fold(fleet, |fleet, name| fleet.hashed(name, |claim| claim));
     let sharing = fleet.serving("node-a").serving("node-b").mostly_elsewhere();
     assert_eq!(starts(&sharing.clone().allowing(1)), "a c");
@@ -166,7 +166,7 @@ fn a_pass_looks_past_many_nodes_of_one_age_that_share_a_budget() {
         let fleet = fleet.hashed(&name, |claim| claim);
         if place < 120 { fleet.serving(&format!("node-{name}")) } else { fleet }
     };
-    let fleet = (0..140).fold(by_karpenter().proven(), node).allowing(1);
+    let fleet = (0..140).fold(by_karpenter().with_passed_canary(), node).allowing(1);
     let marked = |minute| starts(&fleet.when(now() + mins(minute))).split(' ').count();
     assert_eq!([0, 1, 2].map(marked), [3, 3, 3]);
 }
@@ -174,13 +174,13 @@ fn a_pass_looks_past_many_nodes_of_one_age_that_share_a_budget() {
 #[test]
 fn of_two_pools_under_one_tight_budget_the_more_urgent_starts() {
     let fleet = due().other_pool("other", days(7)).serving("node-a").serving("node-other").mostly_elsewhere();
-    assert_tells(&fleet.clone().allowing(1), &["other: start:", "no rotation can start (shared-budget)"]);
-    assert_tells(&fleet.allowing(2), &["other: start:", "web: start:"]);
+    assert_step_contains(&fleet.clone().allowing(1), &["other: start:", "no rotation can start (shared-budget)"]);
+    assert_step_contains(&fleet.allowing(2), &["other: start:", "web: start:"]);
 }
 
 #[test]
 fn a_record_that_cannot_be_read_is_reported_and_stops_nothing() {
-    assert_tells(&due().note(keys::MOVED, "{"), &["StateUnreadable", "web: start:"]);
+    assert_step_contains(&due().note(keys::MOVED, "{"), &["StateUnreadable", "web: start:"]);
 }
 
 #[test]
@@ -219,8 +219,11 @@ fn a_workload_whose_pods_cannot_be_read_is_only_down_once_it_is_broken() {
 #[test]
 fn a_finished_drain_frees_its_slot_while_another_drain_moves_the_same_workload() {
     let entry = |since| json!({"since": ago(since), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});
-    let draining =
-        due().surge("maxSurge", json!(2)).proven().mirrored("y", mins(4)).host("y", |claim| claim.state("draining").deleting(mins(4)));
+    let draining = due()
+        .surge("maxSurge", json!(2))
+        .with_passed_canary()
+        .with_draining_anchor("y", mins(4))
+        .host("y", |claim| claim.state("draining").deleting(mins(4)));
     let both =
         draining.serving("node-z").unready("node-x", mins(3)).moved("web", "drains", json!({"y": entry(mins(5)), "x": entry(mins(4))}));
     assert_eq!(starts(&both), "placeholder a");
@@ -228,7 +231,8 @@ fn a_finished_drain_frees_its_slot_while_another_drain_moves_the_same_workload()
 
 #[test]
 fn a_drain_whose_pod_is_late_takes_one_more_node_from_the_budget_for_drift() {
-    let drifting = by_karpenter().setting("driftInWindows", json!(true)).proven().host("x", |claim| claim.age(days(1)).drifted());
+    let drifting =
+        by_karpenter().setting("driftInWindows", json!(true)).with_passed_canary().host("x", |claim| claim.age(days(1)).drifted());
     let draining = drifting.host("old", |claim| claim.deleting(mins(3))).mostly_elsewhere().drained("web", 4, json!({}));
     assert_eq!([secs(119), mins(2)].map(|age| budgets(&only_step(&draining.clone().unready("node-y", age))).concat()), ["3", "2"]);
 }

@@ -61,7 +61,7 @@ fn a_pass_keeps_no_new_node_whether_it_runs_there_or_waits_for_it() {
         let labeled = fleet.pod("pass", node, |pod| pod.label("app.kubernetes.io/name", keys::PROGRAM));
         let of_tenant = labeled.patch(Kind::Pod, "pass", owned("batch/v1", "Job"));
         assert!(!check(&of_tenant).contains("reap claim b"), "{node}");
-        assert_tells(&of_tenant.patch(Kind::Pod, "pass", json!({"metadata": {"namespace": "rotation"}})), &["reap claim b"]);
+        assert_step_contains(&of_tenant.patch(Kind::Pod, "pass", json!({"metadata": {"namespace": "rotation"}})), &["reap claim b"]);
     }
 }
 
@@ -69,5 +69,5 @@ fn a_pass_keeps_no_new_node_whether_it_runs_there_or_waits_for_it() {
 fn a_full_reservation_is_reported() {
     let reserved = requiring(&[term(keys::CAPACITY_TYPE_LABEL, "In", &["reserved"])]);
     let fleet = timed_out().placeholder("a", |pod| pod.spec("affinity", reserved));
-    assert_tells(&fleet, &["the placeholder is not scheduled yet. A full capacity reservation has no room for a replacement"]);
+    assert_step_contains(&fleet, &["the placeholder is not scheduled yet. A full capacity reservation has no room for a replacement"]);
 }

@@ -72,9 +72,9 @@ fn with_a_ready_replacement_the_placeholder_shrinks_and_the_rollout_begins() {
 
 #[test]
 fn the_node_waits_for_its_pod() {
-    assert_tells(&recorded(mins(1)), &["start a rollout"]);
+    assert_step_contains(&recorded(mins(1)), &["start a rollout"]);
     for fleet in [rolling(mins(14)), Fleet { rollouts: false, ..rolling(mins(1)) }] {
-        assert_tells(&fleet, &["waits for the rollouts of Deployment shop/a"]);
+        assert_step_contains(&fleet, &["waits for the rollouts of Deployment shop/a"]);
         assert_silent_about(&fleet, &["start a rollout", "delete claim"]);
     }
 }
@@ -82,7 +82,7 @@ fn the_node_waits_for_its_pod() {
 #[test]
 fn the_node_drains_when_its_pod_has_left_and_the_replacement_is_still_there() {
     let left = rolling(mins(1)).change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)));
-    assert_tells(&left, &["delete claim a", "surge provisioned 5m"]);
+    assert_step_contains(&left, &["delete claim a", "surge provisioned 5m"]);
     assert_silent_about(&left.clone().without(Kind::Node, "node-b"), &["delete claim"]);
     assert_silent_about(&left.note(keys::FREEZE, ago(hours(-1))), &["delete claim"]);
 }
@@ -121,8 +121,8 @@ fn each_obstacle_is_reported_to_the_owner_and_the_budget_holds_again() {
     ];
     for (fleet, why) in obstacles.map(|(patch, why)| (opted().deployment(patch), why)).into_iter().chain(others) {
         let fleet = fleet.change(Kind::Pod, "app-a", |pod| pod.status("startTime", json!(ago(hours(1)))));
-        assert_tells(&fleet, &["web: start:", "RolloutSkipped on Deployment a", why]);
-        assert_tells(&fleet.budgeted(), &["web: idle:", "NodeHeld"]);
+        assert_step_contains(&fleet, &["web: start:", "RolloutSkipped on Deployment a", why]);
+        assert_step_contains(&fleet.budgeted(), &["web: idle:", "NodeHeld"]);
     }
     let harmless = json!({"volumes": [{"name": "a", "emptyDir": {}}], "topologySpreadConstraints": [{"topologyKey": keys::ZONE_LABEL}]});
     assert_silent_about(&opted().deployment(pod(harmless)).deployment(strategy(json!({"maxUnavailable": "99%"}))), &["RolloutSkipped"]);
@@ -132,12 +132,12 @@ fn each_obstacle_is_reported_to_the_owner_and_the_budget_holds_again() {
 fn a_pod_that_is_not_ready_in_time_is_rolled_back_and_holds_its_node_until_the_next_window() {
     assert_snapshot!(check(&rolling(mins(16))));
     let failed = due().opting_in("a").old_claim(|claim| claim.failed(mins(45)).note(keys::ROLLOUTS_FAILED, "shop/a"));
-    assert_tells(&failed, &["web: idle:", "the rollout of Deployment shop/a produced no Ready Pod"]);
+    assert_step_contains(&failed, &["web: idle:", "the rollout of Deployment shop/a produced no Ready Pod"]);
     let requested = |since| failed.clone().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(since)));
-    assert_tells(&requested(mins(46)), &["web: idle:"]);
+    assert_step_contains(&requested(mins(46)), &["web: idle:"]);
     let next_window = failed.clone().old_claim(|claim| claim.failed(days(3)));
     for tried_again in [requested(mins(1)), next_window, failed.clone().old_claim(|claim| claim.age(days(13)))] {
-        assert_tells(&tried_again, &["web: start:"]);
+        assert_step_contains(&tried_again, &["web: start:"]);
         assert_silent_about(&tried_again, &["RolloutSkipped"]);
     }
 }
@@ -148,17 +148,17 @@ fn a_requested_retry_rolls_the_pod_out_again_and_never_evicts_it() {
         let earlier = |claim: Object| claim.note(keys::FAILED_AT, ago(mins(45))).note(keys::RETRY_COUNT, "1");
         fleet.old_claim(|claim| earlier(claim).note(keys::ROLLOUTS_FAILED, "shop/a").note(keys::ROTATE_REQUESTED, ago(mins(30))))
     };
-    assert_tells(&retried(labelled()), &ROLLS_OUT);
+    assert_step_contains(&retried(labelled()), &ROLLS_OUT);
     let fails_again = retried(rolling_after(Fleet::opting_in_by_label, mins(16)));
-    assert_tells(&fails_again, &["web: rollback:", "revert the rollout", "was not Ready on Node node-b"]);
+    assert_step_contains(&fails_again, &["web: rollback:", "revert the rollout", "was not Ready on Node node-b"]);
 }
 
 #[test]
 fn the_pod_is_evicted_only_when_no_time_is_left_for_another_rollout() {
     let last_chance = rolling(mins(16)).old_claim(|claim| claim.age(days(13)));
-    assert_tells(&last_chance, &["web: rollback:"]);
+    assert_step_contains(&last_chance, &["web: rollback:"]);
     let last_attempt = last_chance.surge("retryBackoff", json!("5h"));
-    assert_tells(
+    assert_step_contains(
         &last_attempt,
         &["web: await-surge:", "revert the rollout", "instead of being moved by a rollout", "the node is about to expire, and its new Pod"],
     );
@@ -167,7 +167,7 @@ fn the_pod_is_evicted_only_when_no_time_is_left_for_another_rollout() {
 #[test]
 fn the_node_waits_for_the_deploy_of_the_owner_and_for_an_api_server_that_refuses() {
     for under_way in [json!({"metadata": {"generation": 3}}), json!({"status": {"replicas": 2}})] {
-        assert_tells(&due().opting_in("a").deployment(under_way), &["web: idle:", "NodeHeld", "another rollout is in progress"]);
+        assert_step_contains(&due().opting_in("a").deployment(under_way), &["web: idle:", "NodeHeld", "another rollout is in progress"]);
     }
     let answers = [(("patch", "a".into()), Answer::Refused { status: 422, words: "only by Git".into() })].into();
     let step = decided(&Fleet { answers, ..due().opting_in("a") }, &Config { rehearse: true, ..config() }).steps.remove("web").unwrap();
@@ -181,18 +181,18 @@ fn a_template_that_is_reverted_is_reported_and_a_pod_that_stops_slowly_is_no_fai
         recorded(since).old_claim(|claim| claim.note(keys::ROLLOUTS, record.to_string()))
     };
     assert_silent_about(&tried_twice(mins(3)), &["start a rollout"]);
-    assert_tells(&tried_twice(mins(16)), &["a tool reverts the annotation"]);
+    assert_step_contains(&tried_twice(mins(16)), &["a tool reverts the annotation"]);
     let stopping = json!({"metadata": {"deletionTimestamp": ago(mins(-30)), "deletionGracePeriodSeconds": 1860}});
-    assert_tells(&rolling(mins(2)).patch(Kind::Pod, "app-a", stopping), &["delete claim a"]);
+    assert_step_contains(&rolling(mins(2)).patch(Kind::Pod, "app-a", stopping), &["delete claim a"]);
 }
 
 #[test]
 fn an_abort_a_freeze_or_a_lost_policy_takes_the_rollout_back_and_blames_nobody() {
     let frozen = rolling(mins(16)).note(keys::FREEZE, ago(hours(-1)));
     for fleet in [rolling(mins(1)).note(keys::ABORT, "a"), frozen, rolling(mins(1)).ungoverned()] {
-        assert_tells(&fleet, &["revert the rollout"]);
+        assert_step_contains(&fleet, &["revert the rollout"]);
         assert_silent_about(&fleet, &["RolloutFailed", "record that the rollouts"]);
-        assert_tells(&Fleet { rollouts: false, ..fleet }, &["record that the rollouts of shop/a failed"]);
+        assert_step_contains(&Fleet { rollouts: false, ..fleet }, &["record that the rollouts of shop/a failed"]);
     }
 }
 
@@ -204,7 +204,7 @@ fn a_rollout_is_taken_back_before_the_sweep_ends_an_attempt_without_an_anchor() 
 
 #[test]
 fn a_rollout_is_taken_back_if_a_rejected_write_ends_its_attempt() {
-    assert_tells(&rolling(mins(1)), &["instead: Deployment shop/a: undo the rollout, restore node-a from a"]);
+    assert_step_contains(&rolling(mins(1)), &["instead: Deployment shop/a: undo the rollout, restore node-a from a"]);
     assert_silent_about(&recorded(mins(1)), &["undo the rollout"]);
 }
 
@@ -225,12 +225,12 @@ fn a_rollback_leaves_a_template_alone_that_its_owner_has_changed() {
 fn with_marks_such_a_node_is_replaced_by_placeholder_as_long_as_its_last_window_has_the_time() {
     let pool = |age, count: usize| {
         let names = (0..count).map(|index| format!("n{index:02}"));
-        names.fold(by_karpenter().proven(), |fleet, name| fleet.hashed(&name, |claim| claim.age(age)).opting_in(&name))
+        names.fold(by_karpenter().with_passed_canary(), |fleet, name| fleet.hashed(&name, |claim| claim.age(age)).opting_in(&name))
     };
     assert_eq!(starts(&pool(days(6), 12)), "placeholder n00");
     assert_eq!(starts(&pool(days(13), 3)), "placeholder n00");
     assert_eq!(starts(&pool(days(13), 12)), "n00 n01 n02");
-    assert_tells(&pool(days(13), 12), &["RolloutsDoNotFit"]);
+    assert_step_contains(&pool(days(13), 12), &["RolloutsDoNotFit"]);
 }
 
 #[test]
@@ -290,13 +290,13 @@ fn labelled() -> Fleet {
 
 #[track_caller]
 fn assert_evicted_quietly(fleet: &Fleet) {
-    assert_tells(fleet, &["delete claim a"]);
+    assert_step_contains(fleet, &["delete claim a"]);
     assert_silent_about(fleet, &["start a rollout", "Warning"]);
 }
 
 #[test]
 fn the_label_of_a_namespace_opts_its_deployments_in() {
-    assert_tells(&labelled().budgeted(), &ROLLS_OUT);
+    assert_step_contains(&labelled().budgeted(), &ROLLS_OUT);
     assert_evicted_quietly(&Fleet { rollout_namespaces: vec!["other".into()], ..labelled() });
     assert_silent_about(&Fleet { rollouts: false, ..labelled() }, &["Namespaces", "start a rollout"]);
 }
@@ -315,11 +315,11 @@ fn the_annotation_of_a_pod_wins_over_the_label() {
 fn the_label_alone_causes_no_warning_for_a_deployment_that_has_no_rollout() {
     let recreated = json!({"spec": {"strategy": {"type": "Recreate"}}});
     let starting = due().opting_in_by_label("a").deployment(recreated.clone());
-    assert_tells(&starting, &["web: start:"]);
+    assert_step_contains(&starting, &["web: start:"]);
     assert_silent_about(&starting, &["RolloutSkipped"]);
     assert_evicted_quietly(&labelled().deployment(recreated.clone()));
     let recorded = || recorded_after(Fleet::opting_in_by_label, mins(1));
-    assert_tells(&recorded(), &["start a rollout"]);
+    assert_step_contains(&recorded(), &["start a rollout"]);
     for changed in [recorded().deployment(recreated), Fleet { rollout_namespaces: Vec::new(), ..recorded() }] {
         assert_silent_about(&changed, &["start a rollout", "RolloutSkipped"]);
     }
@@ -336,17 +336,17 @@ fn a_labelled_deployment_with_pods_on_other_nodes_is_not_even_read() {
 fn no_pod_is_evicted_while_the_labels_can_not_be_read() {
     let failing = [(Need::RolloutNamespaces, "HTTP 500".into())].into();
     let unknown = Fleet { failing, ..labelled() };
-    assert_tells(&unknown, &["HTTP 500"]);
+    assert_step_contains(&unknown, &["HTTP 500"]);
     assert_silent_about(&unknown, &["delete claim", "start a rollout"]);
 }
 
 #[test]
 fn a_rollout_by_the_label_is_awaited_and_taken_back_like_any_other() {
     let rolling = |since| rolling_after(Fleet::opting_in_by_label, since);
-    assert_tells(&rolling(mins(1)), &["waits for the rollouts of Deployment shop/a"]);
+    assert_step_contains(&rolling(mins(1)), &["waits for the rollouts of Deployment shop/a"]);
     let stopping = json!({"metadata": {"deletionTimestamp": ago(mins(-30)), "deletionGracePeriodSeconds": 1860}});
-    assert_tells(&rolling(mins(2)).patch(Kind::Pod, "app-a", stopping), &["delete claim a"]);
-    assert_tells(&rolling(mins(16)), &["revert the rollout", "RolloutFailed"]);
+    assert_step_contains(&rolling(mins(2)).patch(Kind::Pod, "app-a", stopping), &["delete claim a"]);
+    assert_step_contains(&rolling(mins(16)), &["revert the rollout", "RolloutFailed"]);
 
     let write = DeploymentWrite::Restore { at: now() - mins(16), to: None };
     let effect = Effect::Deployment { namespace: "shop".into(), name: "a".into(), write };
@@ -358,11 +358,11 @@ fn a_rollout_by_the_label_is_awaited_and_taken_back_like_any_other() {
 fn replicas_that_all_stand_on_the_node_have_one_rollout_and_the_drain_waits_for_the_last() {
     for opting_in in [Fleet::opting_in, Fleet::opting_in_by_label] {
         let ready = opting_in(surged(mins(5)), "a").budgeted().replicated("a", 3);
-        assert_tells(&ready, &ROLLS_OUT);
+        assert_step_contains(&ready, &ROLLS_OUT);
         assert_eq!(check(&ready).lines().filter(|line| line.contains("start a rollout")).count(), 1);
         let one_left = rolling_after(opting_in, mins(1)).replicated("a", 2).change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)));
-        assert_tells(&one_left, &["waits for the rollouts"]);
-        assert_tells(&one_left.change(Kind::Pod, "app-a-1", |pod| pod.deleting(secs(-20))), &["delete claim a"]);
+        assert_step_contains(&one_left, &["waits for the rollouts"]);
+        assert_step_contains(&one_left.change(Kind::Pod, "app-a-1", |pod| pod.deleting(secs(-20))), &["delete claim a"]);
     }
 }
 

@@ -21,17 +21,17 @@ fn starving(since: TimeDelta) -> Fleet {
 fn a_rotation_that_finds_no_capacity_leaves_the_turn_of_the_canary_to_another_zone() {
     let fleet = |since| in_both_zones(slots(starving(since)));
     assert_eq!([secs(29), secs(30)].map(|since| starts(&fleet(since))), ["", "placeholder other"]);
-    assert_tells(&fleet(mins(1)), &["Warning CapacityShortage", "no node with topology.kubernetes.io/zone=a is being launched"]);
+    assert_step_contains(&fleet(mins(1)), &["Warning CapacityShortage", "no node with topology.kubernetes.io/zone=a is being launched"]);
     let silent = |since| Fleet { said: Default::default(), ..fleet(since) };
     assert_eq!([secs(119), mins(2)].map(|since| starts(&silent(since))), ["", "placeholder other"]);
 }
 
 #[test]
 fn its_failure_pauses_only_a_pool_with_one_slot() {
-    assert_tells(&slots(starving(mins(16))), &["RotationFailed", keys::SHORTAGE_OF, "release web from a now: Shortage"]);
-    assert_tells(&starving(mins(16)), &["release web from a now: Failed"]);
+    assert_step_contains(&slots(starving(mins(16))), &["RotationFailed", keys::SHORTAGE_OF, "release web from a now: Shortage"]);
+    assert_step_contains(&starving(mins(16)), &["release web from a now: Failed"]);
     let never_ready = launched(slots(starving(mins(16))), "new", |claim| claim.condition("Initialized", "False"));
-    assert_tells(&never_ready, &["release web from a now: Failed"]);
+    assert_step_contains(&never_ready, &["release web from a now: Failed"]);
 }
 
 #[test]
@@ -53,13 +53,13 @@ fn several_slots_start_the_next_node_as_early_as_one_slot() {
 
 #[test]
 fn only_one_of_them_retries_also_at_their_last_chance() {
-    let retrying = slots(starving(secs(5))).proven().old_claim(|claim| starved(claim, hours(1)).state("pending"));
+    let retrying = slots(starving(secs(5))).with_passed_canary().old_claim(|claim| starved(claim, hours(1)).state("pending"));
     assert_eq!(starts(&retrying.claim("same", |claim| claim.age(days(13)))), "");
 }
 
 #[test]
 fn a_failure_that_a_dead_pass_has_left_is_counted_once_and_without_a_pause() {
     let left = slots(due()).anchored("a").old_claim(|claim| starved(claim, mins(1)));
-    assert_tells(&left, &["web: account:", "release web from a now: Shortage"]);
-    assert_tells(&left.note(keys::LAST_SHORTAGE_AT, ago(mins(1))), &["release web from a now: NoRetry"]);
+    assert_step_contains(&left, &["web: account:", "release web from a now: Shortage"]);
+    assert_step_contains(&left.note(keys::LAST_SHORTAGE_AT, ago(mins(1))), &["release web from a now: NoRetry"]);
 }

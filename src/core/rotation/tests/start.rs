@@ -72,8 +72,8 @@ fn a_placeholder_whose_request_is_lowered_gets_a_whole_node() {
             .patch(Kind::Node, "node-a", json!({"status": {"allocatable": {"nvidia.com/gpu": "4"}}}))
             .change(Kind::Pod, "app-a", |pod| pod.requesting(json!({"cpu": "1", "nvidia.com/gpu": gpus})))
     };
-    assert_tells(&sharing("1"), &["create the placeholder of a (cpu 1"]);
-    assert_tells(&sharing("3"), &["create the placeholder of a (cpu 4", "SurgeClamped"]);
+    assert_step_contains(&sharing("1"), &["create the placeholder of a (cpu 1"]);
+    assert_step_contains(&sharing("3"), &["create the placeholder of a (cpu 4", "SurgeClamped"]);
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn a_fact_that_cannot_be_read_fails_the_pool_alone() {
 fn a_claim_that_lives_no_longer_than_its_lead_is_reported_and_due_at_once() {
     let fleet = due().with_derived_age().old_claim(|claim| claim.age(hours(1)).spec("expireAfter", json!("168h")));
     let start = check(&due()).replace("144h, deadline 2026-12-10T03", "1h, deadline 2026-12-09T02");
-    assert_tells(
+    assert_step_contains(
         &fleet,
         &[
             start.split("  wakes").next().unwrap(),
@@ -146,8 +146,8 @@ fn an_ungoverned_pool_has_nothing_to_do() {
 #[test]
 fn an_earlier_placeholder_needs_no_room_but_a_pod_with_its_label_does() {
     let large = |pod: Object| pod.requesting(json!({"cpu": "2"}));
-    assert_tells(&due().placeholder("gone", |pod| large(pod).on("node-a").note(keys::DO_NOT_DISRUPT, "true")), &["of a (cpu 1)"]);
-    assert_tells(&due().pod("other", "node-a", |pod| large(pod).label(keys::SURGE_FOR, "gone")), &["of a (cpu 3)"]);
+    assert_step_contains(&due().placeholder("gone", |pod| large(pod).on("node-a").note(keys::DO_NOT_DISRUPT, "true")), &["of a (cpu 1)"]);
+    assert_step_contains(&due().pod("other", "node-a", |pod| large(pod).label(keys::SURGE_FOR, "gone")), &["of a (cpu 3)"]);
 }
 
 #[test]

@@ -48,7 +48,7 @@ fn a_volume_in_a_zone_that_the_nodepool_forbids_holds_its_node_until_it_expires(
                  topology.kubernetes.io/zone In [a]. Allow that in the NodePool, or migrate the data to a new volume. Unless that changes, \
                  the node will expire on 2026-12-10T03:00:00Z.";
     for key in [keys::ZONE_LABEL, CSI_ZONE] {
-        assert_tells(&with_volume(without_zone(), &[term(key, "In", &["a"])]), &["PodFitsNoNewNode", words]);
+        assert_step_contains(&with_volume(without_zone(), &[term(key, "In", &["a"])]), &["PodFitsNoNewNode", words]);
     }
     let expiring = in_removed_zone().old_claim(|claim| claim.age(LAST_MOMENT));
     for (case, fleet) in [
@@ -134,7 +134,10 @@ fn a_pod_that_selects_its_node_by_name_holds_it() {
     let by_selector = due().change(Kind::Pod, "app-a", |pod| pod.spec("nodeSelector", json!({keys::HOSTNAME_LABEL: "node-a"})));
     let by_field = pinned_by(due(), json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["node-a"]}]}));
     for fleet in [pinned(), by_field, owned_by(by_selector.clone(), "ReplicaSet"), by_selector.opting_in("a")] {
-        assert_tells(&fleet, &["web: idle:", "NodeHeld", "Pod shop/app-a selects nodes by name", "at the last moment before it expires"]);
+        assert_step_contains(
+            &fleet,
+            &["web: idle:", "NodeHeld", "Pod shop/app-a selects nodes by name", "at the last moment before it expires"],
+        );
         assert!(!promises_brief_downtime(&fleet));
     }
 }
@@ -146,10 +149,10 @@ fn only_a_request_or_the_last_moment_overrides_that_hold() {
     assert_eq!([at_age(days(13)), at_age(LAST_MOMENT), requested(pinned())].each_ref().map(starts), ["", STARTS_A, STARTS_A]);
 
     let in_flight = pinned_by(surged(mins(5)), term(keys::HOSTNAME_LABEL, "In", &["node-a"]));
-    assert_tells(&in_flight, &["web: await-surge:", "selects nodes by name"]);
+    assert_step_contains(&in_flight, &["web: await-surge:", "selects nodes by name"]);
     // The new Pod of a rollout would stay Pending, and hold the node again.
     for fleet in [in_flight.clone(), in_flight.opting_in("a")] {
-        assert_tells(&requested(fleet), &["delete claim a", "a safeguard (A Pod selects its node by name) applies"]);
+        assert_step_contains(&requested(fleet), &["delete claim a", "a safeguard (A Pod selects its node by name) applies"]);
     }
 }
 

@@ -29,7 +29,7 @@ fn no_node_is_tainted_outside_the_window_or_at_the_limits() {
 
 #[test]
 fn the_last_due_node_keeps_its_taint_while_the_other_drains() {
-    let draining = guards::two().mirrored("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
+    let draining = guards::two().with_draining_anchor("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
     let draining = tainted(draining, "node-b");
     assert_eq!(taints(&draining), "");
     assert_eq!(taints(&draining.note(keys::FREEZE, ago(-hours(1)))), "-node-b");
@@ -48,7 +48,7 @@ fn a_due_node_loses_its_taint_while_it_is_the_replacement() {
     let whole = due.change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"));
     assert_eq!(taints(&tainted(whole, "node-b")), "-node-b");
 
-    let draining = guards::two().mirrored("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
+    let draining = guards::two().with_draining_anchor("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
     let draining = draining.claim("c", |claim| claim.age(days(7)));
     let reserved = draining.change(Kind::Node, "node-b", |node| node.note(keys::SURGE_FOR, "a").label(keys::MARKED, "true"));
     assert_eq!(taints(&reserved), "+node-c");
@@ -62,7 +62,7 @@ fn tainted(fleet: Fleet, node: &str) -> Fleet {
 fn a_cooldown_a_hold_a_wait_for_jobs_and_a_stuck_drain_leave_no_taint() {
     let three = || guards::two().claim("c", |claim| claim);
     let with_jobs = |fleet: Fleet| ["a", "b", "c"].into_iter().fold(fleet, |fleet, claim| fleet.with_job(claim, mins(5)));
-    let stuck = three().mirrored("a", mins(30)).old_claim(|claim| claim.state("draining").deleting(mins(30)));
+    let stuck = three().with_draining_anchor("a", mins(30)).old_claim(|claim| claim.state("draining").deleting(mins(30)));
     for (case, fleet) in [
         ("cooldown", three().note(keys::LAST_ROTATION_AT, ago(mins(1)))),
         ("held", with_jobs(three())),
@@ -98,7 +98,7 @@ fn drifted_nodes_are_tainted_only_while_the_budget_is_open() {
 /// `a` drains, and `b` and `c` are due. Each has 4 cpu.
 fn one_of_three_draining() -> Fleet {
     let three = ["a", "b", "c"].into_iter().fold(fleet(), |fleet, name| fleet.hashed(name, |claim| claim));
-    three.mirrored("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)))
+    three.with_draining_anchor("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)))
 }
 
 #[test]

@@ -42,7 +42,7 @@ fn draining(fleet: &Fleet) -> String {
 fn of_two_drains_that_could_begin_in_one_pass_that_of_the_large_pod_goes_first() {
     assert_eq!(draining(&both_ready(LARGE, SMALL)), "web");
     assert_eq!(draining(&both_ready(SMALL, LARGE)), "api");
-    assert_tells(&both_ready(SMALL, LARGE), &["waits for the drain of NodeClaim api, so that Pod shop/app-api still fits"]);
+    assert_step_contains(&both_ready(SMALL, LARGE), &["waits for the drain of NodeClaim api, so that Pod shop/app-api still fits"]);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn nodes_with_pods_of_one_size_drain_together() {
 #[test]
 fn a_large_pod_waits_for_small_ones_whose_drain_has_begun() {
     let fleet = both_ready(LARGE, SMALL).change(Kind::NodeClaim, "api", |claim| claim.state("draining").deleting(secs(5)));
-    assert_tells(&fleet, &["waits for the drain of NodeClaim api, so that Pod shop/app-a still fits"]);
+    assert_step_contains(&fleet, &["waits for the drain of NodeClaim api, so that Pod shop/app-a still fits"]);
 }
 
 #[test]

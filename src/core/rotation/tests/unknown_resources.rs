@@ -50,7 +50,7 @@ fn one_that_karpenter_knows_is_requested_and_one_that_no_pod_requests_changes_no
         let known = using(due(), resource, amount).patch(Kind::NodeClaim, "a", json!({"status": {"allocatable": {resource: amount}}}));
         assert_eq!(requested(&known), resources(&[("cpu", "1"), (resource, amount)]));
         assert_eq!(requested(&offering(due(), "node-a", resource, amount)), resources(&[("cpu", "1")]));
-        assert_tells(&offering(surged(mins(5)), "node-a", resource, amount), &[DRAINS]);
+        assert_step_contains(&offering(surged(mins(5)), "node-a", resource, amount), &[DRAINS]);
     }
 }
 
@@ -68,7 +68,7 @@ fn the_drain_waits_until_the_replacement_has_enough_of_it_free() {
 #[test]
 fn the_failure_names_it() {
     let never = using(on_whole_node(mins(16)), "example.com/fuse", "2");
-    assert_tells(&never, &["RotationFailed", "they request 2 of example.com/fuse, and it has 0 free"]);
+    assert_step_contains(&never, &["RotationFailed", "they request 2 of example.com/fuse, and it has 0 free"]);
 }
 
 #[test]

@@ -22,9 +22,9 @@ fn pods_on(node: &str) -> Need {
 #[test]
 fn broken_workloads_that_become_too_large_leave_the_watch_and_only_a_retry_ends_their_halt() {
     let too_large = Fleet { is_over_limit: true, ..after_pass(losing(due(), &["cart", "db"]), mins(1)) };
-    assert_tells(&too_large, &["WorkloadUnwatched", "shop/cart", "no rotation can start (new-nodes-bad)"]);
+    assert_step_contains(&too_large, &["WorkloadUnwatched", "shop/cart", "no rotation can start (new-nodes-bad)"]);
     assert_eq!(record(&too_large).watches, []);
-    assert_tells(&after_pass(too_large.clone(), mins(30)), &["no rotation can start (new-nodes-bad)"]);
+    assert_step_contains(&after_pass(too_large.clone(), mins(30)), &["no rotation can start (new-nodes-bad)"]);
     let next_window = after_pass(too_large, days(3));
     assert_eq!(starts(&next_window), "placeholder a");
     assert!(stored(&next_window).verdict.halt().is_some());
@@ -56,7 +56,8 @@ fn no_node_drifts_while_a_broken_workload_cannot_be_read() {
 
 #[test]
 fn drifted_nodes_whose_pdbs_are_unknown_are_replaced_one_at_a_time() {
-    let drifting = by_karpenter().proven().setting("driftInWindows", json!(true)).host("x", |claim| claim.age(days(1)).drifted());
+    let drifting =
+        by_karpenter().with_passed_canary().setting("driftInWindows", json!(true)).host("x", |claim| claim.age(days(1)).drifted());
     assert_eq!(budgets(&only_step(&drifting)), ["3"]);
     assert_eq!(budgets(&only_step(&drifting.unable_to_read(pods_on("node-x")))), ["1"]);
 }
@@ -91,7 +92,7 @@ fn a_request_and_the_last_moment_override_that_and_an_attempt_still_ends() {
     for fleet in [requested, due().old_claim(|claim| claim.age(LAST_MOMENT))] {
         assert_eq!(starts(&with_unread_later_node(fleet)), "placeholder a");
     }
-    assert_tells(&with_unread_later_node(surged(mins(16)).claim("c", |claim| claim)), &["web: release"]);
+    assert_step_contains(&with_unread_later_node(surged(mins(16)).claim("c", |claim| claim)), &["web: release"]);
 }
 
 #[test]

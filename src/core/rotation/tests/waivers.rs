@@ -21,12 +21,13 @@ fn a_protected_pod_that_has_opted_in_holds_no_node_and_loses_its_protection_afte
     assert_eq!(action(&due().opting_in_to_drains("a")), STARTS);
     assert!(!check(&placed(|pod| pod).opting_in_to_drains("a")).contains(UNPROTECT));
     assert_in_order(&surged(mins(5)).opting_in_to_drains("a"), "delete claim a", UNPROTECT);
-    assert_eq!(starts(&by_karpenter().proven().hashed("a", |claim| claim).opting_in_to_drains("a")), "placeholder a");
+    assert_eq!(starts(&by_karpenter().with_passed_canary().hashed("a", |claim| claim).opting_in_to_drains("a")), "placeholder a");
 }
 
 #[test]
 fn a_later_pass_removes_it_only_in_a_window_and_without_a_freeze() {
-    let fleet = fleet().mirrored("a", mins(9)).claim("a", |claim| claim.state("draining").deleting(mins(9))).opting_in_to_drains("a");
+    let fleet =
+        fleet().with_draining_anchor("a", mins(9)).claim("a", |claim| claim.state("draining").deleting(mins(9))).opting_in_to_drains("a");
     let fleet = fleet.old_claim(|claim| claim.spec("terminationGracePeriod", json!("24h")));
     let fleets = [fleet.clone(), fleet.when(now() + hours(9)), fleet.note(keys::FREEZE, ago(hours(-1)))];
     assert_eq!(fleets.map(|fleet| check(&fleet).contains(UNPROTECT)), [true, false, false]);
@@ -44,7 +45,7 @@ fn a_successor_of_the_same_name_keeps_its_protection() {
 #[test]
 fn without_the_permission_the_node_stays_held_and_says_why() {
     let fleet = due().opting_in_to_drains("a");
-    assert_tells(&Fleet { drains: false, ..fleet.clone() }, &["web: idle:", "add the `drains` component"]);
+    assert_step_contains(&Fleet { drains: false, ..fleet.clone() }, &["web: idle:", "add the `drains` component"]);
     let answers = [(("patch", "app-a".into()), Answer::Refused { status: 403, words: "no role".into() })].into();
     let step = decided(&Fleet { answers, ..fleet }, &Config { rehearse: true, ..config() }).steps.remove("web").unwrap();
     assert!(step.start.is_none() && step.detail.contains("(403): no role"), "{}", step.detail);
@@ -55,12 +56,12 @@ fn a_budget_that_allows_nothing_is_waived_while_its_pods_are_healthy_and_no_such
     assert_eq!(action(&under_a_budget()), STARTS);
     let mut ill = under_a_budget();
     ill.budgets[0]["status"] = json!({"currentHealthy": 2, "desiredHealthy": 3, "disruptionsAllowed": 0, "expectedPods": 3});
-    assert_tells(&ill, &["web: idle:", "Fix the unready Pods that the PDB selects"]);
+    assert_step_contains(&ill, &["web: idle:", "Fix the unready Pods that the PDB selects"]);
     let other =
         under_a_budget().other_pool("other", days(1)).change(Kind::NodeClaim, "other", |claim| claim.state("draining").deleting(mins(11)));
-    assert_tells(&other, &["web: start:"]);
+    assert_step_contains(&other, &["web: start:"]);
     let hanging = other.change(Kind::Pod, "app-other", |pod| pod.note(keys::MOVE, keys::BY_DRAIN));
-    assert_tells(&hanging, &["web: idle:", "the drain of NodeClaim other is stuck"]);
+    assert_step_contains(&hanging, &["web: idle:", "the drain of NodeClaim other is stuck"]);
 }
 
 #[test]
@@ -82,6 +83,6 @@ fn each_held_node_has_the_remedy_for_its_pod() {
         ),
         (twice, "so that only one PDB selects the Pod."),
     ] {
-        assert_tells(&fleet, &["NodeHeld", remedy]);
+        assert_step_contains(&fleet, &["NodeHeld", remedy]);
     }
 }

@@ -89,9 +89,9 @@ fn a_watched_workload_holds_nothing_and_has_recovered_after_settle_timeout() {
 #[test]
 fn a_moved_pod_that_stays_unready_breaks_its_workload_in_every_pool() {
     let crashed = watched().crashed("db");
-    assert_tells(&crashed, &["web: idle:", "Warning WorkloadNotBack", "from the drain of NodeClaim old: 5 of 6 Pods are Ready"]);
+    assert_step_contains(&crashed, &["web: idle:", "Warning WorkloadNotBack", "from the drain of NodeClaim old: 5 of 6 Pods are Ready"]);
     let elsewhere = crashed.moved("web", "watches", json!([])).other_pool("other", mins(20)).watching("other", "db", 6, mins(5));
-    assert_tells(&elsewhere, &["web: idle:", "NodeHeld"]);
+    assert_step_contains(&elsewhere, &["web: idle:", "NodeHeld"]);
 }
 
 #[test]
@@ -116,17 +116,17 @@ fn one_unready_pod_of_many_holds_nothing_for_two_minutes() {
 #[test]
 fn a_late_workload_keeps_only_the_slot_of_its_latest_drain() {
     let entry = |since| json!({"since": ago(since), "ended": ago(mins(1)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});
-    let late = due().surge("maxSurge", json!(2)).proven().serving("node-z").unready("node-x", mins(3));
+    let late = due().surge("maxSurge", json!(2)).with_passed_canary().serving("node-z").unready("node-x", mins(3));
     let both = late.clone().moved("web", "drains", json!({"x": entry(mins(5)), "y": entry(mins(4))}));
     assert_eq!(starts(&both), "placeholder a");
-    assert_tells(&both.surge("maxSurge", json!(1)), &["(settling)", "from the drain of NodeClaim y"]);
+    assert_step_contains(&both.surge("maxSurge", json!(1)), &["(settling)", "from the drain of NodeClaim y"]);
 }
 
 #[test]
 fn the_successor_of_a_pod_that_the_kubelet_evicted_breaks_the_workload() {
     let evicted = |age| single().last_pod("db", |pod| pod.phase("Failed")).running("db", "node-x", |pod| pod.starting(age));
     assert_eq!([mins(9), mins(10)].map(|age| broken(&evicted(age))), [0, 1]);
-    assert_tells(&evicted(mins(10)), &["raise surge.settleTimeout"]);
+    assert_step_contains(&evicted(mins(10)), &["raise surge.settleTimeout"]);
     assert!(!check(&single().crashed("db")).contains("raise surge.settleTimeout"), "that Pod had started");
 }
 
@@ -170,7 +170,10 @@ fn a_pod_that_loses_its_readiness_with_a_deleted_node_breaks_nothing() {
 #[test]
 fn a_broken_workload_holds_its_nodes_until_it_has_been_ready_for_settle_timeout() {
     let restarted = after_pass(watched().crashed("db"), mins(1)).last_pod("db", |pod| pod.ready_for(-mins(11)));
-    assert_tells(&restarted, &["web: idle:", "is recovering until 2026-12-02T03:21:00Z: 6 of 6 Pods are Ready", "The hold ends by itself"]);
+    assert_step_contains(
+        &restarted,
+        &["web: idle:", "is recovering until 2026-12-02T03:21:00Z: 6 of 6 Pods are Ready", "The hold ends by itself"],
+    );
     assert_eq!([mins(9), mins(10)].map(|span| starts(&after_pass(restarted.clone(), span))), ["", "placeholder a"]);
 }
 
@@ -190,7 +193,7 @@ fn a_broken_workload_has_not_recovered_while_it_needs_a_pod_on_the_draining_node
     let workloads = json!([[["shop", "StatefulSet", "db", [1, ""]], 6]]);
     let watch = json!({"claim": "old", "since": ago(mins(15)), "workloads": workloads, "health": {"brokenAt": ago(mins(2))}});
     let broken_earlier = draining.moved("web", "watches", json!([watch]));
-    assert_tells(&after_pass(broken_earlier, mins(10)), &["WorkloadNotBack"]);
+    assert_step_contains(&after_pass(broken_earlier, mins(10)), &["WorkloadNotBack"]);
 }
 
 #[test]
@@ -235,7 +238,7 @@ fn pods_that_are_recreated_again_and_again_break_a_workload_only_if_none_becomes
 fn a_workload_has_not_recovered_while_another_drain_evicts_its_unready_pod() {
     let unready = due().drained("web", 1, just_gone()).running("db", "node-x", |pod| pod.starting(mins(2)));
     let evicted = |fleet: Fleet| fleet.last_pod("db", |pod| pod.deleting(-mins(10)));
-    assert_tells(&evicted(unready.clone()), &["no rotation can start (settling)", "terminating"]);
+    assert_step_contains(&evicted(unready.clone()), &["no rotation can start (settling)", "terminating"]);
     assert_eq!(broken(&after_pass(evicted(after_pass(unready.when(now() + mins(8)), mins(1))), mins(10))), 1);
 }
 
@@ -360,7 +363,7 @@ fn a_workload_is_watched_from_its_first_ready_moment_although_the_old_node_still
 
 #[test]
 fn a_watched_workload_whose_pod_is_deleted_and_not_recreated_keeps_the_slot() {
-    assert_tells(&due().watching("web", "db", 1, mins(5)).wanting(1), &["(settling)", "A Pod has not been created"]);
+    assert_step_contains(&due().watching("web", "db", 1, mins(5)).wanting(1), &["(settling)", "A Pod has not been created"]);
 }
 
 #[test]
@@ -388,7 +391,7 @@ fn without_a_known_scale_the_watch_lasts_while_a_pod_may_be_missing() {
 
 #[test]
 fn no_more_nodes_are_marked_than_the_record_has_room_for_if_their_pods_have_just_become_ready() {
-    let mut fleet = marks::by_karpenter().proven().surge("atOnce", json!(9)).budget("9");
+    let mut fleet = marks::by_karpenter().with_passed_canary().surge("atOnce", json!(9)).budget("9");
     for node in ["a", "b", "c", "d", "e", "f"] {
         fleet = fleet.hashed(node, |claim| claim);
         for index in 0..30 {

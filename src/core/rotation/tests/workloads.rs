@@ -22,7 +22,7 @@ fn a_node_waits_if_a_pod_is_missing_and_half_or_fewer_would_be_left() {
 
 #[test]
 fn the_hold_names_the_workload_and_its_missing_pod() {
-    assert_tells(
+    assert_step_contains(
         &with_pods(due(), 1, 1),
         &["NodeHeld", "StatefulSet shop/db would be left with 1 of 3 Pods Ready. Pod db-", "is on Node node-y"],
     );
@@ -30,13 +30,13 @@ fn the_hold_names_the_workload_and_its_missing_pod() {
 
 #[test]
 fn the_hold_for_an_unready_replica_mentions_the_standby_annotation() {
-    assert_tells(&with_pods(due(), 0, 1), &["NodeHeld", "unready by design", "noderotation.io/standby"]);
+    assert_step_contains(&with_pods(due(), 0, 1), &["NodeHeld", "unready by design", "noderotation.io/standby"]);
 }
 
 #[test]
 fn the_same_holds_for_marks_and_for_the_drain() {
     assert_eq!(starts(&with_pods(by_karpenter().hashed("a", |claim| claim), 0, 1)), "");
-    assert_tells(&with_pods(waiting(mins(1)), 0, 1), &["MarkRemoved"]);
+    assert_step_contains(&with_pods(waiting(mins(1)), 0, 1), &["MarkRemoved"]);
     assert!(!check(&with_pods(surged(mins(5)), 0, 1)).contains("delete claim a"));
 }
 
@@ -70,7 +70,7 @@ fn a_running_standby_counts_as_ready_unless_it_crashes() {
 #[test]
 fn a_pod_on_a_node_that_is_gone_is_missing() {
     assert_eq!(starts(&due().serving("node-a").serving("gone")), "");
-    assert_tells(
+    assert_step_contains(
         &due().serving("gone").drained("web", 1, just_gone()),
         &["no rotation can start (settling)", "is on Node gone, which no longer exists"],
     );
@@ -78,8 +78,8 @@ fn a_pod_on_a_node_that_is_gone_is_missing() {
 
 #[test]
 fn a_pod_that_was_not_created_is_missing() {
-    assert_tells(&with_pods(due(), 1, 0).wanting(3), &["NodeHeld", "A Pod has not been created"]);
-    assert_tells(
+    assert_step_contains(&with_pods(due(), 1, 0).wanting(3), &["NodeHeld", "A Pod has not been created"]);
+    assert_step_contains(
         &due().serving("node-x").wanting(2).drained("web", 2, just_gone()),
         &["no rotation can start (settling)", "A Pod has not been created"],
     );
@@ -105,8 +105,8 @@ fn without_its_controller_the_count_before_our_drains_stands_in_for_a_day() {
 #[test]
 fn nodes_with_the_two_pods_of_a_workload_do_not_start_in_one_pass() {
     let pools = due().other_pool("other", days(7)).serving("node-a").serving("node-other");
-    assert_tells(&pools, &["other: start:", "shares StatefulSet shop/db with a more urgent node"]);
-    let marks = ["a", "b", "c"].into_iter().fold(by_karpenter().proven(), |fleet, name| fleet.hashed(name, |claim| claim));
+    assert_step_contains(&pools, &["other: start:", "shares StatefulSet shop/db with a more urgent node"]);
+    let marks = ["a", "b", "c"].into_iter().fold(by_karpenter().with_passed_canary(), |fleet, name| fleet.hashed(name, |claim| claim));
     assert_eq!(starts(&marks.serving("node-a").serving("node-b")), "a c");
 }
 
@@ -131,7 +131,10 @@ fn the_hold_of_a_workload_is_overridden_at_the_last_moment_only_if_it_was_unheal
     let ill = |age| with_pods(due().old_claim(|claim| claim.age(age)), 0, 1);
     assert_eq!([days(13), LAST_MOMENT].map(|age| starts(&ill(age))), ["", "placeholder a"]);
     let harmed = ill(LAST_MOMENT).in_doubt("web", hours(30)).alerted_earlier();
-    assert_tells(&harmed, &["web: idle:", "this one is left to expire", "Warning WorkloadNotBack", "has not recovered from a drain"]);
+    assert_step_contains(
+        &harmed,
+        &["web: idle:", "this one is left to expire", "Warning WorkloadNotBack", "has not recovered from a drain"],
+    );
     assert_eq!(starts(&harmed.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))))), "placeholder a");
 }
 
@@ -146,13 +149,13 @@ fn a_node_whose_workloads_cannot_be_read_is_not_marked() {
     let mut fleet = by_karpenter().hashed("a", |claim| claim).serving("node-a");
     fleet.failing.insert(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))), "no time is left".into());
     assert_eq!(starts(&fleet), "");
-    assert_tells(&fleet, &["NodeUnjudged", "no time is left"]);
+    assert_step_contains(&fleet, &["NodeUnjudged", "no time is left"]);
 }
 
 #[test]
 fn two_replicas_are_not_put_on_one_node_unless_no_other_is_to_be_had() {
     let beside = || surged(mins(5)).serving("node-a").serving("node-b");
-    assert_tells(
+    assert_step_contains(
         &beside(),
         &["Node node-b would have all Ready Pods of StatefulSet shop/db, so the placeholder is recreated with the size of a whole node"],
     );
@@ -160,7 +163,7 @@ fn two_replicas_are_not_put_on_one_node_unless_no_other_is_to_be_had() {
     let in_shortage = beside().old_claim(|claim| claim.note(keys::SHORTAGE, "true"));
     let at_limit = beside().limits(json!({"nodes": "2"}), json!({"nodes": "2"}));
     for fleet in [in_shortage, at_limit] {
-        assert_tells(&fleet, &["delete claim a", "SafeguardYielded", "no other node is available"]);
+        assert_step_contains(&fleet, &["delete claim a", "SafeguardYielded", "no other node is available"]);
     }
 }
 
@@ -195,14 +198,14 @@ fn of_rollout(fleet: Fleet, hash: &str, node: &str) -> Fleet {
 fn preview_pods_do_not_stand_in_for_the_active_ones_of_an_argo_rollout() {
     let pods = [("blue", "node-a"), ("blue", "node-other"), ("green", "node-x"), ("green", "node-x"), ("green", "node-x")];
     let fleet = pods.into_iter().fold(due().other_pool("other", days(7)), |fleet, (hash, node)| of_rollout(fleet, hash, node));
-    assert_tells(&fleet, &["other: start:", "shares ReplicaSet shop/cart-blue with a more urgent node"]);
+    assert_step_contains(&fleet, &["other: start:", "shares ReplicaSet shop/cart-blue with a more urgent node"]);
 }
 
 #[test]
 fn a_stored_drain_that_names_a_whole_argo_rollout_is_followed() {
     let entry = merged(just_gone(), &json!({"workloads": [[["shop", "Rollout", "cart", null], 1]]}));
     let fleet = Fleet { scales: [(("Rollout".into(), "cart".into()), 1)].into(), ..due().drained("web", 1, entry) };
-    assert_tells(&fleet, &["no rotation can start (settling)"]);
+    assert_step_contains(&fleet, &["no rotation can start (settling)"]);
     assert_eq!(starts(&of_rollout(fleet, "blue", "node-x")), "placeholder a");
 }
 
@@ -213,27 +216,27 @@ pub fn without_deadline(fleet: Fleet, due: TimeDelta) -> Fleet {
 
 #[test]
 fn a_workload_over_a_limit_holds_its_node_unless_many_pods_are_ready_elsewhere() {
-    assert_tells(&over_limit(with_pods(due(), 9, 0)), &["web: idle:", "NodeHeld", "only 9 Pods of StatefulSet shop/db are known"]);
+    assert_step_contains(&over_limit(with_pods(due(), 9, 0)), &["web: idle:", "NodeHeld", "only 9 Pods of StatefulSet shop/db are known"]);
     assert_eq!(starts(&over_limit(with_pods(due(), 10, 0))), "placeholder a");
 }
 
 #[test]
 fn without_a_deadline_it_holds_the_node_for_two_windows() {
     let after = |due_for| over_limit(with_pods(without_deadline(due().with_derived_age(), due_for), 0, 0));
-    assert_tells(&after(days(5)), &["web: idle:", "is replaced once it has been due for two windows"]);
+    assert_step_contains(&after(days(5)), &["web: idle:", "is replaced once it has been due for two windows"]);
     assert_eq!(starts(&after(days(8))), "placeholder a");
 }
 
 #[test]
 fn a_node_that_is_replaced_although_a_budget_allows_nothing_is_warned_of() {
     let asked_for = due().budgeted().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
-    assert_tells(&asked_for, &["web: start:", "ForceExpected", "PodDisruptionBudget shop/app allows no disruption", "shop/app-a"]);
+    assert_step_contains(&asked_for, &["web: start:", "ForceExpected", "PodDisruptionBudget shop/app allows no disruption", "shop/app-a"]);
 }
 
 #[test]
 fn the_last_pod_of_a_healthy_workload_is_not_drained_beside_a_hanging_drain_even_at_the_last_moment() {
     let hanging = due().old_claim(|claim| claim.age(LAST_MOMENT)).host("x", |claim| claim.deleting(mins(30)));
-    assert_tells(&hanging.serving("node-a").serving("node-x"), &["web: idle:", "this one is left to expire"]);
+    assert_step_contains(&hanging.serving("node-a").serving("node-x"), &["web: idle:", "this one is left to expire"]);
 }
 
 /// The node `a` is requested, and has one Pod of `db`. A drain in another NodePool has moved the other one.

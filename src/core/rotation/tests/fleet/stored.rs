@@ -131,7 +131,7 @@ impl Fleet {
     }
 
     /// The canary of this window has passed.
-    pub fn proven(self) -> Self {
+    pub fn with_passed_canary(self) -> Self {
         self.canary(passed("workloads")).note(keys::LAST_ROTATION_AT, ago(mins(20)))
     }
 

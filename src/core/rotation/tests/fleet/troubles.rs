@@ -118,7 +118,7 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
             with_slots(starting).serving("node-a").canary(canary)
         }
         BlockerKind::DaemonSetNotReady => {
-            fleet.proven().surge("settleTimeout", json!("1m")).agent("node-a", "True").agent("node-b", "False")
+            fleet.with_passed_canary().surge("settleTimeout", json!("1m")).agent("node-a", "True").agent("node-b", "False")
         }
         BlockerKind::Gathering => fleet.serving("node-a").serving("node-b"),
         BlockerKind::NoRollout => fleet.opting_in("a").patch(Kind::Deployment, "a", json!({"status": {"replicas": 2}})),
@@ -137,7 +137,8 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
         }
         BlockerKind::OwnDrains => {
             let entry = json!({"at": ago(mins(2)), "begun": ago(mins(2)), "deleted": ago(mins(1)), "reason": "Drifted"});
-            let draining = by_karpenter(fleet).budget("100%").proven().hashed("x", |claim| claim.deleting(mins(1))).recorded("x", entry);
+            let draining =
+                by_karpenter(fleet).budget("100%").with_passed_canary().hashed("x", |claim| claim.deleting(mins(1))).recorded("x", entry);
             // Only a placeholder may share a tight budget.
             draining
                 .serving("node-x")
@@ -152,10 +153,10 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
             pending.placeholder("x", |pod| pod).event("karpenter", "InsufficientCapacityError", "none")
         }
         BlockerKind::OtherSlots => {
-            let sharing = fleet.proven().serving("node-x").serving("node-a").mostly_elsewhere().allowing(1);
+            let sharing = fleet.with_passed_canary().serving("node-x").serving("node-a").mostly_elsewhere().allowing(1);
             in_another_slot(sharing, |claim| claim.state("draining").deleting(mins(1)))
         }
-        BlockerKind::MovedByMarks => moved_by_a_mark(by_karpenter(fleet).proven()),
+        BlockerKind::MovedByMarks => moved_by_a_mark(by_karpenter(fleet).with_passed_canary()),
         BlockerKind::NotByKarpenter => fleet.setting("surge", json!({})),
         BlockerKind::MarksIgnored => {
             let stored = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MARKS].clone();
@@ -184,16 +185,18 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
             let drains = json!({"one": drain_of("one", mins(4)), "two": drain_of("two", mins(3))});
             let start = |fleet: Fleet, name| fleet.running(name, "node-x", |pod| pod.age(mins(1)).condition("Ready", "False"));
             let slots = if fleet.policies["weekly"]["spec"]["surge"]["by"].is_null() { "maxSurge" } else { "atOnce" };
-            ["one", "two"].into_iter().fold(fleet.surge(slots, json!(6)).budget("100%").proven().moved("web", "drains", drains), start)
+            ["one", "two"]
+                .into_iter()
+                .fold(fleet.surge(slots, json!(6)).budget("100%").with_passed_canary().moved("web", "drains", drains), start)
         }
         BlockerKind::NewNodesUnchecked => {
-            let fleet = fleet.proven().running("watched", "node-x", |pod| pod).watching("web", "watched", 1, mins(1));
+            let fleet = fleet.with_passed_canary().running("watched", "node-x", |pod| pod).watching("web", "watched", 1, mins(1));
             let workload = typed(&json!(["shop", "StatefulSet", "watched", [1, ""]]));
             Fleet { failing: [(Need::PodsOf(workload), "timeout".into())].into(), ..fleet }
         }
         BlockerKind::NewNodeUnhealthy if !fleet.objects.contains_key(&(Kind::Node, "node-b".into())) => fleet,
         BlockerKind::NewNodeUnhealthy => {
-            let fleet = fleet.proven().surge("settleTimeout", json!("1m"));
+            let fleet = fleet.with_passed_canary().surge("settleTimeout", json!("1m"));
             fleet.change(Kind::Node, "node-b", |node| node.condition("NetworkingReady", "False"))
         }
         BlockerKind::PodPinned => {

@@ -97,15 +97,15 @@ fn after_a_rejected_write_the_pdb_holds_the_node_and_no_rollout_is_advised() {
 #[test]
 fn a_deployment_with_any_owner_is_evicted_unless_it_has_the_annotation() {
     let owner = json!({"metadata": {"ownerReferences": [{"apiVersion": "a/v1", "kind": "Operator", "name": "a", "uid": "a"}]}});
-    assert_tells(&due_by_label().deployment(owner.clone()), &["web: start:", ABANDONED]);
+    assert_step_contains(&due_by_label().deployment(owner.clone()), &["web: start:", ABANDONED]);
     assert_evicted_quietly(&labelled().deployment(owner.clone()));
-    assert_tells(&surged(mins(5)).opting_in("a").deployment(owner), &ROLLS_OUT);
+    assert_step_contains(&surged(mins(5)).opting_in("a").deployment(owner), &ROLLS_OUT);
 }
 
 #[test]
 fn a_reverted_write_is_followed_by_the_drain_in_the_same_attempt() {
     let fleet = without_pdb(reverted(Fleet::opting_in_by_label));
-    assert_tells(&fleet, &[ABANDONED, "a tool reverts the annotation"]);
+    assert_step_contains(&fleet, &[ABANDONED, "a tool reverts the annotation"]);
     assert_evicted_quietly(&after_pass(fleet));
     assert_silent_about(&after_pass(without_pdb(reverted(Fleet::opting_in))), &["delete claim", "RolloutAbandoned"]);
 }
@@ -119,13 +119,13 @@ fn a_reverted_write_is_no_failure_if_the_next_pass_comes_after_the_timeout() {
 #[test]
 fn a_pdb_ends_the_attempt_after_an_abandoned_rollout_without_a_failure_and_holds_the_node_for_this_window() {
     let abandoned = after_pass(reverted(Fleet::opting_in_by_label));
-    assert_tells(&abandoned, &["web: release:", "PodDisruptionBudget app allows no disruption"]);
+    assert_step_contains(&abandoned, &["web: release:", "PodDisruptionBudget app allows no disruption"]);
     assert_silent_about(&abandoned, &["delete claim a", "mark a failed"]);
 
     let released = after_pass(abandoned).change(Kind::NodePool, "web", |pool| pool.unnote(keys::ACTIVE_ROTATION));
     let released = released.claim("other", |claim| claim.age(days(1))).change(Kind::Node, "node-a", |node| node.unnote(keys::SURGE_FOR));
-    assert_tells(&released.when(now() + hours(1)), &["web: idle:", "NodeHeld", "PodDisruptionBudget app allows no disruption"]);
-    assert_tells(&released.when(now() + days(3)), &["web: start:"]);
+    assert_step_contains(&released.when(now() + hours(1)), &["web: idle:", "NodeHeld", "PodDisruptionBudget app allows no disruption"]);
+    assert_step_contains(&released.when(now() + days(3)), &["web: start:"]);
 }
 
 #[test]
@@ -134,10 +134,10 @@ fn a_quota_that_stays_full_is_followed_by_the_drain_in_the_same_attempt() {
     assert_silent_about(&blocked(mins(2)), &[RESTORES, ABANDONED]);
     // The second is a pass that comes late.
     for since in [mins(3), mins(16)] {
-        assert_tells(&blocked(since), &["web: await-surge:", RESTORES, ABANDONED, "exceeded quota: team"]);
+        assert_step_contains(&blocked(since), &["web: await-surge:", RESTORES, ABANDONED, "exceeded quota: team"]);
         assert_evicted_quietly(&after_pass(blocked(since)).when(now() + mins(1)));
     }
-    assert_tells(&pod_rejected(rolling(mins(16)), mins(16), FULL_QUOTA), &["web: rollback:", "RolloutFailed"]);
+    assert_step_contains(&pod_rejected(rolling(mins(16)), mins(16), FULL_QUOTA), &["web: rollback:", "RolloutFailed"]);
 }
 
 #[test]
@@ -145,11 +145,11 @@ fn a_rollout_is_not_started_again_if_the_pass_that_abandons_it_is_interrupted() 
     let blocked = pod_rejected(rolling_by_label(mins(5)), mins(5), FULL_QUOTA);
     let step = only_step(&blocked);
     let before_revert = || step.effects().take_while(|planned| matches!(planned.effect, Effect::Claim(..)));
-    assert_tells(&after_writes(blocked, before_revert()), &[RESTORES, ABANDONED]);
+    assert_step_contains(&after_writes(blocked, before_revert()), &[RESTORES, ABANDONED]);
 
     let reverted = after_writes(without_pdb(recorded_after(Fleet::opting_in_by_label, mins(5))), before_revert());
     assert_silent_about(&reverted, &["start a rollout"]);
-    assert_tells(&reverted, &[ABANDONED, "a full ResourceQuota"]);
+    assert_step_contains(&reverted, &[ABANDONED, "a full ResourceQuota"]);
     assert_evicted_quietly(&after_pass(reverted));
 
     // The quota has made room before the revert, and the new Pod doesn't start.
@@ -163,7 +163,7 @@ fn a_full_quota_of_replica_sets_is_followed_by_the_drain() {
     let condition = json!({"type": "Progressing", "status": "False", "reason": "ReplicaSetCreateError", "message": message});
     let status = json!({"observedGeneration": 1, "conditions": [condition]});
     let blocked = pod_rejected(rolling_by_label(mins(5)), mins(5), "").deployment(json!({"status": status}));
-    assert_tells(&blocked, &[RESTORES, ABANDONED, "count/replicasets.apps"]);
+    assert_step_contains(&blocked, &[RESTORES, ABANDONED, "count/replicasets.apps"]);
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn a_new_pod_that_is_larger_than_the_old_one_must_fit_the_quota_after_the_evicti
             let containers = json!([{"name": "app", "resources": {"requests": {"cpu": "500m"}, "limits": {"cpu": "500m"}}}]);
             pod_rejected(rolling_by_label(mins(5)), mins(5), &error).change(Kind::Pod, "app-a", |pod| pod.spec("containers", containers))
         };
-        assert_tells(&requesting("750m"), &[RESTORES, ABANDONED]);
+        assert_step_contains(&requesting("750m"), &[RESTORES, ABANDONED]);
         assert_silent_about(&requesting("751m"), &[RESTORES, ABANDONED]);
     }
 }
@@ -185,7 +185,7 @@ fn a_pod_that_would_not_be_created_after_the_eviction_either_holds_the_node() {
     for message in [&over_quota, "failed quota: team: must specify limits.cpu", r#"violates PodSecurity "restricted:latest""#] {
         let rejected = |since| pod_rejected(rolling_by_label(since), since, message);
         assert_silent_about(&rejected(mins(10)), &[RESTORES, ABANDONED]);
-        assert_tells(&rejected(mins(16)), &["web: rollback:", "record that the rollouts of shop/a failed", message]);
+        assert_step_contains(&rejected(mins(16)), &["web: rollback:", "record that the rollouts of shop/a failed", message]);
     }
 }
 
@@ -196,11 +196,11 @@ fn each_deployment_is_judged_separately() {
         let fleet = rolling_by_label(since).pod("app-other", "node-a", |pod| pod).opting_in_by_label("other");
         fleet.old_claim(|claim| claim.note(keys::ROLLOUTS, record.to_string()))
     };
-    assert_tells(&with_other(mins(5)), &["RolloutAbandoned on Deployment other"]);
+    assert_step_contains(&with_other(mins(5)), &["RolloutAbandoned on Deployment other"]);
     let waiting = after_pass(with_other(mins(5)));
-    assert_tells(&waiting, &["waits for the rollouts of Deployment shop/a"]);
+    assert_step_contains(&waiting, &["waits for the rollouts of Deployment shop/a"]);
     assert_silent_about(&waiting, &["delete claim", RESTORES]);
-    assert_tells(&with_other(mins(16)), &["web: rollback:", "record that the rollouts of shop/a failed"]);
+    assert_step_contains(&with_other(mins(16)), &["web: rollback:", "record that the rollouts of shop/a failed"]);
 }
 
 #[test]
@@ -208,11 +208,11 @@ fn a_new_pod_that_is_not_ready_holds_the_node_until_somebody_opts_out() {
     let ways_out = ["noderotation.io/move: evict", "Recreate", "kubectl label namespace shop noderotation.io/move-"];
     assert_silent_about(&rolling_by_label(mins(16)), &ways_out);
     let failed = due_by_label().old_claim(|claim| claim.failed(mins(45)).note(keys::ROLLOUTS_FAILED, "shop/a"));
-    assert_tells(&failed, &["web: idle:", "produced no Ready Pod"]);
+    assert_step_contains(&failed, &["web: idle:", "produced no Ready Pod"]);
     assert_silent_about(&failed, &ways_out);
-    assert_tells(&failed.clone().deployment(json!({"spec": {"paused": true}})), &["web: idle:"]);
+    assert_step_contains(&failed.clone().deployment(json!({"spec": {"paused": true}})), &["web: idle:"]);
     for opted_out in opting_out(&failed) {
-        assert_tells(&opted_out, &["web: start:"]);
+        assert_step_contains(&opted_out, &["web: start:"]);
     }
 }
 
@@ -221,7 +221,7 @@ fn opting_out_during_the_rollout_lets_the_drain_begin() {
     for opted_out in opting_out(&without_pdb(rolling_by_label(mins(5)))) {
         // The admission policy would reject the write.
         assert_silent_about(&opted_out, &[RESTORES]);
-        assert_tells(&after_pass(opted_out), &["delete claim a"]);
+        assert_step_contains(&after_pass(opted_out), &["delete claim a"]);
     }
 }
 
@@ -235,7 +235,7 @@ fn a_healthy_deploy_of_the_owner_delays_the_node_silently() {
     ];
     for (fleet, action) in cases {
         let fleet = deploying(fleet);
-        assert_tells(&fleet, &[action]);
+        assert_step_contains(&fleet, &[action]);
         assert_silent_about(&fleet, &["NodeHeld", "Fix the", "mark a failed", "RolloutFailed", "delete claim"]);
     }
 }
@@ -244,33 +244,33 @@ fn a_healthy_deploy_of_the_owner_delays_the_node_silently() {
 fn a_deploy_that_hangs_without_a_progress_deadline_is_reported() {
     let hanging = deploying(due_by_label());
     let new_pod = Object(hanging.get(Kind::Pod, "app-a")).on("node-x").age(hours(2)).condition("Ready", "False");
-    assert_tells(&hanging.pod("new", "node-x", |_| new_pod), &["web: idle:", "NodeHeld"]);
+    assert_step_contains(&hanging.pod("new", "node-x", |_| new_pod), &["web: idle:", "NodeHeld"]);
 }
 
 #[test]
 fn a_deploy_that_exceeded_its_progress_deadline_before_the_attempt_does_not_hold_the_node() {
-    assert_tells(&past_progress_deadline(due_by_label(), days(30)), &["web: start:", ABANDONED, "progress deadline"]);
+    assert_step_contains(&past_progress_deadline(due_by_label(), days(30)), &["web: start:", ABANDONED, "progress deadline"]);
     assert_evicted_quietly(&past_progress_deadline(labelled(), days(30)));
-    assert_tells(&past_progress_deadline(due().opting_in("a"), days(30)), &["web: idle:", "NodeHeld"]);
+    assert_step_contains(&past_progress_deadline(due().opting_in("a"), days(30)), &["web: idle:", "NodeHeld"]);
 
     let during_the_attempt = past_progress_deadline(labelled(), mins(1));
-    assert_tells(&during_the_attempt, &["NodeHeld"]);
+    assert_step_contains(&during_the_attempt, &["NodeHeld"]);
     assert_silent_about(&during_the_attempt, &["delete claim"]);
     let deployed_again = past_progress_deadline(due_by_label(), days(30)).deployment(json!({"metadata": {"generation": 3}}));
-    assert_tells(&deployed_again, &["web: idle:"]);
+    assert_step_contains(&deployed_again, &["web: idle:"]);
 }
 
 #[test]
 fn our_own_rollout_never_counts_as_a_deploy_of_the_owner() {
     assert_silent_about(&after_pass(past_progress_deadline(without_pdb(rolling_by_label(mins(12))), mins(2))), &["delete claim"]);
-    assert_tells(&past_progress_deadline(rolling_by_label(mins(16)), mins(6)), &["web: rollback:", "RolloutFailed"]);
+    assert_step_contains(&past_progress_deadline(rolling_by_label(mins(16)), mins(6)), &["web: rollback:", "RolloutFailed"]);
 
     // An earlier attempt could not restore the template.
     let stamp = typed::<Deployment>(&due_by_label().get(Kind::Deployment, "a")).spec.template.stamp(now() - days(3));
     let template = json!({"metadata": {"annotations": {keys::MOVED_AT: stamp}}});
     let left_behind = due_by_label().deployment(json!({"spec": {"template": template}, "status": {"replicas": 2}}));
     for fleet in [left_behind.clone(), past_progress_deadline(left_behind, days(2))] {
-        assert_tells(&fleet, &["web: idle:", "NodeHeld", "another rollout is in progress"]);
+        assert_step_contains(&fleet, &["web: idle:", "NodeHeld", "another rollout is in progress"]);
     }
 }
 
@@ -279,7 +279,7 @@ fn a_pod_whose_successor_was_not_ready_in_an_earlier_window_is_not_evicted_for_a
     let failed_before =
         |fleet: Fleet| fleet.old_claim(|claim| claim.note(keys::FAILED_AT, ago(days(3))).note(keys::ROLLOUTS_FAILED, "shop/a"));
     assert!(step_with_rejected_write(failed_before(due_by_label())).start.is_none());
-    assert_tells(
+    assert_step_contains(
         &failed_before(past_progress_deadline(due_by_label(), days(1))),
         &["web: idle:", "NodeHeld", "another rollout is in progress"],
     );

@@ -128,8 +128,8 @@ fn it_stays_or_returns_for_as_long_as_the_drain_waits() {
 #[test]
 fn if_it_is_not_scheduled_an_event_says_so_and_the_rollouts_and_the_drain_go_on() {
     let unscheduled = |fleet| with_smaller(fleet, |pod| pod);
-    assert_tells(&unscheduled(recorded(mins(1))), &["SurgeUnreserved", "its placeholder is not scheduled", "start a rollout"]);
-    assert_tells(&unscheduled(rolled_out()), &[DELETES, "delete claim a"]);
+    assert_step_contains(&unscheduled(recorded(mins(1))), &["SurgeUnreserved", "its placeholder is not scheduled", "start a rollout"]);
+    assert_step_contains(&unscheduled(rolled_out()), &[DELETES, "delete claim a"]);
     assert_silent_about(&unscheduled(rolling(mins(14))), &["CapacityShortage", "SurgeUnschedulable"]);
 }
 
@@ -193,7 +193,10 @@ fn with_intruder(fleet: Fleet) -> Fleet {
 #[test]
 fn a_replacement_that_no_longer_fits_is_followed_by_a_full_placeholder_with_a_new_timeout() {
     let fleet = with_intruder(reserved(rolled_out()));
-    assert_tells(&fleet, &["can no longer run the Pods of the old node: Pod shop/proxy needs the host port 80, which Pod shop/intruder"]);
+    assert_step_contains(
+        &fleet,
+        &["can no longer run the Pods of the old node: Pod shop/proxy needs the host port 80, which Pod shop/intruder"],
+    );
     for pair in [keys::STARTED_AT, "remove the record of its rollouts", DELETES, CREATES].windows(2) {
         assert_in_order(&fleet, pair[0], pair[1]);
     }
@@ -221,16 +224,16 @@ fn the_attempt_waits_for_a_replacement_that_is_not_ready_or_under_pressure_and_i
         [(not_ready as fn(Fleet) -> Fleet, "is not Ready"), (under_pressure, "has the taint node.kubernetes.io/disk-pressure")]
     {
         let why = format!("the replacement Node node-b {why}");
-        assert_tells(&spoil(reserved(rolled_out())), &[&why]);
+        assert_step_contains(&spoil(reserved(rolled_out())), &[&why]);
         assert_silent_about(&spoil(reserved(rolled_out())), &[DELETES, CREATES, "delete claim a"]);
-        assert_tells(&spoil(rolled_out_within(mins(16))), &["RotationFailed", &why]);
+        assert_step_contains(&spoil(rolled_out_within(mins(16))), &["RotationFailed", &why]);
     }
 }
 
 #[test]
 fn a_taint_of_the_nodepool_with_the_prefix_of_kubernetes_is_no_sign_of_pressure() {
     let tolerations = json!({"spec": {"tolerations": [{"key": "node.kubernetes.io/lifecycle", "operator": "Exists"}]}});
-    assert_tells(&with_taint(reserved(rolled_out()), "lifecycle").patch(Kind::Pod, "db", tolerations), &["delete claim a"]);
+    assert_step_contains(&with_taint(reserved(rolled_out()), "lifecycle").patch(Kind::Pod, "db", tolerations), &["delete claim a"]);
 }
 
 #[test]
@@ -265,11 +268,11 @@ fn it_starts_over_if_a_scale_up_has_taken_the_room_but_not_for_a_missing_placeho
 #[test]
 fn replicas_stay_spread_if_one_has_arrived_on_the_replacement_during_the_rollouts() {
     let fleet = reserved(rolled_out()).serving("node-a").serving("node-b");
-    assert_tells(&fleet, &["Node node-b would have all Ready Pods of", "with the size of a whole node"]);
+    assert_step_contains(&fleet, &["Node node-b would have all Ready Pods of", "with the size of a whole node"]);
     assert!(created(&fleet).is_some());
     let full = fleet.clone().patch(Kind::NodePool, "web", json!({"spec": {"limits": {"nodes": "1"}}}));
     assert_eq!(created(&full), None);
-    assert_tells(&full, &["would have all Ready Pods of", "no other node is available"]);
+    assert_step_contains(&full, &["would have all Ready Pods of", "no other node is available"]);
     assert_eq!(created(&fleet.host("c", |claim| claim).serving("node-c")), None, "a third replica runs elsewhere");
 }
 
@@ -289,15 +292,15 @@ fn a_replacement_that_cannot_be_read_is_not_given_up() {
 
 /// Adds a rotation of `c`, whose rollout could begin.
 fn beside_rollout(fleet: Fleet) -> Fleet {
-    let fleet = fleet.surge("maxSurge", json!(2)).proven().note(keys::FURTHER_ROTATIONS, r#"[{"claim": "c"}]"#);
+    let fleet = fleet.surge("maxSurge", json!(2)).with_passed_canary().note(keys::FURTHER_ROTATIONS, r#"[{"claim": "c"}]"#);
     let fleet = fleet.claim("c", |claim| claim.state("pending").note(keys::STARTED_AT, ago(mins(4)))).opting_in("c");
     fleet.placeholder("c", |pod| pod.on("node-d").phase("Running")).host("d", |claim| claim)
 }
 
 #[test]
 fn rollouts_do_not_wait_for_other_drains() {
-    let draining = due().mirrored("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
+    let draining = due().with_draining_anchor("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
     for fleet in [draining, surged(mins(5)), rolled_out().pod("db", "node-a", |pod| pod), rolling(mins(1))] {
-        assert_tells(&beside_rollout(fleet), &["Deployment shop/c: start a rollout"]);
+        assert_step_contains(&beside_rollout(fleet), &["Deployment shop/c: start a rollout"]);
     }
 }

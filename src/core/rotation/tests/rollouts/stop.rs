@@ -20,8 +20,8 @@ fn in_second_attempt(claim: Object) -> Object {
 
 #[test]
 fn no_rotation_starts_and_no_drain_begins_and_nothing_pages() {
-    assert_tells(&after_failures(due()), &["web: idle:", STOPPED]);
-    assert_tells(&after_failures(surged(mins(5))), &["web: await-surge:", STOPPED]);
+    assert_step_contains(&after_failures(due()), &["web: idle:", STOPPED]);
+    assert_step_contains(&after_failures(surged(mins(5))), &["web: await-surge:", STOPPED]);
     assert_silent_about(&after_failures(due()), &["NewNodesBad", "WorkloadNotBack", "canary"]);
 }
 
@@ -29,7 +29,7 @@ fn no_rotation_starts_and_no_drain_begins_and_nothing_pages() {
 fn an_attempt_that_it_has_stopped_does_not_drain_after_the_window_and_is_canceled_at_its_timeout() {
     let closed = json!([{"timezone": "UTC", "days": ["Wed"], "start": "02:00", "end": "02:58"}]);
     let after_window = |since| after_failures(surged(since)).setting("maintenanceWindows", closed.clone());
-    assert_tells(&after_window(mins(5)), &["web: await-surge:", "have failed in a row"]);
+    assert_step_contains(&after_window(mins(5)), &["web: await-surge:", "have failed in a row"]);
     assert_silent_about(&after_window(mins(16)), &["delete claim a", "RotationFailed"]);
 }
 
@@ -48,12 +48,12 @@ fn only_first_attempts_of_this_window_count_whose_new_pod_had_a_node() {
     ] {
         assert_eq!(starts(&fleet), "placeholder a", "{case}");
     }
-    assert_tells(&after_failures(due()).note(keys::LAST_ROTATION_AT, ago(mins(55))), &[STOPPED]);
+    assert_step_contains(&after_failures(due()).note(keys::LAST_ROTATION_AT, ago(mins(55))), &[STOPPED]);
 }
 
 #[test]
 fn a_requested_retry_that_fails_does_not_end_the_stop() {
-    assert_tells(&changing_y(|claim| in_second_attempt(claim).note(keys::ROTATE_REQUESTED, ago(mins(40)))), &[STOPPED]);
+    assert_step_contains(&changing_y(|claim| in_second_attempt(claim).note(keys::ROTATE_REQUESTED, ago(mins(40)))), &[STOPPED]);
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn a_request_and_the_last_chance_override_it_for_that_node_alone() {
     let requested = surged(mins(5)).old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(6))));
     let at_age = |age| surged(mins(5)).old_claim(|claim| claim.age(age));
     for fleet in [requested, at_age(days(13)), at_age(LAST_MOMENT)] {
-        assert_tells(&after_failures(fleet), &["web: drain", "SafeguardYielded", STOPPED]);
+        assert_step_contains(&after_failures(fleet), &["web: drain", "SafeguardYielded", STOPPED]);
     }
     assert_eq!(starts(&changing_y(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))))), "placeholder y");
     assert_eq!(starts(&after_failures(due().old_claim(|claim| claim.age(days(13))))), "placeholder a");
@@ -87,5 +87,5 @@ fn the_cause_that_a_rollback_stores_counts_even_beside_one_without_a_pod() {
         Effect::Claim(_, ClaimWrite::Note { key: keys::FAILED_ATTEMPT, value }) => Some(value.clone()),
         _ => None,
     });
-    assert_tells(&changing_y(|claim| claim.note(keys::FAILED_ATTEMPT, stored.unwrap())), &[STOPPED]);
+    assert_step_contains(&changing_y(|claim| claim.note(keys::FAILED_ATTEMPT, stored.unwrap())), &[STOPPED]);
 }

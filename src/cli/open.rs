@@ -17,7 +17,7 @@ use crate::{
     api::{
         karpenter::NodePool,
         keys,
-        safe_text::first_of,
+        safe_text::list_first,
         time::{Time, later},
     },
     cluster::Cluster,
@@ -180,5 +180,5 @@ async fn write_window(connection: &Connection, pool: &NodePool, window: Occurren
 /// Lists the NodePools for a message, such as `NodePool web` or `NodePools api, web`.
 fn list_pools(pools: &[&NodePool]) -> String {
     let kind = if pools.len() == 1 { "NodePool" } else { "NodePools" };
-    format!("{kind} {}", first_of(pools.iter().map(|pool| &pool.metadata.name), NAMED, [", "; 2]))
+    format!("{kind} {}", list_first(pools.iter().map(|pool| &pool.metadata.name), NAMED))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::{
     api::{
         history::{Nodes, Tally, Yield},
-        safe_text::first_of,
+        safe_text::list_first,
     },
     cli::screen::counted,
     rotation::blocker_table::BlockerCode,
@@ -34,7 +34,7 @@ pub fn summarize(pools: &[PoolOutcomes<'_>], names: Names) -> Option<String> {
     let part = |count: fn(&PoolOutcomes<'_>) -> u32, one: &str, more: &str| {
         let named: Vec<&str> = pools.iter().filter(|pool| count(pool) > 0).map(|pool| pool.pool).collect();
         let sum = pools.iter().map(|pool| count(pool) as usize).sum();
-        (sum > 0).then(|| format!("{} ({})", counted(sum, one, more), first_of(named, NAMED, [", "; 2])))
+        (sum > 0).then(|| format!("{} ({})", counted(sum, one, more), list_first(named, NAMED)))
     };
     let parts = [
         part(|pool| pool.tally.replaced.count, "node replaced", "nodes replaced"),
@@ -61,14 +61,14 @@ pub fn summarize(pools: &[PoolOutcomes<'_>], names: Names) -> Option<String> {
 /// Lists the first few workloads that were broken after their move, if any were.
 fn list_broken(pools: &[PoolOutcomes<'_>]) -> Option<String> {
     let broken = BTreeSet::from_iter(pools.iter().flat_map(|pool| &pool.tally.broken));
-    (!broken.is_empty()).then(|| first_of(broken, NAMED, [", "; 2]))
+    (!broken.is_empty()).then(|| list_first(broken, NAMED))
 }
 
 /// Lists the NodeClaims for which a safeguard was overridden, if any, each NodePool's latest first.
 fn list_overrides(pools: &[PoolOutcomes<'_>]) -> Option<String> {
     let all = pools.iter().flat_map(|pool| pool.tally.yielded.iter().rev());
     let named = Vec::from_iter(all.map(|Yield { claim, safeguard }| format!("{claim} ({})", label(safeguard))));
-    (!named.is_empty()).then(|| first_of(named, NAMED, [", "; 2]))
+    (!named.is_empty()).then(|| list_first(named, NAMED))
 }
 
 /// Returns the label of the blocker with this stored name.

@@ -1,7 +1,7 @@
 //! Decides the next pass for a command that only shows it. The command's own limits are no problem of the cluster.
 
 use crate::{
-    api::safe_text::first_of,
+    api::safe_text::list_first,
     cluster::Cluster,
     pass::{Look, decide_for},
     rotation::{context::Config, decide::schedules, step::Action},
@@ -32,9 +32,7 @@ pub async fn decide(cluster: &impl Cluster, view: View, config: &Config, is_sele
 pub fn describe_unchecked(Look { view, decision, .. }: &Look) -> Option<String> {
     let limited = Vec::from_iter(decision.steps.iter().filter_map(|(pool, step)| Some((pool, step.assessment.limit_reached.as_ref()?))));
     let (what, limit) = match limited.first() {
-        Some((_, limit)) => {
-            (format!("some nodes of {}", first_of(limited.iter().map(|(pool, _)| pool), NAMED, [", "; 2])), (*limit).clone())
-        }
+        Some((_, limit)) => (format!("some nodes of {}", list_first(limited.iter().map(|(pool, _)| pool), NAMED)), (*limit).clone()),
         None => ("some nodes".into(), view.facts.failed.values().find(|why| matches!(why, Unread::Postponed(_)))?.to_string()),
     };
     let advice = if decision.steps.len() > 1 { " Name one NodePool to check it alone." } else { "" };

@@ -19,7 +19,7 @@ use crate::{
     address::Address,
     api::{
         query::QueryResult,
-        safe_text::{first_of, one_line},
+        safe_text::{list_first, one_line},
     },
     tls,
 };
@@ -161,7 +161,7 @@ fn parse_response(status: StatusCode, body: &[u8]) -> Result<QueryResult, String
     };
     if !series.is_empty() {
         let names: BTreeSet<&str> = series.iter().filter_map(QuerySeries::name).collect();
-        return Ok(QueryResult::Found { series: series.len(), names: excerpt(&first_of(names, NAMED, [", "; 2])) });
+        return Ok(QueryResult::Found { series: series.len(), names: excerpt(&list_first(names, NAMED)) });
     }
     // Thanos and remote reads return a warning if a store is down. Warnings about the PromQL itself don't mean missing
     // data.

@@ -12,7 +12,7 @@ use super::{
     preserved_fields::{self, PreservedFields, format_days},
 };
 use crate::{
-    api::{karpenter::NodePool, keys, safe_text::first_of},
+    api::{karpenter::NodePool, keys, safe_text::list_first},
     cli::objects::envelope::is_subdomain,
     policy::{Policy, ReplacementMethod, Settings, drift::Setting, read::is_label_key},
     schedule::findings::Chances,
@@ -101,7 +101,7 @@ fn selector_yaml(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
 /// Renders the start of a policy: its metadata, selector, windows, `maxAge` and the preserved `spec` fields.
 fn head_yaml(name: &str, pools: &[String], selector: &str, input: &PolicyInput, kept: &PreservedFields) -> String {
     let pools = pools.iter().map(|pool| if is_subdomain(pool) { pool } else { "a NodePool without a valid name" });
-    let pools = first_of(pools, NAMED, [", "; 2]);
+    let pools = list_first(pools, NAMED);
     let mut text = format!(
         "# For {pools}.\napiVersion: noderotation.io/v1alpha1\nkind: RotationPolicy\nmetadata:\n  name: {name}\nspec:\n  \
          nodePoolSelector: {selector}\n  maintenanceWindows:\n"

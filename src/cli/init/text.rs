@@ -2,7 +2,7 @@
 
 use super::{answer::InitResult, steps};
 use crate::{
-    api::safe_text::first_of,
+    api::safe_text::list_first,
     cli::simulate::{
         command_line::CommandLine,
         report::{ForecastReport, Parts},
@@ -42,10 +42,7 @@ pub fn report<'a>(answer: &'a InitResult, command: &CommandLine) -> ForecastRepo
 /// were not read.
 fn assumptions(InitResult { rollouts, .. }: &InitResult) -> Vec<String> {
     let unread = rollouts.iter().map(|rollouts| &rollouts.unread).filter(|unread| !unread.is_empty()).map(|unread| {
-        format!(
-            "these Deployments were not read, so their strategies are assumed to allow a rollout: {}",
-            first_of(unread, NAMED, [", "; 2])
-        )
+        format!("these Deployments were not read, so their strategies are assumed to allow a rollout: {}", list_first(unread, NAMED))
     });
     ["the figures with noderotation include the required changes of NodePools".into()].into_iter().chain(unread).collect()
 }

@@ -6,7 +6,7 @@ use crate::{
     api::{
         karpenter::NodePool,
         keys,
-        safe_text::first_of,
+        safe_text::list_first,
         state::Due,
         time::{Time, format_duration, later},
     },
@@ -156,7 +156,7 @@ fn describe_canary(look: &Look, pool: &str, canary: &Node) -> String {
     let name = describe::display_name(canary);
     let stake = match look.view.pods_on(name).map(|pods| pods.ready_workloads()) {
         Ok(workloads) if workloads.is_empty() => "It runs no Ready Pod of a workload.".into(),
-        Ok(workloads) => format!("It runs {}: if the AMI is still bad, those Pods go down too.", first_of(workloads, NAMED, [", "; 2])),
+        Ok(workloads) => format!("It runs {}: if the AMI is still bad, those Pods go down too.", list_first(workloads, NAMED)),
         Err(_) => "If the AMI is still bad, its Pods go down too.".into(),
     };
     format!("NodePool {pool} is halted, and tries {name} as a canary. {stake} If the canary passes, the other due nodes follow.")

@@ -7,7 +7,7 @@ use super::{
     wide,
 };
 use crate::{
-    api::{events::Reason, safe_text::first_of, time::Time},
+    api::{events::Reason, safe_text::list_first, time::Time},
     cli::{
         calendar::{Calendar, is_indefinite},
         forecast::describe,
@@ -58,7 +58,7 @@ fn freeze_lines(plan: &Plan) -> Vec<String> {
         }
     }
     let line = |((with_all, until), pools): ((bool, Option<Time>), Vec<&str>)| {
-        let place = if with_all { String::new() } else { format!(" in {}", first_of(pools, NAMED, [", "; 2])) };
+        let place = if with_all { String::new() } else { format!(" in {}", list_first(pools, NAMED)) };
         let command = if with_all { "you run `noderotation unfreeze --all`" } else { "you run `noderotation unfreeze POOL`" };
         let end = until.filter(|until| !is_indefinite(*until)).map_or(command.into(), |until| plan.calendar.date_time(until));
         format!("FROZEN: no rotation starts{place} until {end}.")
@@ -73,7 +73,7 @@ fn one_off_window_lines(plan: &Plan) -> Vec<String> {
         pool.window.iter().filter_map(|window| window.closes_at).for_each(|end| open.entry(end).or_default().push(&pool.name));
     }
     let line = |(end, pools): (Time, Vec<&str>)| {
-        format!("OPEN: one-off window in {} until {}.", first_of(pools, NAMED, [", "; 2]), plan.calendar.date_time(end))
+        format!("OPEN: one-off window in {} until {}.", list_first(pools, NAMED), plan.calendar.date_time(end))
     };
     open.into_iter().map(line).collect()
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::ReportingArgs;
 use crate::{
-    api::safe_text::{first_of, for_chat},
+    api::safe_text::{for_chat, list_first},
     cli::{
         calendar::Calendar,
         outcomes::{self, Names, PoolOutcomes},
@@ -55,7 +55,7 @@ fn build_message(digest: &Digest, cluster: Option<&str>) -> Value {
         outcomes::summarize(&of_pools, Names::Listed).unwrap_or("no node was replaced".into()),
     );
     if !not_back.is_empty() {
-        text += &format!(" Not recovered after a drain: {}.", first_of(not_back, NAMED, [", "; 2]));
+        text += &format!(" Not recovered after a drain: {}.", list_first(not_back, NAMED));
     }
     text.extend(gaps.iter().map(|gap| format!(" No pass ran from {}.", calendar.time_range(gap.from, gap.to))));
     text.extend(next.map(|next| format!(" Next window: {}.", calendar.date_time(next))));

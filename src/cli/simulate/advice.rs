@@ -9,7 +9,7 @@ use super::{
     step::{Detail, NextStep, Priority},
 };
 use crate::{
-    api::{keys, safe_text::first_of, time::to_annotation},
+    api::{keys, safe_text::list_first, time::to_annotation},
     cli::screen::counted,
     schedule::findings::{Code, Finding, Level},
     world::{
@@ -54,7 +54,7 @@ pub fn list_pools_where(forecast: &Forecast, is_meant: impl Fn(&PoolForecast) ->
 
 /// Joins the first few NodePool names with commas, and counts the rest.
 pub fn list_pools(pools: &[&str]) -> String {
-    first_of(pools, NAMED, [", "; 2])
+    list_first(pools, NAMED)
 }
 
 /// Returns whether a finding makes its NodePool unsafe, so that the report lists it under "Next steps" rather than as a
@@ -201,7 +201,7 @@ fn system_namespace_details(forecast: &Forecast) -> Option<[Detail; 2]> {
     let text = format!(
         "The figures leave out rollouts in {}, because the manager of an add-on may revert a change of its Pod template. That costs {} \
          of {}. If nothing reverts such changes in your cluster, opt in there too:",
-        first_of(&namespaces, NAMED, [", "; 2]),
+        list_first(&namespaces, NAMED),
         counted(left_out.iter().map(|gaps| gaps.with.all()).sum(), "outage", "outages"),
         counted(left_out.len(), "Deployment", "Deployments"),
     );

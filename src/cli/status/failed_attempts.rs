@@ -2,7 +2,7 @@
 
 use super::model::{FailedClaim, Status};
 use crate::{
-    api::{last_failure::LastFailure, safe_text::first_of, state::State},
+    api::{last_failure::LastFailure, safe_text::list_first, state::State},
     cli::screen::{Styled, Tone, counted},
     rotation::report::problems::Kind,
 };
@@ -36,7 +36,7 @@ fn is_in_headline(status: &Status, claim: &str) -> bool {
 
 /// Lists these nodes of one NodePool, with the sum of their failed attempts and the earliest retry.
 fn describe_nodes(status: &Status, failed: &[&FailedClaim]) -> String {
-    let nodes = first_of(failed.iter().map(|failed| status.nodes.get(&failed.claim).unwrap_or(&failed.claim)), NAMED, [", "; 2]);
+    let nodes = list_first(failed.iter().map(|failed| status.nodes.get(&failed.claim).unwrap_or(&failed.claim)), NAMED);
     let attempts = counted(failed.iter().map(|failed| failed.attempts as usize).sum(), "failed attempt", "failed attempts");
     let (have, are) = if failed.len() == 1 { ("has", "is") } else { ("have", "are") };
     match failed.iter().map(|failed| failed.backoff_until).min().flatten() {

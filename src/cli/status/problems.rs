@@ -7,7 +7,7 @@ use chrono::TimeDelta;
 use super::{freezes::FrozenPool, history::ForcedEnds, note::Note};
 use crate::{
     api::{
-        safe_text::first_of,
+        safe_text::list_first,
         state::{Due, State},
         time::{later, to_annotation},
     },
@@ -160,7 +160,7 @@ fn missing_policy_message(Look { view, decision, .. }: &Look) -> Option<String> 
     let used: BTreeSet<&String> =
         view.pools.values().flat_map(|pool| governing(&view.policies, &pool.metadata.labels)).map(|policy| &policy.name).collect();
     let idle = view.policies.keys().find(|name| !used.contains(name));
-    let pools = (!alone.is_empty()).then(|| first_of(alone, NAMED, [", "; 2]))?;
+    let pools = (!alone.is_empty()).then(|| list_first(alone, NAMED))?;
     match idle {
         Some(policy) => Some(format!(
             "RotationPolicy {policy} governs no NodePool, and these NodePools have no policy: {pools}. Compare its nodePoolSelector with their labels."

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     api::{
         history::{Gap, Tally},
-        safe_text::first_of,
+        safe_text::{first_of, list_first},
         time::Time,
     },
     cli::{
@@ -283,7 +283,7 @@ fn describe_history(status: &Status, names: Names) -> Vec<Styled> {
     let mut lines = Vec::new();
     for ((opens, closes), pools) in &last {
         let of_pools = if pools.len() < status.history.len() {
-            format!(" of {}", first_of(pools.iter().map(|of| of.pool), NAMED, [", "; 2]))
+            format!(" of {}", list_first(pools.iter().map(|of| of.pool), NAMED))
         } else {
             String::new()
         };

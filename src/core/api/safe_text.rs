@@ -62,7 +62,13 @@ fn is_unprintable(letter: char) -> bool {
     letter.is_control() || matches!(letter, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Lists the first `most` items and counts the rest: `a, b, and 3 more`. The separator `last` precedes the `and`.
+/// Lists the first `most` items and counts the rest: `a, b, and 3 more`.
+#[doc(hidden)]
+pub fn list_first(items: impl IntoIterator<Item: Display, IntoIter: ExactSizeIterator>, most: usize) -> String {
+    first_of(items, most, [", "; 2])
+}
+
+/// The same with other separators. The separator `last` precedes the `and`.
 pub fn first_of(items: impl IntoIterator<Item: Display, IntoIter: ExactSizeIterator>, most: usize, [between, last]: [&str; 2]) -> String {
     let mut items = items.into_iter();
     let first = items.by_ref().take(most).map(|item| item.to_string()).collect::<Vec<_>>().join(between);

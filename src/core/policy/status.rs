@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::Policy;
 use crate::api::{
-    safe_text::first_of,
+    safe_text::{first_of, list_first},
     time::{Time, to_annotation},
 };
 
@@ -76,7 +76,7 @@ fn ready_condition(policy: &Policy, tied_pools: &[String]) -> (&'static str, &'s
         return ("False", "Invalid", first_of(&policy.problems, NAMED, ["; "; 2]));
     }
     if !tied_pools.is_empty() {
-        let pools = first_of(tied_pools, NAMED, [", "; 2]);
+        let pools = list_first(tied_pools, NAMED);
         let advice = "add a label or expression to the nodePoolSelector of one of the policies";
         return ("False", "Conflict", format!("another policy is equally specific for {pools}: {advice}"));
     }

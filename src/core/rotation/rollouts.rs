@@ -15,7 +15,7 @@ use crate::{
         karpenter::NodeClaim,
         keys,
         pod::Pod,
-        safe_text::{NAMED, first_of, one_line},
+        safe_text::{NAMED, list_first, one_line},
         state::State,
         time::{Time, later},
     },
@@ -448,7 +448,7 @@ pub fn expected_outages(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<
     let remedies = Vec::from_iter(remedies.into_iter().flatten()).join(". ");
     let alone: Vec<&Workload> = alone.into_iter().chain(together).map(|(workload, _)| workload).collect();
     Ok((!alone.is_empty()).then(|| {
-        let (name, workloads) = (&claim.metadata.name, first_of(alone, NAMED, [", "; 2]));
+        let (name, workloads) = (&claim.metadata.name, list_first(alone, NAMED));
         let message = format!("The drain of NodeClaim {name} causes brief downtime for these workloads: {workloads}. {remedies}");
         context.notice(Reason::GapExpected, message).on(name)
     }))

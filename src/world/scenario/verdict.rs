@@ -16,7 +16,7 @@ use crate::{
         events::Reason,
         karpenter::NodeClaim,
         keys,
-        safe_text::first_of,
+        safe_text::list_first,
         time::{Time, later},
     },
     candidates::is_opted_out,
@@ -207,7 +207,7 @@ impl VerdictInput<'_> {
             let named = if given.is_empty() { launched } else { given };
             let example =
                 hanging.or_else(|| named.iter().find_map(|claim| self.played.held.get(*claim).cloned())).unwrap_or_else(unmovable);
-            let claims = first_of(named, NAMED, [", "; 2]);
+            let claims = list_first(named, NAMED);
             add(Exception::HeldNodes, &format!("These nodes are held, so they may expire or be forcibly drained: {claims}. {example}"));
         }
         if let early @ 1.. = self.events(Event::Expired).filter(|entry| self.is_before_first_window_closes(entry)).count() {

@@ -7,7 +7,7 @@ use crate::{
         karpenter::NodeClaim,
         keys,
         meta::Stamp,
-        safe_text::{NAMED, first_of, with_colons},
+        safe_text::{NAMED, list_first, with_colons},
         time::{format_duration, later, to_annotation},
     },
     policy::{Policy, ReplacementMethod},
@@ -124,7 +124,7 @@ fn stuck_drains(context: &PoolContext<'_>) -> Option<Blocker> {
     if context.settings().by != ReplacementMethod::Placeholder || names.len() < context.max_surge() {
         return None;
     }
-    let drains = first_of(names, NAMED, [", "; 2]);
+    let drains = list_first(names, NAMED);
     let detail = format!("every slot has a stuck drain ({drains}); a slot is released when other nodes would otherwise expire");
     Some(Blocker::new(BlockerKind::StuckDrains, detail))
 }

@@ -7,7 +7,7 @@ use crate::{
     api::{
         events::Reason,
         marks::{Mark, Marks, Phase},
-        safe_text::{NAMED, first_of},
+        safe_text::{NAMED, list_first},
         time::{Time, later},
     },
     rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext, drain, slots::nodepool_budget},
@@ -43,7 +43,7 @@ pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Op
     let message = format!(
         "Nodes are replaced with a placeholder, one at a time, because the NodePool disruption budgets are exhausted: {}. Fix or \
          delete these nodes, or raise spec.disruption.budgets.",
-        first_of(users, NAMED, [", "; 2])
+        list_first(users, NAMED)
     );
     let event = context.notice(Reason::DisruptionBlocked, message).on("budgets");
     Ok(Some(Blocker::new(BlockerKind::BudgetUsedUp, "other nodes exhaust the NodePool disruption budgets").with_event(event)))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::last_moment;
 use crate::{
-    api::safe_text::{NAMED, first_of},
+    api::safe_text::{NAMED, list_first},
     pods::workload::Workload,
     rotation::{
         blocker_table::BlockerKind, cause::Blocker, context::PoolContext, drain, recovery::workload_status::WorkloadStatus, state::Recovery,
@@ -26,7 +26,7 @@ pub fn blocker(context: &PoolContext<'_>, recovery: &Recovery) -> Result<Option<
     if down.len() < MOST_DRAINS {
         return Ok(None);
     }
-    let workloads = first_of(BTreeSet::from_iter(down.values()), NAMED, [", "; 2]);
+    let workloads = list_first(BTreeSet::from_iter(down.values()), NAMED);
     let detail = format!("{} drains have left {workloads} without a Ready Pod", down.len());
     Ok(Some(Blocker::new(BlockerKind::TwoOutages, detail)))
 }

@@ -10,7 +10,7 @@ use crate::{
         failed_attempt::{FailedAttempt, FailureKind},
         karpenter::NodeClaim,
         keys,
-        safe_text::{NAMED, first_of, one_line},
+        safe_text::{NAMED, list_first, one_line},
         time::{Time, later, to_annotation},
     },
     rotation::{
@@ -40,7 +40,7 @@ pub fn blocker(context: &PoolContext<'_>) -> Option<Blocker> {
         None => context.schedule.next_start(context.now).unwrap_or(window.end),
     };
     let names = BTreeSet::from_iter(failures.iter().flat_map(|(_, claim)| rollouts::failed(claim)));
-    let names = first_of(names.into_iter().map(one_line), NAMED, [", "; 2]);
+    let names = list_first(names.into_iter().map(one_line), NAMED);
     let why = format!("the rollouts of Deployments {names} have failed in a row, so nothing starts until {}", to_annotation(until));
     let detail = format!("{why}. {}, then run `noderotation rotate {}`", advice::PIN, first.node().unwrap_or_default());
     Some(Blocker { until: Some(until), ..Blocker::new(BlockerKind::TwoFailedRollouts, detail) })

@@ -10,7 +10,7 @@ use crate::{
         keys,
         pod::Pod,
         quantity::{Quantity, Resources},
-        safe_text::{NAMED, first_of, one_line},
+        safe_text::{NAMED, list_first, one_line},
         time::{later, to_annotation},
     },
     headroom::headroom,
@@ -77,7 +77,7 @@ pub(super) fn describe_unattachable_volume(
     if context.view.all_pools().into_iter().any(takes_pod) {
         return Ok(None);
     }
-    let requirement = format!("{key} {operator} [{}]", first_of(values, NAMED, [", "; 2]));
+    let requirement = format!("{key} {operator} [{}]", list_first(values, NAMED));
     let remedy = "Allow that in the NodePool, or migrate the data to a new volume";
     Ok(Some(format!("its PersistentVolume {name} requires {}. {remedy}", one_line(&requirement))))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{advice, baseline, canary, repair, time_to_act};
 use crate::{
-    api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, meta::Stamp, safe_text::first_of, time::to_annotation},
+    api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, meta::Stamp, safe_text::list_first, time::to_annotation},
     effect::PoolWrite,
     pods::workload::Workload,
     rotation::{
@@ -115,7 +115,7 @@ fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> No
 
 /// Builds the `WorkloadUnwatched` Event about these workloads, if there are any.
 fn unwatched_event(context: &PoolContext<'_>, unwatched: &[Workload]) -> Option<Notice> {
-    let workloads = first_of(BTreeSet::from_iter(unwatched), MAX_REPORTED, [", "; 2]);
+    let workloads = list_first(BTreeSet::from_iter(unwatched), MAX_REPORTED);
     let message = format!("Rotations don't wait for these workloads to recover, because they exceed a size limit: {workloads}");
     (!unwatched.is_empty()).then(|| context.notice(Reason::WorkloadUnwatched, message))
 }

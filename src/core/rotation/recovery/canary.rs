@@ -15,7 +15,7 @@ use crate::{
         karpenter::NodeClaim,
         keys,
         marks::Marks,
-        safe_text::first_of,
+        safe_text::list_first,
         state::{Due, State},
         time::{Time, later},
     },
@@ -306,7 +306,7 @@ fn workloads_broken(&Observation { context, recovery, .. }: &Observation<'_>) ->
         |watch: &&Watch| recovery.canary.verdict.halt().is_none_or(|halt| halt.at <= watch.since && Some(halt.at) < watch.health.broken_at);
     let breaks = evidence(&recovery.moved).filter(|watch| !watch.health.is_cleared).filter(is_news);
     let Some(at) = breaks.filter_map(|watch| watch.health.broken_at).max() else { return Ok(None) };
-    let why = format!("previously healthy workloads have not recovered after their move: {}", first_of(broken, BROKEN_TO_HALT, [", "; 2]));
+    let why = format!("previously healthy workloads have not recovered after their move: {}", list_first(broken, BROKEN_TO_HALT));
     let template = new_nodes::template_version(context);
     Ok(Some(Event::Failed(Halt { at, why, cause: Cause::Workloads, template, is_moved_back: false, is_unwatched: false })))
 }

@@ -9,7 +9,7 @@ use crate::{
         events::Reason,
         karpenter::NodeClaim,
         pod::Pod,
-        safe_text::{NAMED, first_of},
+        safe_text::{NAMED, list_first},
         time::{Time, format_duration, from_api, later, to_annotation},
     },
     pods::{budgets::in_namespace_of, eviction, is_placeholder, limits, pod_name, workload::is_serving},
@@ -137,5 +137,5 @@ fn protected_pods(context: &PoolContext<'_>, on_node: &[Pod], due: &[&Pod], grac
 pub(super) fn list_pods(pods: impl Iterator<Item = String>) -> Option<String> {
     let mut pods: Vec<String> = pods.collect();
     pods.sort();
-    (!pods.is_empty()).then(|| first_of(pods, NAMED, [", "; 2]))
+    (!pods.is_empty()).then(|| list_first(pods, NAMED))
 }

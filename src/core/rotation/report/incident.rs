@@ -10,7 +10,7 @@ use crate::{
         karpenter::{NodeClaim, NodePool},
         keys,
         meta::Stamp,
-        safe_text::first_of,
+        safe_text::list_first,
         time::{Time, later, to_annotation},
     },
     rotation::{
@@ -125,8 +125,8 @@ fn describe_failure(worst: &Absence, failing: &[&Absence], nodes: &BTreeSet<Stri
         let counts = counts.map(|(ready, enough)| format!(" {ready}/{enough}")).unwrap_or_default();
         format!("{}/{}{counts}", workload.namespace(), workload.name())
     };
-    let workloads = first_of(failing.iter().map(with_counts), NAMED, [", "; 2]);
-    let place = if nodes.is_empty() { String::new() } else { format!(" on {}", first_of(nodes, NAMED, [", "; 2])) };
+    let workloads = list_first(failing.iter().map(with_counts), NAMED);
+    let place = if nodes.is_empty() { String::new() } else { format!(" on {}", list_first(nodes, NAMED)) };
     let symptom = match halt {
         Some(Halt { cause: Cause::DaemonSet(_), why, .. }) => why,
         Some(_) | None => worst.symptom.trim_end_matches('.'),

@@ -9,7 +9,7 @@ use crate::{
         failed_attempt::{FailedAttempt, FailureKind, REPEATED},
         karpenter::NodeClaim,
         last_failure::LastFailure,
-        safe_text::{NAMED, first_of},
+        safe_text::{NAMED, list_first},
         state::{State, retry_count},
     },
     headroom,
@@ -120,7 +120,7 @@ fn event(context: &PoolContext<'_>, nodes: &[(&str, Repair)]) -> Option<Notice> 
         sentences.push(format!("{remedy}."));
     }
     if !others.is_empty() {
-        let names = first_of(others.iter().map(|(name, _)| format!("NodeClaim {name}")), NAMED, [", "; 2]);
+        let names = list_first(others.iter().map(|(name, _)| format!("NodeClaim {name}")), NAMED);
         sentences.push(format!("The same applies to {names}."));
     }
     Some(Notice { explains: blocker.map(BlockerKind::code), ..context.notice(Reason::NodeNeedsRepair, sentences.join(" ")).on(*name) })

@@ -10,7 +10,7 @@ use crate::{
         karpenter::NodeClaim,
         keys,
         pod::Pod,
-        safe_text::{NAMED, first_of},
+        safe_text::{NAMED, list_first},
         time::Time,
     },
     effect::{DeploymentWrite, Effect},
@@ -82,7 +82,7 @@ pub fn label_without_effect(config: &Config, labeled: &BTreeSet<String>) -> Opti
          `rollouts`, or set rollouts.enabled=true in the Helm chart.",
         keys::MOVE,
         keys::BY_ROLLOUT,
-        first_of(labeled, NAMED, [", "; 2])
+        list_first(labeled, NAMED)
     ))
 }
 

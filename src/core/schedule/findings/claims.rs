@@ -9,7 +9,7 @@ use crate::{
     api::{
         karpenter::{NodeClaim, NodePool},
         keys,
-        safe_text::first_of,
+        safe_text::list_first,
         state::anchor,
         time::{Time, format_duration, later, to_annotation},
     },
@@ -54,7 +54,7 @@ pub fn all_opted_out(pool: &NodePool, settings: &Settings, due: usize, opted_out
     } else {
         "remove the annotation from the Nodes that can be replaced".into()
     };
-    let names = first_of(opted_out, NAMED, [", "; 2]);
+    let names = list_first(opted_out, NAMED);
     let message = format!(
         "all due NodeClaims ({due}) have a Node with {key}: \"true\", so they will expire instead of being rotated: {names}; \
          {where_from}"
@@ -118,7 +118,7 @@ pub fn blackout_cuts_chances<'a>(
     let names = cut.into_iter().map(|(latest, claim, (left, regular))| {
         format!("{claim} has {left} of {regular} windows left to start by {}", to_annotation(latest))
     });
-    let names = first_of(names, NAMED, [", "; 2]);
+    let names = list_first(names, NAMED);
     (number > 0).then(|| Finding {
         code: Code::BlackoutCutsChances,
         message: format!(

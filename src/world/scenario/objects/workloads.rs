@@ -12,7 +12,7 @@ use crate::{
     api::{
         keys,
         pod::Pod,
-        safe_text::first_of,
+        safe_text::list_first,
         shared::Shared,
         time::{Time, from_api},
     },
@@ -218,5 +218,5 @@ fn workload_or_pod_name(pod: &Pod) -> String {
 
 /// Returns `sentence` followed by the first few `names` in parentheses, or `None` if there are no names.
 pub(super) fn assumption_about(sentence: &str, names: BTreeSet<String>) -> Option<String> {
-    (!names.is_empty()).then(|| format!("{sentence} ({})", first_of(names, NAMED, [", "; 2])))
+    (!names.is_empty()).then(|| format!("{sentence} ({})", list_first(names, NAMED)))
 }

@@ -16,7 +16,7 @@ use crate::{
         deployment::Deployment,
         events::Reason,
         karpenter::NodeClaim,
-        safe_text::{NAMED, first_of},
+        safe_text::{NAMED, list_first},
         time::{Time, later, to_annotation},
     },
     effect::{ClaimWrite, Effect},
@@ -86,7 +86,7 @@ pub fn wait(
     let intent = if writes.is_empty() { Intent::Nothing } else { Intent::RollOut };
     next.effects.extend(writes);
     next.wait = Wait::until(context.horizon());
-    let workloads = first_of(BTreeSet::from_iter(pods.iter().map(|pod| &pod.workload)), NAMED, [", "; 2]);
+    let workloads = list_first(BTreeSet::from_iter(pods.iter().map(|pod| &pod.workload)), NAMED);
     let until = to_annotation(later(record.since, context.settings().ready_timeout));
     let command = next.waiting(format!("Node {} is Ready. Until {until}, the drain waits for the rollouts of {workloads}", record.node));
     Ok(Next { command, intent })

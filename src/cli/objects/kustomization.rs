@@ -1,6 +1,6 @@
 //! Warns of a Kustomization whose output differs from the files that it lists.
 
-use std::path::Path;
+use std::{cmp::Reverse, path::Path};
 
 use serde_json::Value;
 
@@ -36,8 +36,8 @@ pub fn warning(object: &FileObject) -> Option<(Reach, Diagnostic)> {
     };
     let folder = Path::new(&object.file).parent().unwrap_or(Path::new(""));
     let reach_of = |field: &str| fields[field].as_array()?.iter().map(|entry| reach(field, entry, folder)).max();
-    let reach = PATCHES.into_iter().filter_map(reach_of).max()?;
-    let field = PATCHES.into_iter().find(|field| reach_of(field) == Some(reach))?;
+    let reaches = PATCHES.into_iter().filter_map(|field| Some((field, reach_of(field)?)));
+    let (field, reach) = reaches.min_by_key(|(_, reach)| Reverse(*reach))?;
     let path = format!("{prefix}{field}");
     let message = format!("not applied, so the built objects may differ. Pipe the output of {build} into this command, with `-f -`");
     Some((reach, Diagnostic { object: String::new(), ..Diagnostic::new(Severity::Warning, NOT_APPLIED, object, &path, &message) }))

@@ -36,6 +36,7 @@ use crate::{
         state::Obstacle,
         step::Planned,
     },
+    schedule::window::Occurrence,
     view::{Answer, Missing},
 };
 
@@ -297,18 +298,21 @@ fn recently_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, opted: &Opte
     abandoned.deployments.get(&opted.name()).copied().filter(|abandonment| *abandonment != Abandonment::OptedOut)
 }
 
-/// Returns whether a rollout tried at this time may be retried: a window is open, and it opened later or six hours have
-/// passed.
+/// Returns whether a rollout tried at this time may be retried now.
 fn is_due_for_retry(context: &PoolContext<'_>, tried_at: Time) -> bool {
-    context.window().is_some_and(|window| tried_at < window.start.max(later(context.now, -TRIED_AGAIN)))
+    context.window().is_some_and(|window| end_of_wait(window, tried_at) < context.now)
+}
+
+/// Returns the time after which this window may retry a rollout. It waits six hours if it has tried that rollout itself.
+fn end_of_wait(window: Occurrence, tried_at: Time) -> Time {
+    if tried_at < window.start { tried_at } else { later(tried_at, TRIED_AGAIN) }
 }
 
 /// Returns when a failed rollout that holds this node is retried without a request, if one does.
 pub(super) fn next_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
     first_failed(context, claim).ok()??;
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time()?;
-    let later_in_window = later(failed_at, TRIED_AGAIN);
-    let from = context.schedule.next_start(failed_at).into_iter().fold(later_in_window, Time::min);
+    let from = context.window().map_or(context.now, |window| end_of_wait(window, failed_at).min(window.end));
     Some(context.open_from(from.max(context.now)).next()?.start)
 }
 

@@ -69,6 +69,7 @@ mod stranded;
 mod surge;
 mod tenants;
 mod trouble;
+mod twins;
 mod unreplaceable;
 mod unusual_nodes;
 mod wire;

@@ -1,0 +1,178 @@
+//! Creates the NodePool, the Namespace and the workload of each twin.
+
+use control_plane::{Pool, Workload, has_condition};
+use futures::future::join_all;
+use noderotation::api::{keys, time::parse_annotation};
+use serde_json::{Value, json};
+
+use super::rows::Row;
+use crate::{
+    delivery::{blocks, root},
+    passes::Passes,
+    placement::volume,
+    policy::{With, now, policy},
+    pools::{name, pool},
+};
+
+pub const APP: &str = "app";
+const ZONES: [&str; 3] = ["test-zone-a", "test-zone-b", "test-zone-c"];
+/// The label that the late DaemonSet selects, and the seconds after which a node gets it.
+const AGENT_LABEL: &str = "example.com/agent";
+const AGENT_DELAY: i64 = 30;
+/// The label by which the database of a removed zone allows both of its NodePools.
+const TEAM_LABEL: &str = "example.com/team";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Side {
+    Ours,
+    Alone,
+}
+
+pub struct Twin {
+    pub row: Row,
+    pub side: Side,
+}
+
+/// Creates the twins, and waits until all their Pods are Ready.
+pub async fn create(passes: &Passes, twins: &[Twin]) {
+    for batch in twins.chunks(20) {
+        join_all(batch.iter().map(|twin| twin.create(passes))).await;
+    }
+    passes.apply(&[readme_policy()]).await;
+}
+
+/// Returns the README's policy with its own selector, an open window and short waits.
+fn readme_policy() -> Value {
+    let yaml = blocks(&root().join("README.md"), "yaml").into_iter().find(|block| block.contains("kind: RotationPolicy"));
+    let open = policy("ours")["spec"].take();
+    serde_yaml_ng::from_str::<Value>(&yaml.unwrap())
+        .unwrap()
+        .with("nodePoolSelector", open["nodePoolSelector"].clone())
+        .with("maintenanceWindows", open["maintenanceWindows"].clone())
+        .with("surge.readyTimeout", "3m")
+        .with("surge.settleTimeout", "1m")
+        .with("surge.cooldownAfter", "0s")
+}
+
+/// Plays the agent that labels nodes some time after they have joined.
+pub async fn label_nodes(passes: &Passes) {
+    for node in passes.items(&format!("/api/v1/nodes?labelSelector={TEAM_LABEL},!{AGENT_LABEL}")).await {
+        let joined = parse_annotation(node["metadata"]["creationTimestamp"].as_str().unwrap()).unwrap();
+        if (now() - joined).num_seconds() >= AGENT_DELAY {
+            let _may_be_gone = passes.plane.run_kubectl(&["label", "node", &name(&node), &format!("{AGENT_LABEL}=ready")], "").await;
+        }
+    }
+}
+
+fn is_in(key: &str, values: &[&str]) -> Value {
+    json!({"key": key, "operator": "In", "values": values})
+}
+
+impl Twin {
+    /// Returns the name of its NodePool and of its Namespace.
+    pub fn name(&self) -> String {
+        format!("{}-{}", if self.side == Side::Ours { "ours" } else { "alone" }, self.row.name())
+    }
+
+    /// Returns the objects of a NodePool that launches nodes with so many CPUs in these zones.
+    fn pool(&self, pool: Pool, cpus: &[&str], zones: &[&str], ami: &str) -> Vec<Value> {
+        let types = Vec::from_iter(cpus.iter().map(|cpus| format!("c-{cpus}x-amd64-linux")));
+        let types = json!({"key": keys::INSTANCE_TYPE_LABEL, "operator": "In", "values": types});
+        let requirements = json!([types, is_in(keys::CAPACITY_TYPE_LABEL, &["on-demand"]), is_in(keys::ZONE_LABEL, zones)]);
+        let mut objects = pool.node_spec("requirements", requirements).objects();
+        let template = &mut objects[1]["spec"]["template"]["metadata"];
+        template["annotations"] = json!({"example.com/ami": ami});
+        if !matches!(self.row, Row::Placement(_)) {
+            template["labels"] = json!({TEAM_LABEL: self.name()});
+        }
+        if self.side == Side::Ours {
+            objects[1]["metadata"]["labels"] = json!({"rotate": "ours"});
+            objects[1]["spec"]["disruption"]["budgets"] = json!([{"nodes": "0", "reasons": ["Drifted"]}, {"nodes": "10%"}]);
+        }
+        objects
+    }
+
+    pub async fn get_ami(&self, passes: &Passes, ami: &str) {
+        let own = pool(&self.name());
+        let objects = match self.row {
+            Row::Placement(_) => self.pool(own, &["8"], &ZONES, ami),
+            Row::LateDaemonSet => self.pool(own, &["4", "8"], &ZONES, ami),
+            Row::RemovedZone => self.pool(own, &["8"], &ZONES[1..], ami),
+        };
+        passes.apply(&objects).await;
+    }
+
+    async fn create(&self, passes: &Passes) {
+        let own = self.name();
+        let app = Workload::new(APP, &own).without_budget();
+        passes.apply(&[json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": own}})]).await;
+        let app = match self.row {
+            Row::Placement(wish) => {
+                let first = self.launch_empty_nodes(passes, &ZONES).await;
+                let (field, value) = wish.constraint(APP, first["metadata"]["labels"][wish.key()].as_str().unwrap());
+                let app = app.replicas(3).pod_spec(field, value);
+                if wish.has_pdb { app.max_unavailable(1) } else { app }
+            }
+            Row::LateDaemonSet => {
+                self.launch_empty_nodes(passes, &ZONES[..2]).await;
+                passes.kubectl(&format!("label nodes --selector={}={own} {AGENT_LABEL}=ready", keys::NODEPOOL_LABEL)).await;
+                let agent = Workload::new("agent", &own).without_budget();
+                let mut agent =
+                    agent.pod_spec("nodeSelector", json!({keys::NODEPOOL_LABEL: own, AGENT_LABEL: "ready"})).objects().remove(0);
+                agent["kind"] = json!("DaemonSet");
+                agent["spec"].as_object_mut().unwrap().remove("replicas");
+                self.apply(passes, vec![agent]).await;
+                app.replicas(2).cpu("3500m")
+            }
+            Row::RemovedZone => {
+                self.launch_empty_nodes(passes, &ZONES[..1]).await;
+                // Without its NodeClass, it is not Ready.
+                passes.apply(&self.pool(pool(&format!("{own}-second")), &["8"], &ZONES, "old")[1..]).await;
+                self.apply(passes, volume(&own, &json!({"matchExpressions": [is_in(keys::ZONE_LABEL, &ZONES[..1])]})).into()).await;
+                let volumes = json!([{"name": "data", "persistentVolumeClaim": {"claimName": own}}]);
+                app.pod_spec("volumes", volumes).pod_spec("nodeSelector", json!({TEAM_LABEL: own}))
+            }
+        };
+        let mut objects = app.objects();
+        objects.last_mut().unwrap()["kind"] = json!("StatefulSet");
+        self.apply(passes, objects).await;
+        self.wait_for_ready_pods(passes, APP, app.replica_count() as usize).await;
+    }
+
+    /// Creates the NodePool with a node of 8 CPUs in each of these zones, and returns the first Node.
+    async fn launch_empty_nodes(&self, passes: &Passes, zones: &[&str]) -> Value {
+        let own = self.name();
+        let objects = self.pool(pool(&own), &["8"], &ZONES, "old");
+        // Karpenter overlooks a NodePool that it sees before its NodeClass, which `install` handles.
+        passes.install(&pool(&own)).await;
+        passes.apply(&objects).await;
+        let filler = |zone: &&str| {
+            let selector = json!({keys::NODEPOOL_LABEL: own, keys::ZONE_LABEL: zone});
+            let spec =
+                Workload::new("filler", &own).without_budget().pod_spec("nodeSelector", selector).objects()[0]["spec"]["template"]["spec"]
+                    .take();
+            json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": zone, "namespace": own, "labels": {"app": "filler"}}, "spec": spec})
+        };
+        let account = format!("/api/v1/namespaces/{own}/serviceaccounts");
+        passes.wait_for("the Namespace has its ServiceAccount", async || !passes.items(&account).await.is_empty()).await;
+        passes.apply(&Vec::from_iter(zones.iter().map(filler))).await;
+        self.wait_for_ready_pods(passes, "filler", zones.len()).await;
+        let pods = control_plane::api(passes.plane.client(), "v1", "Pod", Some(&own));
+        pods.delete_collection(&kube::api::DeleteParams::default().grace_period(0), &Default::default()).await.unwrap();
+        passes.items(&format!("/api/v1/nodes?labelSelector={}={own}", keys::NODEPOOL_LABEL)).await.remove(0)
+    }
+
+    /// Applies these objects, those of a Namespace in its own.
+    async fn apply(&self, passes: &Passes, mut objects: Vec<Value>) {
+        for namespace in objects.iter_mut().filter_map(|object| object["metadata"].get_mut("namespace")) {
+            *namespace = json!(self.name());
+        }
+        passes.apply(&objects).await;
+    }
+
+    async fn wait_for_ready_pods(&self, passes: &Passes, app: &str, count: usize) {
+        let path = format!("/api/v1/namespaces/{}/pods?labelSelector=app={app}", self.name());
+        let are_ready = async || passes.items(&path).await.iter().filter(|pod| has_condition(pod, "Ready")).count() == count;
+        passes.wait_for(&format!("the Pods of {app} in {} are Ready", self.name()), are_ready).await;
+    }
+}

@@ -219,3 +219,23 @@ fn fifty_deployments_that_were_unhealthy_before_make_no_node_expire() {
         assert_eq!(world.history.iter().filter(|entry| entry.event == Event::Expired).count(), 0, "{policy}");
     }
 }
+
+#[test]
+fn three_replicas_stay_on_three_nodes_if_they_prefer_that_and_are_packed_if_they_do_not() {
+    let launches_and_nodes = |spreads| {
+        let night = Night::new(3, &json!({"surge": {"cooldownAfter": "0s"}}), |scenario| {
+            scenario.model.consolidate_after = None;
+            let pool = &mut scenario.pools[0];
+            let workload =
+                WorkloadSpec { name: "db".into(), replicas: 3, request: Size::pod(500, 512), spreads, ..WorkloadSpec::default() };
+            pool.zones.truncate(1);
+            pool.nodes.iter_mut().for_each(|node| node.zone = 0);
+            pool.workloads.clear();
+            pool.placed = vec![Placed { workload, nodes: pool.nodes.iter().map(|node| node.node.clone()).collect() }];
+        });
+        night.until("04:00");
+        assert_eq!(night.old_claims(), [""; 0]);
+        (night.count(Event::Launched), night.pool().view.claims.len())
+    };
+    assert_eq!([true, false].map(launches_and_nodes), [(3, 3), (2, 2)]);
+}

@@ -7,9 +7,14 @@ use super::pods::hold_for_unreadable_fact;
 use crate::{
     api::{
         karpenter::NodeClaim,
+        keys,
+        pod::Pod,
         time::{Time, later},
     },
-    pods::workload::{Unready, Workload},
+    pods::{
+        fit::spread_keys,
+        workload::{Unready, Workload},
+    },
     rotation::{
         blocker_table::BlockerKind,
         cause::Blocker,
@@ -103,14 +108,29 @@ pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Mi
     Ok(shares)
 }
 
-/// Returns a blocker if moving this node's Pods to `host` would co-locate all Ready Pods of a workload there.
+/// Returns a blocker if moving this node's Pods to `host` would co-locate too many Ready Pods of a workload there: all of
+/// them, or so many that the other nodes have no majority of Pods that ask to be apart.
 pub(crate) fn find_colocation(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
-    let is_colocated = |(workload, status): &(&Workload, WorkloadStatus<'_>)| {
-        let on_host = status.serving.iter().find(|(node, _)| *node == host);
-        on_host.is_some_and(|(_, ready)| ready.pods == drain_impact(context, claim, workload, status).left)
-    };
-    let colocated = context.view.or_default(statuses_on_node(context, claim))?.into_iter().find(is_colocated);
-    Ok(colocated.map(|(workload, _)| Blocker::new(BlockerKind::Gathering, format!("Node {host} would have all Ready Pods of {workload}"))))
+    for (workload, status) in context.view.or_default(statuses_on_node(context, claim))? {
+        let Some((_, on_host)) = status.serving.iter().find(|(node, _)| *node == host) else { continue };
+        let DrainImpact { here, left, .. } = drain_impact(context, claim, workload, &status);
+        let (together, ready) = (on_host.pods + here, status.ready());
+        let detail = if on_host.pods == left {
+            format!("Node {host} would have all Ready Pods of {workload}")
+        } else if ready < together + majority_of(status.wanted) && asks_to_be_apart(context.view.pods_of_claim(claim)?, workload) {
+            format!("Node {host} would have {together} of the {ready} Ready Pods of {workload}, which ask to run on different nodes")
+        } else {
+            continue;
+        };
+        return Ok(Some(Blocker::new(BlockerKind::Gathering, detail)));
+    }
+    Ok(None)
+}
+
+/// Whether the workload's Pods among these have an anti-affinity or a topology spread by hostname, even a soft one.
+fn asks_to_be_apart(pods: &[Pod], workload: &Workload) -> bool {
+    let mut apart = pods.iter().filter(|pod| spread_keys(pod).any(|key| key == keys::HOSTNAME_LABEL));
+    apart.any(|pod| Workload::of(pod).as_ref() == Some(workload))
 }
 
 /// Returns the workloads with a Ready Pod on the node. There are none with `settleTimeout: 0s`, which disables this

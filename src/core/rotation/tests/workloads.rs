@@ -168,6 +168,29 @@ fn two_replicas_are_not_put_on_one_node_unless_no_other_is_to_be_had() {
 }
 
 #[test]
+fn replicas_that_ask_to_be_apart_keep_a_majority_on_other_nodes() {
+    let apart_by = |key: &str| {
+        let term = json!({"weight": 1, "podAffinityTerm": {"topologyKey": key}});
+        json!({"affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}}})
+    };
+    let spread = json!({"topologySpreadConstraints": [{"topologyKey": keys::HOSTNAME_LABEL, "whenUnsatisfiable": "ScheduleAnyway"}]});
+    let on = |nodes: &str, spec: &Value| {
+        let add = |fleet: Fleet, node| fleet.running("db", &format!("node-{node}"), |pod| Object(merged(pod.0, &json!({"spec": spec}))));
+        nodes.chars().fold(surged(mins(5)), add)
+    };
+    for spec in [apart_by(keys::HOSTNAME_LABEL), spread] {
+        assert_step_contains(&on("abx", &spec), &["Node node-b would have 2 of the 3 Ready Pods of StatefulSet shop/db", "a whole node"]);
+        let drains = |nodes| only_step(&on(nodes, &spec)).action == Action::Drain;
+        assert_eq!(["abx", "abxy", "aabxy", "abxyz", "aax"].map(drains), [false, false, false, true, true]);
+        let in_shortage = on("abx", &spec).old_claim(|claim| claim.note(keys::SHORTAGE, "true"));
+        assert_step_contains(&in_shortage, &["delete claim a", "SafeguardYielded"]);
+    }
+    for spec in [json!({}), apart_by(keys::ZONE_LABEL)] {
+        assert_eq!(only_step(&on("abx", &spec)).action, Action::Drain);
+    }
+}
+
+#[test]
 fn a_pod_that_prefers_another_zone_than_its_kind_keeps_its_zone_while_there_is_time_and_capacity() {
     let term = json!({"weight": 1, "podAffinityTerm": {"topologyKey": keys::ZONE_LABEL}});
     let apart = json!({"affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}}});

@@ -35,7 +35,7 @@ pub fn objection_of_preferences(context: &PoolContext<'_>, claim: &NodeClaim, ho
         .then(|| format!("Node {host_name} lacks the label {label}, which a Pod's preferred affinity or topology spread uses")))
 }
 
-/// Returns why `host` should not be the replacement: it would run all Ready Pods of a workload, and another node can be
+/// Returns why `host` should not be the replacement: it would run too many Ready Pods of a workload, and another node can be
 /// launched.
 pub fn objection_of_spread(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
     let Some(colocation) = ready_replicas::find_colocation(context, claim, host)? else { return Ok(None) };
@@ -43,7 +43,7 @@ pub fn objection_of_spread(context: &PoolContext<'_>, claim: &NodeClaim, host: &
         .then_some(colocation.detail))
 }
 
-/// Returns the Event that a drain goes ahead although `host` will then run all Ready Pods of a workload.
+/// Returns the Event that a drain goes ahead although `host` will then run too many Ready Pods of a workload.
 pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Notice>, Missing> {
     let Some(colocation) = ready_replicas::find_colocation(context, claim, host)? else { return Ok(None) };
     Ok(Some(match overrides::reason_for(context, claim, colocation.kind)? {

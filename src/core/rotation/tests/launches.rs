@@ -67,6 +67,17 @@ fn a_node_that_is_too_small_goes_when_the_placeholder_grows() {
 }
 
 #[test]
+fn a_preempted_placeholder_grows_only_if_a_node_of_its_attempt_has_become_too_small() {
+    let beside_agent = |cpu: &str| {
+        let fleet = launched(fleet().awaiting(mins(5)), "b", |claim| claim).agent("node-b", "True");
+        fleet.change(Kind::Pod, "agent-node-b", |pod| pod.requesting(json!({"cpu": cpu})))
+    };
+    assert_step_contains(&beside_agent("3500m"), &["node-b has less allocatable capacity", "with the size of a whole node"]);
+    assert_eq!(reaped(&beside_agent("3500m")), ["b"]);
+    assert_eq!(action(&beside_agent("2")), "await-surge: creating its placeholder");
+}
+
+#[test]
 fn the_fourth_node_that_does_not_take_the_placeholder_ends_the_attempt() {
     let with = |names: &[&str]| names.iter().fold(placed(|pod| pod), |fleet, name| launched(fleet, name, |claim| claim));
     assert_eq!(only_step(&with(&["b", "c", "d"])).action, Action::AwaitSurge);

@@ -89,14 +89,30 @@ pub fn is_on_its_way(context: &PoolContext<'_>, new_claim: &NodeClaim) -> bool {
 /// Returns why further launches for this unscheduled placeholder are useless; `None` if they may still succeed.
 pub fn find_useless(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<UselessLaunches>, Missing> {
     let created = placeholder.metadata.creation_timestamp.unwrap_or(context.now);
-    let is_for_another = |new_claim: &NodeClaim| is_on_its_way(context, new_claim) && other_rotations::may_await(context, claim, new_claim);
-    let initialized = launched_after(context, claim, created).filter(|new_claim| new_claim.is("Initialized") && !is_for_another(new_claim));
-    let empty = filter_claims(initialized, |new_claim| is_empty(context, claim, new_claim))?;
-    let too_small = filter_claims(empty.iter().copied(), |new_claim| is_too_small(context, new_claim, placeholder))?;
-    Ok(match too_small.first().and_then(|new_claim| new_claim.node()) {
-        Some(node) => Some(UselessLaunches::TooSmall(node.into())),
+    let empty = empty_since(context, claim, created)?;
+    Ok(match first_too_small(context, &empty, placeholder)? {
+        Some(node) => Some(UselessLaunches::TooSmall(node)),
         None => (empty.len() >= MOST).then_some(UselessLaunches::TooMany(empty.len())),
     })
+}
+
+/// Returns an empty Node of this attempt that has no room for this placeholder, which doesn't exist yet. Karpenter would
+/// launch the same instance type again, because it doesn't count a DaemonSet that selects a label which nodes get later.
+pub fn find_too_small(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<String>, Missing> {
+    first_too_small(context, &empty_since(context, claim, attempt_start(context.now, &claim.metadata))?, placeholder)
+}
+
+/// Returns the initialized, empty NodeClaims that were launched for this rotation's placeholder after `time`.
+fn empty_since<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> Result<Vec<&'a NodeClaim>, Missing> {
+    let is_for_another = |new_claim: &NodeClaim| is_on_its_way(context, new_claim) && other_rotations::may_await(context, claim, new_claim);
+    let initialized = launched_after(context, claim, time).filter(|new_claim| new_claim.is("Initialized") && !is_for_another(new_claim));
+    filter_claims(initialized, |new_claim| is_empty(context, claim, new_claim))
+}
+
+/// Returns the Node of the first of these NodeClaims that has no room for the placeholder.
+fn first_too_small(context: &PoolContext<'_>, new: &[&NodeClaim], placeholder: &Pod) -> Result<Option<String>, Missing> {
+    let too_small = filter_claims(new.iter().copied(), |new_claim| is_too_small(context, new_claim, placeholder))?;
+    Ok(too_small.first().and_then(|new_claim| new_claim.node()).map(str::to_owned))
 }
 
 /// Returns the NodeClaims that were launched for this attempt and that nothing else needs. It returns none if the Pods

@@ -28,7 +28,7 @@ use crate::{
         surge::{
             dry_run,
             pod::{PlaceholderState, placeholder_name},
-            size,
+            size::{self, Sizing},
         },
     },
     view::Missing,
@@ -87,7 +87,7 @@ pub fn pending(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation
     let command = match &rotation.placeholder_state {
         PlaceholderState::Missing => match node::veto(context, claim, Act::Drain)? {
             Some(hold) => Ok(await_end_of_hold(context, claim, &hold, next)),
-            None => recreate_placeholder(context, rotation, Recreation::Missing, next),
+            None => replace_missing(context, rotation, next),
         },
         // A placeholder that was evicted, preempted or rejected by a kubelet is recreated.
         PlaceholderState::Terminal { why } => {
@@ -233,19 +233,32 @@ fn await_node(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod, nex
             recreate_placeholder(context, rotation, Recreation::WholeNode(why), next)
         }
         None => unscheduled::wait(context, claim, pod, next),
-        Some(UselessLaunches::TooSmall(node)) => {
-            let why = format!("the new node {node} has less allocatable capacity than Karpenter expected");
-            if rotation.asks_for_whole_node() {
-                return rollback(context, rotation, RollbackCause::UselessLaunches(why));
-            }
-            recreate_placeholder(context, rotation, Recreation::WholeNode(why), next)
-        }
+        Some(UselessLaunches::TooSmall(node)) => outgrow(context, rotation, &node, next),
         Some(UselessLaunches::TooMany(count)) => rollback(
             context,
             rotation,
             RollbackCause::UselessLaunches(format!("the placeholder was not scheduled on any of {count} new nodes")),
         ),
     }
+}
+
+/// Returns the command that creates a missing placeholder. It is larger if the last one was preempted on a node that is too small.
+fn replace_missing(context: &PoolContext<'_>, rotation: &Rotation<'_>, next: Command) -> Result<Command, Missing> {
+    if let Sizing::Done(surge) = size::surge_with_size(rotation.size, context, rotation.claim)?
+        && let Some(node) = context.view.or_default(launches::find_too_small(context, rotation.claim, &surge.pod))?
+    {
+        return outgrow(context, rotation, &node, next);
+    }
+    recreate_placeholder(context, rotation, Recreation::Missing, next)
+}
+
+/// Returns the command for a new node that is too small: enlarge the placeholder, or roll back if it can't grow.
+fn outgrow(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, next: Command) -> Result<Command, Missing> {
+    let why = format!("the new node {node} has less allocatable capacity than Karpenter expected");
+    if rotation.asks_for_whole_node() {
+        return rollback(context, rotation, RollbackCause::UselessLaunches(why));
+    }
+    recreate_placeholder(context, rotation, Recreation::WholeNode(why), next)
 }
 
 /// Returns whether Karpenter found no node for the placeholder while DaemonSet Pods are Pending on the old node. A

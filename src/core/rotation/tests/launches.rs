@@ -164,15 +164,31 @@ fn a_placeholder_that_fits_no_node_leaves_room_for_a_daemon_set_that_is_pending_
     }
 }
 
+/// The attempt has timed out, and its last instance has no Node at this age.
+fn with_unjoined_instance(timeout: i64, age: TimeDelta) -> Fleet {
+    let fleet = fleet().surge("readyTimeout", json!(format!("{timeout}m"))).awaiting(mins(timeout + 1)).placeholder("a", |pod| pod);
+    let unjoined = |claim: Object| {
+        let claim = claim.age(age).spec("requirements", json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}]));
+        claim.status("nodeName", Value::Null).status("conditions", json!([{"type": "Launched", "status": "True"}]))
+    };
+    fleet.host("b", unjoined).without(Kind::Node, "node-b")
+}
+
 #[test]
-fn a_failed_attempt_gives_the_age_of_its_last_instance_that_never_joined_however_young_it_is() {
-    for (timeout, age) in [(15, 14), (20, 5), (30, 1), (40, 10)] {
-        let fleet = fleet().surge("readyTimeout", json!(format!("{timeout}m"))).awaiting(mins(timeout + 1)).placeholder("a", |pod| pod);
-        let unjoined = |claim: Object| {
-            let claim = claim.age(mins(age)).spec("requirements", json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}]));
-            claim.status("nodeName", Value::Null).status("conditions", json!([{"type": "Launched", "status": "True"}]))
-        };
+fn a_failed_attempt_gives_the_age_of_its_last_instance_that_never_joined() {
+    for (timeout, age) in [(15, 14), (20, 5), (40, 10)] {
         let why = format!("never joined the cluster: NodeClaim b was launched, but its Node has not registered after {age}m");
-        assert_step_contains(&fleet.host("b", unjoined).without(Kind::Node, "node-b"), &["RotationFailed", &why]);
+        assert_step_contains(&with_unjoined_instance(timeout, mins(age)), &["RotationFailed", &why]);
+    }
+}
+
+#[test]
+fn an_instance_that_is_still_booting_is_not_blamed_and_has_no_advice_if_another_has_joined() {
+    let young = with_unjoined_instance(30, secs(19));
+    let after_another = launched(young.clone(), "c", |claim| claim);
+    for (fleet, has_advice) in [(young, true), (after_another, false)] {
+        let told = check(&fleet);
+        assert!(told.contains("NodeClaim b, was launched only 19s ago") && !told.contains("never joined"), "{told}");
+        assert_eq!(told.contains("IAM role"), has_advice, "{told}");
     }
 }

@@ -95,15 +95,20 @@ pub(super) fn describe_late_node(context: &PoolContext<'_>, claim: &NodeClaim) -
 /// Returns the message for a failed attempt whose last instance has not joined the cluster. It may be young, because
 /// Karpenter replaces such a NodeClaim after 15 minutes (`pkg/controllers/nodeclaim/lifecycle/liveness.go`).
 pub(super) fn describe_unjoined_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
-    let launched = launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata));
-    let last =
-        &launched.filter(|new_claim| is_unregistered(new_claim)).max_by_key(|new_claim| new_claim.metadata.creation_timestamp)?.metadata;
-    let age = format_duration(TimeDelta::seconds((context.now - last.creation_timestamp?).num_seconds()));
-    Some(format!(
-        "its last instance never joined the cluster: NodeClaim {} was launched, but its Node has not registered after {age}. \
-         {CHECK_BOOT_UNLESS_LATE}",
-        last.name
-    ))
+    let launched = Vec::from_iter(launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)));
+    let unjoined = launched.iter().filter(|new_claim| is_unregistered(new_claim)).map(|new_claim| &new_claim.metadata);
+    let last = unjoined.max_by_key(|metadata| metadata.creation_timestamp)?;
+    let age = TimeDelta::seconds((context.now - last.creation_timestamp?).num_seconds());
+    let (name, since) = (&last.name, format_duration(age));
+    if age >= context.derivation.provisioning_estimate() {
+        return Some(format!(
+            "its last instance never joined the cluster: NodeClaim {name} was launched, but its Node has not registered after {since}. \
+             {CHECK_BOOT_UNLESS_LATE}"
+        ));
+    }
+    let booting = format!("its last instance, NodeClaim {name}, was launched only {since} ago");
+    let has_another_joined = launched.iter().any(|new_claim| new_claim.node().is_some());
+    Some(if has_another_joined { booting } else { format!("{booting}. {CHECK_BOOT_UNLESS_LATE}") })
 }
 
 /// Whether an instance was launched, and has no Node. Karpenter reports nothing about it.

@@ -73,7 +73,7 @@ async fn a_database_whose_zone_has_left_its_nodepool_keeps_its_node_until_the_zo
     ])
     .await;
     passes.install(&in_zones("successor", &ZONES[..1])).await;
-    let (held, moving) = (["removed", "driver"], ["anywhere", "two-zones", "taken-over"]);
+    let (held, moving) = (["removed", "driver", "taken-over"], ["anywhere", "two-zones"]);
     join_all(held.iter().chain(&moving).map(|name| passes.restart(by_placeholder(name)))).await;
 
     passes.until_totals(&moving.map(|name| (name, json!({"success": 1})))).await;
@@ -88,7 +88,10 @@ async fn a_database_whose_zone_has_left_its_nodepool_keeps_its_node_until_the_zo
     assert_says(init, &words).await;
 
     passes.install(&in_zones("removed", &ZONES)).await;
-    passes.until_totals(&[("removed", json!({"success": 1}))]).await;
+    // The advice for a Pod that another NodePool can take.
+    passes.kubectl(&format!("cordon {}", passes.node(&passes.only_claim("taken-over").await).await)).await;
+    passes.kubectl("delete pod taken-over-0").await;
+    passes.until_totals(&["removed", "taken-over"].map(|name| (name, json!({"success": 1})))).await;
     passes.kubectl("rollout status statefulsets").await;
 }
 

@@ -24,7 +24,7 @@ use rows::Row;
 use setup::{Side, Twin};
 
 /// The rows in which noderotation is known to be worse. The manual names each limit.
-const KNOWN_FAILURES: &[&str] = &["removed-zone"];
+const KNOWN_FAILURES: &[&str] = &[];
 /// Karpenter's own results vary, so a row fails only if it is worse so many times in a row.
 const RUNS: usize = 3;
 const POD_START: Duration = Duration::from_secs(3);

@@ -25,23 +25,17 @@ pub fn normalized_label(key: &str) -> &str {
 
 /// Returns why no new node of the NodePool could take the Pod, or `None` if one could. `old` is its NodeClaim.
 pub fn refusal(pod: &Pod, pool: &NodePool, old: Option<&NodeClaim>) -> Option<String> {
-    NewNodes { pool, old, old_pool: None }.refusal(pod)
+    let new_nodes = NewNodes { pool, old };
+    placement_obstacle(pod, &pool.spec.template.spec.taints, |requirement| new_nodes.may_meet(requirement))
 }
 
 /// The nodes that a NodePool would launch for the Pods of an old node.
 pub(crate) struct NewNodes<'a> {
     pub pool: &'a NodePool,
     pub old: Option<&'a NodeClaim>,
-    /// The NodePool of the old node, if that is another one.
-    pub old_pool: Option<&'a NodePool>,
 }
 
 impl NewNodes<'_> {
-    /// Returns why none of them could take the Pod, or `None` if one could.
-    pub(crate) fn refusal(&self, pod: &Pod) -> Option<String> {
-        placement_obstacle(pod, &self.pool.spec.template.spec.taints, |requirement| self.may_meet(requirement))
-    }
-
     /// Returns the requirement of a volume's node affinity that none of them meets, or `None` if one could attach the
     /// volume. A CSI driver's own key counts as the zone if `old_node` has the same value for both.
     pub(crate) fn unmet_by_volume<'t>(&self, terms: &'t [NodeSelectorTerm], old_node: &Node) -> Option<LabelRequirement<'t>> {
@@ -61,24 +55,21 @@ impl NewNodes<'_> {
             return requirement.admits(Some(&self.pool.metadata.name));
         }
         let rules = Rules::of(self.pool, normalized_label(requirement.key));
-        if rules.label.is_none() && rules.requirements.is_empty() && self.is_of_other_template(requirement.key) {
+        if rules.label.is_none() && rules.requirements.is_empty() && self.is_of_earlier_template(requirement.key) {
             requirement.admits(None)
         } else {
             rules.may_meet(requirement)
         }
     }
 
-    /// Whether this label comes from an earlier template or that of another NodePool, and not from the cloud provider.
-    fn is_of_other_template(&self, key: &str) -> bool {
+    /// Whether this label comes from an earlier template, and not from the cloud provider.
+    fn is_of_earlier_template(&self, key: &str) -> bool {
         let Some(old) = self.old else { return false };
         let is_of_cloud = key.split_once('/').is_some_and(|(domain, _)| {
             domain == old.spec.node_class_ref.group
                 || ["kubernetes", "k8s", "karpenter", "topology"].iter().any(|word| domain.contains(word))
         });
-        match self.old_pool {
-            Some(old_pool) => !is_of_cloud || old_pool.spec.template.metadata.labels.contains_key(key),
-            None => !is_of_cloud && old.is("Drifted") && old.metadata.labels.contains_key(key),
-        }
+        !is_of_cloud && old.is("Drifted") && old.metadata.labels.contains_key(key)
     }
 }
 

@@ -6,14 +6,12 @@ use k8s_openapi::api::core::v1::NodeSelectorTerm;
 use crate::{
     api::{
         events::Reason,
-        karpenter::{Node, NodeClaim, NodePool},
+        karpenter::{Node, NodeClaim},
         keys,
         pod::Pod,
-        quantity::{Quantity, Resources},
         safe_text::{NAMED, list_first, one_line},
         time::{later, to_annotation},
     },
-    headroom::headroom,
     pods::{
         fit::LabelRequirement,
         has_volume, is_daemonset, limits, node_of, pod_name,
@@ -56,8 +54,9 @@ pub fn describe_local_volume(context: &PoolContext<'_>, pod: &Pod) -> Result<Opt
     }))
 }
 
-/// Describes a volume of this Pod that no new node could attach, including the remedy. Returns `None` if there is none, or
-/// if another NodePool would launch a node for the Pod and its volumes. Local volumes have their own hold.
+/// Describes a volume of this Pod that no new node of the NodePool could attach, including the remedy. Returns `None` if
+/// there is none. Local volumes have their own hold. Other NodePools don't count, because no placeholder shows that they
+/// can launch a node.
 pub(super) fn describe_unattachable_volume(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
@@ -66,27 +65,13 @@ pub(super) fn describe_unattachable_volume(
 ) -> Result<Option<String>, Missing> {
     let mut volumes = bound_volumes(context, pod)?;
     volumes.retain(|volume| !pins_to_nodes(volume.terms, node_of(pod)));
-    let first_unmet =
-        |nodes: &NewNodes<'_>| volumes.iter().find_map(|volume| Some((volume.name, nodes.unmet_by_volume(volume.terms, node)?)));
-    let own = NewNodes { pool: context.pool, old: Some(claim), old_pool: None };
-    let Some((name, LabelRequirement { key, operator, values })) = first_unmet(&own) else { return Ok(None) };
-    let takes_pod = |pool: &NodePool| {
-        let nodes = NewNodes { pool, old: Some(claim), old_pool: Some(context.pool) };
-        nodes.refusal(pod).is_none() && first_unmet(&nodes).is_none() && launches_nodes(context, pool)
-    };
-    if context.view.all_pools().into_iter().any(takes_pod) {
-        return Ok(None);
-    }
+    let new_nodes = NewNodes { pool: context.pool, old: Some(claim) };
+    let first_unmet = volumes.iter().find_map(|volume| Some((volume.name, new_nodes.unmet_by_volume(volume.terms, node)?)));
+    let Some((name, LabelRequirement { key, operator, values })) = first_unmet else { return Ok(None) };
     let requirement = format!("{key} {operator} [{}]", list_first(values, NAMED));
-    let remedy = "Allow that in the NodePool, or migrate the data to a new volume";
+    let remedy = "Allow that in the NodePool, or migrate the data to a new volume. If another NodePool can launch a node for it, cordon \
+                  the node and delete the Pod";
     Ok(Some(format!("its PersistentVolume {name} requires {}. {remedy}", one_line(&requirement))))
-}
-
-/// Whether Karpenter launches nodes for pending Pods in this NodePool.
-fn launches_nodes(context: &PoolContext<'_>, pool: &NodePool) -> bool {
-    let one_cpu = Resources([("cpu".into(), Quantity::units(1))].into());
-    let shortfalls = headroom(pool, &one_cpu, context.view.claims_of(&pool.metadata.name).count());
-    pool.spec.replicas.is_none() && !pool.metadata.is_deleting() && shortfalls.is_ok_and(|shortfalls| shortfalls.is_empty())
 }
 
 /// Returns the gate for a Pod with a volume that has been unscheduled since the last drain, if passes lack permission

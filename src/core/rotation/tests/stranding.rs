@@ -45,7 +45,8 @@ fn promises_brief_downtime(fleet: &Fleet) -> bool {
 #[test]
 fn a_volume_in_a_zone_that_the_nodepool_forbids_holds_its_node_until_it_expires() {
     let words = "Pod shop/app-a can't be scheduled on any new node of the NodePool: its PersistentVolume pv-1 requires \
-                 topology.kubernetes.io/zone In [a]. Allow that in the NodePool, or migrate the data to a new volume. Unless that changes, \
+                 topology.kubernetes.io/zone In [a]. Allow that in the NodePool, or migrate the data to a new volume. If another \
+                 NodePool can launch a node for it, cordon the node and delete the Pod. Unless that changes, \
                  the node will expire on 2026-12-10T03:00:00Z.";
     for key in [keys::ZONE_LABEL, CSI_ZONE] {
         assert_step_contains(&with_volume(without_zone(), &[term(key, "In", &["a"])]), &["PodFitsNoNewNode", words]);
@@ -84,29 +85,9 @@ fn a_local_volume_in_such_a_zone_is_still_given_up_at_the_last_chance() {
 }
 
 #[test]
-fn the_volume_holds_nothing_if_another_nodepool_takes_it_and_its_pod() {
-    let beside = |fleet: Fleet, spec: Value| fleet.pool("other", |pool| pool).patch(Kind::NodePool, "other", json!({"spec": spec}));
-    let template = |spec: Value| json!({"template": {"spec": spec}});
-    let selecting = |key: &str, value: &str| {
-        let fleet = in_removed_zone().change(Kind::Node, "node-a", |node| node.label(key, value));
-        let fleet = fleet.patch(Kind::NodePool, "web", json!({"spec": {"template": {"metadata": {"labels": {key: value}}}}}));
-        fleet.change(Kind::Pod, "app-a", |pod| pod.spec("nodeSelector", json!({key: value})))
-    };
-    let starts_a = |fleet: Fleet| decided(&fleet, &config()).steps["web"].start.is_some();
-    assert!(starts_a(beside(in_removed_zone(), template(zones(&["a"])))));
-    assert!(starts_a(beside(selecting("team", "x"), json!({"template": {"metadata": {"labels": {"team": "x"}}}}))));
-    for (case, fleet) in [
-        ("another zone", beside(in_removed_zone(), template(zones(&["b"])))),
-        ("a taint", beside(in_removed_zone(), template(json!({"taints": [{"key": "gpu", "effect": "NoSchedule"}]})))),
-        ("static", beside(in_removed_zone(), json!({"replicas": 2}))),
-        ("no room", beside(in_removed_zone(), json!({"limits": {"cpu": "0"}}))),
-        ("deleted", beside(in_removed_zone(), json!({})).change(Kind::NodePool, "other", |pool| pool.deleting(mins(1)))),
-        ("selects its NodePool", beside(selecting(keys::NODEPOOL_LABEL, "web"), json!({}))),
-        ("selects a label of its NodePool", beside(selecting("team", "x"), json!({}))),
-        ("selects a role", beside(selecting("node-role.kubernetes.io/db", "true"), json!({}))),
-    ] {
-        assert!(!starts_a(fleet), "{case}");
-    }
+fn the_volume_also_holds_its_node_if_another_nodepool_allows_its_zone() {
+    let beside = in_removed_zone().pool("other", |pool| pool.spec("template", json!({"spec": zones(&["a"])})));
+    assert_step_contains(&beside, &["web: idle:", "PodFitsNoNewNode", "cordon the node and delete the Pod"]);
 }
 
 #[test]

@@ -125,11 +125,13 @@ async fn a_deployment_that_selects_a_hostname_keeps_its_node_until_that_is_reque
         .apply(&[json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": helper.objects()[0]["spec"]["template"]["spec"]})])
         .await;
     passes.kubectl("wait --for=condition=Ready pod/helper").await;
-    let moving = ["not-in", "two-names", "ownerless"];
-    join_all(moving.iter().chain(&["pinned"]).map(|name| passes.restart(by_placeholder(name)))).await;
+    let (held, moving) = (["pinned", "two-names"], ["not-in", "ownerless"]);
+    join_all(moving.iter().chain(&held).map(|name| passes.restart(by_placeholder(name)))).await;
 
     passes.until_totals(&moving.map(|name| (name, json!({"success": 1})))).await;
-    assert_eq!((passes.anchor("pinned").await, passes.outcomes("pinned").await), (None, json!({})));
+    for name in held {
+        assert_eq!((passes.anchor(name).await, passes.outcomes(name).await), (None, json!({})), "{name}");
+    }
     passes.kubectl("rollout status deployments").await;
     assert_screens_say(&passes, &["Pod default/pinned-", "selects nodes by name", "select nodes by another label"]).await;
 

@@ -240,11 +240,6 @@ pub fn holds(requirement: &NodeSelectorRequirement, labels: &StringMap) -> bool 
     admits(&requirement.operator, requirement.values.as_deref().unwrap_or_default(), labels.get(requirement.key.as_str()))
 }
 
-/// Whether a node with these labels meets the expressions of one of the terms, or there are no terms.
-pub(crate) fn matches_a_term(terms: &[NodeSelectorTerm], labels: &StringMap) -> bool {
-    terms.is_empty() || terms.iter().any(|term| term.match_expressions.iter().flatten().all(|requirement| holds(requirement, labels)))
-}
-
 /// Whether a label's `value` meets a requirement. An unknown operator matches every value: a placeholder that asks for
 /// too much times out harmlessly, while one in the wrong zone strands Pods that have volumes.
 pub fn admits(operator: &str, values: &[String], value: Option<&String>) -> bool {

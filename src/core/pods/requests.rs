@@ -131,14 +131,6 @@ pub(crate) fn is_pinned(pod: &Pod) -> bool {
         || pins_to_nodes(required_terms(pod), None)
 }
 
-/// Returns the hostnames and Node names that a Pod's selector and required node affinity list.
-pub(crate) fn named_nodes(pod: &Pod) -> impl Iterator<Item = &str> {
-    let selected = pod.spec.as_ref().and_then(|spec| spec.node_selector.as_ref()?.get(keys::HOSTNAME_LABEL));
-    let requirements = required_terms(pod).iter().flat_map(|term| term.match_fields.iter().chain(&term.match_expressions).flatten());
-    let listed = requirements.filter(|requirement| lists_names(requirement)).flat_map(|requirement| requirement.values.iter().flatten());
-    selected.into_iter().chain(listed).map(String::as_str)
-}
-
 fn lists_names(requirement: &NodeSelectorRequirement) -> bool {
     requirement.operator == "In" && [keys::HOSTNAME_LABEL, "metadata.name"].contains(&requirement.key.as_str())
 }

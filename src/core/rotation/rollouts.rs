@@ -24,17 +24,12 @@ use crate::{
         budgets::demands,
         eviction::is_waited_for,
         fit::untolerated,
+        requests::is_pinned,
         workload::{Workload, is_serving},
     },
     rotation::{
-        blocker_table::BlockerKind,
-        blockers::{pinned_pods, urgency},
-        cause::Blocker,
-        context::PoolContext,
-        notice::Notice,
-        recovery::workload_status::WorkloadStatus,
-        state::Obstacle,
-        step::Planned,
+        blocker_table::BlockerKind, blockers::urgency, cause::Blocker, context::PoolContext, notice::Notice,
+        recovery::workload_status::WorkloadStatus, state::Obstacle, step::Planned,
     },
     schedule::window::Occurrence,
     view::{Answer, Missing},
@@ -201,7 +196,7 @@ pub fn lasting_obstacle(context: &PoolContext<'_>, opted: &OptedIn<'_>, deployme
     if let Some(why) = obstacle_of_pod(opted.pod).or_else(|| deployment.obstacle(opted.opt_in())) {
         return Ok(Some(why));
     }
-    if pinned_pods::first_stranded(context, opted.pods.iter().copied())?.is_some() {
+    if is_pinned(opted.pod) {
         return Ok(Some("its Pod selects nodes by name, so the new Pod would stay Pending".into()));
     }
     let (replicas, rounds) = (deployment.replicas(), deployment.rounds());

@@ -27,15 +27,15 @@ use crate::{
 const STRANDED_AFTER: TimeDelta = TimeDelta::minutes(5);
 
 /// A PersistentVolume of a Pod.
-pub(super) struct BoundVolume<'a> {
+struct BoundVolume<'a> {
     claim: &'a str,
     name: &'a str,
     /// The terms of its node affinity.
-    pub terms: &'a [NodeSelectorTerm],
+    terms: &'a [NodeSelectorTerm],
 }
 
 /// Returns the Pod's volumes, as far as they are bound and may be read.
-pub(super) fn bound_volumes<'a>(context: &PoolContext<'a>, pod: &'a Pod) -> Result<Vec<BoundVolume<'a>>, Missing> {
+fn bound_volumes<'a>(context: &PoolContext<'a>, pod: &'a Pod) -> Result<Vec<BoundVolume<'a>>, Missing> {
     let bound = |claim| match context.view.volume(&pod.metadata.namespace, claim)? {
         Volume::Bound { name, terms } => Ok(Some(BoundVolume { claim, name, terms })),
         Volume::Unbound | Volume::Forbidden => Ok(None),

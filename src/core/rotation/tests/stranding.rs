@@ -6,7 +6,7 @@ use crate::{
         blocker_table::BlockerKind,
         context::{Config, LookAhead},
     },
-    view::{Need, Volume},
+    view::Volume,
 };
 
 const STARTS_A: &str = "placeholder a";
@@ -155,28 +155,9 @@ fn other_pods_that_name_a_node_hold_nothing() {
 }
 
 #[test]
-fn it_holds_nothing_if_another_node_that_it_names_can_take_it() {
-    assert_eq!(starts(&with_second_choice()), STARTS_A);
-    let node = |change: fn(Object) -> Object| with_second_choice().change(Kind::Node, "node-b", change);
-    let claim = |change: fn(Object) -> Object| with_second_choice().change(Kind::NodeClaim, "b", change);
-    let used = |cpu: &str| with_second_choice().pod("there", "node-b", |pod| pod.requesting(json!({"cpu": cpu})));
-    let mut two_pods = used("3");
-    let twin = merged(two_pods.get(Kind::Pod, "app-a"), &json!({"metadata": {"name": "twin"}}));
-    assert_eq!(starts(&two_pods), STARTS_A);
-    two_pods.objects.insert((Kind::Pod, "twin".into()), Object(twin));
-    let unreadable = Fleet { failing: [(Need::PodsOn("node-b".into()), "timeout".into())].into(), ..with_second_choice() };
-    for (case, fleet) in [
-        ("not Ready", node(|node| node.condition("Ready", "False"))),
-        ("cordoned", node(|node| node.spec("unschedulable", json!(true)))),
-        ("tainted", node(|node| node.spec("taints", json!([{"key": "gpu", "effect": "NoSchedule"}])))),
-        ("disrupted", claim(|claim| claim.condition("DisruptionReason", "True"))),
-        ("full", used("3500m")),
-        ("room for one of two", two_pods),
-        ("another zone", with_volume(node(|node| node.label(keys::ZONE_LABEL, "b")), &[term(keys::ZONE_LABEL, "In", &["a"])])),
-        ("unreadable", unreadable),
-    ] {
-        assert!(check(&fleet).contains("selects nodes by name"), "{case}");
-    }
+fn it_also_holds_its_node_if_it_names_another_one_so_that_other_nodes_are_replaced() {
+    assert_step_contains(&with_second_choice(), &["web: idle:", "Pod shop/app-a selects nodes by name"]);
+    assert_eq!(starts(&with_second_choice().claim("c", |claim| claim.age(days(6) - mins(1)))), "placeholder c");
 }
 
 #[test]

@@ -152,6 +152,14 @@ impl Drain<'_> {
         self.placeholder()?.spec.as_ref()?.node_name.as_deref()
     }
 
+    /// Whether no later window opens in time for a whole rotation.
+    pub fn is_last_chance(&self, history: &History) -> bool {
+        let schedule = history.schedule(self.settings(), self.now());
+        let rules = Rules::new(&self.pool.object, self.settings(), &schedule, history.cadence, self.now());
+        let next = schedule.next_start(self.now()).unwrap_or(later(self.now(), history.cadence * 2));
+        rules.latest_start(self.claim).is_some_and(|latest| latest < next)
+    }
+
     /// Whether the open time before some deadline is just enough for this node, and for the due nodes that can go and end
     /// no later than that. It counts the slots of `maxSurge`, and is generous to marks.
     pub fn is_out_of_time(&self, history: &History) -> bool {

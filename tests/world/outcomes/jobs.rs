@@ -1,9 +1,6 @@
 //! No pass drains a node under a protected Job before the node's last chance.
 
-use noderotation::{
-    api::{keys, time::later},
-    candidates::Rules,
-};
+use noderotation::api::keys;
 
 use super::{
     Case, Exception,
@@ -22,16 +19,8 @@ pub fn no_protected_job_is_drained_before_the_last_chance(history: &History, dra
         let job = on_node.filter(|pod| !pod.is_ending).find(is_protected_job)?;
         Some(Case {
             words: format!("{}: {} is drained under the Job {}", drain.now(), drain.name(), job.object.metadata.name),
-            exception: first([(Exception::AskedFor, drain.is_asked_for()), (Exception::LastChance, is_last_chance(history, drain))]),
+            exception: first([(Exception::AskedFor, drain.is_asked_for()), (Exception::LastChance, drain.is_last_chance(history))]),
         })
     };
     drains.iter().filter(|drain| drain.by == By::Pass).filter_map(case).collect()
-}
-
-/// Whether no later window opens in time for a whole rotation.
-fn is_last_chance(history: &History, drain: &Drain<'_>) -> bool {
-    let schedule = history.schedule(drain.settings(), drain.now());
-    let rules = Rules::new(&drain.pool.object, drain.settings(), &schedule, history.cadence, drain.now());
-    let next = schedule.next_start(drain.now()).unwrap_or(later(drain.now(), history.cadence * 2));
-    rules.latest_start(drain.claim).is_some_and(|latest| latest < next)
 }

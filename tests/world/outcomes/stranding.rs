@@ -24,7 +24,11 @@ pub fn no_drain_strands_a_pod(history: &History, drains: &[Drain<'_>]) -> Vec<Ca
                 let is_out_of_time = names_node && drain.is_out_of_time(history);
                 cases.push(Case {
                     words: format!("{}: the drain of {} strands {}", drain.now(), drain.name(), service.name),
-                    exception: first([(Exception::AskedFor, drain.is_asked_for()), (Exception::OutOfTime, is_out_of_time)]),
+                    exception: first([
+                        (Exception::AskedFor, drain.is_asked_for()),
+                        (Exception::OutOfTime, is_out_of_time),
+                        (Exception::LastChance, names_node && drain.is_last_chance(history)),
+                    ]),
                 });
             }
         }

@@ -11,7 +11,7 @@ use crate::{
     installed::deploy_stateful,
     passes::Passes,
     placement::volume,
-    policy::by_placeholder,
+    policy::{With, by_karpenter, by_placeholder, with_chances},
     pools::{is_deleting, pool},
     shell::{Finish, program},
     surge::benchmark::ZONES,
@@ -167,4 +167,29 @@ async fn a_job_a_custom_daemonset_and_a_label_that_an_agent_sets_hold_no_node() 
     };
     passes.until("the drain begins", drains).await;
     assert_eq!(passes.count("NodeHeld").await, 0);
+}
+
+/// Each NodePool uses marks, which Karpenter refuses for a node with such a Pod.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_node_with_a_pinned_helper_gets_a_placeholder_if_it_is_annotated_requested_or_at_its_last_chance() {
+    let passes = Passes::quick().await;
+    let names = ["annotated", "requested", "last-chance"];
+    for name in names {
+        let life = if name == "last-chance" { "1h" } else { "720h" };
+        passes.launch(&pool(name).expire_after(life).termination_grace_period("30s"), &Workload::new(name, name).without_budget()).await;
+        let node = passes.node(&passes.only_claim(name).await).await;
+        let selector = json!({keys::HOSTNAME_LABEL: hostname(&passes, &node).await});
+        let helper = Workload::new(&format!("{name}-helper"), name).without_budget().pod_spec("nodeSelector", selector);
+        passes.deploy(&if name == "annotated" { helper.pod_annotation(keys::MOVE, keys::BY_EVICTION) } else { helper }).await;
+    }
+    let mut due = with_chances("last-chance", 2).with("surge.by", "Karpenter");
+    due["spec"]["surge"].as_object_mut().unwrap().remove("cooldownAfter");
+    passes.apply(&[by_karpenter("requested", 1), due]).await;
+    passes.restart(by_karpenter("annotated", 1)).await;
+    passes.request(&passes.only_claim("requested").await).await;
+
+    let is_replaced = async |name| passes.outcomes(name).await["success"].is_number();
+    passes.until("all three are replaced", async || join_all(names.map(is_replaced)).await == [true; 3]).await;
+    assert_eq!(passes.told("SafeguardYielded", "A Pod selects its node by name").await.len(), 2);
 }

@@ -329,7 +329,7 @@ blockers! {
     NewNodeUnhealthy as DaemonSetNotReady, "EKS reports a fault on the new node", Quiet, [Drain],
         To(&[Requested, Backlog, LastAttempt], Lifted), ByItself, None, READ_EVENT;
     PodPinned as WorkloadDown, "A Pod selects its node by name", Held, [Start, Retry, KeepMark, Drain],
-        To(&[Requested, Backlog], GoesLast), ByItself, Some(Services), "Contact the owner of the Pod in the `NodeHeld` Event";
+        To(&[Requested, LastChance, Backlog], GoesLast), ByItself, Some(Services), "Contact the owner of the Pod in the `NodeHeld` Event";
 }
 
 impl BlockerKind {

@@ -149,7 +149,8 @@ pub fn drain_ends(claim: &NodeClaim, hold: &Blocker) -> bool {
 /// Whether a held node is replaced before the nodes that have a later window, once it is at its last chance: only its
 /// own Pods hold it, and its drain will end. A missing or broken workload gets all the time that is left to recover.
 pub fn moves_up_at_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    let is_own = |hold: &Blocker| hold.kind.row().check == Some(Check::Pods) && drain_ends(claim, hold);
+    let is_of_pods = |kind: BlockerKind| kind.row().check == Some(Check::Pods) || kind == BlockerKind::PodPinned;
+    let is_own = |hold: &Blocker| is_of_pods(hold.kind) && drain_ends(claim, hold);
     Ok(all_holds(context, claim, Act::Start)?.iter().all(|hold| is_own(hold) || hold.kind.row().shown == Shown::Quiet))
 }
 
@@ -289,7 +290,7 @@ fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blo
             format!("; this one is left to expire, unless you run `noderotation rotate {}`", claim.metadata.name)
         }
         [.., Urgency::TwoWindows] if claim.deadline().is_none() => "; this one is replaced once it has been due for two windows".into(),
-        urgencies if urgencies.contains(&Urgency::Backlog) && claim.deadline().is_some() => {
+        urgencies if urgencies.contains(&Urgency::Backlog) && !urgencies.contains(&Urgency::LastChance) && claim.deadline().is_some() => {
             "; this one is replaced at the last moment before it expires".into()
         }
         _ => match urgency::last_chance(context, claim) {

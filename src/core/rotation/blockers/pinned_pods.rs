@@ -3,7 +3,7 @@
 //! may take their room.
 
 use crate::{
-    api::{karpenter::NodeClaim, pod::Pod},
+    api::{karpenter::NodeClaim, keys, pod::Pod},
     pods::{
         pod_name,
         requests::is_pinned,
@@ -13,22 +13,34 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the hold of a node with such a Pod. The last moment overrides it, because operators pin their helpers in the
-/// same way, and move them afterwards.
+/// Returns the hold of a node with such a Pod. Its last chance overrides it, because operators pin their helpers in the
+/// same way, and recreate them afterwards.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
     if pods.excess().is_some() {
         return Ok(None);
     }
-    let Some(pod) = pods.iter().filter(|pod| is_pinned_replica(pod) && is_serving(pod)).min_by_key(|pod| pod_name(pod)) else {
-        return Ok(None);
-    };
+    let allows_eviction = |pod: &Pod| pod.metadata.annotation(keys::MOVE) == Some(keys::BY_EVICTION);
+    let holding = pods.iter().filter(|pod| is_pinned_replica(pod) && is_serving(pod) && !allows_eviction(pod));
+    let Some(pod) = holding.min_by_key(|pod| pod_name(pod)) else { return Ok(None) };
     let detail = format!(
         "Pod {} selects nodes by name, and would stay Pending after a drain (select nodes by another label in its Pod template)",
         pod_name(pod)
     );
-    let remedy = format!("To accept that outage, run `noderotation rotate {}`", claim.node().unwrap_or_default());
+    let remedy = format!(
+        "If it is a helper that its operator recreates, annotate it with {}: {}. A real service would stay down. To accept that outage, \
+         run `noderotation rotate {}`",
+        keys::MOVE,
+        keys::BY_EVICTION,
+        claim.node().unwrap_or_default()
+    );
     Ok(Some(Blocker { remedy: Some(remedy), ..Blocker::new(BlockerKind::PodPinned, detail) }))
+}
+
+/// Whether the node has such a Pod, even one that doesn't hold it. Karpenter finds no other node for that Pod, so it
+/// refuses a mark.
+pub fn is_any_on(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    Ok(context.view.or_default(context.view.pods_of_claim(claim))?.iter().any(is_pinned_replica))
 }
 
 /// Whether the Pod selects nodes by name, and its successor will too. Other controllers that name nodes, such as custom

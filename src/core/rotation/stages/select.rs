@@ -16,7 +16,7 @@
 //! | has no slot for a mark | Queued | Its facts aren't even read |
 //! | has a workload, and another node with one is the canary | Skip | A canary without a workload has opened the slots |
 //! | is held | Skip, or Held | Held if its hold is overridden, or it keeps getting new Jobs: it is set aside for a later turn |
-//! | has a Pod that has waived its hold | Placeholder | Karpenter would leave the node alone |
+//! | has a Pod that has waived its hold, or selects nodes by name | Placeholder | Karpenter would leave the node alone |
 //! | has a Pod that moves by a rollout, and the placeholder lacks the time | Crowded | It is set aside until the urgent nodes that are free have had their turn |
 //! | has a Pod that moves by a rollout | Placeholder | Karpenter would evict it |
 //! | has a Pod that no new node takes | Skip | The Pod would stay Pending |
@@ -39,7 +39,7 @@ use crate::{
         blocker_table::{Act, BlockerKind},
         blockers::{
             node::{self, BATCH_SIZE},
-            overrides, pods, pool, replacement, urgency,
+            overrides, pinned_pods, pods, pool, replacement, urgency,
         },
         cause::Blocker,
         context::PoolContext,
@@ -174,7 +174,7 @@ pub fn choose(
     if let (Some(hold), Turn::Free) = (hold, turn) {
         return choose_held(context, claim, hold);
     }
-    if needs_placeholder || pods::needs_waiver(context, claim)? {
+    if needs_placeholder || pods::needs_waiver(context, claim)? || pinned_pods::is_any_on(context, claim)? {
         return Ok(Choice::Placeholder);
     }
     if turn != Turn::Eviction && !rollouts::moving(context, claim)?.is_empty() {

@@ -114,7 +114,8 @@ fn then(kind: BlockerKind, urgency: Urgency) -> Then {
     if starts_a(&step(hashed(due()).hashed("free", |claim| claim.age(days(6) - mins(1))))) {
         return Then::Lifted;
     }
-    if step(by_karpenter().hashed("a", |claim| claim)).detail.starts_with("marking a") {
+    // A pinned Pod rules out a mark, with or without its hold.
+    if kind == BlockerKind::PodPinned || step(by_karpenter().hashed("a", |claim| claim)).detail.starts_with("marking a") {
         return Then::GoesLast;
     }
     let without_grace = step(hashed(due()).old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null)));

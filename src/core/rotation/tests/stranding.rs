@@ -1,6 +1,10 @@
 //! Pods that could run nowhere after a drain.
 
-use super::{marks::starts, recovery::LAST_MOMENT, *};
+use super::{
+    marks::{by_karpenter, starts},
+    recovery::LAST_MOMENT,
+    *,
+};
 use crate::{
     rotation::{
         blocker_table::BlockerKind,
@@ -117,23 +121,62 @@ fn a_pod_that_selects_its_node_by_name_holds_it() {
     for fleet in [pinned(), by_field, owned_by(by_selector.clone(), "ReplicaSet"), by_selector.opting_in("a")] {
         assert_step_contains(
             &fleet,
-            &["web: idle:", "NodeHeld", "Pod shop/app-a selects nodes by name", "at the last moment before it expires"],
+            &[
+                "web: idle:",
+                "NodeHeld",
+                "Pod shop/app-a selects nodes by name",
+                "noderotation.io/move: evict",
+                "A real service would stay down",
+                "can be replaced anyway from 2026-12-09T02:00:00Z",
+            ],
         );
         assert!(!promises_brief_downtime(&fleet));
     }
 }
 
 #[test]
-fn only_a_request_or_the_last_moment_overrides_that_hold() {
+fn only_a_request_or_the_last_chance_overrides_that_hold() {
     let requested = |fleet: Fleet| fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(6))));
     let at_age = |age| pinned().old_claim(|claim| claim.age(age));
-    assert_eq!([at_age(days(13)), at_age(LAST_MOMENT), requested(pinned())].each_ref().map(starts), ["", STARTS_A, STARTS_A]);
+    assert_eq!(
+        [at_age(days(9)), at_age(days(13)), at_age(LAST_MOMENT), requested(pinned())].each_ref().map(starts),
+        ["", STARTS_A, STARTS_A, STARTS_A]
+    );
 
     let in_flight = pinned_by(surged(mins(5)), term(keys::HOSTNAME_LABEL, "In", &["node-a"]));
     assert_step_contains(&in_flight, &["web: await-surge:", "selects nodes by name"]);
     // The new Pod of a rollout would stay Pending, and hold the node again.
     for fleet in [in_flight.clone(), in_flight.opting_in("a")] {
         assert_step_contains(&requested(fleet), &["delete claim a", "a safeguard (A Pod selects its node by name) applies"]);
+    }
+}
+
+#[test]
+fn at_its_last_chance_it_is_drained_with_or_without_a_grace_period_and_an_event_reports_that() {
+    for grace in [json!("1h"), Value::Null] {
+        let fleet = pinned_by(surged(mins(5)), term(keys::HOSTNAME_LABEL, "In", &["node-a"]));
+        let fleet = fleet.old_claim(|claim| claim.age(days(13)).spec("terminationGracePeriod", grace));
+        assert_step_contains(&fleet, &["delete claim a", "SafeguardYielded", "A Pod selects its node by name"]);
+    }
+}
+
+#[test]
+fn nodes_with_a_later_window_do_not_use_up_that_last_chance() {
+    assert_eq!(starts(&pinned().old_claim(|claim| claim.age(days(13))).claim("b", |claim| claim)), STARTS_A);
+}
+
+#[test]
+fn it_holds_nothing_if_it_allows_its_eviction_and_its_node_never_gets_a_mark() {
+    let free = by_karpenter().hashed("a", |claim| claim);
+    let pinned = pinned_by(free.clone(), term(keys::HOSTNAME_LABEL, "In", &["node-a"]));
+    assert_eq!([&free, &pinned].map(starts), ["a", ""]);
+    for (case, fleet) in [
+        ("annotated", pinned.clone().change(Kind::Pod, "app-a", |pod| pod.note(keys::MOVE, keys::BY_EVICTION))),
+        ("not Ready", pinned.clone().change(Kind::Pod, "app-a", |pod| pod.condition("Ready", "False"))),
+        ("requested", pinned.clone().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))))),
+        ("last chance", pinned.old_claim(|claim| claim.age(days(13)))),
+    ] {
+        assert_eq!(starts(&fleet), STARTS_A, "{case}");
     }
 }
 

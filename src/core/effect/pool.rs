@@ -82,6 +82,20 @@ impl Record {
         self.to.claims.iter().any(|(name, mark)| mark.phase == Phase::Marked && !self.from.claims.contains_key(name))
     }
 
+    /// Returns the new value of `last-rotation-at`, if a node was replaced. A drain that has released its slot counts from its
+    /// beginning if an attempt has failed since then, because it says nothing about the AMI of that attempt.
+    fn last_rotation(&self, meta: &Meta) -> Option<Time> {
+        let failed_at = meta.stamp(keys::LAST_FAILURE_AT).time();
+        let date = |mark: &Mark| match mark.phase.deleted() {
+            Some(deleted) if mark.is_by_placeholder() && Some(deleted) < failed_at => deleted,
+            Some(_) | None => self.at,
+        };
+        let replaced = self.outcomes.iter().filter(|(_, ended, _)| matches!(ended, Ended::Success | Ended::Unseen));
+        let latest = replaced.map(|(.., mark)| date(mark)).max()?;
+        let stored = meta.stamp(keys::LAST_ROTATION_AT).time().unwrap_or(latest);
+        Some(latest.max(stored).min(self.at))
+    }
+
     /// Builds the NodePool patch that stores the new record, and adds the outcomes to the totals and the history.
     fn patch(&self, meta: &Meta) -> Patch {
         let (mut patch, mut totals) =
@@ -99,6 +113,9 @@ impl Record {
             if *ended == Ended::Failure {
                 patch = patch.set(keys::LAST_FAILURE_AT, to_annotation(self.at));
             }
+        }
+        if let Some(at) = self.last_rotation(meta) {
+            patch = patch.set(keys::LAST_ROTATION_AT, to_annotation(at));
         }
         add_outcomes_to_history(meta, patch, self.outcomes.iter().map(|(claim, ended, _)| (claim.as_str(), *ended)), self.at)
     }
@@ -362,7 +379,7 @@ fn release(meta: &Meta, claim: &str, end: End, (at, cooldown): (Time, TimeDelta)
         patch = patch.set(keys::LAST_SHORTAGE_AT, to_annotation(failed_at));
     }
     if ended == Ended::Success {
-        patch = patch.note(meta, keys::COOLDOWNS, cooldowns_with(meta, claim, at, cooldown));
+        patch = patch.set(keys::LAST_ROTATION_AT, to_annotation(at)).note(meta, keys::COOLDOWNS, cooldowns_with(meta, claim, at, cooldown));
     }
     let times = (released.surge_wait.as_deref().and_then(parse_duration), released.drains_since());
     let patch = count_outcome(meta, patch, &mut Totals::of(meta).unwrap_or_default(), ended, times, at);
@@ -392,13 +409,12 @@ fn count_outcome(
             wait.into_iter().for_each(|wait| totals.surge_wait.observe(wait));
             // A time that can't be used costs the histogram its sample, not the outcome.
             drain.into_iter().filter(|since| *since <= at).for_each(|since| totals.drain.observe(at - since));
-            patch = patch.set(keys::LAST_ROTATION_AT, to_annotation(at)).clear_all(meta, &[keys::NO_NODE_AT]);
+            patch = patch.clear_all(meta, &[keys::NO_NODE_AT]);
             &mut totals.outcomes.success
         }
         Ended::Failure => &mut totals.outcomes.failure,
         Ended::Expired => &mut totals.outcomes.expired,
-        Ended::Unseen => return patch.set(keys::LAST_ROTATION_AT, to_annotation(at)),
-        Ended::Nothing => return patch,
+        Ended::Unseen | Ended::Nothing => return patch,
     };
     *counter = counter.saturating_add(1);
     patch.set(keys::TOTALS, totals.to_annotation())

@@ -51,7 +51,7 @@ pub fn blocker(context: &PoolContext<'_>) -> Option<Blocker> {
 fn counted_failure(context: &PoolContext<'_>, claim: &NodeClaim, since: Time) -> Option<Time> {
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time()?;
     let last_success = context.pool.metadata.stamp(keys::LAST_ROTATION_AT).time();
-    let is_recent = (since..=context.horizon()).contains(&failed_at) && last_success < Some(failed_at);
+    let is_recent = (since..=context.horizon()).contains(&failed_at) && last_success <= Some(failed_at);
     let was_canceled = claim.metadata.stamp(keys::BACKED_OFF_AT).time() == Some(failed_at);
     if !is_recent || was_canceled {
         return None;

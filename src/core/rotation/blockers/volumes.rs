@@ -80,8 +80,11 @@ pub(super) fn describe_unattachable_volume(
 /// Without that permission, such a Pod is the only sign of a local volume. The next drain could lose the next replica's
 /// volume, so nothing starts.
 pub fn stranded_pod_gate(context: &PoolContext<'_>) -> Result<Option<Blocker>, Missing> {
-    let Some(ended) = context.pool.metadata.stamp(keys::LAST_ROTATION_AT).time() else { return Ok(None) };
-    let drain = later(ended, -context.derivation.drain_bound)..=later(ended, STRANDED_AFTER);
+    let Some(succeeded) = context.pool.metadata.stamp(keys::LAST_ROTATION_AT).time() else { return Ok(None) };
+    // After a failure, that time may be the beginning of the drain.
+    let has_failed_since = context.pool.metadata.stamp(keys::LAST_FAILURE_AT).time() > Some(succeeded);
+    let ended = if has_failed_since { later(succeeded, context.derivation.drain_bound) } else { succeeded };
+    let drain = later(succeeded, -context.derivation.drain_bound)..=later(ended, STRANDED_AFTER);
     let suspects = context.view.pods_on(NO_NODE)?.iter().filter_map(|pod| {
         let (since, claim) = (pod.metadata.creation_timestamp.filter(|created| drain.contains(created))?, volume_claims(pod).next()?);
         let is_of_pool =

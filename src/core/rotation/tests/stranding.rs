@@ -95,6 +95,12 @@ fn the_volume_also_holds_its_node_if_another_nodepool_allows_its_zone() {
 }
 
 #[test]
+fn a_pod_that_lost_its_node_at_the_end_of_a_drain_is_found_if_that_success_is_dated_at_its_beginning() {
+    let stranded = troubles::add(due(), BlockerKind::PodStranded).note(keys::LAST_ROTATION_AT, ago(mins(70)));
+    assert_eq!([stranded.clone(), stranded.note(keys::LAST_FAILURE_AT, ago(mins(40)))].each_ref().map(starts), [STARTS_A, ""]);
+}
+
+#[test]
 fn no_brief_downtime_is_promised_for_such_a_volume() {
     let held = owned_by(in_removed_zone(), "StatefulSet");
     assert_eq!([held.clone().template(zones(&["a"])), held].each_ref().map(promises_brief_downtime), [true, false]);

@@ -1,7 +1,10 @@
 //! Two failed rollouts in a row stop their NodePool for the window.
 
 use super::*;
-use crate::{effect::ClaimWrite, rotation::tests::recovery::LAST_MOMENT};
+use crate::{
+    effect::{ClaimWrite, PoolWrite},
+    rotation::tests::recovery::LAST_MOMENT,
+};
 
 const STOPPED: &str = "the rollouts of Deployments shop/x, shop/y have failed in a row, so nothing starts until 2026-12-02T06:00:00Z";
 
@@ -49,6 +52,38 @@ fn only_first_attempts_of_this_window_count_whose_new_pod_had_a_node() {
         assert_eq!(starts(&fleet), "placeholder a", "{case}");
     }
     assert_step_contains(&after_failures(due()).note(keys::LAST_ROTATION_AT, ago(mins(55))), &[STOPPED]);
+}
+
+/// Returns the cluster after the pass that counts a drain which began that long ago, and has released its slot.
+fn after_released_drain(fleet: Fleet, since: TimeDelta) -> Fleet {
+    let fleet = fleet.recorded("old", json!({"at": ago(since), "begun": ago(since), "deleted": ago(since), "reason": "Placeholder"}));
+    only_step(&fleet).writes().fold(fleet.clone(), |fleet, planned| {
+        match apply(&planned.effect, Some(&Fresh::NodePool(fleet.load().pools["web"].clone())), "pass") {
+            Verdict::Patch(patch) if matches!(planned.effect, Effect::Pool(_, PoolWrite::Record(_))) => {
+                fleet.patch(Kind::NodePool, "web", patch.to_value())
+            }
+            _ => fleet,
+        }
+    })
+}
+
+#[test]
+fn the_end_of_a_drain_that_began_before_the_failures_does_not_end_the_stop() {
+    let stopped = after_failures(due()).note(keys::LAST_FAILURE_AT, ago(mins(20))).surge("cooldownAfter", json!("0s"));
+    assert_step_contains(&after_released_drain(stopped.clone(), days(1)), &[STOPPED]);
+    assert_eq!(starts(&after_released_drain(stopped.clone(), mins(15))), "placeholder a");
+    let has_succeeded = stopped.note(keys::LAST_ROTATION_AT, ago(mins(15)));
+    assert_eq!(starts(&after_released_drain(has_succeeded, days(1))), "placeholder a");
+}
+
+#[test]
+fn a_released_drain_starts_a_cooldown_unless_an_attempt_has_failed_meanwhile() {
+    assert_step_contains(&after_released_drain(due(), days(1)), &["cooldownAfter"]);
+}
+
+#[test]
+fn a_success_in_the_pass_of_the_first_failure_does_not_end_the_stop() {
+    assert_step_contains(&after_failures(due()).note(keys::LAST_ROTATION_AT, ago(mins(50))), &[STOPPED]);
 }
 
 #[test]

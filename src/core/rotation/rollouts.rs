@@ -273,18 +273,17 @@ pub fn failed(claim: &NodeClaim) -> BTreeSet<&str> {
 }
 
 /// Returns the Deployments, as `namespace/name`, whose rollouts from this node failed and are not retried now. Each
-/// window and each request tries once, and the node's last window as often as it can.
+/// window and each request tries once, and the node's last window as often as it can. While nodes are short of time, only
+/// a request does, because a rollout that fails again takes a whole `readyTimeout` from them.
 fn recently_failed<'a>(context: &PoolContext<'_>, claim: &'a NodeClaim) -> BTreeSet<&'a str> {
     let failed = failed(claim);
     if failed.is_empty() || !context.config.rollouts {
         return failed;
     }
-    let may_retry = |failed_at| is_due_for_retry(context, failed_at) || context.rules().is_requested_after(claim, failed_at);
-    if claim.metadata.stamp(keys::FAILED_AT).time().is_some_and(may_retry) || urgency::is_last_chance(context, claim) {
-        BTreeSet::new()
-    } else {
-        failed
-    }
+    let failed_at = claim.metadata.stamp(keys::FAILED_AT).time();
+    let is_requested = failed_at.is_some_and(|failed_at| context.rules().is_requested_after(claim, failed_at));
+    let is_due = failed_at.is_some_and(|failed_at| is_due_for_retry(context, failed_at)) || urgency::is_last_chance(context, claim);
+    if is_requested || (is_due && context.backlog.nodes == 0) { BTreeSet::new() } else { failed }
 }
 
 /// Returns why an earlier attempt gave up this Deployment's rollout; `None` if none did, or it is time to try again.
@@ -306,6 +305,9 @@ fn end_of_wait(window: Occurrence, tried_at: Time) -> Time {
 /// Returns when a failed rollout that holds this node is retried without a request, if one does.
 pub(super) fn next_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
     first_failed(context, claim).ok()??;
+    if context.backlog.nodes > 0 {
+        return None;
+    }
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time()?;
     let from = context.window().map_or(context.now, |window| end_of_wait(window, failed_at).min(window.end));
     Some(context.open_from(from.max(context.now)).next()?.start)

@@ -194,3 +194,25 @@ async fn only_steps_that_bypass_the_scheduler_start(passes: &Passes) {
     passes.kubectl("wait pods selecting --for=condition=PodScheduled=false").await;
     passes.kubectl("delete pods selecting tolerating named").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_protected_job_that_lands_as_the_node_is_cordoned_and_outlasts_the_attempt_is_no_failure() {
+    let passes = Passes::quick().await;
+    passes.launch(&crate::pools::pool("web"), &large("web", 1).without_budget()).await;
+    let node = passes.node(&passes.only_claim("web").await).await;
+    passes.restart(by_placeholder("web").with("surge.readyTimeout", "45s")).await;
+    passes.until("the rotation starts", async || passes.anchor("web").await.is_some()).await;
+    let metadata = json!({"labels": {BUSY_LABEL: "true"}, "annotations": {"karpenter.sh/do-not-disrupt": "true"}});
+    let spec = json!({"nodeName": node, "restartPolicy": "Never", "containers": [{"name": "main", "image": "none"}]});
+    let spec = json!({"template": {"metadata": metadata, "spec": spec}});
+    passes
+        .apply(&[json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "late", "namespace": "default"}, "spec": spec})])
+        .await;
+    passes.kubectl("wait --for=jsonpath={.status.ready}=1 job/late").await;
+
+    passes.until("the attempt ends", async || passes.anchor("web").await.is_none()).await;
+    assert_eq!(passes.told("RotationFailed", "").await, [""; 0]);
+    passes.kubectl("label pods --selector=job-name=late control-plane.test/busy-").await;
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+}

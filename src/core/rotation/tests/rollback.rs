@@ -66,6 +66,17 @@ fn a_pass_keeps_no_new_node_whether_it_runs_there_or_waits_for_it() {
 }
 
 #[test]
+fn a_job_that_outlasts_the_attempt_cancels_it_and_the_new_node_stays() {
+    let protected = surged(mins(16)).change(Kind::Pod, "app-a", |pod| pod.note(keys::DO_NOT_DISRUPT, "true"));
+    let job = protected.clone().change(Kind::Pod, "app-a", |pod| pod.spec("restartPolicy", json!("Never")));
+    assert_step_contains(&job, &["web: release", "its replacement node is Ready, but Pod shop/app-a"]);
+    assert!(!check(&job).contains("reap claim"));
+    let without_node = job.change(Kind::Node, "node-b", |node| node.condition("Ready", "False"));
+    assert_step_contains(&without_node, &["RotationFailed", "no replacement node was Ready"]);
+    assert_step_contains(&protected, &["RotationFailed", "its drain was still blocked after readyTimeout 15m: the old node is held"]);
+}
+
+#[test]
 fn a_full_reservation_is_reported() {
     let reserved = requiring(&[term(keys::CAPACITY_TYPE_LABEL, "In", &["reserved"])]);
     let fleet = timed_out().placeholder("a", |pod| pod.spec("affinity", reserved));

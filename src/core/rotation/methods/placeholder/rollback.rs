@@ -23,7 +23,7 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, End, PoolWrite},
     rotation::{
-        blocker_table::{Act, Check},
+        blocker_table::{Act, BlockerKind, Check},
         blockers::{daemon_sets, node},
         cause::Blocker,
         context::PoolContext,
@@ -158,8 +158,8 @@ fn has_unfinished_rollout(context: &PoolContext<'_>, rotation: &Rotation<'_>) ->
     Ok(!context.view.or_default(record.staying(context, rotation.claim))?.is_empty())
 }
 
-/// Returns the blocker if the replacement is Ready, and the drain only waits for Pods elsewhere or for something brief.
-/// The attempt itself has not failed then.
+/// Returns the blocker if the replacement is Ready, and the drain only waits for Pods elsewhere, for Jobs or for something
+/// brief. The attempt itself has not failed then.
 fn awaited_workload(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Option<Blocker>, Missing> {
     let claim = rotation.claim;
     if !context.view.or_default(is_only_drain_left(context, rotation))? {
@@ -170,7 +170,8 @@ fn awaited_workload(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Op
         Some(_) if rotation.rollouts().is_some() => return Ok(None),
         Some(_) | None => {}
     }
-    let is_for_workload = |hold: &Blocker| matches!(hold.kind.row().check, Some(Check::Workloads | Check::Services));
+    let is_for_workload =
+        |hold: &Blocker| hold.kind == BlockerKind::Work || matches!(hold.kind.row().check, Some(Check::Workloads | Check::Services));
     Ok(node::veto(context, claim, Act::Drain)?.filter(|hold| is_for_workload(hold) || node::is_brief(context, claim, hold)))
 }
 
@@ -193,7 +194,8 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     let hint = if is_full { format!(". {ALLOW_ON_DEMAND}") } else { String::new() };
     let replacement = replacement::find_state(context, claim)?;
     let is_rolling_out = rotation.rollouts().is_some();
-    let waits_only_for_gate = is_rolling_out || rotation.placeholder.is_none() || matches!(replacement, Replacement::Ready(_));
+    let is_ready = matches!(replacement, Replacement::Ready(_));
+    let waits_only_for_gate = is_rolling_out || rotation.placeholder.is_none() || is_ready;
     let rejected = rotation.rejected_hosts.iter().map(|node| daemon_sets::find_hold(context, claim, node));
     let rejected = context.view.or_default(Missing::all(rejected))?.into_iter().flatten().next();
     let is_unusable = matches!(replacement, Replacement::Misfit(_) | Replacement::AwaitingDaemonSets(..));
@@ -218,11 +220,14 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
         },
     };
     let timeout = format_duration(context.settings().ready_timeout);
+    let blocked = format!("the drain of NodeClaim {name} was still blocked after readyTimeout {timeout}");
     Ok(match cause {
-        RollbackCause::Timeout { gate: Some(gate) } if waits_only_for_gate => (
-            format!("the drain of NodeClaim {name} was still blocked after readyTimeout {timeout}"),
-            format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.kind, gate.detail),
-        ),
+        RollbackCause::Timeout { gate: Some(gate) } if waits_only_for_gate => {
+            (blocked, format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.kind, gate.detail))
+        }
+        RollbackCause::Timeout { .. } if is_ready && !is_rolling_out => {
+            (blocked, format!("its drain was still blocked after readyTimeout {timeout}: {missing}"))
+        }
         RollbackCause::Timeout { .. } => {
             let state = if is_unusable || rejected.is_some() { "usable" } else { "Ready" };
             let rejected = rejected.map(|hold| format!("{}, and ", hold.detail)).unwrap_or_default();

@@ -6,6 +6,7 @@ mod schedules;
 mod table;
 mod tofu;
 pub mod tools;
+mod unseen;
 
 use chrono::TimeDelta;
 use control_plane::{INSTANCE_TYPE, Pool, has_condition};

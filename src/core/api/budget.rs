@@ -15,6 +15,8 @@ use crate::api::{
 mod ours;
 mod owner;
 
+#[doc(hidden)]
+pub use ours::closing_time;
 pub use ours::{closing_at, for_drift, has_ours, lookalikes, of_others, ours};
 pub use owner::{Obstacle, PutBack, obstacle};
 

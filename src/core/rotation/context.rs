@@ -67,6 +67,12 @@ impl Config {
     pub fn longest_pause(&self) -> TimeDelta {
         (self.cadence * 3).max(TimeDelta::minutes(5))
     }
+
+    /// Returns how long the NodePool disruption budget for drift stays open after a renewal: six cadences, in the whole
+    /// minutes of a cron schedule.
+    pub(super) fn drift_budget_period(&self) -> TimeDelta {
+        TimeDelta::minutes(((self.cadence * 6).num_seconds() + 59) / 60)
+    }
 }
 
 /// The settings of a pass that keeps the history.

@@ -17,18 +17,18 @@ use crate::{
     recovery::spoil_new_pods,
 };
 
-async fn sleep_until_next_minute() {
+pub async fn sleep_until_next_minute() {
     sleep((minute_after(0) - now()).to_std().unwrap_or_default()).await;
 }
 
 /// Launches one node for each of five single replicas.
-async fn launch_singles(passes: &Passes, name: &str) {
+pub async fn launch_singles(passes: &Passes, name: &str) {
     passes.install(&pool(name)).await;
     let singles = [1, 2, 3, 4, 5].map(|index| slow_to_stop(Workload::new(&format!("{name}-{index}"), name).cpu("5").without_budget()));
     join_all(singles.iter().map(|single| passes.deploy(single))).await;
 }
 
-async fn workloads_down(passes: &Passes, pool: &str) -> usize {
+pub async fn workloads_down(passes: &Passes, pool: &str) -> usize {
     let deployments = passes.items("/apis/apps/v1/namespaces/default/deployments").await;
     let of_pool = deployments.iter().filter(|deployment| crate::pools::name(deployment).starts_with(pool));
     of_pool.filter(|deployment| deployment["status"]["readyReplicas"].is_null()).count()

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Nodes, all};
+use super::{Budget, Nodes, all};
 use crate::api::{
     karpenter::{DRIFTED, NodePool},
     keys,
@@ -15,15 +15,22 @@ use crate::api::{
 const DURATION: &str = "7997h37m0s";
 /// Earlier versions closed a window with this duration. Their other entries had no schedule.
 const EARLIER_DURATION: &str = "8000h0m0s";
+const ALWAYS: &str = "* * * * *";
 
 /// Builds noderotation's budget entry that limits drift to `nodes` at all times.
 pub fn for_drift(nodes: Nodes) -> Value {
-    entry(nodes, "* * * * *")
+    entry(nodes, ALWAYS)
 }
 
 /// Builds noderotation's budget entry that forbids drift from the minute of `time` on.
 pub fn closing_at(time: Time) -> Value {
     entry(Nodes::Count(0), &time.format("%-M %-H %-d %-m *").to_string())
+}
+
+/// Returns the time that the NodePool's entry from [`closing_at`] names, if it has one.
+pub fn closing_time(pool: &NodePool, now: Time) -> Option<Time> {
+    let closing = all(pool).iter().find(|entry| has_our_form(entry) && entry["schedule"] != ALWAYS)?;
+    Some(Budget::read(closing)?.hit(now)?.0)
 }
 
 /// Builds a budget entry for drift with the duration that identifies it as noderotation's.

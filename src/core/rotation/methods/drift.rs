@@ -30,9 +30,6 @@ use crate::{
     schedule::findings::drift_not_held,
 };
 
-/// An open budget closes by itself after at most this many cadences without a pass.
-const OPEN_CADENCES: i32 = 6;
-
 /// The planned changes to noderotation's entries in the NodePool disruption budgets.
 #[derive(Default)]
 pub struct BudgetPlan {
@@ -134,11 +131,10 @@ fn close(context: &PoolContext<'_>, next: &mut BudgetPlan) {
 /// Both lie on a grid of half the period, so that not every pass writes. Karpenter resets the NodePool's condition
 /// `NodeRegistrationHealthy` at each write (`pkg/controllers/nodepool/registrationhealth/controller.go`).
 fn renewal_and_closing(context: &PoolContext<'_>) -> (Time, Time) {
-    // A cron schedule has whole minutes.
-    let minutes = ((context.config.cadence * OPEN_CADENCES).num_seconds() + 59) / 60;
-    let step = TimeDelta::minutes((minutes / 2).max(1));
+    let period = context.config.drift_budget_period();
+    let step = TimeDelta::minutes((period.num_minutes() / 2).max(1));
     let last_step = context.now.duration_trunc(step).unwrap_or(context.now);
-    (later(last_step, step), later(last_step, TimeDelta::minutes(minutes)))
+    (later(last_step, step), later(last_step, period))
 }
 
 /// Adds the writes to `next` that let Karpenter replace drifted nodes for a few minutes, and at most until `end`. A write

@@ -10,6 +10,7 @@ use chrono::{SubsecRound, TimeDelta};
 use super::{verdict, workload_status::WorkloadStatus};
 use crate::{
     api::{
+        budget,
         karpenter::NodeClaim,
         pod::Pod,
         time::{Time, later},
@@ -79,10 +80,12 @@ pub fn bytes_to_record(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<u
     Ok(alone.bytes())
 }
 
-/// Returns the earliest time at which a replacement can have begun if this pass is the first to see it.
+/// Returns the earliest time at which a replacement can have begun if this pass is the first to record it. Passes
+/// whose writes to the NodePool have failed neither recorded it, nor renewed the budget for drift.
 pub fn earliest_unseen(context: &PoolContext<'_>) -> Time {
     let by_cadence = later(context.now.trunc_subsecs(0), -(context.config.cadence * PASSES).min(TimeDelta::hours(1)));
-    context.last_pass().map_or(by_cadence, |last| last.min(by_cadence))
+    let last_renewal = budget::closing_time(context.pool, context.now).map(|closing| later(closing, -context.config.drift_budget_period()));
+    context.last_pass().into_iter().chain(last_renewal).fold(by_cadence, Time::min)
 }
 
 /// Records estimated counts for a node whose drain began before any pass could count its workloads.

@@ -6,6 +6,7 @@ use super::{
     recovery::LAST_MOMENT,
     *,
 };
+use crate::api::budget::{self, Nodes};
 
 impl Fleet {
     /// The controller of `db` wants so many Pods.
@@ -33,6 +34,19 @@ fn a_drain_between_two_passes_gets_the_pods_that_were_just_created_in_its_nodepo
     let fleet = drained_unseen().running("moved", "node-new", created(mins(3))).running("older", "node-new", created(secs(181)));
     let beside = fleet.host("next", |claim| claim.age(days(1)).drifted()).running("elsewhere", "node-next", |pod| pod.starting(mins(1)));
     assert_eq!(counted(&beside, "a"), "elsewhere 1, moved 1");
+}
+
+#[test]
+fn it_looks_back_to_the_last_renewal_of_the_budget_if_later_writes_have_failed() {
+    let renewed = |since: TimeDelta| {
+        let budgets = [budget::for_drift(Nodes::Count(1)), budget::closing_at(now() - since + mins(6))];
+        let fleet =
+            drained_unseen()
+                .running("moved", "node-new", |pod| pod.starting(mins(1)).age(mins(11)))
+                .running("older", "node-new", |pod| pod);
+        counted(&fleet.patch(Kind::NodePool, "web", json!({"spec": {"disruption": {"budgets": budgets}}})), "a")
+    };
+    assert_eq!([mins(3), mins(12)].map(renewed), ["", "moved 1"]);
 }
 
 #[test]

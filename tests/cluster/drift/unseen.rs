@@ -5,19 +5,21 @@ use std::{
     time::{Duration, Instant},
 };
 
+use chrono::TimeDelta;
+use control_plane::Workload;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{
-    in_windows,
+    drifted, in_windows,
     missed_passes::{launch_singles, sleep_until_next_minute, workloads_down},
     until_open,
 };
 use crate::{
     admission::rule,
     passes::{CADENCE, Passes},
-    policy::With,
-    pools::pool,
+    policy::{With, ending, now},
+    pools::{name, pool},
     recovery::spoil_new_pods,
 };
 
@@ -67,4 +69,25 @@ async fn workloads_that_go_down_while_writes_to_the_nodepool_fail_are_reported()
     passes.wait_for_karpenter().await;
     assert!(down > 0);
     assert_eq!((passes.count("WorkloadNotBack").await, workloads_down(&passes, "web").await), (down, down));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn an_interruption_and_two_bad_deploys_halt_nothing_if_passes_have_stopped_by_day() {
+    let passes = Passes::quick().await;
+    launch_singles(&passes, "web").await;
+    passes.apply(&[ending(policy(), now() + TimeDelta::hours(5))]).await;
+    passes.idle(2).await;
+    passes.install(&pool("web").expire_after("600h")).await;
+    passes.until("all nodes are recorded as drifted", async || drifted(&passes, "web").await == 5).await;
+    passes.idle(2).await;
+
+    passes.delete_claim(&name(&passes.claims("web").await[0])).await;
+    sleep(Duration::from_secs(60)).await;
+    passes.kubectl("rollout status deployments").await;
+    spoil_new_pods(&passes).await;
+    passes.apply(&["cart", "search"].map(|app| Workload::new(app, "web").without_budget().objects().remove(0))).await;
+    sleep(Duration::from_secs(250)).await;
+    passes.wait_for_karpenter().await;
+    assert_eq!([passes.count("WorkloadNotBack").await, passes.count("NewNodesBad").await], [0, 0]);
 }

@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     api::{
+        budget,
         marks::{Marks, Phase},
         time::{Time, later},
     },
@@ -126,11 +127,16 @@ fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions:
 /// Returns the drifted and marked NodeClaims under `driftInWindows` that disappeared while no pass ran. Karpenter's Events
 /// may have expired, so each counts as drained. It also stands for nodes that drifted and were replaced meanwhile.
 fn gone_during_missed_passes<'a>(context: &PoolContext<'a>) -> Vec<&'a str> {
-    if context.missed_passes_since().is_none() || !context.settings().drift_in_windows {
+    if !context.settings().drift_in_windows || !context.missed_passes_since().is_some_and(|last| may_have_drained_after(context, last)) {
         return Vec::new();
     }
     let left_to_karpenter = context.marks.claims.iter().filter(|(_, mark)| !mark.is_by_placeholder());
     left_to_karpenter.map(|(name, _)| name.as_str()).filter(|name| !context.view.claims.contains_key(*name)).collect()
+}
+
+/// Whether Karpenter could take a drifted node after the pass at this time: its budgets allowed that, or a window was open.
+fn may_have_drained_after(context: &PoolContext<'_>, last_pass: Time) -> bool {
+    budget::allowed(budget::all(context.pool), context.size.max(1), last_pass) > 0 || context.schedule.open_at(last_pass).is_some()
 }
 
 /// Returns the entry with the time at which a pass first found its NodeClaim gone, or its rotation canceled.

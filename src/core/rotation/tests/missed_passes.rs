@@ -157,3 +157,19 @@ fn a_mark_that_waited_behind_the_closed_budget_gets_one_more_pass() {
     assert!(backs_off(mins(25), in_windows(waiting(mins(50)))), "it has had its pass");
     assert!(backs_off(mins(25), waiting(mins(26))), "no budget has closed");
 }
+
+#[test]
+fn a_drifted_node_that_is_gone_only_counts_as_drained_if_karpenter_could_take_it() {
+    let watches = |opens: &str, entries: Vec<Value>| {
+        let window = json!([{"timezone": "UTC", "days": ["Wed"], "start": opens, "end": "06:00"}]);
+        let gone = in_windows(fleet()).setting("maintenanceWindows", window).recorded("gone", json!({"due": "drift", "at": ago(hours(3))}));
+        let fleet = gone.host("new", |claim| claim).running("deployed", "node-new", |pod| pod.starting(mins(1)));
+        let step = step_after(mins(25), &fleet.patch(Kind::NodePool, "web", json!({"spec": {"disruption": {"budgets": entries}}})));
+        step.writes().any(|planned| matches!(planned.effect, Effect::Pool(_, PoolWrite::Note { key: keys::MOVED, .. })))
+    };
+    let closed = || vec![budget::for_drift(Nodes::Count(0))];
+    assert!(!watches("05:00", closed()));
+    assert!(watches("02:00", closed()), "the last pass ran in a window");
+    assert!(watches("05:00", open_until(now() - mins(20))), "the budget was left open");
+    assert!(watches("05:00", vec![json!({"nodes": "10%"})]), "drift is not held");
+}

@@ -13,6 +13,7 @@ use crate::{
     policy::{With, by_karpenter, by_placeholder},
     pools::{large, pool, slow_to_stop},
     recovery::spoil_new_pods_if,
+    surge::benchmark::slow_nodes,
 };
 
 /// Pods start more slowly than nodes.
@@ -135,16 +136,17 @@ async fn a_node_is_launched_if_the_daemon_set_fails_on_the_empty_node_that_has_r
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_daemon_set_that_fails_on_the_new_ami_closes_the_budget_for_drift() {
-    // Before Karpenter 1.2, the pass that sees the drain only checks nodes of the last three cadences. A launch can take 7 s.
-    let passes = Passes::quick().await.with(&["--cadence=10s"]);
+    let passes = Passes::quick().await;
     passes.apply(&[agent("web")]).await;
     passes.launch(&pool("web"), &slow_to_stop(large("web", 4).without_budget())).await;
     passes.kubectl("wait --for=jsonpath={.status.numberReady}=4 daemonset/web").await;
     passes.apply(&[by_placeholder("web").with("driftInWindows", true).with("surge.settleTimeout", "20s")]).await;
     passes.idle(2).await;
+    // Before Karpenter 1.2, no pass sees the launch. The boot outlasts three cadences, and the last renewal of the budget.
+    slow_nodes(&passes, 75).await;
     spoil_new_pods_if(&passes, "object.metadata.?labels.?app.orValue('') in ['agent', 'probe']").await;
     passes.install(&pool("web").expire_after("600h")).await;
-    for _ in 0..4 {
+    for _ in 0..7 {
         passes.wait_for_karpenter().await;
     }
     let agent = passes.read("/apis/apps/v1/namespaces/default/daemonsets/web").await;

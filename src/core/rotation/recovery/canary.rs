@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     api::{
-        karpenter::NodeClaim,
+        karpenter::{NodeClaim, REPLACEMENT_TIMEOUT},
         keys,
         marks::Marks,
         safe_text::list_first,
@@ -181,8 +181,20 @@ fn drift_started(&Observation { context, transitions, recovery, .. }: &Observati
         return Ok(None);
     };
     let scope = scope_of(context, &recovery.moved, claim, old)?;
-    let nodes = new_nodes::expectations_for(context, old, baseline::earliest_unseen(context).max(valid_since(context)))?;
+    let nodes = new_nodes::expectations_for(context, old, earliest_launch(context, recovery, claim).max(valid_since(context)))?;
     Ok(Some(Event::Started(Run { claim: claim.clone(), scope, nodes })))
+}
+
+/// Returns from when Karpenter can have launched the replacement of this drifted NodeClaim. Before 1.2, it shows nothing
+/// until the drain begins, so a healthy node of another AMI from those minutes can pass the canary. None from before a
+/// halt can.
+fn earliest_launch(context: &PoolContext<'_>, recovery: &Recovery, claim: &str) -> Time {
+    let unseen = baseline::earliest_unseen(context);
+    if !context.view.has_drain_begun(claim) {
+        return unseen;
+    }
+    let halted_at = recovery.canary.verdict.halt().map(|halt| halt.at.min(unseen));
+    halted_at.into_iter().fold(later(unseen, -REPLACEMENT_TIMEOUT), Time::max)
 }
 
 /// The recovery state of the canary's workloads.

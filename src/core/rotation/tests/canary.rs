@@ -373,3 +373,15 @@ fn only_a_rotation_since_the_halt_that_breaks_a_workload_after_it_ends_the_retry
     };
     assert_eq!([(mins(15), mins(1)), (mins(16), mins(1)), (mins(15), mins(15))].map(halts), [true, false, false]);
 }
+
+#[test]
+fn a_drain_whose_launch_no_pass_has_seen_checks_a_node_that_booted_slowly_but_none_from_before_a_halt() {
+    let drifted = |claim: Object| claim.age(days(1)).drifted();
+    let fleet = fleet().setting("driftInWindows", json!(true)).claim("next", drifted);
+    let checks_since = |fleet: Fleet| now() - stored(&fleet).run.unwrap().nodes.since;
+    let launching = fleet.claim("a", |claim| drifted(claim).disrupted("Drifted", secs(10))).serving("node-a");
+    let draining = launching.clone().old_claim(|claim| claim.deleting(secs(5)));
+    let halt = json!({"at": ago(mins(7)), "why": "bad", "cause": "workloads", "movedBack": true});
+    let retrying = draining.clone().canary(json!({"verdict": {"retrying": halt}}));
+    assert_eq!([launching, draining, retrying].map(checks_since), [mins(3), mins(13), mins(7)]);
+}

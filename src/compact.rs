@@ -23,7 +23,7 @@ use crate::api::{
 };
 
 /// The conditions of a Pod that rules read.
-const POD_CONDITIONS: [&str; 3] = ["Ready", "PodScheduled", RESIZE_PENDING];
+const POD_CONDITIONS: [&str; 4] = ["Ready", "PodScheduled", "DisruptionTarget", RESIZE_PENDING];
 const RESIZE_PENDING: &str = "PodResizePending";
 
 /// Reduces the memory that listed objects take: drops unused fields, and stores equal labels, sizes and containers only
@@ -198,6 +198,14 @@ mod tests {
         let annotations = json!({keys::DO_NOT_DISRUPT: "1h", keys::SURGE_FOR: "a", keys::MIRROR: "x", "example.com/notes": "x"});
         let pod = serde_json::from_value(json!({"metadata": {"name": "p", "annotations": annotations}})).unwrap();
         assert_eq!(Compactor::default().compact_pod(pod).metadata.annotations.len(), 3);
+    }
+
+    #[test]
+    fn an_evicted_pod_keeps_the_condition_that_shows_it() {
+        let conditions = ["DisruptionTarget", "ContainersReady"].map(|kind| json!({"type": kind, "status": "True"}));
+        let pod = serde_json::from_value(json!({"spec": {"containers": []}, "status": {"conditions": conditions}})).unwrap();
+        let kept = Compactor::default().compact_pod(pod).status.unwrap().conditions.unwrap();
+        assert_eq!(Vec::from_iter(kept.iter().map(|condition| &condition.type_)), ["DisruptionTarget"]);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::{
 };
 
 use chrono::TimeDelta;
-use control_plane::Workload;
+use control_plane::{Workload, has_condition};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -21,6 +21,7 @@ use crate::{
     policy::{With, ending, now},
     pools::{name, pool},
     recovery::spoil_new_pods,
+    surge::benchmark::slow_nodes,
 };
 
 fn policy() -> Value {
@@ -90,4 +91,24 @@ async fn an_interruption_and_two_bad_deploys_halt_nothing_if_passes_have_stopped
     sleep(Duration::from_secs(250)).await;
     passes.wait_for_karpenter().await;
     assert_eq!([passes.count("WorkloadNotBack").await, passes.count("NewNodesBad").await], [0, 0]);
+}
+
+/// The test deletes the Pod in Karpenter's place, so that the pass finds it gone beside a NodeClaim that is not deleted yet.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_pod_that_is_evicted_between_two_reads_of_a_pass_is_watched() {
+    let passes = Passes::quick().await.with(&["--cadence=30s"]);
+    launch_singles(&passes, "web").await;
+    slow_nodes(&passes, 30).await;
+    open_for_bad_ami(&passes).await;
+    let disrupted = async || passes.claims("web").await.into_iter().find(|claim| has_condition(claim, "DisruptionReason"));
+    passes.wait_for("Karpenter launches a replacement", async || disrupted().await.is_some()).await;
+    let node = passes.node(&name(&disrupted().await.unwrap())).await;
+    let pod = passes.items(&format!("/api/v1/namespaces/default/pods?fieldSelector=spec.nodeName={node}")).await.remove(0);
+    passes.kubectl(&format!("delete pod {} --force", name(&pod))).await;
+
+    passes.until("a workload is reported", async || passes.count("WorkloadNotBack").await > 0).await;
+    let first = &passes.told("WorkloadNotBack", "").await[0];
+    assert!(first.contains(&format!("default/{} ", pod["metadata"]["labels"]["app"].as_str().unwrap())), "{first}");
+    assert_eq!(workloads_down(&passes, "web").await, 1);
 }

@@ -115,7 +115,10 @@ fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions:
     context.view.or_default(baseline::record_counts(context, &mut moved, begun, is_canary))?;
 
     let started = transitions.iter().filter(|transition| transition.change == Change::Started);
-    let drained = started.map(|transition| transition.claim.as_str()).filter(|name| context.view.has_drain_begun(name));
+    // Karpenter can evict the Pods between two reads of the pass that first sees the launch.
+    let were_launching = context.marks.claims.iter().filter(|(_, mark)| matches!(mark.phase, Phase::Launching(_)));
+    let names = started.map(|transition| &transition.claim).chain(were_launching.map(|(name, _)| name));
+    let drained = names.map(String::as_str).filter(|name| context.view.has_drain_begun(name));
     let mut unseen = BTreeSet::from_iter(drained.filter(|name| !moved.has_workloads_of(name)));
     unseen.extend(gone_during_missed_passes(context));
     for name in unseen {

@@ -50,6 +50,15 @@ fn it_looks_back_to_the_last_renewal_of_the_budget_if_later_writes_have_failed()
 }
 
 #[test]
+fn a_drain_whose_launch_was_recorded_without_counts_gets_them_too() {
+    let launch = json!({"due": "drift", "begun": ago(secs(50)), "reason": "Drifted"});
+    let fleet = drained_unseen().recorded("a", launch).running("moved", "node-new", |pod| pod.starting(mins(1)));
+    assert_eq!(counted(&fleet, "a"), "moved 1");
+    let with_counts = fleet.moved("web", "drains", json!({"a": drain_of("db", mins(1))})).unready("node-new", secs(10));
+    assert_eq!(counted(&with_counts, "a"), "db 1");
+}
+
+#[test]
 fn it_counts_a_terminating_pod_only_of_a_stateful_set_because_that_has_no_successor_yet() {
     let terminating = |pod: Object| pod.deleting(-secs(10));
     let of_replica_set = |mut pod: Object| {

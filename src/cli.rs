@@ -60,7 +60,11 @@ pub use exit::ExitCode;
 use exit::print;
 #[cfg(feature = "cluster")]
 #[doc(hidden)]
-pub use status::default_status_screen;
+pub use {
+    nodes::default_nodes_screen,
+    plan::default_plan_screen,
+    status::{default_status_screen, wide_status_screen},
+};
 
 /// Replaces Karpenter nodes before they expire, inside maintenance windows.
 ///

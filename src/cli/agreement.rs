@@ -159,7 +159,7 @@ fn texts(fleet: &Fleet, config: &Config) -> (String, Vec<(&'static str, String)>
         ("plan", plan::tests::screen(&of_plan, forecasts_of_plan)),
         ("rotate", request.unwrap_or_default()),
     ];
-    (nodes::screen(&of_nodes, forecasts), others)
+    (nodes::default_nodes_screen(&of_nodes, config), others)
 }
 
 type Change = fn(Fleet) -> Fleet;

@@ -18,6 +18,8 @@ use crate::{
         fleet::fleet,
         lease::{Record, freezes::freeze_all},
     },
+    pass::Look,
+    rotation::context::Config,
     view::View,
 };
 
@@ -168,9 +170,9 @@ impl NodeFilter {
     }
 }
 
-#[cfg(test)]
-/// Returns the default screen in a pipe.
-pub(super) fn screen(look: &crate::pass::Look, forecasts: forecast::Forecasts) -> String {
-    let screen = Screen { width: None, height: None, color: false, headers: true };
-    render(&NodeList::new(look, forecasts, &NodeFilter::default(), None), Format::Table, screen)
+/// Renders the default screen in a pipe, for tests on simulated clusters.
+#[doc(hidden)]
+pub fn default_nodes_screen(look: &Look, config: &Config) -> String {
+    let forecasts = forecast::from_complete_view(look, config);
+    render(&NodeList::new(look, forecasts, &NodeFilter::default(), None), Format::Table, Screen::PIPE)
 }

@@ -7,7 +7,7 @@ use clap::Args;
 use super::{
     connection::{ClusterAccessArgs, Connection},
     exit::{CommandError, ExitCode},
-    forecast::{Depth, describe::missed_passes_warning, read},
+    forecast::{Depth, describe::missed_passes_warning, from_complete_view, read},
     pool_filter::PoolFilterArgs,
     relative_time::TimeFormatter,
     screen::{Format, OutputArgs, Screen, to_json_or_yaml},
@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     api::keys::SURGE_PRIORITY_CLASS,
+    pass::Look,
     rotation::context::{Config, LookAhead},
 };
 
@@ -131,6 +132,12 @@ pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, formatter
         Format::Wide if deep => headline + &pool_detail::render(plan, screen, formatter),
         Format::Wide => headline + &wide::render(plan, screen, formatter),
     }
+}
+
+/// Renders the default screen in a pipe, for tests on simulated clusters.
+#[doc(hidden)]
+pub fn default_plan_screen(look: &Look, config: &Config) -> String {
+    render(&Plan::new(look, from_complete_view(look, config)), false, Format::Table, Screen::PIPE, TimeFormatter::at(look.now))
 }
 
 #[cfg(test)]

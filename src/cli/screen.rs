@@ -63,6 +63,10 @@ pub struct Screen {
 }
 
 impl Screen {
+    /// A pipe or a file.
+    #[cfg(any(test, feature = "cluster"))]
+    pub const PIPE: Self = Self { width: None, height: None, color: false, headers: true };
+
     /// Detects the size and color support of standard output. `headers` says whether tables get a header row.
     pub fn stdout(headers: bool) -> Self {
         let size = std::io::stdout().is_terminal().then(terminal_size::terminal_size).flatten();
@@ -305,7 +309,7 @@ pub fn to_json_or_yaml(value: &impl Serialize, yaml: bool) -> String {
 mod tests {
     use super::*;
 
-    const SCREEN: Screen = Screen { width: Some(26), height: Some(4), color: false, headers: true };
+    const SCREEN: Screen = Screen { width: Some(26), height: Some(4), ..Screen::PIPE };
 
     fn row(cells: [&str; 3]) -> Vec<Styled> {
         cells.map(Styled::plain).into()
@@ -346,7 +350,7 @@ mod tests {
         let node = "kwok-demo-8tk2v-lynxgrove-2-wx9odptcvi-3272362889";
         let cells = ["demo", "demo-8tk2v", node, "pending", "9s ago", "1", "in 14m", "in 29d23h"];
         let row: Vec<Styled> = cells.map(Styled::plain).into();
-        let screen = |width| Screen { width: Some(width), height: None, color: false, headers: true };
+        let screen = |width| Screen { width: Some(width), ..Screen::PIPE };
         let whole = Screen { width: None, ..screen(0) }.table(&headers, vec![row.clone()]);
         let needed = whole.lines().map(display_width).max().unwrap();
         assert_eq!(screen(u16::try_from(needed).unwrap()).table(&headers, vec![row.clone()]), whole);

@@ -188,7 +188,13 @@ pub fn render(status: &Status, format: Format, screen: Screen, formatter: TimeFo
 /// Renders the default screen in a pipe, right after a pass, for tests on simulated clusters.
 #[doc(hidden)]
 pub fn default_status_screen(look: &Look, config: &Config) -> String {
-    summary::render(&after_pass(look, config), Screen { width: None, height: None, color: false, headers: true })
+    summary::render(&after_pass(look, config), Screen::PIPE)
+}
+
+/// The same for `-o wide`.
+#[doc(hidden)]
+pub fn wide_status_screen(look: &Look, config: &Config) -> String {
+    render(&after_pass(look, config), Format::Wide, Screen::PIPE, TimeFormatter { now: look.now, zone: None })
 }
 
 /// Builds the status from what a decision has read, as if a pass had just released the Lease.

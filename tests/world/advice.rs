@@ -1,5 +1,6 @@
 //! An operator who does what `status` says makes nothing worse, and gets out of a bad AMI.
 
+mod predictions;
 mod reader;
 mod trouble;
 
@@ -9,8 +10,11 @@ use chrono::TimeDelta;
 use futures::FutureExt;
 use noderotation::{
     cli::default_status_screen,
-    pass::decide_with_facts,
-    rotation::context::{Config, LookAhead, Recording},
+    pass::{Look, decide_with_facts},
+    rotation::{
+        context::{Config, LookAhead, Recording},
+        step::Assessment,
+    },
 };
 
 use crate::{marks::night::Night, mixed::minute};
@@ -38,10 +42,16 @@ struct Ending {
     flaws: Vec<String>,
 }
 
-fn status(night: &Night) -> String {
+/// Reads the cluster and decides, as `status` does.
+fn look(night: &Night) -> (Look, Config) {
     let config = Config { look_ahead: LookAhead::Everywhere, history: None, ..night.config.clone() };
     let view = night.pool().view.clone();
-    default_status_screen(&decide_with_facts(night, view, &config, &night.schedules).now_or_never().unwrap(), &config)
+    (decide_with_facts(night, view, &config, &night.schedules).now_or_never().unwrap(), config)
+}
+
+fn status(night: &Night) -> String {
+    let (look, config) = look(night);
+    default_status_screen(&look, &config)
 }
 
 fn advance(night: &Night, trouble: &Trouble, to_minute: i64) {
@@ -51,10 +61,10 @@ fn advance(night: &Night, trouble: &Trouble, to_minute: i64) {
     }
 }
 
-fn pass(night: &mut Night) {
+fn pass(night: &mut Night) -> Assessment {
     let last_look = Some(night.pool().now - night.config.cadence);
     night.config.history = Some(Recording { last_look });
-    night.pass();
+    night.pass()
 }
 
 /// Plays a night in which the operator wakes up at this minute, or never.

@@ -195,8 +195,9 @@ fn after_two_failed_rollouts_the_screens_name_both_and_the_way_out_and_promise_n
     let fleet = due().failed_rollout("x", mins(50), CRASHED).failed_rollout("y", mins(20), CRASHED);
     let (nodes, others) = texts(&fleet, &Config { rollouts: true, ..config() });
     assert_eq!(read_table(&nodes), Answer::on("Sat 5 Dec"), "{nodes}");
-    let (look, forecasts) = look_closely(&fleet, &Config { rollouts: true, ..config() });
-    for screen in [&nodes, &others[1].1, &others[2].1, &plan::tests::summary(&look, forecasts)] {
+    let config_of_plan = Config { rollouts: true, ..config() };
+    let (look, _) = look_closely(&fleet, &config_of_plan);
+    for screen in [&nodes, &others[1].1, &others[2].1, &plan::default_plan_screen(&look, &config_of_plan)] {
         assert!(screen.contains("Deployments shop/x, shop/y") && screen.contains("`noderotation rotate node-x`"), "{screen}");
         assert!(!screen.contains("canary"), "{screen}");
     }

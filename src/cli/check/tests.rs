@@ -29,7 +29,7 @@ spec:
       terminationGracePeriod: 1h
 ";
 
-const PIPE: Screen = Screen { width: None, height: None, color: false, headers: true };
+const PIPE: Screen = Screen::PIPE;
 
 fn options() -> CheckOptions {
     CheckOptions { now: parse_annotation("2026-11-30T07:00:00Z").unwrap(), cadence: TimeDelta::minutes(1), nodes: 0, pool: None }

@@ -11,7 +11,7 @@ use crate::{
     schedule::findings::{Code, Finding},
 };
 
-const SCREEN: Screen = Screen { width: Some(120), height: None, color: false, headers: true };
+const SCREEN: Screen = Screen { width: Some(120), ..Screen::PIPE };
 
 fn plan(pool: Option<&str>) -> Plan {
     let filter = PoolFilterArgs { pool: pool.map(str::to_owned), policy: None };
@@ -22,11 +22,6 @@ fn plan(pool: Option<&str>) -> Plan {
 /// The screen of `plan POOL` in a pipe.
 pub fn screen(look: &Look, forecasts: crate::cli::forecast::Forecasts) -> String {
     render(&Plan::new(look, forecasts), true, Format::Table, Screen { width: None, ..SCREEN }, TimeFormatter::at(look.now))
-}
-
-/// The same for the table of all NodePools.
-pub fn summary(look: &Look, forecasts: crate::cli::forecast::Forecasts) -> String {
-    render(&Plan::new(look, forecasts), false, Format::Table, Screen { width: None, ..SCREEN }, TimeFormatter::at(look.now))
 }
 
 fn rendered(pool: Option<&str>, format: Format, screen: Screen) -> String {

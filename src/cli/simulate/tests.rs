@@ -40,7 +40,7 @@ fn small(flags: &str) -> Forecast {
     told(&format!("--nodes 6 --pools 2 {flags}")).unwrap()
 }
 
-pub const SCREEN: Screen = Screen { width: Some(80), height: None, color: false, headers: true };
+pub const SCREEN: Screen = Screen { width: Some(80), ..Screen::PIPE };
 pub const PIPE: Screen = Screen { width: None, ..SCREEN };
 
 fn report(forecast: &Forecast) -> ForecastReport<'_> {

@@ -9,7 +9,7 @@ use crate::{
     rotation::decide::{decide, schedules},
 };
 
-const SCREEN: Screen = Screen { width: Some(120), height: None, color: false, headers: true };
+const SCREEN: Screen = Screen { width: Some(120), ..Screen::PIPE };
 
 fn status(lease: Result<Option<Record>, String>) -> Status {
     let look = fixture::look();

@@ -102,7 +102,7 @@ fn find(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Incident> {
     let state = if halt.is_some() { " is halted" } else { "" };
     Some(Incident {
         phase: if worst.is_overdue() { Phase::Broken } else { Phase::Late },
-        summary: format!("{}{state}: {}. {image}{next_step}", context.name(), describe_failure(worst, &failing, &nodes, halt)),
+        summary: format!("{}{state}: {}. {image}{next_step}", context.name(), describe_failure(context, &failing, halt)),
         serving: failing.iter().flat_map(|absence| absence.ready_nodes.clone()).collect(),
         failed: nodes,
     })
@@ -119,24 +119,39 @@ fn failing_workloads<'a>(context: &PoolContext<'_>, recovery: &'a Recovery) -> V
     failing
 }
 
-/// Says which Pods aren't Ready, where, and why.
-fn describe_failure(worst: &Absence, failing: &[&Absence], nodes: &BTreeSet<String>, halt: Option<&Halt>) -> String {
-    let with_counts = |Absence { workload, counts, .. }: &&Absence| {
-        let counts = counts.map(|(ready, enough)| format!(" {ready}/{enough}")).unwrap_or_default();
-        format!("{}/{}{counts}", workload.namespace(), workload.name())
-    };
-    let workloads = list_first(failing.iter().map(with_counts), NAMED);
-    let place = if nodes.is_empty() { String::new() } else { format!(" on {}", list_first(nodes, NAMED)) };
+/// Says which Pods aren't Ready, where, and why. Those that are in another state than the worst follow without a place.
+fn describe_failure(context: &PoolContext<'_>, failing: &[&Absence], halt: Option<&Halt>) -> String {
+    let worst = failing[0];
+    let state = |absence: &Absence| (absence.is_overdue(), place_of(context, absence).is_empty());
+    let (alike, others): (Vec<&Absence>, Vec<_>) = failing.iter().partition(|absence| state(absence) == state(worst));
+    let nodes = BTreeSet::from_iter(alike.iter().flat_map(|absence| place_of(context, absence)));
+    let place = if nodes.is_empty() { String::new() } else { format!(" on {}", list_first(&nodes, NAMED)) };
+    let workloads = list_with_counts(&alike);
     let symptom = match halt {
         Some(Halt { cause: Cause::DaemonSet(_), why, .. }) => why,
         Some(_) | None => worst.symptom.trim_end_matches('.'),
     };
-    match worst.recovers_at {
+    let failure = match worst.recovers_at {
         _ if worst.counts.is_none() => format!("moved Pods can't be checked ({workloads}): {symptom}"),
         Some(end) => format!("Pods have failed{place}, and are recovering until {} ({workloads})", to_annotation(end)),
         None if worst.is_overdue() && !nodes.is_empty() => format!("Pods fail{place} ({workloads}): {symptom}"),
         None => format!("moved Pods are not Ready yet{place} ({workloads}): {symptom}"),
-    }
+    };
+    if others.is_empty() { failure } else { format!("{failure}. Also affected: {}", list_with_counts(&others)) }
+}
+
+/// Returns the Nodes on which a workload's Pods fail now or, if it is recovering, on which they have failed.
+fn place_of(context: &PoolContext<'_>, absence: &Absence) -> BTreeSet<String> {
+    let failed = repair::failed_nodes(context, absence).unwrap_or_default();
+    if absence.recovers_at.is_some() { failed } else { &failed & &absence.unready_nodes }
+}
+
+fn list_with_counts(absent: &[&Absence]) -> String {
+    let with_counts = |Absence { workload, counts, .. }: &&Absence| {
+        let counts = counts.map(|(ready, enough)| format!(" {ready}/{enough}")).unwrap_or_default();
+        format!("{}/{}{counts}", workload.namespace(), workload.name())
+    };
+    list_first(absent.iter().map(with_counts), NAMED)
 }
 
 /// Returns what a halted or frozen NodePool waits for if no further node must be requested.

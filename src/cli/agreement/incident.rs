@@ -173,9 +173,16 @@ fn an_image_that_cannot_be_pulled_is_named_before_the_ami() {
 #[test]
 fn after_a_failed_rollout_the_screens_give_the_retry_and_the_command_for_it() {
     let (nodes, others) = texts(&fleet().failed_rollout("a", mins(45), CRASHED), &Config { rollouts: true, ..config() });
-    assert!(nodes.contains("is retried on Sat 5 Dec 02:00, or by `noderotation rotate node-a`"), "{nodes}");
+    assert!(nodes.contains("is not retried before Sat 5 Dec 02:00, except by `noderotation rotate node-a`"), "{nodes}");
     let (_, status) = &others[1];
     assert!(status.contains("After a fix, retry with `noderotation rotate node-a`."), "{status}");
+}
+
+#[test]
+fn a_failed_rollout_is_not_retried_before_its_node_is_due() {
+    let young = fleet().failed_rollout("a", mins(45), CRASHED).old_claim(|claim| claim.age(days(1)));
+    let (nodes, _) = texts(&young, &Config { rollouts: true, ..config() });
+    assert!(nodes.contains("is not retried before") && !nodes.contains("Sat 5 Dec"), "{nodes}");
 }
 
 #[test]

@@ -302,7 +302,7 @@ fn end_of_wait(window: Occurrence, tried_at: Time) -> Time {
     if tried_at < window.start { tried_at } else { later(tried_at, TRIED_AGAIN) }
 }
 
-/// Returns when a failed rollout that holds this node is retried without a request, if one does.
+/// Returns from when a failed rollout that holds this node can be retried without a request, if one does.
 pub(super) fn next_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
     first_failed(context, claim).ok()??;
     if context.backlog.nodes > 0 {
@@ -310,7 +310,8 @@ pub(super) fn next_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Option
     }
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time()?;
     let from = context.window().map_or(context.now, |window| end_of_wait(window, failed_at).min(window.end));
-    Some(context.open_from(from.max(context.now)).next()?.start)
+    let due_at = context.rules().upcoming(&[claim]).pop()?.triggered_at;
+    Some(context.open_from(from.max(due_at).max(context.now)).next()?.start)
 }
 
 /// Returns the blocker that holds a node because one of its Deployments can't move by a rollout now, but may later.

@@ -79,6 +79,7 @@ struct Reading {
     /// The next start that `nodes` announces.
     next: Option<Time>,
     held: Vec<String>,
+    retries: Vec<(String, Time)>,
     screens: String,
 }
 
@@ -222,8 +223,8 @@ fn read(night: &Night, minute: usize, verdict: &mut Verdict) -> (Reading, String
         }
     }
     said.extend(next.map(|at| Promise { node: None, at }));
-    said.extend(promises::retries(&nodes, look.now));
-    (Reading { minute, promises: said, next, held: promises::held_nodes(&nodes), screens }, status)
+    let (held, retries) = (promises::held_nodes(&nodes), promises::retries(&nodes, look.now));
+    (Reading { minute, promises: said, next, held, retries, screens }, status)
 }
 
 /// Compares a reading with the passes that followed it. `minutes` begin with the pass before the look.
@@ -238,6 +239,11 @@ fn compare_with_passes(reading: &Reading, minutes: &[Minute], verdict: &mut Verd
         } else {
             let is_estimate = waited.iter().any(|minute| minute.is_moving);
             verdict.judge(Flaw::NoStart, &format!("{node:?} has not started at {at}"), reading, waited, is_estimate);
+        }
+    }
+    for (node, earliest) in &reading.retries {
+        if let Some(early) = until(*earliest - SLACK).iter().skip(1).find(|minute| minute.started.contains(node)) {
+            verdict.judge(Flaw::UnannouncedStart, &format!("{node} was retried at {}", early.at), reading, until(early.at), false);
         }
     }
     let is_unnamed = |minute: &&Minute| minute.started.iter().any(|node| !reading.held.contains(node));

@@ -74,9 +74,9 @@ pub fn of_nodes(screen: &str, now: Time) -> Option<Time> {
     rows(screen).filter_map(start).min()
 }
 
-/// Returns the retries of failed rollouts that `nodes` announces.
-pub fn retries(screen: &str, now: Time) -> Vec<Promise> {
-    let retry = |cells: Vec<&str>| Some(Promise { node: Some(cells[0].into()), at: parse_time(after(cells[5], "is retried on ")?, now) });
+/// Returns the nodes with a failed rollout, each with the time before which `nodes` says that it isn't retried.
+pub fn retries(screen: &str, now: Time) -> Vec<(String, Time)> {
+    let retry = |cells: Vec<&str>| Some((cells[0].into(), parse_time(after(cells[5], "is not retried before ")?, now)));
     rows(screen).filter_map(retry).collect()
 }
 

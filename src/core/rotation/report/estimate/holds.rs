@@ -50,7 +50,7 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
             && let Some(retry) = rollouts::next_retry(context, claim) =>
         {
             let node = claim.node().unwrap_or_default();
-            format!("{}; it is retried on {}, or by `noderotation rotate {node}`", hold.detail, to_annotation(retry))
+            format!("{}; it is not retried before {}, except by `noderotation rotate {node}`", hold.detail, to_annotation(retry))
         }
         _ => hold.detail,
     };

@@ -50,7 +50,7 @@ enum Answer {
 const TODAY: &str = "Wed 2 Dec";
 
 /// The phrases that promise a replacement on the day that follows them.
-const DATED: [&str; 4] = ["replaced on ", "replaced by force on ", "replaced anyway from ", "replaced at the latest on "];
+const DATED: [&str; 3] = ["replaced on ", "replaced by force on ", "replaced anyway from "];
 const AT_ONCE: [&str; 4] = ["replaced now", "replaced anyway, because", "starting the rotation", "Started the rotation"];
 const UNDATED: [&str; 5] = ["can't be replaced", "starts its rotation after", "left to expire", "will expire on", "can be cordoned from"];
 const STOPPED: [&str; 3] = ["is blocked", "is cordoned, but", "is only cordoned"];

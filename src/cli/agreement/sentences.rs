@@ -67,3 +67,12 @@ fn the_history_names_the_safeguard_that_was_overridden() {
     let status = screen(&with_history(due(), "web", json!([]), json!({"yielded": yielded})), "status");
     assert!(status.contains("old (Two rollouts in a row have failed)"), "{status}");
 }
+
+#[test]
+fn a_node_that_waits_for_its_last_moment_is_not_said_to_be_replaced_now() {
+    let expiring = due().old_claim(|claim| claim.spec("expireAfter", json!("720h")).age(hours(700)));
+    let fleet = troubles::add(expiring, BlockerKind::WorkloadDown);
+    assert!(look(&fleet, &config()).decision.steps["web"].start.is_none());
+    let status = screen(&fleet, "status");
+    assert!(status.contains("it will be replaced before it expires"), "{status}");
+}

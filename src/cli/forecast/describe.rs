@@ -67,7 +67,9 @@ pub fn outlook_with(node: &Node, now: Time, format_time: impl Fn(Time) -> String
             let wait = node.grace_wait();
             format!("will be replaced by force {}, after its drain has waited {}", when(later(at.max(now), wait)), duration_in_words(wait))
         }
-        Fate::LastChance(at) if !is_requested && now < at => format!("will be replaced at the latest {}", when(at)),
+        // Many holds only end at the node's last moment, which may be hours after its last window has opened.
+        Fate::LastChance(at) if !is_requested && now < at => format!("will be replaced anyway from {}", format_time(at)),
+        Fate::LastChance(_) if !is_requested => "will be replaced before it expires".into(),
         Fate::Replaced(at) if node.awaits_settling() => format!("will be replaced by {}", format_time(at)),
         Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced {}", when(at)),
         Fate::Drifts => "has drifted, so Karpenter replaces it at any hour".into(),

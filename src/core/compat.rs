@@ -341,3 +341,10 @@ impl View {
         self.dry_run(effect)
     }
 }
+
+impl crate::rotation::report::incident::Incident {
+    #[deprecated = "use `with_forecast`, whose summary also says what the NodePool does next"]
+    pub fn of(basis: crate::rotation::report::estimate::Basis<'_>, pool: &str) -> Option<Self> {
+        Self::with_forecast(basis, &crate::rotation::step::Assessment { pool: pool.into(), ..Default::default() }, &Default::default())
+    }
+}

@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 
 use super::*;
 use crate::{
-    fleet::{CRASHED, Object, days, fleet, hours, merged},
+    fleet::{CRASHED, Object, days, fleet, hours, losing, merged},
     rotation::report::problems,
 };
 
@@ -115,6 +115,16 @@ fn one_bad_node_is_one_entry_with_the_next_step_of_the_runbook() {
         ("repaired", ready_on(without_bad_node().old_claim(|claim| claim.drifted_since(mins(4))), "node-good")),
     ];
     insta::assert_snapshot!(stages.map(|(stage, fleet)| format!("----- {stage}\n{}", counted_screen(&fleet, 120))).join("\n\n"));
+}
+
+#[test]
+fn after_two_failed_rollouts_neither_status_nor_an_event_says_that_rotations_continue() {
+    let broken = losing(due(), &["one"]).alerted_earlier();
+    let stopped = broken.failed_rollout("x", mins(50), CRASHED).failed_rollout("y", mins(20), CRASHED);
+    let (_, others) = texts(&stopped, &Config { rollouts: true, ..config() });
+    for (source, text) in &others[..2] {
+        assert!(text.contains("Rotations resume at Sat 5 Dec 02:00") && text.contains("`noderotation freeze web`"), "{source}: {text}");
+    }
 }
 
 #[test]

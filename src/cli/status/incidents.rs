@@ -3,7 +3,8 @@
 use super::note::Note;
 use crate::{
     api::keys,
-    cli::screen::counted,
+    cli::{forecast::Forecasts, screen::counted},
+    pass::Look,
     rotation::{
         blocker_table::BlockerCode,
         report::{estimate::Basis, incident::Incident, problems::Kind},
@@ -25,17 +26,19 @@ pub enum Level {
 }
 
 /// Returns the summaries for these problems and warnings, and for the notes on repaired workloads. The worst come first.
-pub fn summarize(basis: Basis<'_>, problems: &[Note], repaired: &[Note]) -> Vec<Summary> {
+/// The problem of each broken workload also gets the sentences on what its NodePool does next.
+pub fn summarize(look: &Look, basis: Basis<'_>, forecasts: &Forecasts, problems: &mut [Note], repaired: &[Note]) -> Vec<Summary> {
     // A forced drain keeps its own entry.
     let is_forced_soon = |held: &Note| problems.iter().any(|note| note.reason == Kind::ForcedSoon && note.claim == held.claim);
-    let mut waiting = Vec::from_iter(problems.iter().filter(|note| note.cause == Some(BlockerCode::WorkloadNotBack)));
+    let mut waiting = Vec::from_iter(problems.iter().filter(|note| note.cause == Some(BlockerCode::WorkloadNotBack)).cloned());
     waiting.retain(|note| !is_forced_soon(note));
     let mut summaries = Vec::new();
     for (pool, _) in basis.view.pools.iter().filter(|(_, pool)| pool.metadata.annotation(keys::MOVED).is_some()) {
-        let Some(incident) = Incident::of(basis, pool) else { continue };
+        let (Some(step), Some(forecast)) = (look.decision.steps.get(pool), forecasts.get(pool)) else { continue };
+        let Some(incident) = Incident::with_forecast(basis, &step.assessment, forecast) else { continue };
         let entry = |kind| Note::new(pool, kind, String::new());
         let is_held =
-            |note: &mut &Note| basis.view.claims.get(&note.claim).and_then(|claim| claim.node()).is_some_and(|node| incident.holds(node));
+            |note: &mut Note| basis.view.claims.get(&note.claim).and_then(|claim| claim.node()).is_some_and(|node| incident.holds(node));
         let mut entries = Vec::from_iter(waiting.extract_if(.., is_held).map(|note| entry(Kind::Incident).about(&note.claim)));
         let message = match entries.len() {
             0 => incident.summary().into(),
@@ -46,6 +49,11 @@ pub fn summarize(basis: Basis<'_>, problems: &[Note], repaired: &[Note]) -> Vec<
             entries.push(entry(Kind::Outage));
             let failed = basis.view.claims_of(pool).filter(|claim| claim.node().is_some_and(|node| incident.has_failed_on(node)));
             entries.extend(failed.map(|claim| entry(Kind::Outage).about(&claim.metadata.name)));
+        }
+        if let Some(next) = incident.next_start() {
+            let broken = problems.iter_mut().filter(|note| note.pool == *pool && note.reason == Kind::WorkloadNotBack);
+            broken.for_each(|note| note.message += &format!(" {next}"));
+            entries.extend(forecast.next_start().map(|(node, _)| entry(Kind::Outage).about(&node.claim)));
         }
         let hidden = Vec::from_iter(problems.iter().filter(|note| note.is_hidden(&entries)));
         if hidden.is_empty() && !repaired.iter().any(|note| note.is_hidden(&entries)) {

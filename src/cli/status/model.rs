@@ -230,7 +230,7 @@ impl Status {
         problems.retain(|note| !note.is_replaced(&entries));
         notes.retain(|note| !note.is_replaced(&entries));
         let repaired = Vec::from_iter(events.into_iter().filter(|note| note.cause == Some(BlockerCode::REPAIRED)));
-        let mut incidents = incidents::summarize(basis, &problems, &repaired);
+        let mut incidents = incidents::summarize(look, basis, forecasts, &mut problems, &repaired);
         incidents.extend(failed_rollouts::summarize(&problems));
         let (warnings, needs_you): (Vec<_>, Vec<_>) = problems.into_iter().partition(|note| note.reason.is_warning());
         let mut not_back = Vec::from_iter(needs_you.iter().chain(&repaired).filter(|note| note.reason.is_outage()).cloned());

@@ -11,6 +11,7 @@ pub mod history;
 #[doc(hidden)]
 pub mod incident;
 pub(super) mod missed_windows;
+pub(super) mod next_start;
 pub(super) mod one_off_window;
 pub(super) mod pace;
 pub(super) mod preview;

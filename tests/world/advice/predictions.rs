@@ -36,7 +36,7 @@ use crate::{
 use promises::Promise;
 
 /// The flaws that the screens are known to have.
-const KNOWN_FAILURES: &[Flaw] = &[Flaw::ScreensDisagree, Flaw::NoStart];
+const KNOWN_FAILURES: &[Flaw] = &[];
 /// The minute at which the window closes. Passes go on after the last look while a promise before then is open.
 const CLOSES: i64 = 540;
 /// Screens round to minutes, and a start takes the next pass.

@@ -14,7 +14,6 @@ use crate::{
         records::{
             canary::{Cause, Halt, Scope, Verdict},
             moved::Moved,
-            watch::Watch,
         },
         state::{Absence, Recovery},
         step::{Bookkeeping, Command, Planned, Wait},
@@ -58,29 +57,18 @@ fn describe_broken(context: &PoolContext<'_>, recovery: &Recovery, absence: &Abs
     }
     let holds = if absence.ready_nodes.is_empty() { "" } else { " Nodes that run its Ready Pods are held until they are about to expire." };
     let image = advice::check_image_first(&absence.message);
-    format!("{}. {image}{}{holds}", absence.message, describe_next_step(context, recovery, absence))
+    let is_stopped = recovery.canary.verdict.halt().is_some() || context.freeze() != Stamp::Absent;
+    let repair = if is_stopped { describe_repair(context, absence) } else { String::new() };
+    format!("{}. {image}{repair}", absence.message).trim_end().to_owned() + holds
 }
 
-/// Returns what a user can do about a broken workload: stop rotations, or replace its node once they are stopped.
-fn describe_next_step(context: &PoolContext<'_>, recovery: &Recovery, absence: &Absence) -> String {
-    if recovery.canary.verdict.halt().is_some() || context.freeze() != Stamp::Absent {
-        let is_requested = |node: &&String| context.claim_on(node).is_some_and(|claim| context.rules().is_asked_for(claim));
-        return match absence.unready_nodes.iter().find(is_requested) {
-            Some(node) => format!("The replacement of Node {node} has been requested."),
-            None => advice::replace_node(context, &[absence]).unwrap_or_else(|| format!("{}.", advice::PIN)),
-        };
+/// Says how to replace the node of a broken workload, once rotations are stopped.
+fn describe_repair(context: &PoolContext<'_>, absence: &Absence) -> String {
+    let is_requested = |node: &&String| context.claim_on(node).is_some_and(|claim| context.rules().is_asked_for(claim));
+    match absence.unready_nodes.iter().find(is_requested) {
+        Some(node) => format!("The replacement of Node {node} has been requested."),
+        None => advice::replace_node(context, &[absence]).unwrap_or_else(|| format!("{}.", advice::PIN)),
     }
-    describe_how_to_stop(context, recovery, absence)
-}
-
-/// Says when rotations go on after a workload has broken, and how to stop them.
-pub fn describe_how_to_stop(context: &PoolContext<'_>, recovery: &Recovery, absence: &Absence) -> String {
-    if let Some(end) = time_to_act::end(context, recovery) {
-        return format!("Rotations resume at {}. To stop them: `noderotation freeze {}`.", to_annotation(end), context.name());
-    }
-    let counts = recovery.moved.watches.iter().flat_map(Watch::counted).any(|workload| *workload == absence.workload);
-    let until = if counts { " until a second workload fails" } else { "" };
-    format!("Rotations continue{until}. To stop now: `noderotation freeze {}`.", context.name())
 }
 
 /// Builds the `NewNodesBad` Event of a halted NodePool.

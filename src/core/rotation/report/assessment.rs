@@ -21,17 +21,17 @@ use crate::{
 /// Builds the NodePool's [`Assessment`], the report that commands and metrics show. The caller fills in the counts of
 /// drifted and held nodes.
 pub fn build(
-    mut context: PoolContext<'_>,
-    state: PoolState,
+    context: &PoolContext<'_>,
+    state: &PoolState,
     skipped: &[Blocker],
     running: &[Command],
     marked: Vec<InFlight>,
     drift: Drift,
 ) -> Assessment {
-    let with_gate = |flight: &InFlight| InFlight { gate: gate_of(&context, &state, flight).map(Into::into), ..flight.clone() };
+    let with_gate = |flight: &InFlight| InFlight { gate: gate_of(context, state, flight).map(Into::into), ..flight.clone() };
     let (anchored, marked) = (Vec::from_iter(state.anchored.iter().map(with_gate)), Vec::from_iter(marked.iter().map(with_gate)));
-    let problems = super::problems::undescribed(&context, &state.unsolved);
-    let mut census = context.census.take().unwrap_or_default();
+    let problems = super::problems::undescribed(context, &state.unsolved);
+    let mut census = context.census.clone().unwrap_or_default();
     reclassify_skipped(&mut census, skipped);
     let describe = |(flight, command): (InFlight, &Command)| InFlight {
         waiting_for: command.waiting_for.clone(),
@@ -41,7 +41,7 @@ pub fn build(
     };
     let in_flight = Vec::from_iter(anchored.into_iter().zip(running).map(describe));
     let limited = |nodes| context.derivation.limited_to(nodes, context.settings(), context.schedule);
-    let [down_by_force, down_for_now] = without_ready_pods(&context, &state.recovery);
+    let [down_by_force, down_for_now] = without_ready_pods(context, &state.recovery);
     Assessment {
         pool: context.name().into(),
         policy: context.policy.map(|policy| policy.name.clone()),
@@ -51,7 +51,7 @@ pub fn build(
         census: census.buckets,
         candidates: census.candidates,
         derivation: context.policy.map(|_| state.pace_limit.map_or(context.derivation, limited)),
-        findings: state.findings,
+        findings: state.findings.clone(),
         gates: state.blockers.gates().cloned().map(Into::into).collect(),
         window: state.window,
         next_window: state.next_window,
@@ -67,7 +67,7 @@ pub fn build(
         not_back: state.recovery.overdue().count(),
         down: state.recovery.overdue().filter(|absence| absence.is_down).count(),
         are_nodes_bad: state.recovery.canary.verdict.halt().is_some(),
-        retry_from: retry_from(&context, &state.recovery),
+        retry_from: retry_from(context, &state.recovery),
         broken_nodes: state
             .recovery
             .overdue()

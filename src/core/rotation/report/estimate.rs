@@ -138,6 +138,14 @@ impl Fate {
     }
 }
 
+impl Forecast {
+    /// Returns the node whose rotation starts next and its time, apart from those that wait for their last chance.
+    #[doc(hidden)]
+    pub fn next_start(&self) -> Option<(&Node, Time)> {
+        self.nodes.iter().find_map(|node| if let Fate::Replaced(at) = node.fate { Some((node, at)) } else { None })
+    }
+}
+
 impl Node {
     /// Returns what blocks the node's drain, if the drain is stuck.
     pub fn hangs_on(&self) -> Option<&str> {
@@ -221,7 +229,7 @@ impl Basis<'_> {
 
 /// Estimates what happens to each node: first without any rotation, and then with starts assigned to the coming
 /// windows.
-fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -> Forecast {
+pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -> Forecast {
     let mut settings = context.settings().clone();
     if !matches!(assessment.drift, Drift::Open | Drift::Closed | Drift::ByPlaceholder) {
         settings.drift_in_windows = false;

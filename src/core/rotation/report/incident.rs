@@ -4,7 +4,11 @@ use std::{cmp::Reverse, collections::BTreeSet};
 
 use chrono::TimeDelta;
 
-use super::{estimate::Basis, problems::Kind};
+use super::{
+    estimate::{Basis, Forecast},
+    next_start,
+    problems::Kind,
+};
 use crate::{
     api::{
         karpenter::{NodeClaim, NodePool},
@@ -16,8 +20,9 @@ use crate::{
     rotation::{
         context::PoolContext,
         records::canary::{Cause, Halt},
-        recovery::{advice, bookkeeping::describe_how_to_stop, canary, progress, repair},
+        recovery::{advice, canary, progress, repair},
         state::{Absence, Recovery, Stage},
+        step::Assessment,
     },
 };
 
@@ -29,6 +34,7 @@ const ALERT_LAG: TimeDelta = TimeDelta::minutes(5);
 pub struct Incident {
     phase: Phase,
     summary: String,
+    next_start: Option<String>,
     /// The Nodes with the remaining Ready Pods of its workloads.
     serving: BTreeSet<String>,
     /// The Nodes on which its Pods fail, or have failed.
@@ -47,8 +53,13 @@ enum Phase {
 
 impl Incident {
     /// Returns the incident of a NodePool, if a moved workload is late, has no Ready Pod, or is broken.
-    pub fn of(basis: Basis<'_>, pool: &str) -> Option<Self> {
-        basis.in_pool(pool, |context| find(context, &progress::observe_again(context)))?
+    pub fn with_forecast(basis: Basis<'_>, assessment: &Assessment, forecast: &Forecast) -> Option<Self> {
+        basis.in_pool(&assessment.pool, |context| find(context, &progress::observe_again(context), assessment, forecast))?
+    }
+
+    /// Returns the sentences of its summary that say what the NodePool does next, and how to stop that.
+    pub fn next_start(&self) -> Option<&str> {
+        self.next_start.as_deref()
     }
 
     /// Returns its sentences, which begin with the name of the NodePool. Times are in RFC 3339.
@@ -80,29 +91,32 @@ pub fn unfreeze_command(pool: &NodePool) -> String {
     format!("noderotation unfreeze {argument}")
 }
 
-fn find(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Incident> {
+fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment, forecast: &Forecast) -> Option<Incident> {
     let failing = failing_workloads(context, recovery);
     let halt = recovery.canary.verdict.halt();
     let Some(worst) = failing.first() else {
         let summary = describe_repair(context, recovery, repair::end(context, recovery)?);
         let phase = if halt.is_none_or(|halt| canary::may_ami_have_changed(context, halt)) { Phase::Repaired } else { Phase::Recovering };
-        return Some(Incident { phase, summary, serving: BTreeSet::new(), failed: BTreeSet::new() });
+        return Some(Incident { phase, summary, next_start: None, serving: BTreeSet::new(), failed: BTreeSet::new() });
     };
     // Pods that only start say nothing about their node while others fail.
     let alike = Vec::from_iter(failing.iter().copied().filter(|absence| absence.is_overdue() == worst.is_overdue()));
     let nodes = BTreeSet::from_iter(alike.iter().filter_map(|absence| repair::failed_nodes(context, absence)).flatten());
     let image = advice::check_image_first(&worst.message);
-    let next_step = if halt.is_some() || context.freeze() != Stamp::Absent {
-        advice::replace_node(context, &alike).unwrap_or_else(|| describe_wait(context, &nodes, worst))
-    } else if worst.is_overdue() {
-        describe_how_to_stop(context, recovery, worst)
-    } else {
-        format!("To stop further rotations: `noderotation freeze {}`.", context.name())
+    let next = if worst.is_overdue() { next_start::describe(context, recovery, assessment, forecast) } else { None };
+    let next = next.map(|next| format!("{next}. {}", next_start::how_to_stop(context)));
+    let repair = || advice::replace_node(context, &alike).unwrap_or_else(|| describe_wait(context, &nodes, worst));
+    let next_step = match &next {
+        Some(next) if halt.is_some() => format!("{} {next}", repair()),
+        Some(next) => next.clone(),
+        None if worst.is_overdue() || halt.is_some() || context.freeze() != Stamp::Absent => repair(),
+        None => format!("To stop further rotations: `noderotation freeze {}`.", context.name()),
     };
     let state = if halt.is_some() { " is halted" } else { "" };
     Some(Incident {
         phase: if worst.is_overdue() { Phase::Broken } else { Phase::Late },
         summary: format!("{}{state}: {}. {image}{next_step}", context.name(), describe_failure(context, &failing, halt)),
+        next_start: next,
         serving: failing.iter().flat_map(|absence| absence.ready_nodes.clone()).collect(),
         failed: nodes,
     })
@@ -154,7 +168,7 @@ fn list_with_counts(absent: &[&Absence]) -> String {
     list_first(absent.iter().map(with_counts), NAMED)
 }
 
-/// Returns what a halted or frozen NodePool waits for if no further node must be requested.
+/// Returns what a NodePool waits for if no further node must be requested.
 fn describe_wait(context: &PoolContext<'_>, nodes: &BTreeSet<String>, worst: &Absence) -> String {
     let pool = context.name();
     let is_bad = |claim: &&NodeClaim| claim.node().is_some_and(|node| nodes.contains(node));

@@ -23,7 +23,7 @@ use crate::{
         postponement,
         records::moved::Moved,
         recovery::{self, bookkeeping::Occasion},
-        report::{assessment, events, history, missed_windows, one_off_window, preview, restart, stalled_drift},
+        report::{assessment, events, history, missed_windows, next_start, one_off_window, preview, restart, stalled_drift},
         slots::{
             cluster::{self, DriftBudget},
             count::{self, Method},
@@ -110,15 +110,15 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
     let command = merge_commands(&context, &running, &mut planning);
     let mut events = command.events.clone();
     planning.add_events(&mut events, preview.events);
-    events.extend(pool_events(&context, &state, &planning));
-    events.extend(bookkeeping.events);
+    events.extend([pool_events(&context, &state, &planning), bookkeeping.events].concat());
     let of_start = planning.start.iter().flat_map(|start| &start.command.events);
     let intents = Vec::from_iter(intents.iter().chain([&planning.intent]));
     let history = history::next_entry(&context, &state, &planning.skipped, &intents, events.iter().chain(of_start))?;
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
-    let mut assessment = assessment::build(context, state, &planning.skipped, &running, flights, budget.state);
+    let mut assessment = assessment::build(&context, &state, &planning.skipped, &running, flights, budget.state);
     assessment.gates.extend(planning.gate.map(Into::into));
     assessment.findings.extend(planning.finding);
+    next_start::add_to_events(&context, &state.recovery, &assessment, &mut events);
     let step = Step {
         history,
         assessment: Assessment { drift_stalled: stalled.nodes, drifted: stalled.drifted, held, postponed_for, ..assessment }.into(),

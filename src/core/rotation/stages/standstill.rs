@@ -71,7 +71,7 @@ fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postp
         drifted: stalled.drifted,
         held,
         postponed_for,
-        ..assessment::build(context, state, &[], &running, marked, budget.state)
+        ..assessment::build(&context, &state, &[], &running, marked, budget.state)
     };
     let step = Step {
         history: None,

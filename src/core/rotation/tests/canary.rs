@@ -295,10 +295,7 @@ fn the_events_say_what_follows_a_broken_workload_and_a_halt() {
     let frozen = |fleet: Fleet| fleet.note(keys::FREEZE, ago(-hours(1)));
     let new_ami = halted(due()).host("x", |claim| claim.age(days(1)).drifted_since(mins(1)));
     for (fleet, words) in [
-        (
-            losing(due(), &["one"]).alerted_earlier(),
-            "Rotations continue until a second workload fails. To stop now: `noderotation freeze web`.",
-        ),
+        (losing(due(), &["one"]).alerted_earlier(), "Rotations continue, unless nodes are held. To stop that: `noderotation freeze web`."),
         (frozen(losing(due().host("bad", |claim| claim), &["one"])), "pin a good one, then run `noderotation rotate node-bad`"),
         (halted(due().host("bad", |claim| claim)), "pin a good one, then run `noderotation rotate node-bad`"),
         (halted(due()), "until the failing Pods recover or a new canary succeeds in the next window"),

@@ -12,7 +12,7 @@ pub struct Promise {
 }
 
 /// The words of `status` that announce the next start, for now or for the time that follows.
-const NEXT_NOW: [&str; 3] = ["Rotations continue.", "Rotations continue until", "Next node in the next pass"];
+const NEXT_NOW: [&str; 3] = ["Rotations continue.", "Rotations continue with", "Next node in the next pass"];
 const NEXT_AT: [&str; 5] =
     ["Rotations resume at ", "Rotations resume around ", "Rotations resume by ", "Next node at ", "Next node around "];
 

@@ -14,11 +14,14 @@ use super::{
     slow_drains,
 };
 use crate::{
-    api::keys,
+    api::{events::Reason, keys},
     cluster::Cluster,
     kube::{lease::Record, stop::Stop},
     pass::Look,
-    rotation::context::{Config, LookAhead},
+    rotation::{
+        context::{Config, LookAhead},
+        step::Step,
+    },
     view::Need,
 };
 
@@ -40,8 +43,8 @@ use model::Status;
 
 /// The refresh interval of `--watch`.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
-/// How many nodes have their Pods checked in a NodePool that is restarting, drifted or has a requested node. Held nodes
-/// are the oldest that remain.
+/// How many nodes have their Pods checked in a NodePool that is restarting, drifted, or has a requested node, a held one or
+/// a broken workload. Held nodes are the oldest that remain.
 const CHECKED: usize = 20;
 
 const CONTEXT: &str = "A kubeconfig context, or a pattern such as '*prod-*'. Can be repeated";
@@ -99,9 +102,10 @@ pub fn run(args: StatusArgs) -> ExitCode {
 async fn read_status(filter: &PoolFilterArgs, connection: &Connection) -> Result<Status, CommandError> {
     let (mut look, lease, config) = connection.look(filter, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
     let has_request = |pool: &str| look.view.claims_of(pool).any(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_some());
-    let rolling =
-        Vec::from_iter(look.view.pools.keys().filter(|pool| history::has_rollout(&look.view, pool) || has_request(pool)).cloned());
-    let depth = |pool: &str| if rolling.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
+    let has_holds = |step: &Step| step.assessment.not_back > 0 || step.events().any(|event| event.is(Reason::NodeHeld));
+    let needs_check = |(pool, step): &(&String, &Step)| history::has_rollout(&look.view, pool) || has_request(pool) || has_holds(step);
+    let checked = Vec::from_iter(look.decision.steps.iter().filter(needs_check).map(|(pool, _)| pool.clone()));
+    let depth = |pool: &str| if checked.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
     let mut forecasts = forecast::read(connection, &mut look, &config, depth).await;
     slow_drains::read_blocking_pods(connection, &mut look, &config, &mut forecasts).await;
     if !config.rollouts {

@@ -203,6 +203,8 @@ fn after_one_failed_rollout_status_says_when_the_next_node_starts_and_how_to_fre
         status.contains("Next node around 03:08") && status.contains("To stop further rotations: `noderotation freeze web`"),
         "{status}"
     );
+    let by_day = counted_screen(&fleet.when(now() + hours(9)), 120);
+    assert!(by_day.contains("Next node around Sat 5 Dec 02:00"), "{by_day}");
     let frozen = counted_screen(&fleet.note(keys::FREEZE, ago(-hours(1))), 120);
     assert!(!frozen.contains("noderotation freeze"), "{frozen}");
 }

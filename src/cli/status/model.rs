@@ -210,7 +210,6 @@ impl Status {
         let events = Vec::from_iter(steps.values().flat_map(Step::events).filter_map(|notice| Note::of_event(notice, forecasts, now)));
         let mut notes = problems::requests(look, forecasts);
         notes.extend(events.iter().filter(|note| note.reason.is_note() && !note.is_awaited).cloned());
-        notes.extend(next_node::notes(look, forecasts));
         // Until a pass has ended, its flags are unknown.
         if matches!(lease, Ok(Some(Record { last: Some(_), .. }))) {
             notes.extend(label_without_effect(view, config));
@@ -225,6 +224,7 @@ impl Status {
         let mut problems = problems::find_all(look, forecasts, &freezes);
         problems.extend(problems::forced_in_flight(look, &forced_ends));
         failed_rollouts::add(look, basis, &mut problems, &mut notes);
+        notes.extend(next_node::notes(look, forecasts, &problems));
         let (history, rollouts) = history::collect(look, forecasts, &forced_ends, &problems);
         let entries = [problems.clone(), notes.clone(), entries_in_progress(&in_flight, &rollouts)].concat();
         problems.retain(|note| !note.is_replaced(&entries));

@@ -1,4 +1,4 @@
-//! Says until when, and why, the due nodes of a NodePool wait in an open window.
+//! Says until when, and why, the due nodes of a NodePool wait in an open window, or after a sign of a bad AMI.
 
 use super::note::Note;
 use crate::{
@@ -19,16 +19,17 @@ use crate::{
 };
 
 /// Returns a note for each NodePool with such nodes. A halt, a freeze and a hold have their own entries.
-pub fn notes(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+pub fn notes(look: &Look, forecasts: &Forecasts, problems: &[Note]) -> Vec<Note> {
     let mut notes = Vec::new();
     for (pool, step) in &look.decision.steps {
         let seen = &step.assessment;
         let is_frozen = seen.gates.iter().any(|gate| gate.code == BlockerCode::Frozen);
-        if seen.window.is_none() || seen.are_nodes_bad || is_frozen {
+        let may_be_bad = problems.iter().any(|note| note.pool == *pool && [Kind::RolloutFailed, Kind::NoReadyPod].contains(&note.reason));
+        if (seen.window.is_none() && !may_be_bad) || seen.are_nodes_bad || is_frozen {
             continue;
         }
-        let problems = step.events().filter(|event| Kind::of(event).is_some_and(Kind::needs_action)).map(|event| event.claim());
-        let listed = Vec::from_iter(problems.chain(seen.flights().map(|flight| flight.claim.as_str())));
+        let reported = step.events().filter(|event| Kind::of(event).is_some_and(Kind::needs_action)).map(|event| event.claim());
+        let listed = Vec::from_iter(reported.chain(seen.flights().map(|flight| flight.claim.as_str())));
         let mut waiting = Vec::from_iter(forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes));
         waiting.retain(|node| node.due.is_some_and(|(_, since)| since <= look.now));
         waiting.retain(|node| !matches!(node.fate, Fate::Leaving | Fate::Drifts) && !listed.contains(&node.claim.as_str()));

@@ -76,3 +76,14 @@ fn a_node_that_waits_for_its_last_moment_is_not_said_to_be_replaced_now() {
     let status = screen(&fleet, "status");
     assert!(status.contains("it will be replaced before it expires"), "{status}");
 }
+
+#[test]
+fn nothing_is_said_to_start_now_beside_a_canary_or_a_slow_rotation() {
+    let starts_now = |fleet: Fleet| {
+        let (look, _) = look_closely(&fleet.claim("c", |claim| claim), &config());
+        plan::default_plan_screen(&look, &config()).contains("starting now")
+    };
+    let parallel = surged(mins(2)).surge("maxSurge", json!(3));
+    let slow = surged(mins(50)).surge("readyTimeout", json!("1h"));
+    assert_eq!([parallel.clone(), slow, parallel.with_passed_canary()].map(starts_now), [false, false, true]);
+}

@@ -6,7 +6,8 @@ use clap::{Args, ValueEnum};
 use super::{
     connection::{ClusterAccessArgs, Connection},
     exit::{CommandError, ExitCode, print},
-    forecast::{self, Depth, describe::missed_passes_warning},
+    forecast::{self, Depth},
+    overdue_pass::missed_passes_warning,
     preview,
     screen::{Screen, to_json_or_yaml},
     slow_drains, value_parsers,

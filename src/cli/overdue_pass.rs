@@ -1,29 +1,53 @@
-//! Warns the user of a command that relies on the next pass, if passes have stopped.
+//! Decides for all screens whether passes have stopped, and warns the user of a command that relies on them.
 
-use super::{calendar::Calendar, connection::Connection, forecast::describe::OVERDUE_CADENCES};
+use chrono::TimeDelta;
+
+use super::{
+    calendar::Calendar,
+    connection::{Connection, Lease},
+};
 use crate::{
-    api::{
-        safe_text::shell_word,
-        time::{later, parse_annotation},
-    },
+    api::time::{Time, later, parse_annotation},
     cluster::Cluster,
-    kube::session::Session,
+    kube::{lease::Record, session::Session},
 };
 
+/// Passes are overdue after this many cadences. A single skipped or hanging pass is harmless, as the next one catches
+/// up.
+const CADENCES: i32 = 3;
+
+pub struct Overdue {
+    /// When the last pass ended.
+    last: Time,
+    pub since: Time,
+}
+
+/// Returns since when the next pass is overdue, if it is. `abort` and passes that are killed renew the Lease too, so its
+/// own time only counts if no pass has ever ended.
+pub fn find(lease: &Record, now: Time, cadence: TimeDelta) -> Option<Overdue> {
+    let last = lease.last.as_ref().and_then(|last| parse_annotation(&last.ended_at)).or(lease.since)?;
+    let since = later(last, cadence * CADENCES);
+    (since < now).then_some(Overdue { last, since })
+}
+
 /// Returns lines that state this `consequence` and how to run a pass, each after a line break. It is empty unless the
-/// Lease shows that the next pass is overdue.
+/// next pass is overdue.
 pub async fn warning(connection: &Connection, session: &Session, calendar: Calendar, consequence: &str) -> String {
     let Ok(Some(lease)) = session.lease().await else { return String::new() };
-    // `abort` renews the Lease without a pass.
-    let last = lease.last.as_ref().and_then(|last| parse_annotation(&last.ended_at)).or(lease.since);
-    let Some(last) = last else { return String::new() };
     let cadence = connection.setup.config_over(lease.setup()).cadence;
-    if session.now() <= later(last, cadence * OVERDUE_CADENCES) {
-        return String::new();
-    }
-    let namespace = shell_word(&connection.terms.namespace);
+    let Some(Overdue { last, .. }) = find(&lease, session.now(), cadence) else { return String::new() };
+    let namespace = crate::api::safe_text::shell_word(&connection.terms.namespace);
     format!(
         "\nNo pass has finished since {}. {consequence}\nTo run a pass now: noderotation run -n {namespace} --wait-for-lease 60s",
         calendar.date_time_with_zone(last)
     )
+}
+
+/// Returns a warning for a forecast if no pass has ever run, or if the next one is overdue.
+pub fn missed_passes_warning(lease: &Lease, now: Time, cadence: TimeDelta, calendar: Calendar) -> Option<String> {
+    let since = match lease.as_ref().ok()? {
+        None => "in this cluster yet".into(),
+        Some(record) => format!("since {}", calendar.date_time(find(record, now, cadence)?.last)),
+    };
+    Some(format!("No pass has run {since}. Until the CronJob runs, noderotation replaces no nodes."))
 }

@@ -7,7 +7,8 @@ use clap::Args;
 use super::{
     connection::{ClusterAccessArgs, Connection},
     exit::{CommandError, ExitCode},
-    forecast::{Depth, describe::missed_passes_warning, from_complete_view, read},
+    forecast::{Depth, from_complete_view, read},
+    overdue_pass::missed_passes_warning,
     pool_filter::PoolFilterArgs,
     relative_time::TimeFormatter,
     screen::{Format, OutputArgs, Screen, to_json_or_yaml},

@@ -78,15 +78,30 @@ fn one_pass_rolls_back_all_rotations_that_have_timed_out() {
 }
 
 #[test]
+fn status_plan_and_nodes_miss_passes_three_cadences_after_the_last_although_abort_renews_the_lease() {
+    for (minutes, is_overdue) in [(1, false), (4, true)] {
+        let server = after_last_pass(four_in_flight(wall()), minutes);
+        server.run("abort web --yes").exits(0);
+        let warnings = [("status", "check the CronJob"), ("plan", "No pass has run"), ("nodes", "No pass has run")];
+        assert_eq!(warnings.map(|(command, warning)| server.run(command).stdout.contains(warning)), [is_overdue; 3]);
+    }
+}
+
+/// Adds the Lease of a pass that ended so many minutes ago.
+pub fn after_last_pass(server: Server, minutes: i64) -> Server {
+    let last = json!({"endedAt": to_annotation(wall() - TimeDelta::minutes(minutes)), "exitCode": 0});
+    let annotations = json!({"noderotation.io/last-pass": last.to_string()});
+    let metadata = json!({"name": "noderotation", "namespace": "node-rotation-system", "annotations": annotations});
+    server.with([json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": {}})])
+}
+
+#[test]
 fn freeze_abort_and_close_say_so_if_the_next_pass_is_overdue() {
     let advice = "To run a pass now: noderotation run -n node-rotation-system --wait-for-lease 60s";
     for minutes in [1, 40] {
         let server = four_in_flight(wall());
         server.run("open web --for 3h --yes").exits(0);
-        let last = json!({"endedAt": to_annotation(wall() - TimeDelta::minutes(minutes)), "exitCode": 0});
-        let annotations = json!({"noderotation.io/last-pass": last.to_string()});
-        let metadata = json!({"name": "noderotation", "namespace": "node-rotation-system", "annotations": annotations});
-        let server = server.with([json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": {}})]);
+        let server = after_last_pass(server, minutes);
         for (command, consequence) in [
             ("abort web", "This command rolls back without one"),
             ("close web", "This takes effect with the next pass"),

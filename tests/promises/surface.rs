@@ -145,9 +145,9 @@ fn outputs() -> Lines {
     cluster.annotate(&pool("frozen"), "freeze", Some("soon"));
     let policy = "/apis/noderotation.io/v1alpha1/rotationpolicies/failed";
     cluster.change(policy, |policy| policy["spec"]["nodePoolSelector"]["matchLabels"]["rotate"] = json!("expired"));
-    cluster.annotate(LEASE, "last-pass", Some(r#"{"endedAt": "2027-01-06T03:00:00Z", "exitCode": 1, "failed": ["ready"]}"#));
     cluster.annotate(&pool("ready"), "history", Some(&full_history(now).to_string()));
     for renewed in ["2027-01-06T03:00:00Z", "2027-01-06T02:00:00Z"] {
+        cluster.annotate(LEASE, "last-pass", Some(&json!({"endedAt": renewed, "exitCode": 1, "failed": ["ready"]}).to_string()));
         cluster.change(LEASE, |lease| lease["spec"] = json!({"holderIdentity": "a", "renewTime": renewed}));
         note(&cluster, "plan -o json");
         note(&cluster, "status -o json");

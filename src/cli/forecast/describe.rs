@@ -1,7 +1,5 @@
 //! Describes when and why nodes are replaced, for the screens that show a forecast.
 
-use chrono::TimeDelta;
-
 use crate::{
     api::{
         keys,
@@ -10,7 +8,6 @@ use crate::{
     },
     cli::{
         calendar::Calendar,
-        connection::Lease,
         preview,
         screen::{Styled, Tone, counted},
     },
@@ -25,10 +22,6 @@ use crate::{
     },
     view::Unread,
 };
-
-/// Passes are overdue after this many cadences. A single skipped or hanging pass is harmless, as the next one catches
-/// up.
-pub const OVERDUE_CADENCES: i32 = 3;
 
 /// Returns the name of the Node, or that of its NodeClaim if it has no Node.
 pub fn display_name(node: &Node) -> &str {
@@ -215,17 +208,4 @@ pub fn incomplete_warning(look: &Look) -> Option<String> {
         Some((need, why)) => Some(format!("This answer is incomplete, because {need} can't be read: {why}.")),
         None => preview::describe_unchecked(look),
     }
-}
-
-/// Returns a warning if no pass has ever run or passes are overdue, because the forecast relies on them.
-pub fn missed_passes_warning(lease: &Lease, now: Time, cadence: TimeDelta, calendar: Calendar) -> Option<String> {
-    let since = match lease.as_ref().ok()? {
-        None => "in this cluster yet".into(),
-        Some(record) => {
-            // A Pod may take minutes to start.
-            let is_overdue = |last: &Time| later(*last, (cadence * OVERDUE_CADENCES).max(TimeDelta::minutes(5))) < now;
-            format!("since {}", calendar.date_time(record.since.filter(is_overdue)?))
-        }
-    };
-    Some(format!("No pass has run {since}. Until the CronJob runs, noderotation replaces no nodes."))
 }

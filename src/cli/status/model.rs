@@ -28,7 +28,8 @@ use crate::{
     candidates::Rules,
     cli::{
         calendar::Calendar,
-        forecast::{Forecasts, calendar, describe::OVERDUE_CADENCES},
+        forecast::{Forecasts, calendar},
+        overdue_pass,
     },
     kube::lease::{LastPass, Record},
     pass::Look,
@@ -335,11 +336,11 @@ impl Passes {
             }
             Ok(Some(record)) => record,
         };
+        let overdue_since = overdue_pass::find(&record, now, cadence).map(|overdue| whole(overdue.since));
         if let Some(held) = record.held(now) {
-            return Self { holder: Some(held.by), since: held.since.map(whole), last: record.last, ..Self::default() };
+            return Self { holder: Some(held.by), since: held.since.map(whole), last: record.last, overdue_since, ..Self::default() };
         }
         let renewed = record.since.map(whole);
-        let overdue_since = renewed.map(|renewed| later(renewed, cadence * OVERDUE_CADENCES)).filter(|overdue| *overdue < now);
         let passes = Self { renewed, overdue_since, ..Self::default() };
         if record.holder.is_empty() {
             return Self { released_at: renewed, last: record.last, ..passes };

@@ -14,6 +14,7 @@ mod abort;
 mod agreement;
 mod calendar;
 mod check;
+mod cluster_flags;
 mod completion;
 #[cfg(feature = "cluster")]
 mod confirmation;

@@ -6,6 +6,7 @@ use std::io::IsTerminal;
 use clap::Args;
 
 use super::{
+    cluster_flags::ClusterFlags,
     connection::{ClusterAccessArgs, Connection},
     exit::{CommandError, ExitCode, fail, print, print_to_stderr},
     screen::printable,
@@ -34,7 +35,7 @@ pub struct ConfirmArgs {
 impl ConfirmArgs {
     /// Connects to the cluster, runs `command`, and prints the result message that it returns.
     pub fn run(&self, command: impl AsyncFnOnce(&Connection) -> Result<String, CommandError>) -> ExitCode {
-        self.access.run(async |connection| Ok(print(&(command(connection).await? + "\n"))))
+        self.access.run(async |connection| Ok(print(&(ClusterFlags::given().add_to(&command(connection).await?) + "\n"))))
     }
 
     /// Asks the user to confirm `change`, then sets an annotation on the NodePool or NodeClaim. A value of `None`
@@ -57,7 +58,7 @@ impl ConfirmArgs {
     /// Fails if the user declines, or if there is no terminal. The name comes from the connection, so no caller can omit it.
     pub fn confirm(&self, connection: &Connection, change: &str) -> Result<(), CommandError> {
         let cluster = printable(&connection.cluster_label());
-        print_to_stderr(&format!("Cluster: {cluster}\n{change}"));
+        print_to_stderr(&format!("Cluster: {cluster}\n{}", ClusterFlags::given().add_to(change)));
         if self.yes {
             return Ok(());
         }

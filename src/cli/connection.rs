@@ -12,6 +12,7 @@ use clap::{ArgAction, Args};
 use http::Uri;
 
 use super::{
+    cluster_flags::ClusterFlags,
     exit::{CommandError, ExitCode, fail, wants_json},
     pool_filter::PoolFilterArgs,
     preview,
@@ -20,6 +21,7 @@ use super::{
     value_parsers,
 };
 use crate::{
+    api::{keys::DEFAULT_NAMESPACE, safe_text::shell_word},
     cluster::{Cluster, Failure},
     kube::{
         call::chain,
@@ -111,8 +113,21 @@ impl ClusterAccessArgs {
         Target { kubeconfig, context: context.pop(), impersonate }
     }
 
+    /// Returns the flags that a printed command must repeat. The default namespace needs none, unless a variable sets another.
+    pub(super) fn cluster_flags(&self) -> ClusterFlags {
+        let Target { kubeconfig, context, .. } = self.target();
+        let namespace = &self.setup.namespace;
+        let is_default = namespace == DEFAULT_NAMESPACE && std::env::var_os("NODEROTATION_NAMESPACE").is_none();
+        ClusterFlags {
+            kubeconfig: kubeconfig.map(|path| shell_word(&path.to_string_lossy()).into()),
+            context: context.map(|name| shell_word(&name).into()),
+            namespace: (!is_default).then(|| shell_word(namespace).into()),
+        }
+    }
+
     /// Connects to the cluster, runs `command` with logging and signal handling, and returns its exit code.
     pub fn run(&self, command: impl AsyncFnOnce(&Connection) -> Result<ExitCode, CommandError>) -> ExitCode {
+        self.cluster_flags().set_as_given();
         run_interactive(async |stop| command(&self.reach(stop).await?).await)
     }
 

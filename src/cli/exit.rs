@@ -4,7 +4,7 @@ use std::io::{ErrorKind, Write};
 
 use serde_json::json;
 
-use super::screen::printable;
+use super::{cluster_flags::ClusterFlags, screen::printable};
 use crate::cluster::Failure;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl CommandError {
     pub fn report(self) -> ExitCode {
         print_to_stderr(&match wants_json() {
             true => json!({"error": self.why.replace(char::is_control, " "), "exitCode": self.code as u8}).to_string(),
-            false => format!("error: {}", self.why),
+            false => format!("error: {}", ClusterFlags::given().add_to(&self.why)),
         });
         self.code
     }

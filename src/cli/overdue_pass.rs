@@ -36,9 +36,8 @@ pub async fn warning(connection: &Connection, session: &Session, calendar: Calen
     let Ok(Some(lease)) = session.lease().await else { return String::new() };
     let cadence = connection.setup.config_over(lease.setup()).cadence;
     let Some(Overdue { last, .. }) = find(&lease, session.now(), cadence) else { return String::new() };
-    let namespace = crate::api::safe_text::shell_word(&connection.terms.namespace);
     format!(
-        "\nNo pass has finished since {}. {consequence}\nTo run a pass now: noderotation run -n {namespace} --wait-for-lease 60s",
+        "\nNo pass has finished since {}. {consequence}\nTo run a pass now: noderotation run --wait-for-lease 60s",
         calendar.date_time_with_zone(last)
     )
 }

@@ -10,6 +10,7 @@ use textwrap::{
     core::{Word, display_width},
 };
 
+use super::cluster_flags::ClusterFlags;
 use crate::api::{safe_text::for_screen, time::Time, zone::Zone};
 
 /// Spaces between two columns.
@@ -60,24 +61,26 @@ pub struct Screen {
     pub height: Option<u16>,
     pub color: bool,
     pub headers: bool,
+    /// What the commands in its text repeat.
+    pub flags: &'static ClusterFlags,
 }
 
 impl Screen {
     /// A pipe or a file.
     #[cfg(any(test, feature = "cluster"))]
-    pub const PIPE: Self = Self { width: None, height: None, color: false, headers: true };
+    pub const PIPE: Self = Self { width: None, height: None, color: false, headers: true, flags: ClusterFlags::NONE };
 
     /// Detects the size and color support of standard output. `headers` says whether tables get a header row.
     pub fn stdout(headers: bool) -> Self {
         let size = std::io::stdout().is_terminal().then(terminal_size::terminal_size).flatten();
         let (width, height) = size.map(|(width, height)| (width.0, height.0)).unzip();
-        Self { width, height, color: has_color(&std::io::stdout()), headers }
+        Self { width, height, color: has_color(&std::io::stdout()), headers, flags: ClusterFlags::given() }
     }
 
     /// Detects the size and color support of standard error.
     pub fn stderr() -> Self {
         let (width, height) = terminal_size::terminal_size_of(std::io::stderr()).map(|(width, height)| (width.0, height.0)).unzip();
-        Self { width, height, color: has_color(&std::io::stderr()), headers: true }
+        Self { width, height, color: has_color(&std::io::stderr()), headers: true, flags: ClusterFlags::given() }
     }
 
     /// Returns whether the terminal is narrow enough that tables should use shorter cells.
@@ -95,6 +98,7 @@ impl Screen {
         if rows.is_empty() {
             return String::new();
         }
+        rows.iter_mut().flatten().for_each(|Styled(text, _)| *text = self.flags.add_to(text));
         let mut headers = headers.to_vec();
         let fits =
             |widths: &[u16]| self.width.is_none_or(|width| widths.iter().fold(0, |sum: u16, word| sum.saturating_add(*word)) <= width);
@@ -189,16 +193,17 @@ impl Screen {
             Some(width) => textwrap::fill(text, wrap_options(width).subsequent_indent("  ")),
             None => text.to_owned(),
         };
-        lines.iter().map(|Styled(text, tone)| self.paint(&wrapped(text), *tone) + "\n").collect()
+        lines.iter().map(|Styled(text, tone)| self.paint(&wrapped(&self.flags.add_to(text)), *tone) + "\n").collect()
     }
 
     /// Wraps text at the terminal's width, and indents all lines but the first. The caller has already printed `indent`
     /// columns of the first line.
     pub fn wrap(self, text: &str, indent: usize) -> String {
-        let Some(width) = self.width.map(usize::from).filter(|width| *width > indent + 20) else { return text.to_owned() };
+        let text = self.flags.add_to(text);
+        let Some(width) = self.width.map(usize::from).filter(|width| *width > indent + 20) else { return text };
         let spaces = " ".repeat(indent);
         let options = wrap_options(width).initial_indent(&spaces).subsequent_indent(&spaces);
-        textwrap::fill(text, options).get(indent..).unwrap_or_default().to_owned()
+        textwrap::fill(&text, options).get(indent..).unwrap_or_default().to_owned()
     }
 }
 

@@ -97,7 +97,7 @@ pub fn after_last_pass(server: Server, minutes: i64) -> Server {
 
 #[test]
 fn freeze_abort_and_close_say_so_if_the_next_pass_is_overdue() {
-    let advice = "To run a pass now: noderotation run -n node-rotation-system --wait-for-lease 60s";
+    let advice = "To run a pass now: noderotation run --wait-for-lease 60s";
     for minutes in [1, 40] {
         let server = four_in_flight(wall());
         server.run("open web --for 3h --yes").exits(0);
@@ -115,7 +115,7 @@ fn freeze_abort_and_close_say_so_if_the_next_pass_is_overdue() {
                 ended.exits(0).prints("No pass has finished since ").prints(consequence).prints(advice);
             }
         }
-        server.run("run -n node-rotation-system --wait-for-lease 60s").exits(0);
+        server.run("run --wait-for-lease 60s").exits(0);
         server.run("freeze web --yes").exits(0).never_says("No pass has finished");
     }
 }

@@ -27,6 +27,7 @@ mod neighbours;
 mod open;
 mod overlays;
 mod policy_status;
+mod printed_commands;
 mod program;
 mod prompts;
 mod pushgateway;

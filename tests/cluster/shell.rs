@@ -19,7 +19,7 @@ pub fn program_under_test() -> Command {
 /// The program with these words as its arguments.
 pub fn program(kubeconfig: &Path, words: &str) -> Command {
     let mut command = program_under_test();
-    command.args(words.split(' ')).arg("--kubeconfig").arg(kubeconfig).env_remove("KUBECONFIG");
+    command.args(words.split(' ')).env("KUBECONFIG", kubeconfig);
     command.env("NODEROTATION_CADENCE", "2s"); // a test can override it with the flag
     command.env("NO_COLOR", "1").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     command

@@ -1,6 +1,6 @@
 //! Renders the default output of `plan`: whether nodes will expire, then what happens next in each NodePool.
 
-use std::{collections::BTreeMap, fmt::Write};
+use std::collections::BTreeMap;
 
 use super::{
     model::{Plan, PoolPlan},
@@ -222,7 +222,7 @@ fn render_nodes(pool: &PoolPlan, calendar: Calendar, screen: Screen) -> String {
     let rows = pool.ends.nodes.iter().take(LISTED).map(row).collect();
     let mut text = screen.table_or_list(&["NODE", "AGE", "REPLACEMENT", "REASON"], rows, &[]);
     if let more @ 1.. = pool.ends.nodes.len().saturating_sub(LISTED) {
-        let _ = writeln!(text, "and {more} more: run `noderotation nodes {}` to list all", pool.name);
+        text += &screen.lines(&[Styled::plain(format!("and {more} more: run `noderotation nodes {}` to list all", pool.name))]);
     }
     text
 }

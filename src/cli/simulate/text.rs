@@ -74,7 +74,8 @@ fn steps(steps: &[NextStep], screen: Screen) -> String {
         for detail in &step.details {
             match detail {
                 Detail::Text(sentences) => text += &format!("{indent}{}\n", screen.wrap(sentences, indent.len())),
-                Detail::Manifest(code) | Detail::Command(code) => text.extend(code.lines().map(|line| format!("{CODE}{line}\n"))),
+                Detail::Manifest(code) => text.extend(code.lines().map(|line| format!("{CODE}{line}\n"))),
+                Detail::Command(code) => text.extend(code.lines().map(|line| format!("{CODE}{}\n", screen.flags.add_to(line)))),
             }
         }
     }

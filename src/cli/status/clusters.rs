@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::{model::Status, summary};
 use crate::{
     cli::{
+        cluster_flags::ClusterFlags,
         connection::{ClusterAccessArgs, Connection},
         exit::{CommandError, ExitCode, fail},
         screen::{Format, Screen, Styled, Tone, counted, or_dash, to_json_or_yaml},
@@ -32,6 +33,8 @@ pub struct ClusterStatus {
     /// The reason why the status couldn't be read.
     pub error: Option<String>,
     pub status: Option<Status>,
+    #[serde(skip)]
+    flags: ClusterFlags,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
@@ -79,9 +82,13 @@ pub async fn query_all(
     let flags = &access.connection;
     let names = contexts(flags.kubeconfig.as_deref(), &flags.context).map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
     let time_limit = flags.request_timeout.map_or(CLUSTER_TIMEOUT, |timeout| timeout * 2);
-    let status_of = async |context: &String| {
+    let access_to = |context: &String| {
         let mut access = access.clone();
         access.connection.context = vec![context.clone()];
+        access
+    };
+    let status_of = async |context: &String| {
+        let access = access_to(context);
         // Without this, each exec plugin that is still queued would need its own Ctrl-C.
         let connection = tokio::select! {
             biased;
@@ -94,11 +101,14 @@ pub async fn query_all(
         answer.unwrap_or_else(|_| Err(format!("no complete response within {time_limit:?}").into()))
     };
     let answers = join_all(names.iter().map(status_of)).await;
-    let cluster = |(context, answer): (String, Result<Status, CommandError>)| match answer {
-        Ok(status) => ClusterStatus { context, state: ClusterState::from_status(&status), error: None, status: Some(status) },
-        Err(error) => {
-            let state = if error.is_not_installed { ClusterState::NotInstalled } else { ClusterState::NoAnswer };
-            ClusterStatus { context, state, error: Some(error.why), status: None }
+    let cluster = |(context, answer): (String, Result<Status, CommandError>)| {
+        let flags = access_to(&context).cluster_flags();
+        match answer {
+            Ok(status) => ClusterStatus { context, flags, state: ClusterState::from_status(&status), error: None, status: Some(status) },
+            Err(error) => {
+                let state = if error.is_not_installed { ClusterState::NotInstalled } else { ClusterState::NoAnswer };
+                ClusterStatus { context, flags, state, error: Some(error.why), status: None }
+            }
         }
     };
     let mut clusters = Vec::from_iter(names.into_iter().zip(answers).map(cluster));
@@ -133,14 +143,19 @@ impl ClusterStatus {
     fn row(&self, screen: Screen) -> Vec<Styled> {
         let name = Styled(self.context.clone(), Tone::Strong);
         let Some(status) = &self.status else {
-            return vec![name, self.state.cell(), or_dash(None::<usize>), or_dash(self.error.as_ref())];
+            return vec![
+                name,
+                self.state.cell(),
+                or_dash(None::<usize>),
+                or_dash(self.error.as_ref().map(|error| self.flags.add_to(error))),
+            ];
         };
         let needs = summary::describe_problems(status, screen);
         let more = if needs.len() > 1 { format!(" (and {} more)", needs.len() - 1) } else { String::new() };
         let frozen = || Some(format!("until {}", status.calendar.date_time_with_zone(status.cluster_freeze_end()?)));
         let warning = || summary::describe_warnings(status).into_iter().next();
         let why = needs.first().map(|first| format!("{first}{more}")).or_else(warning).or_else(frozen);
-        vec![name, self.state.cell(), Styled::plain(status.in_flight.len()), or_dash(why)]
+        vec![name, self.state.cell(), Styled::plain(status.in_flight.len()), or_dash(why.map(|why| self.flags.add_to(&why)))]
     }
 }
 

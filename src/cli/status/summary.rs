@@ -22,6 +22,7 @@ use crate::{
     },
     cli::{
         calendar::Calendar,
+        cluster_flags::ClusterFlags,
         outcomes::{self, Names, PoolOutcomes},
         screen::{Screen, Styled, Tone, counted},
     },
@@ -62,23 +63,20 @@ enum Omitted {
 
 /// Renders the whole default screen of `status`.
 pub fn render(status: &Status, screen: Screen) -> String {
-    let mut text = render_without(Omitted::Nothing, status, screen);
     let noted = status.needs_you.iter().chain(&status.warnings).map(|note| &note.pool);
     let busy = status.failed.iter().map(|failed| &failed.pool).chain(status.in_flight.iter().map(|flight| &flight.pool));
     let pools = BTreeSet::from_iter(noted.chain(busy)).len().max(1);
-    for omitted in allowed_omissions(status, screen) {
-        if text.split_whitespace().count() > WORDS * pools {
-            text = render_without(omitted, status, screen);
-        }
-    }
-    text
+    let without_flags = Screen { flags: ClusterFlags::NONE, ..screen };
+    let fits = |omitted: &Omitted| render_without(*omitted, status, without_flags).split_whitespace().count() <= WORDS * pools;
+    let steps = allowed_omissions(status, screen);
+    render_without(steps.iter().copied().find(fits).unwrap_or(steps[steps.len() - 1]), status, screen)
 }
 
 /// Returns the steps by which this screen may be shortened, in order. A healthy screen keeps all its details.
 fn allowed_omissions(status: &Status, screen: Screen) -> Vec<Omitted> {
     let has_failed_attempt = !status.failed.is_empty() || !failed_attempts::cause_rows(status).is_empty();
     let has_earlier_harm = describe_history(status, Names::Omitted).iter().any(|Styled(_, tone)| *tone != Tone::Plain);
-    let mut steps = Vec::new();
+    let mut steps = vec![Omitted::Nothing];
     if has_failed_attempt || has_earlier_harm || has_problem(status, screen) {
         steps.extend([Omitted::NamesInHistory, Omitted::RoutineHistory, Omitted::SimilarProblems, Omitted::Waits]);
     }

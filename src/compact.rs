@@ -17,7 +17,7 @@ use crate::api::{
     karpenter::{Node, NodeClaim, RawResources, Requirement},
     keys,
     meta::{Meta, StringMap},
-    pod::{Pod, PodSpec, PodStatus},
+    pod::{ContainerState, ContainerStateWaiting, ContainerStatus, Pod, PodSpec, PodStatus},
     shared::Shared,
     time::to_api,
 };
@@ -66,8 +66,9 @@ impl Compactor {
         drop_unused_annotations(&mut pod.metadata);
         self.labels.share(&mut pod.metadata.labels);
         self.labels.share(&mut pod.metadata.annotations);
+        let start_error = pod.start_error().map(str::to_owned);
         if let Some(spec) = &mut pod.spec {
-            pod.status.iter_mut().for_each(|of_pod| compact_status(of_pod, spec));
+            pod.status.iter_mut().for_each(|of_pod| compact_status(of_pod, spec, start_error.as_deref()));
             retain_and_shrink(spec.volumes.as_mut(), |volume| *volume != Default::default());
             let mut sibling = self.sibling.borrow_mut();
             share_if_equal(&mut spec.containers, &sibling.containers);
@@ -123,8 +124,9 @@ fn retain_and_shrink<T>(items: Option<&mut Vec<T>>, is_used: impl FnMut(&T) -> b
     }
 }
 
-/// Drops unused Pod conditions, and the statuses of containers that are not being resized.
-fn compact_status(status: &mut PodStatus, spec: &PodSpec) {
+/// Drops unused Pod conditions, and the statuses of containers that are not being resized. Of a container that can't
+/// start, only the reason is kept.
+fn compact_status(status: &mut PodStatus, spec: &PodSpec, start_error: Option<&str>) {
     retain_and_shrink(status.conditions.as_deref_mut(), |condition| POD_CONDITIONS.contains(&condition.type_.as_str()));
     let is_pending = status.conditions.iter().flatten().any(|condition| condition.type_ == RESIZE_PENDING);
     let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
@@ -134,6 +136,11 @@ fn compact_status(status: &mut PodStatus, spec: &PodSpec) {
             let mut has = one.resources.iter().flat_map(|resources| &resources.requests).chain(&one.allocated_resources);
             is_pending || has.any(|has| asked.get(&one.name) != Some(&has))
         });
+    }
+    if let Some(reason) = start_error {
+        let waiting = Some(ContainerStateWaiting { reason: Some(reason.into()), message: None });
+        let state = Some(ContainerState { waiting, terminated: None });
+        status.container_statuses.get_or_insert_default().push(ContainerStatus { state, ..ContainerStatus::default() });
     }
 }
 

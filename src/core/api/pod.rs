@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::{
+    keys,
     meta::{Meta, null_is_empty},
     safe_text,
     shared::Shared,
@@ -139,6 +140,20 @@ pub struct ContainerStateWaiting {
     pub message: Option<String>,
     #[serde(deserialize_with = "safe_text::read_some")]
     pub reason: Option<String>,
+}
+
+impl Pod {
+    /// Returns why a Pod with `do-not-disrupt` can't start, such as `ImagePullBackOff`. It then never completes.
+    #[doc(hidden)]
+    pub fn start_error(&self) -> Option<&str> {
+        let status = self.status.as_ref()?;
+        if status.phase.as_deref() != Some("Pending") || self.metadata.annotation(keys::DO_NOT_DISRUPT).is_none() {
+            return None;
+        }
+        let containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
+        let mut reasons = containers.filter_map(|container| container.state.as_ref()?.waiting.as_ref()?.reason.as_deref());
+        reasons.find(|reason| !["ContainerCreating", "PodInitializing"].contains(reason))
+    }
 }
 
 /// Omits unset fields, because the API server would validate each `null`.

@@ -228,7 +228,13 @@ fn holds(pod: &Pod, budgets: &Budgets, now: Time) -> Vec<Hold> {
     if pod.metadata.is_deleting() {
         return vec![Hold::new(Cause::Terminating, terminating_since(pod))];
     }
-    do_not_disrupt(pod, now).into_iter().chain(pdb_hold(pod, budgets)).collect()
+    let mut protection = do_not_disrupt(pod, now);
+    if let Some(hold) = &mut protection
+        && let Some(reason) = pod.start_error()
+    {
+        hold.words += &format!(", and it can't start ({reason})");
+    }
+    protection.into_iter().chain(pdb_hold(pod, budgets)).collect()
 }
 
 /// Returns the phrase "terminating since TIME" for a deleted Pod, with its finalizers.

@@ -87,3 +87,15 @@ fn nothing_is_said_to_start_now_beside_a_canary_or_a_slow_rotation() {
     let slow = surged(mins(50)).surge("readyTimeout", json!("1h"));
     assert_eq!([parallel.clone(), slow, parallel.with_passed_canary()].map(starts_now), [false, false, true]);
 }
+
+#[test]
+fn the_failed_attempts_of_several_nodes_are_called_a_sum() {
+    let status = screen(&due().old_claim(|claim| claim.failed(mins(1))).claim("c", |claim| claim.failed(mins(1))), "status");
+    assert!(status.contains("node-a, node-c have 2 failed attempts in all"), "{status}");
+}
+
+#[test]
+fn a_rotation_that_has_timed_out_is_said_to_be_rolled_back() {
+    let status = screen(&due().awaiting(mins(16)).placeholder("a", |pod| pod), "status");
+    assert!(status.contains("node-a is rolled back in the next pass: ") && !status.contains(": the next pass"), "{status}");
+}

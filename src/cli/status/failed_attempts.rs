@@ -38,10 +38,10 @@ fn is_in_headline(status: &Status, claim: &str) -> bool {
 fn describe_nodes(status: &Status, failed: &[&FailedClaim]) -> String {
     let nodes = list_first(failed.iter().map(|failed| status.nodes.get(&failed.claim).unwrap_or(&failed.claim)), NAMED);
     let attempts = counted(failed.iter().map(|failed| failed.attempts as usize).sum(), "failed attempt", "failed attempts");
-    let (have, are) = if failed.len() == 1 { ("has", "is") } else { ("have", "are") };
+    let (have, in_all, are) = if failed.len() == 1 { ("has", "", "is") } else { ("have", " in all", "are") };
     match failed.iter().map(|failed| failed.backoff_until).min().flatten() {
-        Some(until) => format!("{nodes} {have} {attempts}, and {are} not retried before {}", status.calendar.date_time(until)),
-        None => format!("{nodes} {have} {attempts}"),
+        Some(until) => format!("{nodes} {have} {attempts}{in_all}, and {are} not retried before {}", status.calendar.date_time(until)),
+        None => format!("{nodes} {have} {attempts}{in_all}"),
     }
 }
 

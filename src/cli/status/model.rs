@@ -48,6 +48,9 @@ use crate::{
     view::View,
 };
 
+/// What precedes the step of the next pass, if a rotation waits for nothing else.
+pub const NEXT_PASS: &str = "the next pass: ";
+
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
@@ -373,7 +376,7 @@ impl RotationStatus {
         let next = || match host {
             Some(host) if is_about_to_drain => format!("its replacement {host} is Ready. The next pass starts the drain"),
             None if is_about_to_drain => "its replacement is Ready. The next pass starts the drain".into(),
-            Some(_) | None => format!("the next pass: {}", step.detail),
+            Some(_) | None => format!("{NEXT_PASS}{}", step.detail),
         };
         let is_on_schedule = is_on_schedule(step, &flight, now);
         Self {

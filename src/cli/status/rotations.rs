@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{
     history::Progress,
-    model::{RotationStatus, Status},
+    model::{NEXT_PASS, RotationStatus, Status},
 };
 use crate::{
     api::{history::RolloutKind, state::State},
@@ -82,6 +82,12 @@ pub fn describe_rotation(flight: &RotationStatus, status: &Status, detail: Detai
     let is_explained = is_draining || status.needs_you.iter().any(|need| need.is_awaited && need.claim == flight.claim);
     if is_explained || flight.is_on_schedule || detail == Detail::State {
         return Styled::plain(format!("{name} {state}{since}"));
+    }
+    if flight.state == State::Pending && flight.next == Action::Rollback {
+        return Styled::plain(format!(
+            "{name} is rolled back in the next pass: {}",
+            status.localize_message(flight.waiting_for.trim_start_matches(NEXT_PASS))
+        ));
     }
     Styled::plain(format!("{name} {state}{since}: {}", status.localize_message(&flight.waiting_for)))
 }

@@ -8,6 +8,7 @@ use super::{
     connection::{self, ClusterAccessArgs, Connection},
     exit::{CommandError, ExitCode, fail, print},
     forecast::{self, Depth},
+    outcomes::Names,
     pool_filter::PoolFilterArgs,
     relative_time::TimeFormatter,
     screen::{CLEAR, Format, OutputArgs, Screen, to_json_or_yaml},
@@ -184,7 +185,10 @@ pub fn render(status: &Status, format: Format, screen: Screen, formatter: TimeFo
         Format::Yaml => to_json_or_yaml(status, true),
         Format::Name => status.in_flight.iter().map(|flight| format!("nodeclaim.karpenter.sh/{}\n", flight.claim)).collect(),
         Format::Table => summary::render(status, screen),
-        Format::Wide if screen.headers => summary::full_headline(status, screen) + "\n" + &wide::render(status, screen, formatter),
+        Format::Wide if screen.headers => {
+            let history = screen.lines(&summary::describe_history(status, Names::Listed));
+            summary::full_headline(status, screen) + &history + "\n" + &wide::render(status, screen, formatter)
+        }
         Format::Wide => wide::render(status, screen, formatter),
     }
 }

@@ -103,6 +103,15 @@ fn an_ordinary_night_of_two_nodepools_is_short() {
 }
 
 #[test]
+fn held_nodes_do_not_hide_the_last_window_and_wide_output_has_it_too() {
+    let held = due().claim("c", |claim| claim).pod("app-c", "node-c", |pod| pod.note(keys::DO_NOT_DISRUPT, "true"));
+    let held = with_history(held.change(Kind::Pod, "app-a", |pod| pod.note(keys::DO_NOT_DISRUPT, "true")), "web");
+    for status in [Format::Table, Format::Wide].map(|format| status_in(format, &held)) {
+        assert!(status.contains("can't be drained") && status.contains("Last window, "), "{status}");
+    }
+}
+
+#[test]
 fn one_bad_node_is_one_entry_with_the_next_step_of_the_runbook() {
     let requested = pinned().change(Kind::NodeClaim, "bad", |claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(1))));
     let stages = [

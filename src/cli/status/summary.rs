@@ -43,7 +43,7 @@ enum Omitted {
     Nothing,
     /// The names of the workloads that were broken, and of the safeguards that were overridden.
     NamesInHistory,
-    /// The outcomes of windows in which nothing came to harm.
+    /// The outcomes of windows in which nothing came to harm, unless nodes are only held.
     RoutineHistory,
     /// All but the first of a NodePool's problems of one kind, which are then counted.
     SimilarProblems,
@@ -101,7 +101,9 @@ fn render_without(omitted: Omitted, status: &Status, screen: Screen) -> String {
     let passes = Some(wide::describe_passes(status, screen)).filter(|_| !status.passes.need_action());
     let passes = passes.map(|passes| screen.wrap(&passes, 0) + "\n").unwrap_or_default();
     let mut history = describe_history(status, if omitted < Omitted::NamesInHistory { Names::Listed } else { Names::Omitted });
-    history.retain(|Styled(_, tone)| omitted < Omitted::RoutineHistory || *tone != Tone::Plain);
+    if omitted >= Omitted::RoutineHistory && !has_only_holds(status) {
+        history.retain(|Styled(_, tone)| *tone != Tone::Plain);
+    }
     let mut past = Vec::new();
     if omitted < Omitted::FailedAttempts || !has_problem {
         past.extend(failed_attempts::node_rows(status));
@@ -120,6 +122,14 @@ fn render_without(omitted: Omitted, status: &Status, screen: Screen) -> String {
         }
     }
     text
+}
+
+/// Whether nothing has failed, and the only problems are held nodes. Those can last for weeks, in which users still want
+/// to know how the last window went.
+fn has_only_holds(status: &Status) -> bool {
+    let mut problems = status.needs_you.iter().chain(&status.warnings);
+    let are_all_holds = problems.all(|note| [Kind::NodeHeld, Kind::ForcedSoon].contains(&note.reason));
+    are_all_holds && !status.needs_you.is_empty() && status.failed.is_empty()
 }
 
 /// Whether the first lines show a problem or a warning, instead of "No action needed".
@@ -271,7 +281,7 @@ fn ended_rows(status: &Status) -> Vec<(&str, Styled)> {
 }
 
 /// Describes the outcomes of each NodePool's last window, the outcomes since then, and recent missed passes.
-fn describe_history(status: &Status, names: Names) -> Vec<Styled> {
+pub fn describe_history(status: &Status, names: Names) -> Vec<Styled> {
     let calendar = status.calendar;
     let mut last: BTreeMap<(Time, Time), Vec<PoolOutcomes<'_>>> = BTreeMap::new();
     for PoolHistory { pool, windows, .. } in &status.history {

@@ -33,6 +33,7 @@ use crate::{
 const RECENT: TimeDelta = TimeDelta::days(7);
 /// The maximum number of lines of one kind, and of NodePools in a sentence.
 const NAMED: usize = 10;
+const RUNBOOK: &str = "docs/runbook.md";
 
 /// After a failure, the screen has at most this many words for each busy NodePool, if leaving out details is enough for that.
 const WORDS: usize = 120;
@@ -59,6 +60,8 @@ enum Omitted {
     Advice,
     /// All but the first sentence of each problem after the most serious one.
     LaterProblems,
+    /// When the last pass ended, if passes need no action.
+    HealthyPasses,
 }
 
 /// Renders the whole default screen of `status`.
@@ -81,7 +84,8 @@ fn allowed_omissions(status: &Status, screen: Screen) -> Vec<Omitted> {
         steps.extend([Omitted::NamesInHistory, Omitted::RoutineHistory, Omitted::SimilarProblems, Omitted::Waits]);
     }
     if has_failed_attempt {
-        steps.extend([Omitted::FailedAttempts, Omitted::Progress, Omitted::LastFailure, Omitted::Advice, Omitted::LaterProblems]);
+        steps.extend([Omitted::FailedAttempts, Omitted::Progress, Omitted::LastFailure, Omitted::Advice]);
+        steps.extend([Omitted::LaterProblems, Omitted::HealthyPasses]);
     }
     steps
 }
@@ -98,8 +102,8 @@ fn render_without(omitted: Omitted, status: &Status, screen: Screen) -> String {
         let rows = rows.into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), shown(sentence)]).collect();
         Screen { headers: false, ..screen }.table_or_list(&["", ""], rows, &[])
     };
-    let passes = Some(wide::describe_passes(status, screen)).filter(|_| !status.passes.need_action());
-    let passes = passes.map(|passes| screen.wrap(&passes, 0) + "\n").unwrap_or_default();
+    let shows_passes = !status.passes.need_action() && omitted < Omitted::HealthyPasses;
+    let passes = if shows_passes { screen.wrap(&wide::describe_passes(status, screen), 0) + "\n" } else { String::new() };
     let mut history = describe_history(status, if omitted < Omitted::NamesInHistory { Names::Listed } else { Names::Omitted });
     if omitted >= Omitted::RoutineHistory && !has_only_holds(status) {
         history.retain(|Styled(_, tone)| *tone != Tone::Plain);
@@ -116,12 +120,29 @@ fn render_without(omitted: Omitted, status: &Status, screen: Screen) -> String {
     }
     past.sort_by_key(|(pool, _)| *pool);
     let more = if omitted == Omitted::Nothing { "" } else { "Use -o json for more.\n" };
-    for part in [table(present_rows(status, omitted)), table(past), screen.lines(&history), passes + more] {
-        if !part.is_empty() {
-            text += &format!("\n{part}");
-        }
+    let parts = [table(present_rows(status, omitted)), table(past), screen.lines(&history), passes + more];
+    let rest = String::from_iter(parts.iter().filter(|part| !part.is_empty()).map(|part| format!("\n{part}")));
+    // The message of a node that keeps failing has its own link.
+    if !text.contains(RUNBOOK) && !rest.contains(RUNBOOK) {
+        text.extend(alert_of_failure(status).map(|alert| format!("See {RUNBOOK}#{}\n", alert.to_lowercase())));
     }
-    text
+    text + &rest
+}
+
+/// Returns the alert of the most serious failure, if the screen asks for action. Its section of the runbook has the steps.
+fn alert_of_failure(status: &Status) -> Option<String> {
+    let has_stuck_drain = status.needs_you.iter().any(|note| note.reason == Kind::DrainStuck);
+    if let Some(outage) = status.needs_you.iter().find(|note| note.reason.is_outage()) {
+        outage.reason.alert()
+    } else if has_stuck_drain {
+        Kind::DrainStuck.alert()
+    } else if status.passes.last.as_ref().is_some_and(|last| last.exit_code != 0) {
+        Kind::Unjudged.alert()
+    } else if !status.needs_you.is_empty() && status.failed.iter().any(|failed| failed.attempts > 0) {
+        Some("NoderotationRotationFailed".into())
+    } else {
+        None
+    }
 }
 
 /// Whether nothing has failed, and the only problems are held nodes. Those can last for weeks, in which users still want

@@ -33,6 +33,8 @@ pub fn flaw(screen: &str) -> Option<&'static str> {
         Some("it asks for an action")
     } else if screen.matches(" failed attempt").count() > 1 {
         Some("failed attempts have several lines")
+    } else if screen.starts_with("Action needed") && screen.contains("fail") && screen.matches("docs/runbook.md#").count() != 1 {
+        Some("it doesn't name one section of the runbook")
     } else if screen.matches('(').count() != screen.matches(')').count() {
         Some("a parenthesis is not closed")
     } else {

@@ -1,7 +1,11 @@
 //! Describes the safeguards that a NodePool gives up under its generated policy.
 
 use super::choice::general_budget;
-use crate::{policy::ReplacementMethod, world::scenario::Rule};
+use crate::{
+    api::budget::{forbidding, has_all_reasons, of_others},
+    policy::ReplacementMethod,
+    world::scenario::Rule,
+};
 
 /// Returns sentences about the safeguards and disruption budgets that the policy bypasses, or `None` if there are none.
 pub fn describe(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
@@ -15,8 +19,13 @@ pub fn describe(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
                         workload on one node.";
     let by_drift = "Karpenter itself drains its nodes for a new node image (AMI). Only a PDB keeps those drains from overlapping, so a \
                     workload without one can have an outage.";
+    let mut general = of_others(&spec.pool);
+    general.retain(has_all_reasons);
+    let is_closed = forbidding(&general).is_some();
+    let despite_zero = "Its disruption budget of 0 nodes doesn't stop rotations. To stop them, freeze the NodePool.";
     let sentences = [
-        (at_a_time > budget).then_some(above_budget.as_str()),
+        is_closed.then_some(despite_zero),
+        (at_a_time > budget && !is_closed).then_some(above_budget.as_str()),
         (settings.by == ReplacementMethod::Karpenter).then_some(by_karpenter),
         settings.drift_in_windows.then_some(by_drift),
     ];

@@ -41,3 +41,10 @@ fn a_forecast_assumes_that_a_nodepool_which_was_just_edited_becomes_ready() {
     let fleet = pool("web", 2, 5, &json!({"status": {"conditions": [ready]}}));
     assert!(try_init(&fleet, &["--from", "2026-12-01T00:00:00Z", "--window", NIGHTS]).unwrap().is_safe);
 }
+
+#[test]
+fn a_budget_of_zero_for_all_reasons_is_said_not_to_stop_rotations() {
+    let says_so =
+        |budget: Value| report(&init(&pool("web", 2, 5, &with_budgets(json!([budget]))), NIGHTS)).contains("doesn't stop rotations");
+    assert_eq!([json!({"nodes": "0"}), json!({"nodes": "0", "reasons": ["Drifted"]})].map(says_so), [true, false]);
+}

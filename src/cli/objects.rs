@@ -39,6 +39,7 @@ mod signs;
 mod text;
 mod tree;
 pub mod unread;
+mod variables;
 mod yaml;
 
 use diagnostic::{Diagnostic, FileObject, Severity};
@@ -85,6 +86,7 @@ impl Input {
     /// Adds the objects in these files and directories, where `-` is standard input. Fails if a file can't be read.
     pub fn read(mut self, arguments: &[PathBuf]) -> Result<Self, String> {
         files::add_all(&mut self, arguments)?;
+        variables::report(&mut self);
         let bound = |(claim, name): (_, String)| Some((claim, Volume::Bound { terms: self.affinities.get(&name)?.clone(), name }));
         if let Some(fleet) = &mut self.fleet {
             fleet.volumes = std::mem::take(&mut self.bindings).into_iter().filter_map(bound).collect();

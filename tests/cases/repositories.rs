@@ -215,3 +215,19 @@ fn a_large_repository_with_a_link_to_itself_is_read_in_seconds() {
     symlink("..", repository.0.path().join("apps/root")).unwrap();
     taking(0..60, || repository.run(CHECK)).exits(0).prints("the first of 10000 files");
 }
+
+#[test]
+fn variables_in_labels_and_taints_get_one_note_unless_a_policy_selects_by_them() {
+    let mut pool: Value = serde_yaml_ng::from_str(POOL).unwrap();
+    pool["metadata"]["labels"] = json!({"cluster": "${cluster_name}", "${domain}/team": "a"});
+    let taints = json!([{"key": "${domain}/gpu", "value": "${gpu:=true}", "effect": "NoSchedule"}]);
+    pool["spec"]["template"] = json!({"metadata": {"labels": {"cluster": "eks-${cluster_name}"}}, "spec": {"taints": taints}});
+    let repository = Repository::new().with("nodes/pool.yaml", pool.to_string());
+    for command in [CHECK, SIMULATE, INIT] {
+        let said = repository.run(command).exits(0).to_string();
+        assert_eq!(said.matches("render the template").count(), 1, "{said}");
+    }
+    let mut policy: Value = serde_yaml_ng::from_str(POLICY).unwrap();
+    policy["spec"]["nodePoolSelector"] = json!({"matchExpressions": [{"key": "cluster", "operator": "NotIn", "values": ["prod"]}]});
+    repository.with("nodes/policy.yaml", policy.to_string()).is_refused("", "a policy selects by this label: render the template");
+}

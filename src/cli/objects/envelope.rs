@@ -8,6 +8,8 @@ use crate::policy::{
 };
 
 pub const KIND: &str = "RotationPolicy";
+/// How a variable of Flux or `envsubst` begins.
+pub const VARIABLE: &str = "${";
 
 /// Defines a field type from its parser and error message, for fields outside the RotationPolicy schema.
 pub const fn kind<T>(message: &'static str, read: fn(&Value) -> Option<T>) -> Kind<T> {
@@ -24,10 +26,11 @@ const PREFIX: Kind<String> = Kind { read: |value| string_if(value, |prefix| is_s
 const KEY: Kind<String> = kind("must be a key such as team or example.com/team", |value| {
     string_if(value, |key| is_label_key(key) && key.split_once('/').is_none_or(|(prefix, _)| is_subdomain(prefix)))
 });
+const LABEL_KEY: Kind<String> = Kind { read: |value| variable(value).or_else(|| (KEY.read)(value)), ..KEY };
 /// A label value. The API server reads null as an empty string.
 pub const LABEL: Kind<String> = kind("must be a quoted label value of at most 63 characters", |value| {
     let text = if value.is_null() { "" } else { value.as_str()? };
-    (text.is_empty() || is_label_key(text) && !text.contains('/')).then(|| text.to_owned())
+    (text.is_empty() || is_label_key(text) && !text.contains('/')).then(|| text.to_owned()).or_else(|| variable(value))
 });
 pub const ANNOTATION: Kind<String> =
     kind("must be a quoted string", |value| if value.is_null() { Some(String::new()) } else { value.as_str().map(str::to_owned) });
@@ -44,7 +47,7 @@ pub fn problems(object: &Value, version: &Kind<()>, spec: fn(&mut Reader<'_>)) -
                 metadata.require(&["name"]);
             }
             metadata.value("name", "", &NAME);
-            metadata.map("labels", "", &KEY, &LABEL);
+            metadata.map("labels", "", &LABEL_KEY, &LABEL);
             metadata.map("annotations", "", &KEY, &ANNOTATION);
             metadata.allow(&["creationTimestamp", "deletionGracePeriodSeconds", "deletionTimestamp", "finalizers", "generation"]);
             metadata.allow(&["managedFields", "namespace", "ownerReferences", "resourceVersion", "selfLink", "uid"]);
@@ -60,6 +63,11 @@ pub fn is_subdomain(text: &str) -> bool {
     let is_part =
         |part: &str| part.starts_with(is_edge) && part.ends_with(is_edge) && part.chars().all(|inner| is_edge(inner) || inner == '-');
     text.len() <= 253 && text.split('.').all(is_part)
+}
+
+/// Returns the value if it is a string with a variable, such as `${cluster_name}`.
+pub fn variable(value: &Value) -> Option<String> {
+    string_if(value, |text| text.contains(VARIABLE))
 }
 
 /// Returns the value if it is a string that passes the given check.

@@ -4,7 +4,7 @@
 use chrono::TimeDelta;
 use serde_json::Value;
 
-use super::envelope::{self, ANNOTATION, LABEL, is_subdomain, kind, string_if};
+use super::envelope::{self, ANNOTATION, LABEL, is_subdomain, kind, string_if, variable};
 use crate::{
     api::{
         budget::{ENTRIES, Nodes},
@@ -38,7 +38,8 @@ const OPERATOR: Kind<String> = kind("must be In, NotIn, Exists, DoesNotExist, Gt
     string_if(value, |operator| ["In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt", "Gte", "Lte"].contains(&operator))
 });
 const MIN_VALUES: Kind<u64> = kind("must be an integer from 1 to 50", |value| value.as_u64().filter(|count| (1..=50).contains(count)));
-const NAME: Kind<String> = kind("must be a name such as \"true\" or example.com/gpu, in quotes", |value| string_if(value, is_name));
+const NAME: Kind<String> =
+    kind("must be a name such as \"true\" or example.com/gpu, in quotes", |value| string_if(value, is_name).or_else(|| variable(value)));
 const EFFECT: Kind<String> = kind("must be NoSchedule, PreferNoSchedule or NoExecute", |value| {
     string_if(value, |effect| ["NoSchedule", "PreferNoSchedule", "NoExecute"].contains(&effect))
 });

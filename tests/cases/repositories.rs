@@ -231,3 +231,17 @@ fn variables_in_labels_and_taints_get_one_note_unless_a_policy_selects_by_them()
     policy["spec"]["nodePoolSelector"] = json!({"matchExpressions": [{"key": "cluster", "operator": "NotIn", "values": ["prod"]}]});
     repository.with("nodes/policy.yaml", policy.to_string()).is_refused("", "a policy selects by this label: render the template");
 }
+
+#[test]
+fn a_file_that_is_only_a_patch_is_not_read_unless_it_is_named() {
+    let limits = POOL.replace("template: {spec: {}}", "limits: {cpu: 100}");
+    for patches in ["patches: [{path: a-limits.yaml}]", "patchesStrategicMerge: [../prod/a-limits.yaml]"] {
+        let repository = Repository::new().with("prod/a-limits.yaml", &limits).with("prod/kustomization.yaml", patches);
+        for command in [CHECK, SIMULATE, INIT] {
+            let said = repository.run(command).exits(0).to_string();
+            assert!(said.contains("`kubectl kustomize ./prod`"), "{said}");
+        }
+        repository.run("check -f prod/a-limits.yaml").exits(1).prints("spec.template");
+        repository.with("dev/kustomization.yaml", "resources: [../prod/a-limits.yaml]").run(CHECK).exits(1).prints("spec.template");
+    }
+}

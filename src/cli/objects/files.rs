@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use super::{
     INVALID_YAML, Input, Position,
     diagnostic::Diagnostic,
+    kustomization,
     paths::{self, Origin},
     signs::{self, Reach},
     unread,
@@ -26,16 +27,20 @@ struct Skipped {
 /// Adds the objects of these files and directories to `input`. Fails if a file can't be read, and can't be skipped.
 pub fn add_all(input: &mut Input, arguments: &[PathBuf]) -> Result<(), String> {
     let mut skipped = Skipped::default();
-    paths::for_each_file(arguments, |path, origin| match origin {
-        Origin::Named => add_named(input, path),
-        Origin::Directory => add_or_skip(input, path, &mut skipped),
-        Origin::PoolTemplate => {
-            let file = path.to_string_lossy();
-            input.first_file.get_or_insert_with(|| file.to_string());
-            input.flaws.push(unread::pool_warning(&file, Position::START));
-            Ok(())
+    let files = paths::all_files(arguments)?;
+    let patches = kustomization::patch_files(files.iter().map(|(path, _)| path.as_path()));
+    for (path, origin) in &files {
+        match origin {
+            Origin::Named => add_named(input, path)?,
+            Origin::Directory if patches.contains(&paths::identity(path)) => {}
+            Origin::Directory => add_or_skip(input, path, &mut skipped)?,
+            Origin::PoolTemplate => {
+                let file = path.to_string_lossy();
+                input.first_file.get_or_insert_with(|| file.to_string());
+                input.flaws.push(unread::pool_warning(&file, Position::START));
+            }
         }
-    })?;
+    }
     if has_pool_or_policy(input) {
         return Ok(());
     }

@@ -1,11 +1,16 @@
-//! Warns of a Kustomization whose output differs from the files that it lists.
+//! Finds the patches of Kustomizations, which make their output differ from the files that they list.
 
-use std::{cmp::Reverse, path::Path};
+use std::{
+    cmp::Reverse,
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
 use serde_json::Value;
 
 use super::{
     diagnostic::{Diagnostic, FileObject, Severity},
+    paths::{self, Origin},
     signs::{self, Reach},
 };
 use crate::api::safe_text::shell_word;
@@ -23,6 +28,27 @@ pub fn is_kustomization(object: &FileObject) -> bool {
         "" => FILE_NAMES.iter().any(|name| Path::new(&object.file).ends_with(name)),
         group => group == "kustomize.config.k8s.io" || group == FLUX_GROUP,
     }
+}
+
+/// Returns the identities of the files that the Kustomizations among these files name as a patch, and none as a resource.
+pub fn patch_files<'a>(files: impl Iterator<Item = &'a Path>) -> BTreeSet<PathBuf> {
+    let (mut patches, mut resources) = (BTreeSet::new(), BTreeSet::new());
+    for file in files.filter(|file| FILE_NAMES.iter().any(|name| file.ends_with(name))) {
+        let mut value = Value::Null;
+        // Its errors are reported when it is read as an object.
+        let _ = paths::open_with(file, Origin::Directory, |_, text| {
+            let _ = text.for_each_object(&mut |node| value = node.json());
+            Ok(())
+        });
+        let named_in = |field: &str| {
+            let entries = value[field].as_array().into_iter().flatten();
+            let names = entries.filter_map(|entry| entry.as_str().or(entry["path"].as_str()));
+            Vec::from_iter(names.map(|name| paths::identity(&file.parent().unwrap_or(file).join(name))))
+        };
+        patches.extend(PATCHES.into_iter().flat_map(named_in));
+        resources.extend(named_in("resources"));
+    }
+    &patches - &resources
 }
 
 /// Returns what the patches of a Kustomization or Component may reach, and a warning with the command that builds it.

@@ -29,10 +29,15 @@ pub enum Origin {
     PoolTemplate,
 }
 
-/// Calls `visit` once for each file, in the order of the arguments. A directory's files are sorted by path.
-pub fn for_each_file(arguments: &[PathBuf], mut visit: impl FnMut(&Path, Origin) -> Result<(), String>) -> Result<(), String> {
-    let identity = |path: &PathBuf| fs::canonicalize(path).unwrap_or_else(|_| path.clone());
-    let named = BTreeSet::from_iter(arguments.iter().map(identity));
+/// Returns what is the same for all paths of one file.
+pub fn identity(path: &Path) -> PathBuf {
+    fs::canonicalize(path).unwrap_or_else(|_| path.into())
+}
+
+/// Returns each file once, in the order of the arguments. A directory's files are sorted by path.
+pub fn all_files(arguments: &[PathBuf]) -> Result<Vec<(PathBuf, Origin)>, String> {
+    let named = BTreeSet::from_iter(arguments.iter().map(|path| identity(path)));
+    let mut all = Vec::new();
     let mut seen = BTreeSet::new();
     for argument in arguments {
         let files = if argument.is_dir() { files_under(argument)? } else { vec![(argument.clone(), Origin::Named)] };
@@ -41,11 +46,11 @@ pub fn for_each_file(arguments: &[PathBuf], mut visit: impl FnMut(&Path, Origin)
             let origin = if named.contains(&identity) { Origin::Named } else { origin };
             // A file that is read twice would look like two policies of the same name.
             if seen.insert(identity) {
-                visit(&path, origin)?;
+                all.push((path, origin));
             }
         }
     }
-    Ok(())
+    Ok(all)
 }
 
 /// Calls `read` with the name and the contents of a file.
@@ -136,12 +141,8 @@ mod tests {
     fn names(folder: &Path, arguments: &[&str]) -> Result<Vec<String>, String> {
         let paths: Vec<PathBuf> = arguments.iter().map(|name| folder.join(name)).collect();
         let short = |text: String| text.replace(&format!("{}/", folder.display()), "");
-        let mut names = Vec::new();
-        let read = for_each_file(&paths, |path, origin| {
-            names.push(short(path.display().to_string()));
-            open_with(path, origin, |_, _| Ok(()))
-        });
-        read.map(|()| names).map_err(short)
+        let read = |(path, origin): &(PathBuf, Origin)| open_with(path, *origin, |_, _| Ok(())).map(|()| short(path.display().to_string()));
+        all_files(&paths).and_then(|files| files.iter().map(read).collect()).map_err(short)
     }
 
     #[test]

@@ -104,7 +104,9 @@ fn an_invalid_file_that_may_define_a_nodepool_or_policy_is_refused() {
     let unversioned = POOL.replace("karpenter.sh/v1", "{{ .Values.version }}");
     let behind_an_error = format!("{CHART}---\n{POOL}");
     for text in [POOL.replace("web", "{{ .Values.name }}"), unversioned, behind_an_error, POLICY.replace("kind:", "kind")] {
-        Repository::new().with("other.yaml", text).is_refused("", "fix it, or pipe the rendered manifests into this command");
+        let repository = Repository::new().with("other.yaml", text);
+        repository.is_refused("", "fix it, or pipe the rendered manifests into this command");
+        repository.is_refused("", "name only the directories of your NodePools and policies");
     }
     Repository::new().with("other.yaml", POLICY.replace("01:00", "1:00")).is_refused("", "spec.maintenanceWindows[0].start");
     Repository::new().with("other.yaml", POLICY.replace("RotationPolicy", "Policy")).run(CHECK).exits(2).prints("[UnknownKind]");

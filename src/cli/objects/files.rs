@@ -14,7 +14,8 @@ use super::{
 const FIX_NAMED_FILE: &str = "Fix the file, render it if it is a template, or export it again if it is a dump";
 const EXPORT_AGAIN: &str = "The file looks like a dump of a cluster, so it isn't skipped: export it again";
 const FIX_OR_RENDER: &str = "The file may define a NodePool or RotationPolicy, so it isn't skipped: fix it, or pipe the rendered \
-                             manifests into this command, with `-f -`";
+                             manifests into this command, with `-f -`. If it isn't yours, name only the directories of your \
+                             NodePools and policies";
 
 /// The problems of the files that are skipped.
 #[derive(Default)]

@@ -221,3 +221,17 @@ async fn one_bad_node_has_one_short_entry_from_its_first_pod_until_it_is_repaire
     passes.operator("status --exit-code").await.succeeded();
     assert!(passes.says("plan").await.contains("No node will expire"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn status_puts_no_workload_on_the_node_of_another_and_says_how_to_stop_the_next_canary() {
+    let passes = with_bad_ami().await;
+    passes.restart(by_placeholder("web").with("surge.settleTimeout", "30s")).await;
+    passes.until_totals(&[("web", json!({"success": 2}))]).await;
+    let second_is_late = passes.operator("status").await.said();
+    passes.until("the NodePool halts", async || passes.count("NewNodesBad").await > 0).await;
+    let halted = passes.operator("status").await.said();
+    println!("{second_is_late}\n{halted}");
+    assert!(second_is_late.contains(" 0/1): ") && !second_is_late.contains(" 0/1, "), "two workloads are put on one node");
+    assert!(halted.contains("Rotations resume at") && halted.contains("`noderotation freeze"));
+}

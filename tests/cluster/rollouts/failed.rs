@@ -43,3 +43,25 @@ async fn two_failed_rollouts_keep_a_statefulset_off_the_ami_and_requests_finish_
     passes.kubectl("rollout status statefulset db").await;
     assert_eq!(gaps.end(), [""; 0]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn while_a_database_is_down_status_says_that_two_failed_rollouts_have_stopped_rotations() {
+    let passes = start(Options { pod_ready_delay: Duration::from_secs(1), ..Options::default() }).await.with(&["--scheduled"]);
+    passes.install(&pool("web").budget("0")).await;
+    deploy_stateful(&passes, &Workload::new("db", "web").cpu("5").without_budget()).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    passes.launch_singles("web", 3).await;
+    passes.kubectl("label namespace default noderotation.io/move=rollout").await;
+    spoil_new_pods_if(&passes, "request.namespace == 'default'").await;
+    let policy = by_placeholder("web").with("surge.readyTimeout", "50s").with("surge.failurePause", "10s");
+    passes.restart(policy.with("surge.settleTimeout", "20s")).await;
+
+    passes.until_totals(&[("web", json!({"success": 1, "failure": 2}))]).await;
+    passes.keep_running(15).await;
+    let (status, plan) = (passes.operator("status").await.said(), passes.operator("plan").await.said());
+    println!("{status}\n{plan}");
+    let (_, rest) = plan.split_once("nothing starts until ").unwrap();
+    let time = rest.split([' ', '.']).nth(3).unwrap();
+    assert!(status.split_once("Rotations resume at ").is_some_and(|(_, rest)| rest.split('.').next().unwrap().ends_with(time)));
+}

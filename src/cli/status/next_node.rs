@@ -28,11 +28,16 @@ pub fn notes(look: &Look, forecasts: &Forecasts, problems: &[Note]) -> Vec<Note>
         if (seen.window.is_none() && !may_be_bad) || seen.are_nodes_bad || is_frozen {
             continue;
         }
-        let reported = step.events().filter(|event| Kind::of(event).is_some_and(Kind::needs_action)).map(|event| event.claim());
-        let listed = Vec::from_iter(reported.chain(seen.flights().map(|flight| flight.claim.as_str())));
+        let reported = step.events().filter(|event| Kind::of(event).is_some_and(Kind::needs_action));
+        let reported = Vec::from_iter(reported.map(|event| event.claim()));
+        let has_own_entry = |node: &Node| {
+            // A repaired workload's hold is reported too, but doesn't delay its node.
+            let is_held = reported.contains(&node.claim.as_str()) && describe::shown_obstacle(node).is_some();
+            is_held || seen.flights().any(|flight| flight.claim == node.claim)
+        };
         let mut waiting = Vec::from_iter(forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes));
         waiting.retain(|node| node.due.is_some_and(|(_, since)| since <= look.now));
-        waiting.retain(|node| !matches!(node.fate, Fate::Leaving | Fate::Drifts) && !listed.contains(&node.claim.as_str()));
+        waiting.retain(|node| !matches!(node.fate, Fate::Leaving | Fate::Drifts) && !has_own_entry(node));
         notes.extend(describe_wait(look, step, &waiting).map(|message| Note::new(pool, Kind::NextNode, message)));
     }
     notes

@@ -78,7 +78,7 @@ struct Reading {
     promises: Vec<Promise>,
     /// The next start that `nodes` announces.
     next: Option<Time>,
-    held: Vec<String>,
+    open_ended: Vec<String>,
     retries: Vec<(String, Time)>,
     screens: String,
 }
@@ -223,8 +223,8 @@ fn read(night: &Night, minute: usize, verdict: &mut Verdict) -> (Reading, String
         }
     }
     said.extend(next.map(|at| Promise { node: None, at }));
-    let (held, retries) = (promises::held_nodes(&nodes), promises::retries(&nodes, look.now));
-    (Reading { minute, promises: said, next, held, retries, screens }, status)
+    let (open_ended, retries) = (promises::open_ended(&nodes), promises::retries(&nodes, look.now));
+    (Reading { minute, promises: said, next, open_ended, retries, screens }, status)
 }
 
 /// Compares a reading with the passes that followed it. `minutes` begin with the pass before the look.
@@ -246,7 +246,7 @@ fn compare_with_passes(reading: &Reading, minutes: &[Minute], verdict: &mut Verd
             verdict.judge(Flaw::UnannouncedStart, &format!("{node} was retried at {}", early.at), reading, until(early.at), false);
         }
     }
-    let is_unnamed = |minute: &&Minute| minute.started.iter().any(|node| !reading.held.contains(node));
+    let is_unnamed = |minute: &&Minute| minute.started.iter().any(|node| !reading.open_ended.contains(node));
     if let Some(first) = minutes[1..].iter().find(is_unnamed)
         && reading.next.is_none_or(|next| first.at + SLACK < next)
     {

@@ -283,7 +283,7 @@ pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds
     name_gates_of_flights(assessment, &mut nodes);
     retry::name_canary(context, assessment, from, &mut nodes);
     name_stop(context, stop_of, &mut nodes);
-    name_settling(context, assessment, &mut nodes);
+    name_settling(context, assessment, halt_end, &mut nodes);
     nodes.sort_by_key(Node::order);
     Forecast { nodes, rotation: derivation.t_rot_est }
 }
@@ -297,9 +297,11 @@ fn name_stop<'a>(context: &PoolContext<'_>, stop_of: impl Fn(&NodeClaim) -> Opti
     }
 }
 
-/// Sets the obstacle of each due node that waits for the workloads of the last drain, in an open window.
-fn name_settling(context: &PoolContext<'_>, assessment: &Assessment, nodes: &mut [Node]) {
-    let gate = assessment.gates.iter().find(|gate| gate.code == BlockerCode::Settling);
+/// Sets the obstacle of each due node that waits for the workloads of the last drain, in an open window. That includes
+/// a halt that ends by their recovery, because a retry can start before its end.
+fn name_settling(context: &PoolContext<'_>, assessment: &Assessment, halt_end: Option<Time>, nodes: &mut [Node]) {
+    let of_halt = halt_end.map(|_| Blocker::new(BlockerCode::Settling, "the workloads of the halt are recovering"));
+    let gate = assessment.gates.iter().find(|gate| gate.code == BlockerCode::Settling).or(of_halt.as_ref());
     let Some((gate, window)) = gate.zip(context.window()) else { return };
     for node in nodes {
         if matches!(node.fate, Fate::Replaced(_)) && node.due.is_some_and(|(_, from)| from < window.end) {

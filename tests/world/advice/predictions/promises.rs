@@ -80,10 +80,11 @@ pub fn retries(screen: &str, now: Time) -> Vec<(String, Time)> {
     rows(screen).filter_map(retry).collect()
 }
 
-/// Returns the nodes for which `nodes` only gives the latest day. They may start at any time until then.
-pub fn held_nodes(screen: &str) -> Vec<String> {
-    let held = rows(screen).filter(|cells| cells[4].ends_with("at the latest") || cells[4].ends_with("by force"));
-    held.map(|cells| cells[0].into()).collect()
+/// Returns the nodes for which `nodes` gives only the latest time, or says that it knows none. They may start earlier.
+pub fn open_ended(screen: &str) -> Vec<String> {
+    let is_open =
+        |when: &str| when.starts_with("by ") || when.ends_with("at the latest") || when.ends_with("by force") || when == "unknown";
+    rows(screen).filter(|cells| is_open(cells[4])).map(|cells| cells[0].into()).collect()
 }
 
 /// Returns each workload that lacks Pods, with the nodes on which `status` puts it: `on A, B (shop/cart 0/1)`.

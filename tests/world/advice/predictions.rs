@@ -55,7 +55,8 @@ enum Flaw {
 enum Excuse {
     /// Somebody has frozen, unfrozen, pinned or requested something since the look.
     UserActed,
-    /// An attempt has failed, a workload has broken or recovered, or a halt has begun or ended since the look.
+    /// An attempt has failed or been the first to succeed after that, a workload has broken or recovered, or a halt has begun
+    /// or ended since the look.
     TroubleChanged,
     /// The time is an estimate of how long the rotation in flight, or the start of its Pods, takes.
     Estimate,
@@ -180,10 +181,12 @@ fn record(night: &Night, trouble: &Trouble, seen: &Assessment) -> Minute {
     let last_request = claims().filter_map(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED)).max();
     let user_input = [pool.annotation(keys::FREEZE), last_request, trouble.pinned_at.map(|_| "pinned")];
     let is_settling = seen.gates.iter().any(|gate| gate.code == BlockerCode::Settling);
+    let failed_at = pool.annotation(keys::LAST_FAILURE_AT);
+    let has_succeeded_since = failed_at.is_some() && pool.annotation(keys::LAST_ROTATION_AT) > failed_at;
     Minute {
         at: world.now,
         user_input: user_input.map(|input| input.unwrap_or_default().to_owned()).into(),
-        trouble: format!("{:?}", (pool.annotation(keys::LAST_FAILURE_AT), seen.not_back, seen.are_nodes_bad)),
+        trouble: format!("{:?}", (failed_at, has_succeeded_since, seen.not_back, seen.are_nodes_bad)),
         is_moving: !started.is_empty() || seen.flights().next().is_some() || is_settling || down(&world).len() > seen.down,
         started,
     }

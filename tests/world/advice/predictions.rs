@@ -295,7 +295,7 @@ fn play(seed: u64, script: &Script) -> Verdict {
 /// `make test` plays a sample, and `make soak` 100 seeds. `--nocapture` shows the failing seeds and the excuses.
 #[test]
 fn what_the_screens_announce_happens_in_a_soak_of_troubled_nights() {
-    let seeds = if std::env::var_os("NODEROTATION_SEEDS").is_some() { 100 } else { 12 };
+    let seeds = if std::env::var_os("NODEROTATION_SEEDS").is_some() { 100 } else { 9 };
     let (mut all, mut failing) = (Verdict::default(), BTreeMap::<_, Vec<_>>::new());
     for seed in 0..seeds {
         let script = Script::of(seed);

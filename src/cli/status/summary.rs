@@ -52,7 +52,7 @@ enum Omitted {
     Waits,
     /// The failed attempts, if the first lines show a problem.
     FailedAttempts,
-    /// The progress of restarts and drift replacements, which failed attempts have made uncertain.
+    /// The progress of restarts and drift replacements, which failures have made uncertain.
     Progress,
     /// Why the last attempt failed.
     LastFailure,
@@ -83,9 +83,11 @@ fn allowed_omissions(status: &Status, screen: Screen) -> Vec<Omitted> {
     if has_failed_attempt || has_earlier_harm || has_problem(status, screen) {
         steps.extend([Omitted::NamesInHistory, Omitted::RoutineHistory, Omitted::SimilarProblems, Omitted::Waits]);
     }
+    if has_failed_attempt || (has_earlier_harm && has_problem(status, screen)) {
+        steps.extend([Omitted::FailedAttempts, Omitted::Progress]);
+    }
     if has_failed_attempt {
-        steps.extend([Omitted::FailedAttempts, Omitted::Progress, Omitted::LastFailure, Omitted::Advice]);
-        steps.extend([Omitted::LaterProblems, Omitted::HealthyPasses]);
+        steps.extend([Omitted::LastFailure, Omitted::Advice, Omitted::LaterProblems, Omitted::HealthyPasses]);
     }
     steps
 }

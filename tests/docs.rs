@@ -242,11 +242,14 @@ fn every_command_is_run_by_a_test() {
         .collect();
     assert!(by_none.is_empty(), "\nhave a test run it (tests/cluster/delivery/commands.rs says which can):\n  {}\n", by_none.join("\n  "));
     let page = fs::read_to_string("docs/compatibility.md").unwrap();
-    let (_, untested) = page.split_once("\n## Untested\n").unwrap();
+    let contributing = fs::read_to_string("CONTRIBUTING.md").unwrap();
+    let (_, for_users) = page.split_once("\n## Untested\n").unwrap();
+    let (_, for_developers) = contributing.split_once("No test covers").unwrap();
+    let untested = [for_users, for_developers].concat();
     for command in BY_NOBODY {
         assert!(commands.iter().any(|other| other.text == command), "no page has {command:?} any more");
         let name = command.split(' ').take(2).collect::<Vec<_>>().join(" ");
-        assert!(untested.contains(&name), "docs/compatibility.md must say why no test runs {command:?}");
+        assert!(untested.contains(&name), "docs/compatibility.md or CONTRIBUTING.md must say why no test runs {command:?}");
     }
     let checks = fs::read_to_string("tests/tools/test").unwrap();
     for command in commands.iter().filter(|command| command.run_by() == Some(RunBy::Checks)) {

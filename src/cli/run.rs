@@ -73,7 +73,7 @@ pub struct RunArgs {
 
     /// If the API server can't be reached or the clock is wrong, exit only this long after the start [default: at once]
     ///
-    /// The CronJob sets 75s. Its next Pod avoids the node of one that is still running.
+    /// The CronJob sets this. Its next Pod avoids the node of one that is still running.
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_timeout, env = "NODEROTATION_LINGER")]
     linger: Option<Duration>,
 

@@ -1,5 +1,8 @@
 //! Abandons impossible rollouts of Deployments that are opted in by a Namespace label, without failing the attempt.
 //! `rollouts/best_effort.rs` has the rules.
+//!
+//! Outside a window, an impossible rollout cancels a timed-out attempt instead of leading to an eviction, unless the node
+//! has no time for another.
 
 use chrono::SubsecRound;
 

@@ -1,5 +1,8 @@
 //! Tracks the nodes that Karpenter launches for a placeholder. Karpenter keeps launching until the Pod is scheduled,
 //! and only removes the other nodes if the NodePool consolidates.
+//!
+//! After the first node that is too small, the placeholder grows to a whole node, and a second one fails the attempt. The
+//! first goes unnoticed if consolidation removes it before a pass sees it.
 
 use chrono::TimeDelta;
 

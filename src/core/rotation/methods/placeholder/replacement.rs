@@ -1,4 +1,7 @@
 //! Determines whether the replacement of an old node exists and can take over its Pods.
+//!
+//! The placeholder only proves that the node has room. The Pods are checked against its labels, taints, Pod count and
+//! host ports, and their anti-affinity and topology spread by hostname.
 
 use super::{phase::Rotation, ready};
 use crate::{

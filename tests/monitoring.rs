@@ -2,7 +2,11 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may panic anywhere")]
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::Path,
+};
 
 use noderotation::{cli::setup::DEFAULT_PLACEHOLDER_IMAGE, report::metrics::METRICS, rotation::report::problems};
 use serde_json::{Value, json};
@@ -61,17 +65,17 @@ fn each_reason_of_status_has_exactly_one_alert() {
     let (page, alerts) = (read("docs/monitoring.md"), alerts());
     let rule = |name: &str| alerts.iter().find(|alert| alert["alert"] == name).unwrap_or_else(|| panic!("there is no alert {name}"));
     let for_the_rest = rule("NoderotationActionNeeded");
-    let mut listed = Vec::new();
+    let mut documented = BTreeMap::from(problems::REASONS.map(|reason| (reason, format!("Noderotation{reason}"))));
     for row in page.lines().skip_while(|line| !line.starts_with("| Reasons")).skip(2).take_while(|line| line.starts_with('|')) {
         let cells = Vec::from_iter(row.split('|').map(str::trim));
-        for reason in cells[1].split('`').skip(1).step_by(2) {
-            assert_eq!(for_the_rest["expr"].to_string().contains(reason), rule(cells[2]) == for_the_rest, "{reason}");
-            assert_eq!(problems::Kind::named(reason).unwrap().alert().unwrap(), cells[2]);
-            listed.push(reason);
-        }
+        documented.extend(cells[1].split('`').skip(1).step_by(2).map(|reason| (reason, cells[2].to_owned())));
     }
-    assert_eq!(listed.len(), problems::Kind::ALL.iter().filter(|kind| kind.needs_action()).count());
-    assert_eq!(BTreeSet::from_iter(listed), problems::REASONS.into());
+    for (reason, alert) in &documented {
+        assert_eq!(for_the_rest["expr"].to_string().contains(reason), rule(alert) == for_the_rest, "{reason}");
+        assert_eq!(problems::Kind::named(reason).unwrap().alert().unwrap(), *alert);
+    }
+    assert_eq!(documented.len(), problems::REASONS.len());
+    assert_eq!(documented.len(), problems::Kind::ALL.iter().filter(|kind| kind.needs_action()).count());
 }
 
 #[test]

@@ -1,5 +1,9 @@
 //! Recognizes a due node that keeps getting new protected Jobs, as CI runners do. Its hold never ends unless it is
 //! cordoned. `placeholder/awaiting_jobs.rs` has the steps of that wait.
+//!
+//! Only Pods that finish by themselves may hold the node. Busy nodes take turns, after all nodes that can be replaced. A
+//! node is reported as held once a Job has run for [`LONGEST_WAIT`], once its Jobs have outlasted a cordon that began in
+//! the first half of a window, or if it expires before it could be cordoned.
 
 use chrono::TimeDelta;
 

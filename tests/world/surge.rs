@@ -119,7 +119,7 @@ fn a_pool_with_one_slot_has_no_annotation_of_parallel_rotations() {
     assert_eq!(night.outcomes(), Outcomes::of_successes(3));
 }
 
-/// `docs/cost.md` has this figure. Each cooldown removes the taints, and the next rotation sets them again.
+/// Each cooldown removes the taints, and the next rotation sets them again.
 #[test]
 fn ten_rotations_with_one_slot_patch_nodes_129_times() {
     let window = json!({"timezone": "UTC", "days": ["Mon-Sun"], "start": "02:00", "end": "07:00"});

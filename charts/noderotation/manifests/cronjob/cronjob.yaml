@@ -45,6 +45,7 @@ spec:
           enableServiceLinks: false
           nodeSelector:
             kubernetes.io/os: linux
+          # Passes don't tolerate cordons, so that their credentials stay off quarantined nodes.
           tolerations:
             # Otherwise this taint would send every pass to the new node, which nothing has tested yet.
             - {key: noderotation.io/due, operator: Exists}

@@ -30,7 +30,7 @@ use crate::{
     world::{
         client::FakeClient,
         fleet::desired_healthy,
-        history::Event,
+        history::{Condition, Event},
         models::World,
         run::{run, run_reporting},
     },
@@ -274,6 +274,18 @@ fn with_min_ready(mut objects: Objects) -> Objects {
     objects
 }
 
+/// Returns the conditions of the first NodePool, without the estimate of the next start during a rotation. That considers
+/// a hold only if the node's Pods have been read, and says so.
+fn conditions_without_estimates(world: &World) -> Vec<Condition> {
+    let mut conditions = Vec::from_iter(world.pools[0].conditions.values().cloned());
+    for condition in &mut conditions {
+        if let Some(estimate) = condition.message.find("Rotations resume around") {
+            condition.message.truncate(estimate);
+        }
+    }
+    conditions
+}
+
 #[test]
 fn a_forecast_that_keeps_its_facts_has_the_history_of_one_that_reads_them_on_demand() {
     let mut events = BTreeSet::new();
@@ -299,7 +311,7 @@ fn a_forecast_that_keeps_its_facts_has_the_history_of_one_that_reads_them_on_dem
         run_reporting(&kept, Some(&scenario.passes()), scenario.until, |_| ());
         let [on_demand, kept] = [on_demand, kept].map(RefCell::into_inner);
         assert_eq!(kept.history, on_demand.history, "seed {seed}");
-        assert_eq!(kept.pools[0].conditions, on_demand.pools[0].conditions, "seed {seed}");
+        assert_eq!(conditions_without_estimates(&kept), conditions_without_estimates(&on_demand), "seed {seed}");
         assert_eq!(kept.view.pools, on_demand.view.pools, "seed {seed}");
         events.extend(kept.history.iter().map(|entry| entry.event));
     }

@@ -101,7 +101,7 @@ async fn a_rollout_that_fails_on_a_new_node_warns_about_the_ami_and_offers_no_ev
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn an_attempt_whose_second_instance_is_still_young_says_that_it_never_joined() {
+async fn an_attempt_whose_second_instance_is_still_young_gives_its_age() {
     let passes = Passes::quick().await;
     passes.launch(&pool("web"), &single("api")).await;
     let old = passes.only_claim("web").await;
@@ -114,5 +114,5 @@ async fn an_attempt_whose_second_instance_is_still_young_says_that_it_never_join
     passes.until_totals(&[("web", json!({"failure": 1}))]).await;
     let screen = passes.says("status").await;
     println!("{screen}");
-    assert!(screen.contains("never joined the cluster") && screen.contains("has not registered after"));
+    assert!(screen.contains("was launched only") && !screen.contains("never joined"));
 }

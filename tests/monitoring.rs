@@ -65,10 +65,15 @@ fn each_reason_of_status_has_exactly_one_alert() {
     let (page, alerts) = (read("docs/monitoring.md"), alerts());
     let rule = |name: &str| alerts.iter().find(|alert| alert["alert"] == name).unwrap_or_else(|| panic!("there is no alert {name}"));
     let for_the_rest = rule("NoderotationActionNeeded");
-    let mut documented = BTreeMap::from(problems::REASONS.map(|reason| (reason, format!("Noderotation{reason}"))));
+    let mut documented = BTreeMap::new();
     for row in page.lines().skip_while(|line| !line.starts_with("| Reasons")).skip(2).take_while(|line| line.starts_with('|')) {
         let cells = Vec::from_iter(row.split('|').map(str::trim));
-        documented.extend(cells[1].split('`').skip(1).step_by(2).map(|reason| (reason, cells[2].to_owned())));
+        for reason in cells[1].split('`').skip(1).step_by(2) {
+            assert_eq!(documented.insert(reason, cells[2].to_owned()), None, "{reason} is in two rows");
+        }
+    }
+    for reason in problems::REASONS {
+        documented.entry(reason).or_insert(format!("Noderotation{reason}"));
     }
     for (reason, alert) in &documented {
         assert_eq!(for_the_rest["expr"].to_string().contains(reason), rule(alert) == for_the_rest, "{reason}");

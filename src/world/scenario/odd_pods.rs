@@ -15,7 +15,12 @@ use super::{
     tests::{day, scenario},
 };
 use crate::{
-    api::{keys, pod::Pod, shared::Shared, time::Time},
+    api::{
+        keys,
+        pod::Pod,
+        shared::Shared,
+        time::{Time, to_annotation},
+    },
     cluster::{Cluster, Failure},
     effect::{Effect, Outcome},
     fleet::{merged, typed},
@@ -279,8 +284,9 @@ fn with_min_ready(mut objects: Objects) -> Objects {
 fn conditions_without_estimates(world: &World) -> Vec<Condition> {
     let mut conditions = Vec::from_iter(world.pools[0].conditions.values().cloned());
     for condition in &mut conditions {
-        if let Some(estimate) = condition.message.find("Rotations resume around") {
-            condition.message.truncate(estimate);
+        if let Some((before, after)) = condition.message.split_once("Rotations resume around ") {
+            let after_time = &after[to_annotation(now()).len()..];
+            condition.message = format!("{before}Rotations resume around TIME{after_time}");
         }
     }
     conditions

@@ -99,20 +99,33 @@ async fn a_rollout_that_fails_on_a_new_node_warns_about_the_ami_and_offers_no_ev
     assert!(passes.says("status -o wide").await.contains("kubectl label namespace default"));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn an_attempt_whose_second_instance_is_still_young_gives_its_age() {
+/// Returns `status` after an attempt whose instances never register. The second is less than a minute old at the end.
+async fn status_after_two_instances(provisioning_estimate: &str) -> String {
     let passes = Passes::quick().await;
     passes.launch(&pool("web"), &single("api")).await;
     let old = passes.only_claim("web").await;
     passes.install(&pool("web").registration_delay("24h")).await;
-    passes.restart(by_placeholder("web").with("surge.readyTimeout", "100s")).await;
+    passes
+        .restart(by_placeholder("web").with("surge.readyTimeout", "100s").with("surge.provisioningEstimate", provisioning_estimate))
+        .await;
     passes.keep_running(60).await;
     // Karpenter does this after 15 minutes.
     passes.delete_claim(&name(&passes.newcomer("web", &old).await.unwrap())).await;
 
     passes.until_totals(&[("web", json!({"failure": 1}))]).await;
-    let screen = passes.says("status").await;
-    println!("{screen}");
-    assert!(screen.contains("was launched only") && !screen.contains("never joined"));
+    passes.says("status").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn an_attempt_whose_second_instance_is_still_young_gives_its_age() {
+    let screen = status_after_two_instances("100s").await;
+    assert!(screen.contains("was launched only") && !screen.contains("never joined"), "{screen}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn an_attempt_whose_second_instance_is_overdue_says_that_it_never_joined() {
+    let screen = status_after_two_instances("10s").await;
+    assert!(screen.contains("never joined the cluster") && screen.contains("has not registered after"), "{screen}");
 }

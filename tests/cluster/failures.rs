@@ -128,7 +128,9 @@ async fn status_tells_of_the_backoff(passes: &Passes, old: &[String]) {
     }
     let table = passes.operator("status unready -o wide").await;
     let row = table.stdout.lines().find(|line| line.contains(&old[2])).unwrap_or_else(|| panic!("{}", table.stdout));
-    assert!(row.contains("failed") && row.contains("(in 59m"), "{row}");
+    assert!(row.contains("failed"), "{row}");
+    // In the second of the failure, the whole backoff is left.
+    assert!(row.contains("(in 1h)") || row.contains("(in 59m"), "{row}");
 }
 
 /// A rollback deletes the new NodeClaim unless somebody else uses it.

@@ -44,8 +44,12 @@ pub const FAILED_ROLLOUTS: &str = "4688ae62";
 /// after failed rollouts was overridden.
 pub const EXCUSED: &str = "47931c1b";
 
+/// It has four overridden safeguards that are stored under their own names, and the drain of a Pod that selects its node by name.
+pub const OVERRIDES: &str = "2848624e";
+
 /// All versions after those of [`VERSIONS`].
-pub const LATER_VERSIONS: [&str; 9] = [LATER, PARALLEL, CANARY, WATCHES, VERDICTS, POSTPONED, PROBLEMS, FAILED_ROLLOUTS, EXCUSED];
+pub const LATER_VERSIONS: [&str; 10] =
+    [LATER, PARALLEL, CANARY, WATCHES, VERDICTS, POSTPONED, PROBLEMS, FAILED_ROLLOUTS, EXCUSED, OVERRIDES];
 
 pub fn file(name: &str) -> String {
     std::fs::read_to_string(format!("tests/promises/{name}")).unwrap()

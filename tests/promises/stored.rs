@@ -5,8 +5,8 @@ use noderotation::{api::time::to_annotation, clock::wall};
 use serde_json::{Value, json};
 
 use crate::recorded::{
-    CANARY, EXCUSED, FAILED_ROLLOUTS, LATER, LATER_VERSIONS, LEASE, PARALLEL, POSTPONED, PROBLEMS, Recorded, VERDICTS, VERSIONS, WATCHES,
-    file, pool,
+    CANARY, EXCUSED, FAILED_ROLLOUTS, LATER, LATER_VERSIONS, LEASE, OVERRIDES, PARALLEL, POSTPONED, PROBLEMS, Recorded, VERDICTS, VERSIONS,
+    WATCHES, file, pool,
 };
 
 /// The object of this pool in a list.
@@ -304,6 +304,29 @@ fn an_override_that_is_stored_under_a_shared_name_is_kept_and_shown() {
     let stored = json!([{"claim": "stopped-brst4", "safeguard": "Another node is the canary, and has not passed yet"}]);
     assert_eq!(of(&status["history"], "stopped")["current"]["yielded"], stored);
     cluster.run("status --rollouts").prints("stopped-brst4 (the wait for the outcome of earlier drains)");
+}
+
+#[test]
+fn overrides_that_are_stored_under_their_own_names_are_kept_and_shown() {
+    let cluster = Recorded::now(OVERRIDES);
+    assert!(!reports_unreadable(&cluster.ok("run --rollouts").log));
+    let status: Value = serde_json::from_str(&cluster.ok("status --rollouts -o json").stdout).unwrap();
+    for (pool, claim, safeguard) in [
+        ("faulty", "faulty-gsb6h", "EKS reports a fault on the new node"),
+        ("outages", "outages-gslsl", "Two drains have left workloads without a Ready Pod"),
+        ("pinned", "pinned-jf795", "A Pod selects its node by name"),
+        ("stopped", "stopped-d427z", "Two rollouts in a row have failed"),
+    ] {
+        assert_eq!(of(&status["history"], pool)["current"]["yielded"], json!([{"claim": claim, "safeguard": safeguard}]));
+        cluster.ok(&format!("status {pool} --rollouts -o wide")).prints(&format!("{claim} ({safeguard})"));
+    }
+}
+
+#[test]
+fn a_pinned_pod_that_a_drain_has_stranded_is_still_reported() {
+    let cluster = Recorded::now(OVERRIDES);
+    cluster.ok("run --rollouts");
+    cluster.ok("status pinned --rollouts -o json").prints("StatefulSet default/pinned");
 }
 
 #[test]

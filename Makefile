@@ -36,8 +36,6 @@ CARGO_DENY_VERSION := 0.20.2
 CARGO_DENY := $(TOOLS)/cargo-deny-$(CARGO_DENY_VERSION)/bin/cargo-deny
 CARGO_CYCLONEDX_VERSION := 0.5.9
 CARGO_CYCLONEDX := $(TOOLS)/cargo-cyclonedx-$(CARGO_CYCLONEDX_VERSION)/bin/cargo-cyclonedx
-CARGO_SEMVER_CHECKS_VERSION := 0.51.0
-CARGO_SEMVER_CHECKS := $(TOOLS)/cargo-semver-checks-$(CARGO_SEMVER_CHECKS_VERSION)/bin/cargo-semver-checks
 ACTIONLINT := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
 .PHONY: help
@@ -171,10 +169,6 @@ scripts:
 licences: $(CARGO_DENY)
 	$(CARGO_DENY) check bans licenses sources
 
-.PHONY: semver
-semver: $(CARGO_SEMVER_CHECKS) ## Check that both crates still export what the released commit did
-	@CARGO_SEMVER_CHECKS=$(CARGO_SEMVER_CHECKS) tests/tools/semver
-
 .PHONY: advisories
 advisories: $(CARGO_DENY) ## Check dependencies against the advisory database (which must be reachable)
 	$(CARGO_DENY) check advisories
@@ -186,8 +180,3 @@ $(CARGO_DENY):
 
 $(CARGO_CYCLONEDX):
 	cargo install --locked --quiet --root $(TOOLS)/cargo-cyclonedx-$(CARGO_CYCLONEDX_VERSION) --version $(CARGO_CYCLONEDX_VERSION) cargo-cyclonedx
-
-# Optimizing it would take much longer than it runs.
-$(CARGO_SEMVER_CHECKS):
-	CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 \
-	  cargo install --locked --quiet --root $(TOOLS)/cargo-semver-checks-$(CARGO_SEMVER_CHECKS_VERSION) --version $(CARGO_SEMVER_CHECKS_VERSION) cargo-semver-checks

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 /// The number of released lines, and their SHA-256. A release raises the number.
-const RELEASED: (usize, &str) = (1763, "f1ca65b34757458fa891d0d33513f9fa3df15f8095a8d110bcbb3da90996aaf2");
+const RELEASED: (usize, &str) = (1771, "9943115fd439383651e2ef65c683726ac703786d24d696ea1b5a6fccb19ff615");
 
 type Lines = BTreeSet<String>;
 

@@ -196,6 +196,42 @@ fn every_link_that_was_printed_leads_to_its_answer() {
     }
 }
 
+/// Runs a step of the release script in a tree with this changelog, where `gh` only prints the notes that it is given.
+/// Returns its output, or its error.
+fn run_release_step(step: &str, changelog: &str) -> Result<String, String> {
+    let tree = tempfile::tempdir().unwrap();
+    for folder in [".ci", "target"] {
+        fs::create_dir(tree.path().join(folder)).unwrap();
+    }
+    fs::copy(".ci/release", tree.path().join(".ci/release")).unwrap();
+    fs::write(tree.path().join("Cargo.toml"), "version = \"1.2.3\"\n").unwrap();
+    fs::write(tree.path().join("CHANGELOG.md"), changelog).unwrap();
+    let script = r#"gh() { [[ $4 == --notes-file ]] && cat "$5"; }; source .ci/release "$0""#;
+    let mut bash = std::process::Command::new("bash");
+    bash.args(["-c", script, step]).current_dir(&tree).env_clear().env("PATH", std::env::var_os("PATH").unwrap());
+    bash.envs([("GITHUB_SERVER_URL", "https://git.example.com"), ("GITHUB_REPOSITORY", "a/b"), ("GITHUB_REF_NAME", "v1.2.3")]);
+    let output = bash.envs([("REGISTRY", "registry.invalid"), ("TOKEN", "none")]).output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+}
+
+#[test]
+fn the_notes_of_a_release_are_the_first_section_of_the_changelog_with_absolute_links() {
+    let changelog = "# Changelog\n\n## New\n\n### Steps\n\n[a](docs/a.md#b), [c](#old), [d](https://d.example.com)\n\n## Old\n\nA step\n";
+    let files = "https://git.example.com/a/b/blob/v1.2.3";
+    let notes = format!("## New\n\n### Steps\n\n[a]({files}/docs/a.md#b), [c]({files}/CHANGELOG.md#old), [d](https://d.example.com)\n");
+    assert_eq!(run_release_step("announce", changelog), Ok(notes));
+    assert!(run_release_step("announce", &fs::read_to_string("CHANGELOG.md").unwrap()).is_ok());
+}
+
+#[test]
+fn a_release_without_notes_is_neither_built_nor_announced() {
+    for step in ["build", "announce"] {
+        let error = run_release_step(step, "# Changelog\n\n## New\n\n## Old\n\nA step\n").unwrap_err();
+        assert!(error.contains("CHANGELOG.md is missing or empty"), "{step}: {error}");
+    }
+}
+
 #[test]
 fn each_function_that_the_architecture_page_links_to_is_in_that_file() {
     let page = fs::read_to_string("ARCHITECTURE.md").unwrap();

@@ -43,7 +43,15 @@ pub fn snapshot(store: &Store) -> Snapshot {
         }
     };
     let pools = readable(store, "nodepools").into_iter().map(pool).collect();
-    Snapshot { now: store.now.unwrap(), pools, services: Vec::new(), jobs: Vec::new(), is_incident: false }
+    Snapshot {
+        now: store.now.unwrap(),
+        pools,
+        services: Vec::new(),
+        jobs: Vec::new(),
+        others: Vec::new(),
+        exhausted_pdbs: Vec::new(),
+        is_incident: false,
+    }
 }
 
 fn readable<T: DeserializeOwned>(store: &Store, plural: &str) -> Vec<Shared<T>> {

@@ -36,6 +36,8 @@ pub enum Theme {
     Jobs,
     /// One night of a larger cluster with nodes of three sizes. `mixed` builds it.
     Mixed,
+    /// Local volumes, long Jobs, and other things that a drain can destroy. `at_risk` adds them.
+    Losses,
 }
 
 impl Theme {
@@ -48,6 +50,7 @@ impl Theme {
             _ if scenario.calm => Some(Self::Calm),
             _ if Self::is_mixed(scenario.seed) => Some(Self::Mixed),
             2 => Some(Self::Busy),
+            5 | 11 => Some(Self::Losses),
             6 => Some(Self::Jobs),
             10 => Some(Self::Stuck),
             1 | 9 | 13 => Some(Self::FailingPods),
@@ -89,7 +92,7 @@ pub fn add_to_some(scenario: &mut Scenario) {
             let period = begin()..later(begin(), scenario.length * 2);
             scenario.pod_fault = Some(PodFault { period, symptom: Symptom::NeverReady, nodes: FaultyNodes::Any, workloads: FRAGILE });
         }
-        Theme::Calm | Theme::Jobs | Theme::Mixed | Theme::FailingPods => {
+        Theme::Calm | Theme::Jobs | Theme::Mixed | Theme::Losses | Theme::FailingPods => {
             let up = rng.random_range(60..=540);
             let crashes = [Symptom::Crash { up }, Symptom::CrashLoop { up, down: 300 }, Symptom::CrashLoop { up, down: 20 }];
             scenario.pod_fault = Some(PodFault {
@@ -122,7 +125,7 @@ fn add_streams_of_jobs(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
     }
 }
 
-fn remove_troubles(scenario: &mut Scenario) {
+pub fn remove_troubles(scenario: &mut Scenario) {
     scenario.model = Model { register: scenario.model.register.clone(), ..Model::default() };
     scenario.meddling.clear();
     scenario.one_in_faults = 0;

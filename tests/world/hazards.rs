@@ -19,8 +19,10 @@ use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 
 use crate::{
+    at_risk,
     canary::{oldest, terminate_in, with_single_workloads},
-    failing_pods, rollout_troubles,
+    failing_pods::{self, Theme},
+    rollout_troubles,
     scenario::{Meddling, Scenario, begin, one_of},
     ways::{add_slots, pin_the_oldest},
 };
@@ -50,6 +52,9 @@ pub fn add(mut scenario: Scenario) -> Scenario {
     }
     rollout_troubles::add_to_some(&mut scenario);
     failing_pods::add_to_some(&mut scenario);
+    if Theme::of(&scenario) == Some(Theme::Losses) {
+        at_risk::add(&mut scenario);
+    }
     scenario
 }
 

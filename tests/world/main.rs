@@ -6,6 +6,7 @@
 mod admission;
 mod advice;
 mod alerts;
+mod at_risk;
 mod breakpoint;
 mod broken;
 mod canary;

@@ -11,7 +11,7 @@ mod jobs;
 mod last_pods;
 mod moves;
 mod quiet;
-mod stranding;
+pub mod stranding;
 mod warnings;
 
 use crate::judges::history::History;
@@ -50,6 +50,19 @@ pub enum Exception {
     ReallyDown,
     /// It is the one node that a halted NodePool tries.
     Retry,
+    /// A user has requested the node, with its local volumes and Jobs.
+    LossRequested,
+    /// The Pod of a local volume has `noderotation.io/move: evict`.
+    MoveEvict,
+    /// The last chance overrides the hold of a service with `do-not-disrupt` or a PDB, and so that of a Job on its node.
+    JobBesideProtectedService,
+    /// Karpenter has chosen the drifted node that had the volume, the Job or the majority.
+    KarpentersOwnDrain,
+    /// The Pod selects its node by name.
+    PinnedPod,
+    EmptyDir,
+    EphemeralVolume,
+    OwnerlessPod,
     /// It is tried last, so each of its cases would be an objection without it.
     SettleTimeoutZero,
 }
@@ -86,6 +99,6 @@ pub fn cases(history: &History, is_healthy: bool) -> Vec<Case> {
 }
 
 /// The first exception that holds.
-fn first(exceptions: impl IntoIterator<Item = (Exception, bool)>) -> Option<Exception> {
+pub fn first(exceptions: impl IntoIterator<Item = (Exception, bool)>) -> Option<Exception> {
     exceptions.into_iter().find_map(|(exception, holds)| holds.then_some(exception))
 }

@@ -1,6 +1,8 @@
 //! Plays one simulated cluster with its faults and its operator, and lets all judges read its history.
 
 mod alone;
+mod known_losses;
+pub mod losses;
 mod missed_passes;
 mod pairs;
 mod scorecard;

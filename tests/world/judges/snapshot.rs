@@ -5,6 +5,7 @@ use std::{
     sync::Arc,
 };
 
+use chrono::TimeDelta;
 use noderotation::{
     api::{
         anchors::Anchor,
@@ -12,12 +13,15 @@ use noderotation::{
         keys,
         pod::Pod,
         shared::Shared,
-        time::Time,
+        time::{Time, from_api},
     },
     pods::{node_of, workload::Workload},
     policy::{Policy, Settings, resolve::governing},
     view::TERMINATING,
-    world::models::{World, pods::Phase},
+    world::{
+        fleet::NAMESPACE,
+        models::{World, pods::Phase},
+    },
 };
 
 #[derive(Clone)]
@@ -28,6 +32,10 @@ pub struct Snapshot {
     pub services: Vec<Service>,
     /// The Pods of Jobs.
     pub jobs: Vec<Replica>,
+    /// The Pods that belong to no service and to no Job.
+    pub others: Vec<Replica>,
+    /// The PDBs that allow no eviction. Each has the name of its workload.
+    pub exhausted_pdbs: Vec<String>,
     /// Whether `pauseWhile` has a result.
     pub is_incident: bool,
 }
@@ -51,6 +59,8 @@ pub struct Replica {
     pub is_starting: bool,
     pub is_ending: bool,
     pub is_on_bad_image: bool,
+    /// When it completes, if it is a Job's Pod and has a node.
+    pub finishes_at: Option<Time>,
 }
 
 #[derive(Clone, Default)]
@@ -92,9 +102,19 @@ impl Snapshot {
             let pods = workload.pods.iter().map(|id| Replica::of(world, *id)).collect();
             Some(Service { name: workload.name.clone()?, wanted: workload.wanted as usize, moved_at: workload.moved_at.clone(), pods })
         });
-        let jobs = world.workloads.iter().filter(|workload| workload.template.habits.job.is_some()).flat_map(|workload| &workload.pods);
-        let jobs = jobs.map(|id| Replica::of(world, *id)).collect();
-        Self { now: world.now, pools, services: services.collect(), jobs, is_incident: false }
+        let unnamed = world.workloads.iter().filter(|workload| workload.name.is_none()).flat_map(|workload| &workload.pods);
+        let (jobs, others) = unnamed.map(|id| Replica::of(world, *id)).partition(|pod| world.pods[&pod.id].origin.habits.job.is_some());
+        let exhausted = world.budgets(NAMESPACE).filter(|pdb| pdb.status.as_ref().is_some_and(|status| status.disruptions_allowed == 0));
+        let exhausted_pdbs = exhausted.filter_map(|pdb| pdb.metadata.name.clone()).collect();
+        Self { now: world.now, pools, services: services.collect(), jobs, others, exhausted_pdbs, is_incident: false }
+    }
+
+    pub fn pods(&self) -> impl Iterator<Item = &Replica> {
+        self.services.iter().flat_map(|service| &service.pods).chain(&self.jobs).chain(&self.others)
+    }
+
+    pub fn is_blocked_by_pdb(&self, pod: &Replica) -> bool {
+        self.exhausted_pdbs.iter().any(|name| pod.object.metadata.label("app") == Some(name))
     }
 
     pub fn pool(&self, name: &str) -> Option<&Pool> {
@@ -115,6 +135,7 @@ impl Service {
 impl Replica {
     fn of(world: &World, id: u32) -> Self {
         let pod = &world.pods[&id];
+        let started = pod.object.status.as_ref().and_then(|status| status.start_time.as_ref());
         Self {
             id,
             object: pod.object.clone(),
@@ -122,7 +143,12 @@ impl Replica {
             is_starting: pod.phase == Phase::Starting,
             is_ending: pod.phase == Phase::Ending,
             is_on_bad_image: pod.phase == Phase::Starting && world.is_on_bad_image(id),
+            finishes_at: pod.origin.habits.job.zip(started).map(|(work, started)| from_api(started) + TimeDelta::seconds(work)),
         }
+    }
+
+    pub fn is_protected(&self) -> bool {
+        self.object.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true")
     }
 
     pub fn node(&self) -> Option<&str> {

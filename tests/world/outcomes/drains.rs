@@ -17,7 +17,7 @@ use noderotation::{
 
 use crate::judges::{
     history::{History, StartKind},
-    snapshot::{Origin, Pool, Service, Snapshot, claim_of, command_begun},
+    snapshot::{Origin, Pool, Replica, Service, Snapshot, claim_of, command_begun},
 };
 
 /// The estimated launch and drain, and five late passes. The pause between two nodes is added.
@@ -134,6 +134,11 @@ impl Drain<'_> {
 
     pub fn is_asked_for(&self) -> bool {
         self.claim.metadata.stamp(keys::ROTATE_REQUESTED).time().is_some_and(|asked| asked <= self.now())
+    }
+
+    /// Returns the Pods on its node.
+    pub fn pods(&self) -> impl Iterator<Item = &Replica> {
+        self.cluster.pods().filter(|pod| pod.node() == Some(self.node()) && !pod.is_ending)
     }
 
     pub fn takes_ready_pod_of(&self, service: &Service) -> bool {

@@ -36,7 +36,7 @@ pub fn no_drain_strands_a_pod(history: &History, drains: &[Drain<'_>]) -> Vec<Ca
     cases
 }
 
-fn names_node(pod: &Pod) -> bool {
+pub fn names_node(pod: &Pod) -> bool {
     let selector = pod.spec.as_ref().and_then(|spec| spec.node_selector.as_ref());
     let has_hostname = selector.is_some_and(|selector| selector.contains_key(keys::HOSTNAME_LABEL));
     has_hostname || required_terms(pod).iter().any(|term| term.match_fields.is_some())

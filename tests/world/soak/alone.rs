@@ -105,8 +105,10 @@ fn scenario(seed: u64) -> Scenario {
     scenario
 }
 
-fn without_passes(mut scenario: Scenario) -> Scenario {
-    scenario.meddling.push((begin(), Meddling::StopPasses(scenario.trouble.num_minutes())));
+/// Stops the passes for good, and drops the deeds that wait for a rotation or would restart the passes.
+pub fn without_passes(mut scenario: Scenario) -> Scenario {
+    scenario.meddling.retain(|(_, deed)| !matches!(deed, Meddling::InFlight(..) | Meddling::StopPasses(_)));
+    scenario.meddling.push((begin(), Meddling::StopPasses(scenario.length.num_minutes() + 1)));
     scenario
 }
 

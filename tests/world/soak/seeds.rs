@@ -13,7 +13,7 @@ use std::{
 
 use serde_json::json;
 
-use super::{Price, Told, play};
+use super::{Price, Told, known_losses::play_seed, losses, play};
 use crate::{
     failing_pods::Theme,
     judges,
@@ -28,8 +28,15 @@ const FIXED_SEEDS: u64 = 2000;
 const LISTED_CASES: usize = 30;
 
 /// The most expirations in the worlds of each theme. Raise one only with a reason.
-const MOST_EXPIRATIONS: [(Theme, usize); 6] =
-    [(Theme::Calm, 4), (Theme::Busy, 3), (Theme::Stuck, 57), (Theme::FailingPods, 102), (Theme::Jobs, 170), (Theme::Mixed, 0)];
+const MOST_EXPIRATIONS: [(Theme, usize); 7] = [
+    (Theme::Calm, 4),
+    (Theme::Busy, 3),
+    (Theme::Stuck, 57),
+    (Theme::FailingPods, 102),
+    (Theme::Jobs, 170),
+    (Theme::Mixed, 0),
+    (Theme::Losses, 400),
+];
 
 /// Returns the most cases of an exception in all worlds.
 fn most_cases(exception: Exception) -> usize {
@@ -43,6 +50,9 @@ fn most_cases(exception: Exception) -> usize {
         Exception::AskedFor => 36,
         Exception::LargerHost => 10,
         Exception::KarpentersDrift => 8,
+        Exception::MoveEvict | Exception::EmptyDir | Exception::EphemeralVolume => 500,
+        Exception::JobBesideProtectedService | Exception::KarpentersOwnDrain => 80,
+        Exception::LossRequested | Exception::PinnedPod | Exception::OwnerlessPod => 50,
         Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }
@@ -66,7 +76,7 @@ pub fn number(name: &str) -> Option<u64> {
 }
 
 fn judge_names() -> impl Iterator<Item = &'static str> {
-    judges::JUDGES.iter().map(|(name, _)| *name).chain(outcomes::JUDGES.iter().map(|(name, _)| *name))
+    judges::JUDGES.iter().map(|(name, _)| *name).chain(outcomes::JUDGES.iter().map(|(name, _)| *name)).chain([losses::NAME])
 }
 
 impl Sums {
@@ -125,7 +135,7 @@ impl Sums {
 
 fn play_with_its_log(seed: u64) {
     let scenario = Scenario::of(seed);
-    let told = play(&scenario, None, None);
+    let told = play_seed(&scenario);
     println!("policy {}", scenario.policy);
     for spec in &scenario.pools {
         println!("pool {}", json!([spec.pool.metadata.name, spec.pool.spec.limits, spec.pool.spec.disruption]));
@@ -157,7 +167,7 @@ fn invariants_hold_in_every_world() {
             if only.as_ref().is_some_and(|only| !only.contains(&Theme::of(&scenario).map_or("None".into(), |theme| format!("{theme:?}")))) {
                 continue;
             }
-            let told = play(&scenario, None, None);
+            let told = play_seed(&scenario);
             if seed < FIXED_SEEDS {
                 of_fixed_seeds.lock().unwrap().add(&scenario, &told);
             }

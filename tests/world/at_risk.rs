@@ -1,0 +1,166 @@
+//! Adds what a drain can destroy to a cluster: local volumes, long Jobs, Pods that never restart, and nodes that must stay.
+
+use std::sync::Arc;
+
+use chrono::TimeDelta;
+use noderotation::{
+    api::{keys, time::later},
+    view::Volume,
+    world::{
+        fleet::{GivenPod, NAMESPACE, Placed, PoolSpec, WorkloadSpec},
+        size::Size,
+    },
+};
+use rand::{Rng, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use serde_json::{Value, json};
+
+use crate::{
+    failing_pods::remove_troubles,
+    jobs::add_runner,
+    scenario::{Meddling, Scenario, begin, one_of, pool},
+};
+
+/// The beginning of the names of the StatefulSets with local volumes.
+const LOCAL: &str = "local-";
+/// The names of the workloads with such a volume. Passes read neither kind, so their Pods don't show it.
+pub const EMPTY_DIR: &str = "empty-dir";
+pub const EPHEMERAL: &str = "ephemeral";
+
+/// How a PersistentVolume is local to its node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Disk {
+    NodeAffinity,
+    /// It has no node affinity, so its Pod starts on any node, without its data.
+    HostPath,
+}
+
+/// Whether the data of this PersistentVolumeClaim ends with its node, whatever passes make of its PersistentVolume.
+pub fn is_local(claim: &str) -> bool {
+    claim.strip_prefix("data-").is_some_and(|name| name.starts_with(LOCAL))
+}
+
+/// Adds some of each kind to the scenario of a seed.
+pub fn add(scenario: &mut Scenario) {
+    let rng = &mut Pcg64Mcg::seed_from_u64(scenario.seed ^ 0x1055);
+    if rng.random_bool(0.6) {
+        remove_troubles(scenario);
+    }
+    let moment = |rng: &mut Pcg64Mcg| later(begin(), TimeDelta::hours(rng.random_range(0..100)));
+    if rng.random_bool(0.3) {
+        scenario.pools.push(permanent_pool());
+        scenario.meddling.push((moment(rng), Meddling::ChangeTemplate));
+    }
+    if rng.random_bool(0.3) {
+        let spec = &mut scenario.pools[0];
+        spec.placed.push(database(spec, "quorum"));
+        let from = moment(rng);
+        scenario.model.bad_image = Some(from..later(from, TimeDelta::hours(90)));
+    }
+    if rng.random_bool(0.2) {
+        scenario.meddling.push((moment(rng), Meddling::Ask(rng.random_range(0..3))));
+    }
+    for pool in 0..scenario.pools.len() {
+        if rng.random_bool(0.35) {
+            let disk = one_of(rng, [Disk::NodeAffinity, Disk::HostPath]);
+            add_local_database(scenario, pool, disk, one_of(rng, [None, None, None, Some(keys::BY_EVICTION)]));
+        }
+        let spec = &mut scenario.pools[pool];
+        for _ in 0..one_of(rng, [0, 0, 1, 2]) {
+            let (node, hours) = (rng.random_range(0..spec.nodes.len()), one_of(rng, [2, 5, 11, 30]));
+            if has_grace_period(spec) {
+                add_runner(spec, node, hours * 3600, 100);
+            }
+        }
+    }
+    add_odd_pods(scenario, rng);
+    scenario.meddling.sort_by_key(|(at, _)| *at);
+}
+
+/// Whether drains are forced in this NodePool. Otherwise one under a long-running protected Pod outlasts the simulation.
+fn has_grace_period(spec: &PoolSpec) -> bool {
+    spec.nodes[0].grace.is_some()
+}
+
+/// Builds a NodePool by the usual recipe for nodes that must stay.
+pub fn permanent_pool() -> PoolSpec {
+    let mut spec = pool("permanent", 3, "Never", Some("1h"), 20);
+    spec.pool.spec.disruption = json!({"budgets": [{"nodes": "0"}]});
+    spec
+}
+
+/// Builds a StatefulSet with a PDB, and with a replica on each of the first three nodes.
+pub fn database(spec: &PoolSpec, name: &str) -> Placed {
+    let nodes = Vec::from_iter(spec.nodes.iter().take(3).map(|node| node.node.clone()));
+    let replicas = u32::try_from(nodes.len()).unwrap();
+    Placed { workload: WorkloadSpec { replicas, sticky: true, max_unavailable: Some(1), ..small(name) }, nodes }
+}
+
+/// Adds a database with local volumes to the NodePool of this index.
+pub fn add_local_database(scenario: &mut Scenario, pool: usize, disk: Disk, moves_by: Option<&'static str>) {
+    let spec = &mut scenario.pools[pool];
+    let name = format!("{LOCAL}{}", spec.pool.metadata.name);
+    let mut placed = database(spec, &name);
+    placed.workload.moves_by = moves_by;
+    for (ordinal, node) in placed.nodes.iter().enumerate() {
+        let claim = format!("data-{name}-{ordinal}");
+        let terms = match disk {
+            Disk::NodeAffinity => json!([{"matchExpressions": [{"key": keys::HOSTNAME_LABEL, "operator": "In", "values": [node]}]}]),
+            Disk::HostPath => json!([]),
+        };
+        let volume = Volume::Bound { name: claim.clone(), terms: serde_json::from_value(terms).unwrap() };
+        Arc::make_mut(&mut scenario.given.volumes).insert((NAMESPACE.into(), claim), volume);
+    }
+    spec.placed.push(placed);
+}
+
+/// Adds some Pods of the kinds that are rare in the other simulated clusters, each on any node of the first NodePool.
+fn add_odd_pods(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
+    let nodes = scenario.pools[0].nodes.len();
+    let mut draw_node = |probability| rng.random_bool(probability).then(|| rng.random_range(0..nodes));
+    let protected = |name| WorkloadSpec { is_protected: true, ..small(name) };
+    let kinds = [
+        (0.3, small("stream"), run_by_operator("FlinkDeployment", "stream")),
+        (0.3, protected("idle-runner"), run_by_operator("EphemeralRunner", "idle-runner")),
+        (0.15, protected("protected"), json!({})),
+        (0.15, small(EMPTY_DIR), json!({})),
+        (0.15, small(EPHEMERAL), json!({})),
+        (0.15, small("ownerless"), json!({"metadata": {"ownerReferences": null}})),
+    ];
+    for (probability, workload, patch) in kinds {
+        if let Some(node) = draw_node(probability).filter(|_| !workload.is_protected || has_grace_period(&scenario.pools[0])) {
+            add_pod(scenario, node, &workload, &patch);
+        }
+    }
+    if let Some(node) = draw_node(0.15) {
+        add_pinned_pod(scenario, node, "pinned");
+    }
+}
+
+pub fn small(name: &str) -> WorkloadSpec {
+    WorkloadSpec { name: name.into(), request: Size::pod(100, 64), ..WorkloadSpec::default() }
+}
+
+/// Returns the patch for a Pod with `restartPolicy: Never` that an operator of this kind recreates.
+pub fn run_by_operator(kind: &str, name: &str) -> Value {
+    let owner = json!({"apiVersion": "example.com/v1", "kind": kind, "name": name, "uid": name, "controller": true});
+    json!({"metadata": {"ownerReferences": [owner]}, "spec": {"restartPolicy": "Never"}})
+}
+
+/// Adds a workload whose only Pod selects the node of this index by its hostname.
+pub fn add_pinned_pod(scenario: &mut Scenario, node: usize, name: &str) {
+    let patch = json!({"spec": {"nodeSelector": {keys::HOSTNAME_LABEL: scenario.pools[0].nodes[node].node}}});
+    add_pod(scenario, node, &small(name), &patch);
+}
+
+/// Adds a workload's Pod with a merge patch to a node of the first NodePool. It has run there since the node's launch.
+pub fn add_pod(scenario: &mut Scenario, node: usize, workload: &WorkloadSpec, patch: &Value) {
+    let spec = &scenario.pools[0];
+    let node = &spec.nodes[node];
+    let mut pod = json!(workload.pod(&spec.pool, 0));
+    let metadata = json!({"uid": workload.name, "creationTimestamp": node.created});
+    json_patch::merge(&mut pod, &json!({"metadata": metadata, "spec": {"nodeName": node.node}, "status": {"startTime": node.created}}));
+    json_patch::merge(&mut pod, patch);
+    let object = serde_json::from_value(pod).unwrap();
+    Arc::make_mut(&mut scenario.given.pods).push(GivenPod { object, habits: workload.habits(), work_left: None });
+}

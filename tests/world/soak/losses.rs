@@ -1,0 +1,173 @@
+//! The judge of losses. It plays a cluster with passes and with Karpenter alone, and objects if a drain of ours destroys a
+//! local volume earlier, kills a protected Job that would have finished, or takes the majority of a workload that a bad
+//! node has hurt. It reads the Pods and the scenario, and none of our records.
+
+use std::cell::LazyCell;
+
+use chrono::TimeDelta;
+use noderotation::{
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        time::{Time, later},
+    },
+    pods::{is_ownerless, volume_claims},
+    world::{fleet::GRACE_PERIOD, models::pod_fault::FaultyNodes},
+};
+
+use super::{Told, alone::without_passes, play};
+use crate::{
+    at_risk::{EMPTY_DIR, EPHEMERAL, is_local},
+    defects::Defect,
+    judges::{
+        history::History,
+        snapshot::{Pool, Replica, Service, Snapshot},
+    },
+    outcomes::{
+        Case, Exception,
+        drains::{self, By, Drain},
+        first,
+        stranding::names_node,
+    },
+    scenario::{Scenario, begin},
+};
+
+pub const NAME: &str = "(losses)";
+
+/// Plays a scenario, and adds this judge's objections and exceptions to those of the others.
+pub fn play_and_compare(scenario: &Scenario, defect: Option<Defect>) -> Told {
+    let mut told = play(scenario, defect, None);
+    let alone = LazyCell::new(|| play(&without_passes(scenario.clone()), None, None));
+    let deleted_alone = |claim: &NodeClaim| deletion_time(&alone, claim);
+    let (history, drains) = (&told.history, drains::of(&told.history));
+    for drain in &drains {
+        let mut cases = destroyed_volumes(scenario, history, drain);
+        cases.extend(accepted_losses(drain));
+        cases.retain(|_| is_destroyed_before(history, drain, deleted_alone(drain.claim)));
+        cases.extend(killed_jobs(history, drain, deleted_alone));
+        cases.extend(lost_majorities(scenario, history, &drains, drain));
+        for Case { words, exception } in cases {
+            let words = format!("{NAME} {}: the drain of {} ({:?}) {words}", drain.now(), drain.name(), drain.by);
+            match exception.or(matches!(drain.by, By::Drift | By::UnwatchedDrift).then_some(Exception::KarpentersOwnDrain)) {
+                Some(exception) => told.exceptions.push((exception, words)),
+                None => told.wrong.push(words),
+            }
+        }
+    }
+    told
+}
+
+/// Returns when a NodeClaim is deleted without passes, or `None` for never. One that was launched during the simulation has
+/// no counterpart there, and would expire. Consolidation doesn't count, because it only removes empty nodes.
+fn deletion_time(alone: &Told, claim: &NodeClaim) -> Option<Time> {
+    let is_initial = claim.metadata.creation_timestamp <= Some(begin());
+    let deletion = alone.world.history.iter().find(|entry| is_initial && entry.claim == claim.metadata.name && entry.event.begins_drain());
+    deletion.map(|entry| entry.at).or(claim.deadline())
+}
+
+/// Returns each change of the cluster from the beginning of a drain until its NodeClaim is gone.
+fn changes_during<'a>(history: &'a History, drain: &'a Drain<'_>) -> impl Iterator<Item = (&'a Snapshot, &'a Snapshot)> {
+    let changes = history.moments[drain.begun - 1..].windows(2).map(|pair| (&pair[0].cluster, &pair[1].cluster));
+    changes.take_while(|(before, _)| has_claim(before, drain))
+}
+
+fn has_claim(cluster: &Snapshot, drain: &Drain<'_>) -> bool {
+    cluster.pool(drain.pool.name()).is_some_and(|pool| pool.claim(drain.name()).is_some())
+}
+
+fn is_destroyed_before(history: &History, drain: &Drain<'_>, limit: Option<Time>) -> bool {
+    let is_gone = changes_during(history, drain).any(|(_, after)| !has_claim(after, drain));
+    is_gone && limit.is_none_or(|limit| history.moments[drain.begun].cluster.now < limit)
+}
+
+/// Returns the local volumes on a drained node. The data of each is where its Pod last ran, even if that Pod is gone.
+fn destroyed_volumes(scenario: &Scenario, history: &History, drain: &Drain<'_>) -> Vec<Case> {
+    let case = |volume: &String| {
+        let mut pods = history.moments[..drain.begun].iter().rev().flat_map(|moment| moment.cluster.pods());
+        let pod = pods.find(|pod| pod.node().is_some() && volume_claims(&pod.object).any(|claim| claim == volume))?;
+        let allows_eviction = pod.object.metadata.annotation(keys::MOVE) == Some(keys::BY_EVICTION);
+        let exception = first([(Exception::LossRequested, drain.is_asked_for()), (Exception::MoveEvict, allows_eviction)]);
+        (pod.node() == Some(drain.node())).then(|| Case { words: format!("destroys the local volume {volume} early"), exception })
+    };
+    scenario.given.volumes.keys().map(|(_, claim)| claim).filter(|claim| is_local(claim)).filter_map(case).collect()
+}
+
+/// Returns the Pods on a drained node whose loss no rule prevents. They are only counted.
+fn accepted_losses(drain: &Drain<'_>) -> impl Iterator<Item = Case> {
+    drain.pods().filter_map(|pod| {
+        let meta = &pod.object.metadata;
+        let exception = first([
+            (Exception::PinnedPod, names_node(&pod.object)),
+            (Exception::EmptyDir, meta.label("app") == Some(EMPTY_DIR)),
+            (Exception::EphemeralVolume, meta.label("app") == Some(EPHEMERAL)),
+            (Exception::OwnerlessPod, is_ownerless(&pod.object)),
+        ]);
+        exception.is_some().then(|| Case { words: format!("ends the Pod {} early", meta.name), exception })
+    })
+}
+
+/// Returns the protected Jobs that a drain has killed, and that would have finished before Karpenter's own drain was forced.
+fn killed_jobs(history: &History, drain: &Drain<'_>, deleted_alone: impl Fn(&NodeClaim) -> Option<Time>) -> Vec<Case> {
+    let forced_alone = || Some(later(deleted_alone(drain.claim)?, drain.claim.spec.grace()? - TimeDelta::seconds(GRACE_PERIOD)));
+    let is_protected_service = |pod: &Replica| pod.finishes_at.is_none() && (pod.is_protected() || drain.cluster.is_blocked_by_pdb(pod));
+    let mut cases = Vec::new();
+    for (before, after) in changes_during(history, drain) {
+        for job in before.jobs.iter().filter(|job| job.node() == Some(drain.node()) && job.is_protected() && is_ended(job, after)) {
+            let Some(finish) = job.finishes_at.filter(|finish| after.now < *finish) else { continue };
+            if forced_alone().is_none_or(|forced| finish < forced) {
+                cases.push(Case {
+                    words: format!("kills the Job {} at {}, which would have finished at {finish}", job.object.metadata.name, after.now),
+                    exception: first([
+                        (Exception::LossRequested, drain.is_asked_for()),
+                        (Exception::JobBesideProtectedService, drain.pods().any(is_protected_service)),
+                    ]),
+                });
+            }
+        }
+    }
+    cases
+}
+
+/// Whether a running Pod is terminating or gone at the next moment.
+fn is_ended(pod: &Replica, next: &Snapshot) -> bool {
+    !pod.is_ending && !next.pods().any(|other| other.id == pod.id && !other.is_ending)
+}
+
+/// Returns the workloads that lose their majority by an eviction of this drain, after another drain has hurt them.
+fn lost_majorities(scenario: &Scenario, history: &History, drains: &[Drain<'_>], drain: &Drain<'_>) -> Vec<Case> {
+    let has_majority = |service: &Service| service.serving().count() * 2 > service.wanted;
+    let mut cases = Vec::new();
+    for (before, after) in changes_during(history, drain) {
+        for (index, service) in before.services.iter().enumerate() {
+            let is_evicted = |pod: &Replica| pod.node() == Some(drain.node()) && is_ended(pod, after);
+            if !has_majority(service) || has_majority(&after.services[index]) || !service.serving().any(is_evicted) {
+                continue;
+            }
+            let others = || drains.iter().filter(|other| other.begun < drain.begun);
+            let is_moved = |pod: &&Replica| others().any(|other| has_moved(history, other, index, pod));
+            if let Some(hurt) = service.pods.iter().filter(|pod| fails_on_bad_node(scenario, before, pod)).find(is_moved) {
+                let (name, hurt) = (&service.name, &hurt.object.metadata.name);
+                let words = format!("takes the majority of {name} at {}, whose Pod {hurt} fails on a bad node", after.now);
+                cases.push(Case { words, exception: None });
+            }
+        }
+    }
+    cases
+}
+
+/// Whether a drain took a Ready Pod of the workload of this index, and `pod` was created during that drain.
+fn has_moved(history: &History, drain: &Drain<'_>, service: usize, pod: &Replica) -> bool {
+    let has_pod = |cluster: &Snapshot| cluster.services[service].pods.iter().any(|other| other.id == pod.id);
+    drain.takes_ready_pod_of(&drain.cluster.services[service])
+        && changes_during(history, drain).any(|(before, after)| !has_pod(before) && has_pod(after))
+}
+
+fn fails_on_bad_node(scenario: &Scenario, cluster: &Snapshot, pod: &Replica) -> bool {
+    let claim = cluster.pools.iter().flat_map(Pool::claims).find(|claim| claim.node() == pod.node());
+    let launched = claim.and_then(|claim| claim.metadata.creation_timestamp);
+    let has_fault = scenario.pod_fault.as_ref().zip(launched).is_some_and(|(fault, launched)| {
+        let is_affected = fault.period.contains(&cluster.now) && pod.object.metadata.name.contains(fault.workloads);
+        is_affected && fault.nodes == FaultyNodes::New && fault.period.contains(&launched)
+    });
+    pod.is_on_bad_image || (pod.is_starting && has_fault)
+}

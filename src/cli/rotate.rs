@@ -27,7 +27,7 @@ use crate::{
     rotation::{
         context::Config,
         decide::schedules,
-        report::estimate::{Basis, Fate, LastResort, Node, Obstacle},
+        report::estimate::{Basis, Fate, LastResort, Loss, Node, Obstacle},
     },
     view::View,
 };
@@ -151,6 +151,8 @@ pub(super) fn describe_request(look: &Look, config: &Config, forecasts: &Forecas
     if let Some(Obstacle::Held(held)) = &node.obstacle {
         lines.push(format!("It is {}.", describe::explain(node, calendar)));
         lines.push(describe_override(held.last_resort));
+        let loses_data = held.loss == Some(Loss::Data) && held.last_resort != LastResort::None;
+        lines.extend(loses_data.then(|| "That destroys the data on the node's local volumes.".into()));
     }
     if describe::is_forced(node) {
         let basis = Basis { view: &look.view, now: look.now, config, schedules: &schedules(&look.view, look.now) };

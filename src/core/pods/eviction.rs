@@ -134,6 +134,11 @@ impl HeldPod<'_> {
             _ => runs_to_completion(self.pod),
         })
     }
+
+    /// Whether a drain would destroy a local volume of the Pod, and its owner has not accepted that.
+    pub fn would_lose_data(&self) -> bool {
+        self.holds.iter().any(|hold| hold.cause == Cause::LocalVolume) && !allows_eviction(self.pod)
+    }
 }
 
 /// Returns the Pods that would block a drain if it began now, sorted by name. Each Pod in `pods` comes with a message
@@ -186,6 +191,11 @@ pub fn first_described(message: &str) -> Option<&str> {
 /// PDB.
 pub fn has_opted_in(pod: &Pod) -> bool {
     pod.metadata.annotation(keys::MOVE) == Some(keys::BY_DRAIN)
+}
+
+/// Whether the Pod has `noderotation.io/move: evict`, which says that its workload survives the loss of its node.
+pub fn allows_eviction(pod: &Pod) -> bool {
+    pod.metadata.annotation(keys::MOVE) == Some(keys::BY_EVICTION)
 }
 
 /// Whether the Pod has a `karpenter.sh/do-not-disrupt` annotation that is in effect at `now`.

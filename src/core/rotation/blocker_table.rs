@@ -330,6 +330,10 @@ blockers! {
         To(&[Requested, Backlog, LastAttempt], Lifted), ByItself, None, READ_EVENT;
     PodPinned as WorkloadDown, "A Pod selects its node by name", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested, LastChance, Backlog], GoesLast), ByItself, Some(Services), "Contact the owner of the Pod in the `NodeHeld` Event";
+    // No deadline overrides this. A last chance can be a week before the deadline, and one window would then destroy the
+    // data of several replicas.
+    LocalVolume as Protection, "A local volume", Held, [Start, Retry, KeepMark, Drain],
+        To(&[Requested], NeedsGrace), ByChoice, Some(Pods), SEE_HELD;
 }
 
 impl BlockerKind {

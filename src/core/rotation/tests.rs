@@ -38,6 +38,7 @@ mod jobs;
 mod judge;
 mod last_moment;
 mod launches;
+mod losses;
 mod marks;
 mod max_age;
 mod missed_passes;

@@ -110,9 +110,10 @@ fn lasting_holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blo
 /// Whether the node has a hold that prevents its replacement even when it is about to expire.
 fn stays_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let stays = |hold: &Blocker| match hold.kind.override_effect() {
+        _ if hold.kind.overridden_by() == [Urgency::Requested] => true,
         None => true,
         Some(Then::NeedsGrace) => claim.spec.grace().is_none() && !pods::is_held_by_moved_pods(context, claim, hold),
-        Some(Then::Lifted | Then::GoesLast | Then::AwaitsPods) => hold.kind.overridden_by() == [Urgency::Requested],
+        Some(Then::Lifted | Then::GoesLast | Then::AwaitsPods) => false,
     };
     Ok(lasting_holds(context, claim)?.iter().any(stays))
 }

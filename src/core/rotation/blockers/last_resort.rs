@@ -4,7 +4,10 @@ use chrono::TimeDelta;
 
 use crate::{
     api::karpenter::NodeClaim,
-    rotation::blocker_table::{BlockerKind, Then, Urgency},
+    rotation::{
+        blocker_table::{BlockerKind, Then, Urgency},
+        cause::Blocker,
+    },
 };
 
 /// What happens to a held node at its last chance, or when a user requests it.
@@ -26,11 +29,24 @@ pub enum LastResort {
     OnlyBeforeExpiration,
 }
 
+/// What a drain before the node's deadline would destroy. A last chance is no reason for that, but a request is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Loss {
+    /// The data on its local volumes.
+    Data,
+}
+
+impl Loss {
+    pub(crate) fn of(hold: &Blocker) -> Option<Self> {
+        (hold.kind == BlockerKind::LocalVolume).then_some(Self::Data)
+    }
+}
+
 impl LastResort {
     /// Returns the last resort of a node with this kind of hold, if no cordon ends it.
     pub(crate) fn of(claim: &NodeClaim, hold: BlockerKind) -> Self {
         match (hold.override_effect(), claim.spec.grace()) {
-            _ if hold.overridden_by() == [Urgency::Requested] => Self::OnRequest,
+            (Some(Then::GoesLast | Then::Lifted), _) if hold.overridden_by() == [Urgency::Requested] => Self::OnRequest,
             (None, _) | (Some(Then::NeedsGrace), None) => Self::None,
             _ if !hold.overridden_by().contains(&Urgency::Requested) => Self::OnlyBeforeExpiration,
             (Some(Then::AwaitsPods | Then::NeedsGrace), Some(grace)) => Self::Forced(grace),

@@ -3,7 +3,7 @@
 
 use super::{
     jobs::{self, Outlook},
-    last_resort::LastResort,
+    last_resort::{LastResort, Loss},
     overrides, pinned_pods,
     pods::{self, Drainer},
     ready_replicas, rejected, unrecovered_workloads, urgency,
@@ -275,6 +275,9 @@ pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) 
 
 /// Returns what happens to a node if its hold remains, as the rest of a sentence about the other nodes.
 fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> String {
+    if Loss::of(hold) == Some(Loss::Data) && !context.rules().is_asked_for(claim) {
+        return claim.deadline().map_or(".".into(), |at| format!("; this one is left to expire on {}.", to_annotation(at)));
+    }
     let last_resort = LastResort::of(claim, hold.kind);
     let (then, afterwards) = match (last_resort, hold.kind.override_effect()) {
         (LastResort::None, Some(Then::NeedsGrace)) => ("cordoned", " It is drained as soon as nothing blocks the drain."),

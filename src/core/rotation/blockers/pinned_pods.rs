@@ -5,6 +5,7 @@
 use crate::{
     api::{karpenter::NodeClaim, keys, pod::Pod},
     pods::{
+        eviction::allows_eviction,
         pod_name,
         requests::is_pinned,
         workload::{Workload, is_serving},
@@ -20,7 +21,6 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
     if pods.excess().is_some() {
         return Ok(None);
     }
-    let allows_eviction = |pod: &Pod| pod.metadata.annotation(keys::MOVE) == Some(keys::BY_EVICTION);
     let holding = pods.iter().filter(|pod| is_pinned_replica(pod) && is_serving(pod) && !allows_eviction(pod));
     let Some(pod) = holding.min_by_key(|pod| pod_name(pod)) else { return Ok(None) };
     let detail = format!(

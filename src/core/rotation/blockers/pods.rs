@@ -83,7 +83,13 @@ fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer)
     if held.is_empty() {
         return Ok(None);
     }
-    let kind = if held.iter().all(HeldPod::ends_by_itself) { BlockerKind::Work } else { BlockerKind::Protection };
+    let kind = if held.iter().any(HeldPod::would_lose_data) {
+        BlockerKind::LocalVolume
+    } else if held.iter().all(HeldPod::ends_by_itself) {
+        BlockerKind::Work
+    } else {
+        BlockerKind::Protection
+    };
     let mut detail = eviction::describe(&held);
     detail.extend(context.view.or_default(unready_replica(context, &held))?.map(|unready| format!(". {unready}")));
     Ok(Some(Blocker { remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)), ..Blocker::new(kind, detail) }))

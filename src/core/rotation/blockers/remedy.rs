@@ -16,11 +16,11 @@ use crate::{
 
 const DOWNTIME: &str = "That means downtime for a single replica";
 
-/// Returns advice on how to release a held node. It is about the first held Pod that doesn't end by itself, or else the
-/// first held Pod.
+/// Returns advice on how to release a held node. It is about the first held Pod that would lose data, or else the first
+/// that doesn't end by itself, or else the first.
 pub fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<String> {
     let stays = |held: &&HeldPod<'_>| !held.ends_by_itself() || held.pod.start_error().is_some();
-    let HeldPod { pod, holds } = held.iter().find(stays).or(held.first())?;
+    let HeldPod { pod, holds } = held.iter().find(|held| held.would_lose_data()).or(held.iter().find(stays)).or(held.first())?;
     let unprotect = format!("annotate it with {}: {}{}", keys::MOVE, keys::BY_DRAIN, missing_component(context.config.drains, "drains"));
     Some(match holds.last()?.cause {
         Cause::Terminating => "Wait until the Pod has terminated".into(),
@@ -36,7 +36,7 @@ pub fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldP
         }
         Cause::Protected => format!("To allow the Pod's eviction during a window, {unprotect}. {DOWNTIME}"),
         Cause::BudgetAllowsNothing => release_from_strict_pdb(context, claim, pod),
-        Cause::LocalVolume => "Migrate the data to another node, then delete the Pod and its PersistentVolumeClaim".into(),
+        Cause::LocalVolume => release_from_local_volume(claim, pod),
         cause @ (Cause::SeveralBudgets | Cause::BudgetUnjudged | Cause::BudgetUsedUp) => repair_pdb(cause)?.into(),
     })
 }
@@ -94,6 +94,20 @@ fn repair_pdb(cause: Cause) -> Option<&'static str> {
         Cause::BudgetUsedUp => Some("Fix the unready Pods that the PDB selects"),
         _ => None,
     }
+}
+
+/// Returns the advice for a Pod with a local volume. Without a grace period, nothing but a migration releases its node.
+fn release_from_local_volume(claim: &NodeClaim, pod: &Pod) -> String {
+    if claim.spec.grace().is_none() || eviction::allows_eviction(pod) {
+        return "Migrate the data to another node, then delete the Pod and its PersistentVolumeClaim".into();
+    }
+    format!(
+        "Instead of a migration, you can run `noderotation rotate {}`, which destroys the data. If the workload rebuilds a lost replica, \
+         annotate the Pod with {}: {}, and the node is replaced in its last window",
+        claim.node().unwrap_or_default(),
+        keys::MOVE,
+        keys::BY_EVICTION
+    )
 }
 
 /// Returns the advice for a Pod whose PDB never allows an eviction.

@@ -42,7 +42,7 @@ mod retry;
 use holds::{HoldCheck, check_hold};
 use queue::{Queued, assign_starts};
 
-pub use crate::rotation::blockers::last_resort::LastResort;
+pub use crate::rotation::blockers::last_resort::{LastResort, Loss};
 
 /// The holds of the nodes whose Pods were read, by NodeClaim.
 pub type Holds = BTreeMap<String, Option<Held>>;
@@ -52,6 +52,7 @@ pub type Holds = BTreeMap<String, Option<Held>>;
 pub struct Held {
     pub why: String,
     pub last_resort: LastResort,
+    pub loss: Option<Loss>,
 }
 
 /// What is expected to happen to a node.
@@ -406,22 +407,23 @@ fn estimate_without_rotation(
 fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> Option<Time> {
     let (due, due_at) = node.due.filter(|_| !matches!(node.fate, Fate::Leaving | Fate::Drifts))?;
     let from = due_at.max(context.rules().backoff_until(claim).unwrap_or(due_at));
-    let last_resort = match &node.obstacle {
+    let held = match &node.obstacle {
         None => return Some(from),
-        Some(Obstacle::Held(held)) => held.last_resort,
+        Some(Obstacle::Held(held)) => held,
         Some(Obstacle::Gate(gate)) if gate.code == BlockerCode::StuckDrains => return Some(from),
         Some(Obstacle::Gate(gate)) if is_overridden_before_expiration(gate) => return Some(from.max(last_chance(context, claim)?)),
         Some(_) => return None,
     };
     let is_left_to_karpenter = due == Due::Drift && context.settings().drift_in_windows;
-    match last_resort {
+    match held.last_resort {
         LastResort::None => None,
         LastResort::OnRequest => (due == Due::Asked).then_some(from),
         LastResort::Forced(_) if is_left_to_karpenter => Some(from),
         LastResort::Forced(_) | LastResort::Drained if due == Due::Asked => Some(from),
-        LastResort::Forced(_) | LastResort::Drained | LastResort::AfterJobs | LastResort::OnlyBeforeExpiration => {
-            Some(from.max(last_chance(context, claim)?))
-        }
+        LastResort::Forced(_) | LastResort::Drained | LastResort::AfterJobs | LastResort::OnlyBeforeExpiration => match held.loss {
+            None => Some(from.max(last_chance(context, claim)?)),
+            Some(Loss::Data) => None,
+        },
     }
 }
 

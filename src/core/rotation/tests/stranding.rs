@@ -81,11 +81,12 @@ fn a_volume_that_a_new_node_can_attach_holds_nothing() {
 }
 
 #[test]
-fn a_local_volume_in_such_a_zone_is_still_given_up_at_the_last_chance() {
+fn a_local_volume_in_such_a_zone_is_still_given_up_on_request() {
     let both = [(keys::ZONE_LABEL, "a"), (keys::HOSTNAME_LABEL, "node-a")]
         .map(|(key, value)| json!({"key": key, "operator": "In", "values": [value]}));
     let local = with_volume(without_zone(), &[json!({"matchExpressions": both})]);
-    assert_eq!([days(6), days(13)].map(|age| starts(&local.clone().old_claim(|claim| claim.age(age)))), ["", STARTS_A]);
+    let requested = local.clone().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
+    assert_eq!([&local, &requested].map(starts), ["", STARTS_A]);
 }
 
 #[test]

@@ -46,7 +46,7 @@ impl Basis<'_> {
                 };
                 if drain::is_late(context, claim) || remedy::is_drain_hopeless(context, claim) {
                     let why = format!("{pods}. {}", drain::describe_outlook(context, claim));
-                    node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::None }));
+                    node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::None, loss: None }));
                 }
             }
         });

@@ -1,6 +1,6 @@
 //! Checks one node for a lasting hold, and finds what happens to the node if that hold remains.
 
-use super::{Held, LastResort};
+use super::{Held, LastResort, Loss};
 use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     headroom,
@@ -32,6 +32,7 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
     if hold.kind == BlockerKind::Work && !context.is_due(&claim.metadata.name) && jobs::outlook(context, claim).is_some() {
         return Ok(HoldCheck::Free);
     }
+    let loss = Loss::of(&hold);
     let cordon = match node::planned_cordon(context, claim, &hold) {
         _ if is_awaiting_jobs(context, claim) => {
             Some(format!("it is cordoned, and will be replaced when {}", jobs::describe_end(context, claim)))
@@ -39,11 +40,11 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         cordon_at => cordon_at.map(|cordon_at| node::describe_cordon(context, claim, cordon_at)),
     };
     if let Some(cordon) = cordon {
-        return Ok(HoldCheck::Held(Held { why: format!("{}; {cordon}", hold.detail), last_resort: LastResort::AfterJobs }));
+        return Ok(HoldCheck::Held(Held { why: format!("{}; {cordon}", hold.detail), last_resort: LastResort::AfterJobs, loss }));
     }
     let last_resort = LastResort::of(claim, hold.kind);
     let why = match last_resort {
-        LastResort::None if remedy::may_operator_end_hold(context, claim) => {
+        LastResort::None if loss.is_none() && remedy::may_operator_end_hold(context, claim) => {
             format!("{}; {}", hold.detail, describe_operator(context, claim))
         }
         _ if hold.kind == BlockerKind::NoRollout
@@ -54,7 +55,7 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         }
         _ => hold.detail,
     };
-    Ok(HoldCheck::Held(Held { why, last_resort }))
+    Ok(HoldCheck::Held(Held { why, last_resort, loss }))
 }
 
 /// Returns the hold that keeps the node's rotation from starting or, if it is in flight, from draining. Brief holds

@@ -203,6 +203,10 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
             let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "app", "uid": "app", "controller": true});
             pod(fleet, json!({"metadata": {"ownerReferences": [owner]}, "spec": {"nodeSelector": {keys::HOSTNAME_LABEL: "node-a"}}}))
         }
+        BlockerKind::LocalVolume => {
+            let terms = vec![typed(&term(keys::HOSTNAME_LABEL, "In", &["node-a"]))];
+            Fleet { volume: Some(Volume::Bound { name: "disk".into(), terms }), ..pod(fleet, volume) }
+        }
         #[allow(unreachable_patterns, reason = "in the program's crate, the enum is not exhaustive")]
         _ => panic!("{kind:?} needs an arm here"),
     }

@@ -4,10 +4,7 @@
 
 use std::{collections::BTreeMap, io, path::PathBuf};
 
-use k8s_openapi::{
-    api::{core::v1::NodeSelectorTerm, policy::v1::PodDisruptionBudget},
-    apimachinery::pkg::util::intstr::IntOrString,
-};
+use k8s_openapi::{api::policy::v1::PodDisruptionBudget, apimachinery::pkg::util::intstr::IntOrString};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -70,8 +67,8 @@ pub struct Input {
     about_pdbs: Vec<Diagnostic>,
     /// The PersistentVolume of each PersistentVolumeClaim, by namespace and name.
     bindings: BTreeMap<(String, String), String>,
-    /// The node affinity of each PersistentVolume.
-    affinities: BTreeMap<String, Vec<NodeSelectorTerm>>,
+    /// The PersistentVolumes, by name.
+    volumes: BTreeMap<String, Volume>,
     slimmer: Compactor,
 }
 
@@ -87,7 +84,7 @@ impl Input {
     pub fn read(mut self, arguments: &[PathBuf]) -> Result<Self, String> {
         files::add_all(&mut self, arguments)?;
         variables::report(&mut self);
-        let bound = |(claim, name): (_, String)| Some((claim, Volume::Bound { terms: self.affinities.get(&name)?.clone(), name }));
+        let bound = |(claim, name): (_, String)| Some((claim, self.volumes.get(&name)?.clone()));
         if let Some(fleet) = &mut self.fleet {
             fleet.volumes = std::mem::take(&mut self.bindings).into_iter().filter_map(bound).collect();
             if !fleet.pods.is_empty() {
@@ -210,8 +207,7 @@ impl Input {
                 self.bindings.extend(binding.map(|(claim, volume)| ((namespace.into(), claim.into()), volume.into())));
             }
             ("", "PersistentVolume") => {
-                let terms = from_value(&object.node.json()["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"]).unwrap_or_default();
-                self.affinities.extend(object.name().map(|name| (name.into(), terms)));
+                self.volumes.extend(object.name().map(|name| (name.into(), Volume::from_spec(name, &object.node.json()["spec"]))));
             }
             ("apps", kind @ ("ReplicaSet" | "StatefulSet")) => {
                 let set: Scalable = deserialize(&with_default_namespace(object))?;

@@ -27,6 +27,7 @@ pub mod shared;
 pub mod state;
 pub mod time;
 pub mod totals;
+pub mod volume;
 pub mod zone;
 
 pub use crate::compat::api::*;

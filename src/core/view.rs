@@ -9,8 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use k8s_openapi::api::core::v1::NodeSelectorTerm;
-
+pub use crate::api::volume::Volume;
 use crate::{
     api::{
         deployment::Deployment,
@@ -186,19 +185,6 @@ pub const BLOCKED: &str = "DisruptionBlocked";
 pub const NO_NODE: &str = "";
 /// The NodePool name used for Nodes that Karpenter doesn't manage.
 pub const NO_POOL: &str = "";
-
-/// The PersistentVolume behind a PersistentVolumeClaim.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Volume {
-    /// The claim is bound to this volume. `terms` are those of the volume's node affinity.
-    Bound {
-        name: String,
-        terms: Vec<NodeSelectorTerm>,
-    },
-    Unbound,
-    /// noderotation lacks permission to read it.
-    Forbidden,
-}
 
 /// An Event about a Pod, reported by another component such as Karpenter or the scheduler.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -24,15 +24,11 @@ pub async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volume, Unr
     }
 }
 
-/// Gets a PersistentVolumeClaim and then its PersistentVolume, and returns the volume's name and node affinity.
+/// Gets a PersistentVolumeClaim and then its PersistentVolume.
 async fn read_bound_volume(api: &Api, namespace: &str, claim: &str) -> Result<Volume, CallError> {
     let claim = read_spec(api, namespace, &format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims"), claim).await?;
     let Some(name) = claim["volumeName"].as_str() else { return Ok(Volume::Unbound) };
-    let volume = read_spec(api, namespace, "/api/v1/persistentvolumes", name).await?;
-    Ok(Volume::Bound {
-        name: name.into(),
-        terms: Vec::deserialize(&volume["nodeAffinity"]["required"]["nodeSelectorTerms"]).unwrap_or_default(),
-    })
+    Ok(Volume::from_spec(name, &read_spec(api, namespace, "/api/v1/persistentvolumes", name).await?))
 }
 
 /// Gets the `spec` of an object, or `null` if the name or the response is malformed. The response counts against the

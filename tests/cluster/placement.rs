@@ -136,9 +136,9 @@ fn volumes() -> Value {
     json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}])
 }
 
-/// A volume with this term of a node affinity, and its claim.
+/// A volume with this term of a node affinity, and its claim. With `ReadWriteMany`, only that term can make it local.
 pub fn volume(name: &str, term: &Value) -> [Value; 2] {
-    let common = json!({"accessModes": ["ReadWriteOnce"], "storageClassName": ""});
+    let common = json!({"accessModes": ["ReadWriteMany"], "storageClassName": ""});
     let mut volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": common});
     volume["spec"]["capacity"] = json!({"storage": "1Gi"});
     volume["spec"]["hostPath"] = json!({"path": "/data"});

@@ -126,7 +126,7 @@ impl World {
         let mut pools: Vec<usize> = (0..self.pools.len()).filter(admits).collect();
         pools.sort_by(|one, other| self.pools[*one].spec.pool.cmp_by_weight(&self.pools[*other].spec.pool));
         let terms = |claim: &str| match self.volumes.get(&(object.metadata.namespace.clone(), claim.to_owned()))? {
-            Volume::Bound { terms, .. } if !terms.is_empty() => Some(terms.clone()),
+            Volume::Bound { terms, .. } | Volume::Local { terms, .. } if !terms.is_empty() => Some(terms.clone()),
             _ => None,
         };
         let volumes = volume_claims(&object).filter_map(terms).collect();

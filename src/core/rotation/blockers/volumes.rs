@@ -1,7 +1,6 @@
 //! Detects PersistentVolumes that their Pods can't take to a new node: local ones, and those in a zone without new nodes.
 
 use chrono::TimeDelta;
-use k8s_openapi::api::core::v1::NodeSelectorTerm;
 
 use crate::{
     api::{
@@ -26,21 +25,9 @@ use crate::{
 /// How long a Pod must be unscheduled before it is reported. Karpenter normally launches a node sooner.
 const STRANDED_AFTER: TimeDelta = TimeDelta::minutes(5);
 
-/// A PersistentVolume of a Pod.
-struct BoundVolume<'a> {
-    claim: &'a str,
-    name: &'a str,
-    /// The terms of its node affinity.
-    terms: &'a [NodeSelectorTerm],
-}
-
-/// Returns the Pod's volumes, as far as they are bound and may be read.
-fn bound_volumes<'a>(context: &PoolContext<'a>, pod: &'a Pod) -> Result<Vec<BoundVolume<'a>>, Missing> {
-    let bound = |claim| match context.view.volume(&pod.metadata.namespace, claim)? {
-        Volume::Bound { name, terms } => Ok(Some(BoundVolume { claim, name, terms })),
-        Volume::Unbound | Volume::Forbidden => Ok(None),
-    };
-    Ok(Missing::all(volume_claims(pod).map(bound))?.into_iter().flatten().collect())
+/// Returns the Pod's volumes, each with the name of its PersistentVolumeClaim.
+fn volumes_of<'a>(context: &PoolContext<'a>, pod: &'a Pod) -> Result<Vec<(&'a str, &'a Volume)>, Missing> {
+    Missing::all(volume_claims(pod).map(|claim| Ok((claim, context.view.volume(&pod.metadata.namespace, claim)?))))
 }
 
 /// Describes the local volume that binds this Pod to its node, including the remedy. Returns `None` if there is none.
@@ -48,9 +35,17 @@ pub fn describe_local_volume(context: &PoolContext<'_>, pod: &Pod) -> Result<Opt
     if !has_volume(pod) || is_daemonset(pod) {
         return Ok(None);
     }
-    let local = bound_volumes(context, pod)?.into_iter().find(|volume| pins_to_nodes(volume.terms, node_of(pod)));
-    Ok(local.map(|BoundVolume { claim, name, .. }| {
-        format!("PersistentVolume {name} is local to the node (migrate the data, then delete PersistentVolumeClaim {claim} and the Pod)")
+    Ok(volumes_of(context, pod)?.into_iter().find_map(|(claim, volume)| {
+        let (name, alternative) = match volume {
+            Volume::Bound { name, terms } | Volume::Local { name, terms, .. } if pins_to_nodes(terms, node_of(pod)) => (name, ""),
+            Volume::Local { name, is_host_path: true, .. } => {
+                (name, "; if its hostPath is a network mount, add the access mode ReadWriteMany")
+            }
+            Volume::Local { name, .. } => (name, ""),
+            Volume::Bound { .. } | Volume::Unbound | Volume::Forbidden => return None,
+        };
+        let remedy = format!("migrate the data, then delete PersistentVolumeClaim {claim} and the Pod{alternative}");
+        Some(format!("PersistentVolume {name} is local to the node ({remedy})"))
     }))
 }
 
@@ -63,10 +58,11 @@ pub(super) fn describe_unattachable_volume(
     node: &Node,
     pod: &Pod,
 ) -> Result<Option<String>, Missing> {
-    let mut volumes = bound_volumes(context, pod)?;
-    volumes.retain(|volume| !pins_to_nodes(volume.terms, node_of(pod)));
     let new_nodes = NewNodes { pool: context.pool, old: Some(claim) };
-    let first_unmet = volumes.iter().find_map(|volume| Some((volume.name, new_nodes.unmet_by_volume(volume.terms, node)?)));
+    let first_unmet = volumes_of(context, pod)?.into_iter().find_map(|(_, volume)| match volume {
+        Volume::Bound { name, terms } if !pins_to_nodes(terms, node_of(pod)) => Some((name, new_nodes.unmet_by_volume(terms, node)?)),
+        _ => None,
+    });
     let Some((name, LabelRequirement { key, operator, values })) = first_unmet else { return Ok(None) };
     let requirement = format!("{key} {operator} [{}]", list_first(values, NAMED));
     let remedy = "Allow that in the NodePool, or migrate the data to a new volume. If another NodePool can launch a node for it, cordon \

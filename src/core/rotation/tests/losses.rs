@@ -1,7 +1,7 @@
 //! No deadline is a reason to destroy data, a Job's work or a majority earlier than Karpenter would.
 
 use super::{marks::starts, recovery::LAST_MOMENT, *};
-use crate::rotation::blocker_table::BlockerKind;
+use crate::{rotation::blocker_table::BlockerKind, view::Volume};
 
 const STARTS_A: &str = "placeholder a";
 
@@ -47,4 +47,18 @@ fn a_local_volume_is_given_up_at_the_last_chance_if_all_such_pods_allow_their_ev
     assert_eq!([days(6), days(13)].map(|age| starts(&at_age(&allowed, age))), ["", STARTS_A]);
     let volumes = allowed.get(Kind::Pod, "app-a")["spec"]["volumes"].clone();
     assert_eq!(starts(&at_age(&allowed.pod("db", "node-a", |pod| pod.spec("volumes", volumes)), days(13))), "");
+}
+
+#[test]
+fn a_volume_without_node_affinity_is_local_if_its_type_says_so() {
+    let with = |spec: Value| Fleet { volume: Some(Volume::from_spec("disk", &spec)), ..with_local_volume(due()) };
+    let host_path = |modes: &[&str]| with(json!({"hostPath": {"path": "/data"}, "accessModes": modes}));
+    let csi = |driver: &str| with(json!({"csi": {"driver": driver}, "accessModes": ["ReadWriteOnce"]}));
+    for mode in ["ReadWriteOnce", "ReadWriteOncePod"] {
+        assert_step_contains(&host_path(&[mode]), &["web: idle", "disk is local to the node", "add the access mode ReadWriteMany"]);
+    }
+    assert_step_contains(&csi("localdisk.csi.acstor.io"), &["web: idle", "delete PersistentVolumeClaim data and the Pod)"]);
+    for shared in [host_path(&["ReadWriteOnce", "ReadWriteMany"]), host_path(&["ReadOnlyMany"]), csi("ebs.csi.aws.com")] {
+        assert_eq!(starts(&shared), STARTS_A);
+    }
 }

@@ -4,12 +4,7 @@
 
 use crate::{
     api::{karpenter::NodeClaim, keys, pod::Pod},
-    pods::{
-        eviction::allows_eviction,
-        pod_name,
-        requests::is_pinned,
-        workload::{Workload, is_serving},
-    },
+    pods::{eviction::allows_eviction, pod_name, requests::is_pinned, workload::Workload},
     rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext},
     view::Missing,
 };
@@ -21,7 +16,7 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
     if pods.excess().is_some() {
         return Ok(None);
     }
-    let holding = pods.iter().filter(|pod| is_pinned_replica(pod) && is_serving(pod) && !allows_eviction(pod));
+    let holding = pods.iter().filter(|pod| is_pinned_replica(pod) && !allows_eviction(pod));
     let Some(pod) = holding.min_by_key(|pod| pod_name(pod)) else { return Ok(None) };
     let detail = format!(
         "Pod {} selects nodes by name, and would stay Pending after a drain (select nodes by another label in its Pod template)",

@@ -142,6 +142,14 @@ fn a_pod_that_selects_its_node_by_name_holds_it() {
 }
 
 #[test]
+fn it_also_holds_its_node_while_it_restarts() {
+    let restarting: [fn(Object) -> Object; 2] = [|pod| pod.condition("Ready", "False"), |pod| pod.deleting(secs(1))];
+    for change in restarting {
+        assert_step_contains(&pinned().change(Kind::Pod, "app-a", change), &["web: idle:", "selects nodes by name"]);
+    }
+}
+
+#[test]
 fn only_a_request_or_the_last_chance_overrides_that_hold() {
     let requested = |fleet: Fleet| fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(6))));
     let at_age = |age| pinned().old_claim(|claim| claim.age(age));
@@ -179,7 +187,6 @@ fn it_holds_nothing_if_it_allows_its_eviction_and_its_node_never_gets_a_mark() {
     assert_eq!([&free, &pinned].map(starts), ["a", ""]);
     for (case, fleet) in [
         ("annotated", pinned.clone().change(Kind::Pod, "app-a", |pod| pod.note(keys::MOVE, keys::BY_EVICTION))),
-        ("not Ready", pinned.clone().change(Kind::Pod, "app-a", |pod| pod.condition("Ready", "False"))),
         ("requested", pinned.clone().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))))),
         ("last chance", pinned.old_claim(|claim| claim.age(days(13)))),
     ] {
@@ -196,7 +203,6 @@ fn other_pods_that_name_a_node_hold_nothing() {
         ("no owner", pod(json!({"metadata": {"ownerReferences": null}}))),
         ("DaemonSet", owned_by(pinned(), "DaemonSet")),
         ("custom DaemonSet", owned_by(pinned(), "ExtendedDaemonSetReplicaSet")),
-        ("not Ready", pinned().change(Kind::Pod, "app-a", |pod| pod.condition("Ready", "False"))),
         ("NotIn", pinned_by(due(), term(keys::HOSTNAME_LABEL, "NotIn", &["node-b"]))),
         ("a label that an agent sets", pinned_by(labeled, term("agent", "In", &["ready"]))),
     ] {

@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeMap, fmt, sync::Arc};
 use chrono::TimeDelta;
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, runs_to_completion, start_time};
+use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, requests::is_pinned, runs_to_completion, start_time};
 use crate::api::{
     keys,
     pod::{ContainerStatus, Pod},
@@ -249,6 +249,12 @@ pub fn is_serving(pod: &Pod) -> bool {
     let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     let mut runs = || phase(pod) == "Running" && !containers.any(|one| one.state.as_ref().is_some_and(|state| state.waiting.is_some()));
     !pod.metadata.is_deleting() && (is_ready(pod) || (pod.metadata.annotation(keys::STANDBY) == Some("true") && runs()))
+}
+
+/// Whether the Pod selects nodes by name, and its successor will too. Other controllers that name nodes, such as custom
+/// DaemonSets, create a Pod for each new node.
+pub(crate) fn is_pinned_replica(pod: &Pod) -> bool {
+    is_pinned(pod) && Workload::of(pod).is_some_and(|own| ["Deployment", "ReplicaSet", "StatefulSet"].contains(&own.kind()))
 }
 
 /// Returns when the Pod's kubelet accepted it, or else when it was created.

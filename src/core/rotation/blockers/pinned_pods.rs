@@ -3,8 +3,8 @@
 //! may take their room.
 
 use crate::{
-    api::{karpenter::NodeClaim, keys, pod::Pod},
-    pods::{eviction::allows_eviction, pod_name, requests::is_pinned, workload::Workload},
+    api::{karpenter::NodeClaim, keys},
+    pods::{eviction::allows_eviction, pod_name, workload::is_pinned_replica},
     rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext},
     view::Missing,
 };
@@ -36,10 +36,4 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
 /// refuses a mark.
 pub fn is_any_on(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     Ok(context.view.or_default(context.view.pods_of_claim(claim))?.iter().any(is_pinned_replica))
-}
-
-/// Whether the Pod selects nodes by name, and its successor will too. Other controllers that name nodes, such as custom
-/// DaemonSets, create a Pod for each new node.
-fn is_pinned_replica(pod: &Pod) -> bool {
-    is_pinned(pod) && Workload::of(pod).is_some_and(|own| ["Deployment", "ReplicaSet", "StatefulSet"].contains(&own.kind()))
 }

@@ -17,7 +17,7 @@ use crate::{
     },
     pods::{
         is_ready, template,
-        workload::{Unready, Workload, is_serving},
+        workload::{Unready, Workload, is_pinned_replica, is_serving},
     },
     rotation::{
         context::PoolContext,
@@ -37,7 +37,8 @@ type Counts = Vec<(Workload, Option<Count>)>;
 #[derive(Clone, Copy)]
 struct Count {
     ready: usize,
-    /// Whether the workload is already broken, or lacks a Ready Pod or is crashing for a reason other than a rotation.
+    /// Whether its failure says nothing about the new nodes: the workload is already broken, lacks a Ready Pod or is crashing
+    /// for a reason other than a rotation, or has a Pod that is pinned to the old node.
     is_degraded: bool,
     /// Whether all its Pods have been Ready for `settleTimeout`.
     is_steady: bool,
@@ -121,6 +122,7 @@ pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, nam
 ///
 /// Karpenter can evict a Pod after it was found `serving` on the node. It counts as Ready, even if its successor doesn't exist yet.
 fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, serving: &[&Pod], since: Time) -> Result<Counts, Missing> {
+    let pinned = BTreeSet::from_iter(serving.iter().copied().filter(|pod| is_pinned_replica(pod)).filter_map(Workload::of));
     Missing::all(workloads.iter().map(|workload| {
         let Some(status) = WorkloadStatus::read(context, workload)? else { return Ok((workload.clone(), None)) };
         let was_ready = |name: &str| serving.iter().any(|pod| pod.metadata.name == name && pod.metadata.namespace == workload.namespace());
@@ -128,7 +130,9 @@ fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, s
         let ready = status.ready() + status.replicas.unready_since(since).count().max(just_evicted);
         let is_old = |pod: &Unready| pod.lost_at >= Some(later(pod.started, context.settings().settle_timeout));
         let is_unhealthy = ready < status.wanted || status.just_restarted(context).any(is_old);
-        let is_degraded = is_still_broken(context, workload)? || (is_unhealthy && !context.records.is_in_doubt(context.view, workload));
+        let is_degraded = is_still_broken(context, workload)?
+            || (is_unhealthy && !context.records.is_in_doubt(context.view, workload))
+            || pinned.contains(workload);
         let settled = status.replicas.ready_times.iter().filter(|(_, ready)| context.now - *ready >= context.settings().settle_timeout);
         let (earlier, is_steady) = (context.baselines_of(workload), settled.count() >= ready);
         Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded, is_steady })))

@@ -176,6 +176,15 @@ fn at_its_last_chance_it_is_drained_with_or_without_a_grace_period_and_an_event_
 }
 
 #[test]
+fn its_workload_is_watched_but_counts_toward_no_halt() {
+    let recorded = |fleet: Fleet| {
+        let drained = canary::record(&fleet.old_claim(|claim| claim.age(days(13)))).drains.remove("a").unwrap();
+        (drained.workloads.len(), drained.ill.len())
+    };
+    assert_eq!([owned_by(due(), "StatefulSet"), pinned()].map(recorded), [(1, 0), (1, 1)]);
+}
+
+#[test]
 fn nodes_with_a_later_window_do_not_use_up_that_last_chance() {
     assert_eq!(starts(&pinned().old_claim(|claim| claim.age(days(13))).claim("b", |claim| claim)), STARTS_A);
 }

@@ -15,7 +15,7 @@ use crate::{
     policy::Settings,
     schedule::{
         derive::{Derivation, Lifetime},
-        window::Schedule,
+        window::{Occurrence, Schedule},
     },
 };
 
@@ -128,18 +128,31 @@ impl<'a> Rules<'a> {
         if failed_at > later(self.now, self.cadence) || self.is_requested_after(claim, failed_at) {
             return None;
         }
-        Some(self.end_of_backoff(failed_at, retry_count(&claim.metadata))).filter(|until| self.now < *until)
+        Some(self.end_of_backoff(claim, failed_at, retry_count(&claim.metadata))).filter(|until| self.now < *until)
     }
 
     /// Returns when the NodeClaim could be retried if its next attempt failed at `failed_at`.
     pub fn retry_after_failure(&self, claim: &NodeClaim, failed_at: Time) -> Time {
-        self.end_of_backoff(failed_at, retry_count(&claim.metadata).saturating_add(1)).max(later(failed_at, self.settings.failure_pause))
+        let retries = retry_count(&claim.metadata).saturating_add(1);
+        self.end_of_backoff(claim, failed_at, retries).max(later(failed_at, self.settings.failure_pause))
     }
 
-    /// Returns when the backoff after a failure ends. It ends early when the next window opens.
-    fn end_of_backoff(&self, failed_at: Time, retries: u32) -> Time {
-        let until = later(failed_at, escalated(self.settings.retry_backoff, retries));
+    /// Returns when the backoff after a failure ends. It ends early when the next window opens. In the node's last window it
+    /// isn't doubled, and leaves time for one more attempt, because no later retry is in time.
+    fn end_of_backoff(&self, claim: &NodeClaim, failed_at: Time, retries: u32) -> Time {
+        let Settings { retry_backoff, ready_timeout, .. } = *self.settings;
+        let until = match self.last_window_at(claim, failed_at) {
+            Some(window) => later(failed_at, retry_backoff).min(later(window.end, -ready_timeout)),
+            None => later(failed_at, escalated(retry_backoff, retries)),
+        };
         self.schedule.next_start(failed_at).map_or(until, |opens| opens.min(until))
+    }
+
+    /// Returns the window that is open at this time, if no later one is in time for the NodeClaim's deadline.
+    fn last_window_at(&self, claim: &NodeClaim, at: Time) -> Option<Occurrence> {
+        let latest = self.latest_start(claim)?;
+        let next = if self.schedule.always_open { Some(at) } else { self.schedule.next_start(at) };
+        self.schedule.open_part(at).filter(|_| next.is_none_or(|next| latest < next))
     }
 }
 

@@ -222,7 +222,7 @@ fn surge(surge: &mut impl Fields, settings: &mut Settings) {
         &mut settings.retry_backoff,
         "retryBackoff",
         "The delay before a node is retried after a failed attempt. It doubles with each further failure, up to 8 times this value, and \
-         ends when the next window opens. Must be longer than 0. Default: 30m.",
+         ends when the next window opens. It isn't doubled in a node's last window. Must be longer than 0. Default: 30m.",
         &RETRY_BACKOFF,
     );
     settings.provisioning_estimate = surge.value(

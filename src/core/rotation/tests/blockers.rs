@@ -90,7 +90,7 @@ fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
         Urgency::LastChance => fleet.old_claim(|claim| claim.age(days(13))),
         Urgency::Backlog => fleet.old_claim(|claim| claim.age(LAST_MOMENT)),
         Urgency::TwoWindows => without_deadline(fleet, days(8)),
-        Urgency::LastAttempt => fleet.old_claim(|claim| claim.age(days(13))).surge("retryBackoff", json!("5h")),
+        Urgency::LastAttempt => fleet.old_claim(|claim| claim.age(days(13))).surge("failurePause", json!("5h")),
         other => panic!("{other:?} overrides nothing"),
     }
 }

@@ -44,7 +44,7 @@ fn it_is_canceled_only_once_even_if_that_pass_dies() {
 #[test]
 fn it_drains_if_a_retry_would_be_too_late() {
     for fleet in [drifted(surged(mins(5))), on_older_host(surged(mins(5)))] {
-        let last_attempt = fleet.old_claim(|claim| claim.age(days(13))).surge("retryBackoff", json!("5h"));
+        let last_attempt = fleet.old_claim(|claim| claim.age(days(13))).surge("failurePause", json!("5h"));
         assert_eq!(only_step(&last_attempt).action, Action::Drain);
     }
 }

@@ -81,3 +81,17 @@ fn a_retry_passes_every_gate_of_a_start() {
         assert_eq!(action(&fleet), action(&accounted(mins(29))), "{}", fleet.get(Kind::NodePool, "web"));
     }
 }
+
+#[test]
+fn in_the_last_window_the_backoff_is_not_doubled_and_leaves_time_for_an_attempt() {
+    let retries = |age, failed_at: &str, time: &str| {
+        let failed = |claim: Object| claim.age(age).failed(now() - at(failed_at)).note(keys::RETRY_COUNT, "4");
+        only_step(&due().old_claim(failed).when(at(time))).start.is_some()
+    };
+    let (later_window, last_window) = (days(6), days(13));
+    for (failed_at, before, from) in [("02:20", "02:49", "02:50"), ("05:30", "05:44", "05:45")] {
+        let [failed_at, before, from] = [failed_at, before, from].map(|time| format!("2026-12-02T{time}:00Z"));
+        assert_eq!([&before, &from].map(|time| retries(last_window, &failed_at, time)), [false, true], "{failed_at}");
+        assert!(!retries(later_window, &failed_at, &from), "{failed_at}");
+    }
+}

@@ -157,7 +157,7 @@ fn a_requested_retry_rolls_the_pod_out_again_and_never_evicts_it() {
 fn the_pod_is_evicted_only_when_no_time_is_left_for_another_rollout() {
     let last_chance = rolling(mins(16)).old_claim(|claim| claim.age(days(13)));
     assert_step_contains(&last_chance, &["web: rollback:"]);
-    let last_attempt = last_chance.surge("retryBackoff", json!("5h"));
+    let last_attempt = last_chance.surge("failurePause", json!("5h"));
     assert_step_contains(
         &last_attempt,
         &["web: await-surge:", "revert the rollout", "instead of being moved by a rollout", "the node is about to expire, and its new Pod"],

@@ -88,7 +88,7 @@ fn only_a_first_attempt_with_time_requires_the_old_type_and_only_while_the_nodep
         ("other sizes", allowing("8")),
         ("minValues", with_choice(2)),
         ("retry", allowing("4").old_claim(|claim| claim.failed(hours(5)))),
-        ("last attempt", allowing("4").old_claim(|claim| claim.age(days(13))).surge("retryBackoff", json!("5h"))),
+        ("last attempt", allowing("4").old_claim(|claim| claim.age(days(13))).surge("failurePause", json!("5h"))),
         ("last moment", allowing("4").old_claim(|claim| claim.age(days(14) - mins(20)))),
     ] {
         assert!(!requires_type(&fleet), "{case}");

@@ -5,7 +5,7 @@
 //! *Cleanup* deletes the placeholder, and removes the rotation's cordons and `do-not-disrupt` annotations from the
 //! Nodes. The anchor is always removed last, by the write that counts the outcome ([`End::counts`]). A NodeClaim in
 //! *backoff* is not retried until `retryBackoff` has passed or the next window opens. The backoff doubles with each
-//! further failure, up to eight times its length.
+//! further failure, up to eight times its length, except in the node's last window.
 //!
 //! | Cause | Code | Undone | Counted | Retry |
 //! |---|---|---|---|---|

@@ -242,7 +242,7 @@ fn it_starts_over_if_that_node_is_deleted_or_cordoned_or_no_time_is_left() {
     for (case, fleet) in [
         ("deleted", fleet().change(Kind::NodeClaim, "b", |claim| claim.deleting(secs(5)))),
         ("cordoned", with_taint(reserved(rolled_out()), "unschedulable")),
-        ("last attempt", fleet().old_claim(|claim| claim.age(days(13))).surge("retryBackoff", json!("5h"))),
+        ("last attempt", fleet().old_claim(|claim| claim.age(days(13))).surge("failurePause", json!("5h"))),
         ("last moment", fleet().old_claim(|claim| claim.age(days(14) - mins(20)))),
     ] {
         assert!(starts_over(&fleet), "{case}");

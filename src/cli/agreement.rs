@@ -52,7 +52,8 @@ const TODAY: &str = "Wed 2 Dec";
 /// The phrases that promise a replacement on the day that follows them.
 const DATED: [&str; 3] = ["replaced on ", "replaced by force on ", "replaced anyway from "];
 const AT_ONCE: [&str; 4] = ["replaced now", "replaced anyway, because", "starting the rotation", "Started the rotation"];
-const UNDATED: [&str; 5] = ["can't be replaced", "starts its rotation after", "left to expire", "will expire on", "can be cordoned from"];
+const UNDATED: [&str; 6] =
+    ["can't be replaced", "starts its rotation after", "left to expire", "will expire on", "may expire on", "can be cordoned from"];
 const STOPPED: [&str; 3] = ["is blocked", "is cordoned, but", "is only cordoned"];
 
 impl Answer {
@@ -100,7 +101,7 @@ fn read_table(text: &str) -> Answer {
     match cell.split(' ').next() {
         Some("now") => Answer::InProgress,
         Some("at") => Answer::Any,
-        Some("expires" | "unknown" | "never") => Answer::NoDate,
+        Some("expires" | "may" | "unknown" | "never") => Answer::NoDate,
         _ => Answer::on(cell.trim_start_matches("by ")),
     }
 }

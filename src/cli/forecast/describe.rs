@@ -39,7 +39,7 @@ pub fn replacement_time(node: &Node, calendar: Calendar) -> Styled {
         Fate::LastChance(at) => Styled(format!("{} at the latest", calendar.day(at)), Tone::Warning),
         Fate::Drifts => Styled("at any hour".into(), Tone::Warning),
         Fate::Expires(at) => Styled(format!("expires {}", calendar.date_time(at)), Tone::Bad),
-        Fate::Waits => Styled("unknown".into(), Tone::Warning),
+        Fate::Waits => Styled(node.deadline.map_or("unknown".into(), |at| format!("may expire {}", calendar.date_time(at))), Tone::Warning),
         Fate::Stays => Styled::plain("never"),
     }
 }
@@ -67,6 +67,7 @@ pub fn outlook_with(node: &Node, now: Time, format_time: impl Fn(Time) -> String
         Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced {}", when(at)),
         Fate::Drifts => "has drifted, so Karpenter replaces it at any hour".into(),
         Fate::Expires(at) => format!("will expire on {}", format_time(at)),
+        Fate::Waits if let Some(at) = node.deadline => format!("may expire on {}", format_time(at)),
         Fate::Waits | Fate::Stays => "can't be replaced for now".into(),
     }
 }
@@ -151,6 +152,9 @@ fn describe_problem(first: &Node, count: usize, calendar: Calendar) -> Option<St
         Fate::Leaving | Fate::Replaced(_) => return None,
         Fate::Stays if first.due.is_none() => return None,
         Fate::Stays => Styled(format!("{}: {why}", counted(count, "node is not replaced", "nodes are not replaced")), Tone::Warning),
+        Fate::Waits if let Some(at) = first.deadline => {
+            Styled(format!("{} may expire{which} on {}: {why}", counted(count, "node", "nodes"), calendar.date_time(at)), Tone::Warning)
+        }
         Fate::Waits => Styled(format!("{}: {why}", counted(count, "node is waiting", "nodes are waiting")), Tone::Warning),
         Fate::Drifts => {
             Styled(format!("Karpenter replaces {} at any hour", counted(count, "drifted node", "drifted nodes")), Tone::Warning)

@@ -5,7 +5,11 @@ use serde::Serialize;
 use crate::{
     api::{state::Due, time::Time},
     cli::forecast::{Forecasts, describe},
-    rotation::{blocker_table::BlockerCode, notice::Notice, report::problems::Kind},
+    rotation::{
+        blocker_table::BlockerCode,
+        notice::Notice,
+        report::{incident::describe_nodes_at_risk, problems::Kind},
+    },
 };
 
 /// A message about a NodePool, or about the whole cluster if `pool` is empty.
@@ -35,11 +39,15 @@ impl Note {
     }
 
     /// Copies an Event that `status` lists. If it is about a held node, the message also says when that node is replaced.
+    /// For a halt, it names the nodes that may expire.
     pub fn of_event(notice: &Notice, forecasts: &Forecasts, now: Time) -> Option<Self> {
         let mut note = Self::new(&notice.pool, Kind::of(notice)?, notice.message.clone()).about(notice.claim());
         note.is_awaited = notice.is_awaited;
         note.cause = notice.explains;
         let mut nodes = forecasts.get(&notice.pool).into_iter().flat_map(|forecast| &forecast.nodes);
+        if note.reason == Kind::NewNodesBad && note.cause != Some(BlockerCode::REPAIRED) {
+            note.message += &describe_nodes_at_risk(nodes.clone(), now);
+        }
         if let Some((why, advice)) = notice.around_outlook.as_deref()
             && let Some(node) = nodes.find(|node| node.claim == notice.subject && describe::shown_obstacle(node).is_some())
         {

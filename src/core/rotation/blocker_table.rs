@@ -241,7 +241,8 @@ blockers! {
         "Wait until the [`pauseWhile`](policies.md#pause-during-an-incident) query returns no result";
     QueryFailed, "query-failed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Backlog], Lifted), ByRepair, None,
         "Fix the `pauseWhile` query, the `--prometheus` flag or Prometheus itself. `status` shows the error";
-    NewNodesBad, "new-nodes-bad", Gate, [Start, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Requested, Backlog], Lifted),
+    // No deadline overrides this. One window would move the Pods of a whole week's expirations onto bad nodes.
+    NewNodesBad, "new-nodes-bad", Gate, [Start, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Requested], Lifted),
         ByItself, None, "[Fix or roll back the AMI](#noderotationworkloadnotback)";
     Headroom, "headroom", Gate, [Start, Retry, GoByMarks], Never, ByRepair, None, "Raise `spec.limits` of the NodePool by one node";
     Refused, "refused", Gate, [Start, Drain], Never, ByRepair, None, "See [rejected writes](#refused-writes)";
@@ -273,8 +274,8 @@ blockers! {
         To(&[Requested, Backlog], GoesLast), ByItself, Some(Services), "Contact the owner of the Pod in the `NodeHeld` Event";
     WorkloadUnknown, "A workload has too many Pods to be read, and few are known to be Ready elsewhere", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested, Backlog, TwoWindows], GoesLast), ByRepair, Some(Services), READ_EVENT;
-    // No deadline overrides this. The drain would cause an outage, and the expiration would also happen without
-    // noderotation.
+    // No deadline overrides this. The drain would cause an outage or cost a majority, and the expiration would also happen
+    // without noderotation.
     LastPods, "The last Ready Pods of a workload that was whole before our drain", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested], GoesLast), ByItself, Some(Services), SEE_NOT_BACK;
     CanaryPending, "Another node is the canary, and has not passed yet", Quiet, [Start, OpenDrift, Drain],

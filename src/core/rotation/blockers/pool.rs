@@ -5,7 +5,7 @@ use crate::{
     api::{budget, karpenter::NodeClaim, keys},
     policy::ReplacementMethod,
     rotation::{
-        blocker_table::{Act, BlockerKind},
+        blocker_table::{Act, BlockerKind, Urgency},
         cause::{Blocker, Blockers},
         context::PoolContext,
         recovery,
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Returns the state with the NodePool's blockers filled in. While any node is about to run out of window time, a
-/// `pauseWhile` result, a halt or the time to act applies to each node individually instead of being a gate. So does the
+/// `pauseWhile` result or the time to act applies to each node individually instead of being a gate. So does the
 /// failure pause once a user has requested a node during it, and so do all waits that a requested repair skips.
 pub fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result<PoolState, Missing> {
     let mut all = Blockers::default();
@@ -34,8 +34,9 @@ pub fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result<PoolSt
         state.deferred.0.insert(need);
     }
     let mut of_each_node = Blockers::default();
-    if (paused.is_some() || bad_nodes.is_some()) && overrides::is_any_out_of_time(context)? {
-        of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take()));
+    let ends_at_last_moment = |gate: &Blocker| gate.kind.overridden_by().contains(&Urgency::Backlog);
+    if paused.iter().chain(&bad_nodes).any(ends_at_last_moment) && overrides::is_any_out_of_time(context)? {
+        of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take_if(|gate| ends_at_last_moment(gate))));
     }
     let is_repair = context.claims.iter().any(|claim| !claim.metadata.is_deleting() && overrides::is_requested_for_repair(context, claim));
     let is_in_failure_pause = context.pause(keys::LAST_FAILURE_AT, context.settings().failure_pause).is_some();

@@ -158,7 +158,7 @@ fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &W
     }
     let first = |cause: MissingCause| missing_pods.iter().find(|missing| missing.cause == cause);
     let coming: usize = missing_pods.iter().filter(|missing| missing.cause != MissingCause::Lasting).map(|missing| missing.pods).sum();
-    let has_last_pods = left == 0 && (status.is_fully_ready() || context.records.is_in_doubt(context.view, workload));
+    let has_last_pods = (left == 0 && status.is_fully_ready()) || context.records.is_in_doubt(context.view, workload);
     let lasting = first(MissingCause::Lasting).filter(|_| is_too_few(left + coming));
     let lasting = lasting.map(|missing| (if has_last_pods { BlockerKind::LastPods } else { BlockerKind::WorkloadDown }, missing));
     let brief = match (first(MissingCause::OwnDrain), first(MissingCause::Temporary)) {

@@ -55,7 +55,7 @@ fn describe_broken(context: &PoolContext<'_>, recovery: &Recovery, absence: &Abs
     if absence.recovers_at.is_some() {
         return format!("{}.", absence.message);
     }
-    let holds = if absence.ready_nodes.is_empty() { "" } else { " Nodes that run its Ready Pods are held until they are about to expire." };
+    let holds = if absence.ready_nodes.is_empty() { "" } else { " Nodes that run its Ready Pods are held, and may expire." };
     let image = advice::check_image_first(&absence.message);
     let is_stopped = recovery.canary.verdict.halt().is_some() || context.freeze() != Stamp::Absent;
     let repair = if is_stopped { describe_repair(context, absence) } else { String::new() };
@@ -93,10 +93,10 @@ fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> No
         return context.notice(Reason::NewNodesBad, message);
     }
     let consequence = match recovery.canary.verdict {
-        Verdict::Retrying(_) => "One canary node is tried in each window. Other nodes are replaced only when they are about to expire",
+        Verdict::Retrying(_) => "One canary node is tried in each window. Other nodes are not replaced, and may expire",
         _ if halt.is_unwatched => "A broken workload is too large to watch, so the halt lasts until a new canary succeeds",
-        _ if halt.is_moved_back => "Their Pods now run on old nodes. Only nodes about to expire are replaced for the rest of this window",
-        _ => "Only nodes about to expire are replaced, until the failing Pods recover or a new canary succeeds in the next window",
+        _ if halt.is_moved_back => "Their Pods now run on old nodes. No node is replaced for the rest of this window, so nodes may expire",
+        _ => "No node is replaced until the failing Pods recover or a new canary succeeds in the next window, so nodes may expire",
     };
     context.notice(Reason::NewNodesBad, format!("New nodes appear to be unhealthy: {}. {consequence}. Check the AMI.", halt.why))
 }

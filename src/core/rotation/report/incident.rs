@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeSet};
 use chrono::TimeDelta;
 
 use super::{
-    estimate::{Basis, Forecast},
+    estimate::{Basis, Fate, Forecast, Node},
     next_start,
     problems::Kind,
 };
@@ -106,8 +106,11 @@ fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment,
     let next = if worst.is_overdue() { next_start::describe(context, recovery, assessment, forecast) } else { None };
     let next = next.map(|next| format!("{next}. {}", next_start::how_to_stop(context)));
     let repair = || advice::replace_node(context, &alike).unwrap_or_else(|| describe_wait(context, &nodes, worst));
+    let serving = BTreeSet::from_iter(failing.iter().flat_map(|absence| absence.ready_nodes.clone()));
+    let is_affected = |node: &Node| halt.is_some() || (worst.is_overdue() && node.node.as_ref().is_some_and(|name| serving.contains(name)));
+    let at_risk = describe_nodes_at_risk(forecast.nodes.iter().filter(|node| is_affected(node)), context.now);
     let next_step = match &next {
-        Some(next) if halt.is_some() => format!("{} {next}", repair()),
+        Some(next) if halt.is_some() || !at_risk.is_empty() => format!("{} {next}", repair()),
         Some(next) => next.clone(),
         None if worst.is_overdue() || halt.is_some() || context.freeze() != Stamp::Absent => repair(),
         None => format!("To stop further rotations: `noderotation freeze {}`.", context.name()),
@@ -115,11 +118,24 @@ fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment,
     let state = if halt.is_some() { " is halted" } else { "" };
     Some(Incident {
         phase: if worst.is_overdue() { Phase::Broken } else { Phase::Late },
-        summary: format!("{}{state}: {}. {image}{next_step}", context.name(), describe_failure(context, &failing, halt)),
+        summary: format!("{}{state}: {}. {image}{next_step}{at_risk}", context.name(), describe_failure(context, &failing, halt)),
         next_start: next,
-        serving: failing.iter().flat_map(|absence| absence.ready_nodes.clone()).collect(),
+        serving,
         failed: nodes,
     })
+}
+
+/// Returns a sentence with a leading space that names those of these nodes that are due, and get no rotation before their
+/// deadlines. It is empty if there are none.
+pub fn describe_nodes_at_risk<'a>(nodes: impl IntoIterator<Item = &'a Node>, now: Time) -> String {
+    let is_at_risk = |node: &&Node| matches!(node.fate, Fate::Waits | Fate::Expires(_)) && node.due.is_some_and(|(_, from)| from <= now);
+    let at_risk = BTreeSet::from_iter(nodes.into_iter().filter(is_at_risk).filter_map(|node| Some((node.deadline?, node.node.as_ref()?))));
+    let Some((first, _)) = at_risk.first() else { return String::new() };
+    let (names, first) = (list_first(at_risk.iter().map(|(_, node)| node), NAMED), to_annotation(*first));
+    match at_risk.len() {
+        1 => format!(" Without a repair, {names} may expire on {first}."),
+        _ => format!(" Without a repair, nodes may expire from {first}: {names}."),
+    }
 }
 
 /// Returns each workload that isn't just starting another replica or repaired, once, and the worst first.

@@ -5,9 +5,9 @@ use super::{
     recovery::LAST_MOMENT,
     *,
 };
-use crate::rotation::blocker_table::BlockerKind::{self, FitsNoNewNode, NewNodesBad, Paused, QueryFailed, WorkloadDown};
+use crate::rotation::blocker_table::BlockerKind::{self, FitsNoNewNode, Paused, QueryFailed, TimeToAct, WorkloadDown};
 
-const OF_A_POOL: [BlockerKind; 3] = [Paused, QueryFailed, NewNodesBad];
+const OF_A_POOL: [BlockerKind; 3] = [Paused, QueryFailed, TimeToAct];
 
 fn out_of_time(fleet: Fleet) -> Fleet {
     fleet.old_claim(|claim| claim.age(LAST_MOMENT))

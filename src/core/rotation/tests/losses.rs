@@ -62,3 +62,20 @@ fn a_volume_without_node_affinity_is_local_if_its_type_says_so() {
         assert_eq!(starts(&shared), STARTS_A);
     }
 }
+
+#[test]
+fn no_deadline_overrides_a_halt() {
+    let halted = losing(at_age(&due(), LAST_MOMENT), &["one", "two"]);
+    assert_step_contains(&halted, &["no rotation can start (new-nodes-bad)", "so nodes may expire"]);
+    assert_eq!(starts(&requested(halted)), STARTS_A);
+}
+
+#[test]
+fn no_deadline_takes_the_majority_of_a_workload_that_a_drain_has_hurt() {
+    let one_down = |others: usize| {
+        let fleet = at_age(&due(), LAST_MOMENT).other_pool("other", mins(20)).serving("node-a").unready("node-x", hours(1));
+        (0..others).fold(fleet, |fleet, _| fleet.serving("node-other"))
+    };
+    let hurt = |others| one_down(others).watching("other", "db", others + 2, mins(1));
+    assert_eq!([hurt(1), hurt(2), hurt(3), one_down(1)].each_ref().map(starts), ["", "", STARTS_A, STARTS_A]);
+}

@@ -134,7 +134,7 @@ fn the_canary_tests_the_ami_although_it_is_out_of_time() {
     let pressed = |since| crowd(failing(since).old_claim(|claim| claim.age(days(13))));
     assert_eq!([mins(6), mins(14)].map(|since| check(&pressed(since)).contains(DRAINS)), [false, false]);
     assert_step_contains(&pressed(mins(6)).with_passed_canary(), &[DRAINS, "SafeguardYielded", "DaemonSet shop/agent"]);
-    assert_step_contains(&halted(pressed(mins(6)), mins(30)), &[DRAINS]);
+    assert!(!check(&halted(pressed(mins(6)), mins(30))).contains(DRAINS));
 }
 
 #[test]

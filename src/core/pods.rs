@@ -1,6 +1,7 @@
 //! Classifies Pods as Karpenter's `pkg/utils/pod/scheduling.go` does. The submodules evaluate evictions, scheduling,
 //! requests and workloads.
 
+use chrono::TimeDelta;
 use k8s_openapi::api::core::v1::NodeSelectorTerm;
 
 use crate::api::{
@@ -125,6 +126,14 @@ pub fn will_be_recreated(pod: &Pod) -> bool {
 pub fn runs_to_completion(pod: &Pod) -> bool {
     let policy = pod.spec.as_ref().and_then(|spec| spec.restart_policy.as_deref());
     is_owned_by(pod, "batch/v1", "Job") || matches!(policy, Some("Never" | "OnFailure"))
+}
+
+/// Returns whether a Pod that could run to completion is a service instead, such as an idle CI runner: it has run for
+/// 6 hours, and its controller is no Job.
+pub(crate) fn never_completes(pod: &Pod, now: Time) -> bool {
+    let controller = pod.metadata.owner_references.iter().find(|owner| owner.controller == Some(true));
+    let has_run_long = start_time(pod).is_some_and(|started| now - started >= TimeDelta::hours(6));
+    runs_to_completion(pod) && has_run_long && controller.is_some_and(|owner| owner.kind != "Job")
 }
 
 pub use crate::compat::pods::*;

@@ -255,6 +255,7 @@ blockers! {
     NoCapacity, "no-capacity", Gate, [Start], To(&[Requested, LastChance], Lifted), AtItsTime, None, READ_EVENT;
     SharedBudget, "shared-budget", Gate, [Start], To(&[Requested, LastChance], Lifted), Soon, None, OTHER_POOLS;
 
+    // The last chance only overrides this from the hold's `until` on, because the forced drain would kill Jobs.
     Work, "Protected Pods that end by themselves", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested, LastChance], AwaitsPods), ByItself, Some(Pods), SEE_HELD;
     Protection, "A PodDisruptionBudget, a protected Pod or a local volume", Held, [Start, Retry, KeepMark, Drain],

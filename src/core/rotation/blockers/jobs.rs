@@ -3,11 +3,14 @@
 //!
 //! Only Pods that finish by themselves may hold the node. Busy nodes take turns, after all nodes that can be replaced. A
 //! node is reported as held once a Job has run for [`LONGEST_WAIT`], once its Jobs have outlasted a cordon that began in
-//! the first half of a window, or if it expires before it could be cordoned.
+//! the first half of a window, in the second half of its last window, or if it expires before it could be cordoned.
 
 use chrono::TimeDelta;
 
-use super::pods::{self, Drainer};
+use super::{
+    pods::{self, Drainer},
+    urgency,
+};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -24,10 +27,11 @@ pub const LONGEST_WAIT: TimeDelta = TimeDelta::hours(6);
 pub struct Outlook {
     /// When the node can next be cordoned.
     pub cordon_at: Time,
-    /// Whether one of the Jobs was created after the node became due. Otherwise they end without a cordon.
-    pub has_new_job: bool,
-    /// Whether an earlier cordon has ended before its Jobs did.
-    pub has_run_out: bool,
+    /// Whether one of the Jobs was created after the node became due, or a new one would make it expire. Otherwise they end
+    /// without a cordon.
+    pub needs_cordon: bool,
+    /// Whether an earlier cordon has ended before its Jobs did, or half of the node's last window has passed.
+    pub is_overdue: bool,
 }
 
 /// Returns the outlook of a node that Jobs hold, or `None` if one of them is so old that a cordon probably won't help.
@@ -42,15 +46,19 @@ pub fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> 
         Some(candidate) => candidate.triggered_at,
         None => context.rules().upcoming(&[claim]).pop()?.triggered_at,
     };
-    // A cordon breaks runners that start further Pods on their own node, so the node first gets a window without one.
+    // A cordon breaks runners that start further Pods on their own node, so the node first gets a window without one,
+    // unless that is its last.
     let first_window_end = match context.schedule.always_open {
         true => later(due_at, TimeDelta::days(1)),
         false => context.schedule.open_from(due_at).next()?.end,
     };
+    let is_last_chance = urgency::is_last_chance(context, claim);
+    let from = if is_last_chance { context.now } else { first_window_end.max(context.now) };
+    let has_half_left = context.window().is_some_and(|window| context.now - window.start < window.end - context.now);
     Some(Outlook {
-        cordon_at: context.open_from(first_window_end.max(context.now)).next()?.start,
-        has_new_job: created().max()? > due_at,
-        has_run_out: claim.metadata.stamp(keys::BACKED_OFF_AT).time() > Some(first_window_end),
+        cordon_at: context.open_from(from).next()?.start,
+        needs_cordon: is_last_chance || created().max()? > due_at,
+        is_overdue: (is_last_chance && !has_half_left) || claim.metadata.stamp(keys::BACKED_OFF_AT).time() > Some(first_window_end),
     })
 }
 

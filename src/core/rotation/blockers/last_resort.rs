@@ -3,7 +3,7 @@
 use chrono::TimeDelta;
 
 use crate::{
-    api::karpenter::NodeClaim,
+    api::{karpenter::NodeClaim, time::Time},
     rotation::{
         blocker_table::{BlockerKind, Then, Urgency},
         cause::Blocker,
@@ -34,11 +34,17 @@ pub enum LastResort {
 pub enum Loss {
     /// The data on its local volumes.
     Data,
+    /// The work of its Jobs, if the drain began before this time.
+    Jobs { until: Time },
 }
 
 impl Loss {
     pub(crate) fn of(hold: &Blocker) -> Option<Self> {
-        (hold.kind == BlockerKind::LocalVolume).then_some(Self::Data)
+        match hold.kind {
+            BlockerKind::LocalVolume => Some(Self::Data),
+            BlockerKind::Work => hold.until.map(|until| Self::Jobs { until }),
+            _ => None,
+        }
     }
 }
 

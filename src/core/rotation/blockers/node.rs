@@ -137,6 +137,9 @@ pub fn is_overridden(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocke
     if hold.kind == BlockerKind::WorkloadMoving && hold.until > Some(context.now) {
         return Ok(false);
     }
+    if Loss::of(hold).is_some() {
+        return overrides::has_urgency(context, claim, Urgency::Requested);
+    }
     Ok(overrides::reason_for(context, claim, hold.kind)?.is_some())
 }
 
@@ -186,7 +189,7 @@ fn outlook_of_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
 
 /// Whether a node with this hold can be cordoned now, so that its Jobs finish and it gets no new ones.
 pub fn may_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    outlook_of_jobs(context, claim, hold).is_some_and(|outlook| outlook.has_new_job && outlook.cordon_at <= context.now)
+    outlook_of_jobs(context, claim, hold).is_some_and(|outlook| outlook.needs_cordon && outlook.cordon_at <= context.now)
 }
 
 /// Returns when a node with this hold is cordoned for its Jobs, if that is expected to end the hold. No user has to act
@@ -194,19 +197,19 @@ pub fn may_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Block
 pub fn planned_cordon(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Time> {
     let outlook = outlook_of_jobs(context, claim, hold)?;
     let expires_first = claim.deadline().is_some_and(|deadline| deadline <= outlook.cordon_at);
-    if outlook.has_run_out || expires_first {
+    if outlook.is_overdue || expires_first {
         return None;
     }
     Some(outlook.cordon_at)
 }
 
-/// Returns the hold to report for a node that is cordoned for its Jobs again. They may be longer than every window.
-pub fn hold_of_repeated_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
+/// Returns the hold to report for a node whose cordon for its Jobs is overdue. They may be longer than every window.
+pub fn hold_of_overdue_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     if !claim.awaits_jobs() {
         return None;
     }
     let hold = hold(context, claim).ok()??;
-    outlook_of_jobs(context, claim, &hold)?.has_run_out.then(|| for_report(context, claim, hold))
+    outlook_of_jobs(context, claim, &hold)?.is_overdue.then(|| for_report(context, claim, hold))
 }
 
 /// Returns the hold as it is reported to users: a lasting one with an Event, and a brief one as the quiet `OwnDrains`.
@@ -232,12 +235,25 @@ fn will_drain_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Bl
 
 /// Returns the message about a node that waits for its turn to be cordoned for its Jobs.
 fn describe_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, cordon_at: Time) -> String {
+    let risk = if may_expire_for_jobs(context, claim, hold) { " It may expire if they outlast its windows." } else { "" };
     format!(
-        "{NODE_OF_CLAIM} {} can't be drained now: {}; {}.",
+        "{NODE_OF_CLAIM} {} can't be drained now: {}; {}.{risk}",
         claim.metadata.name,
         hold.detail,
         describe_cordon(context, claim, cordon_at)
     )
+}
+
+/// Whether no window is left in which the node's deadline overrides this hold by Jobs.
+fn may_expire_for_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+    matches!(Loss::of(hold), Some(Loss::Jobs { .. })) && overridden_from(context, claim, hold).is_none()
+}
+
+/// Returns from when the node's last chance overrides the hold, or `None` if that is never in time.
+fn overridden_from(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Time> {
+    let Some(Loss::Jobs { until }) = Loss::of(hold) else { return urgency::last_chance(context, claim) };
+    let opens = context.schedule.open_from(until).next()?.start;
+    (opens <= context.rules().start_before_expiry(claim)?).then_some(opens)
 }
 
 /// Returns the phrase that says when a node is cordoned for its Jobs.
@@ -275,8 +291,14 @@ pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) 
 
 /// Returns what happens to a node if its hold remains, as the rest of a sentence about the other nodes.
 fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> String {
-    if Loss::of(hold) == Some(Loss::Data) && !context.rules().is_asked_for(claim) {
-        return claim.deadline().map_or(".".into(), |at| format!("; this one is left to expire on {}.", to_annotation(at)));
+    let deadline = claim.deadline().map(to_annotation);
+    match (Loss::of(hold).filter(|_| !context.rules().is_asked_for(claim)), deadline) {
+        (Some(Loss::Data), None) => return ".".into(),
+        (Some(Loss::Data), Some(deadline)) => return format!("; this one is left to expire on {deadline}."),
+        (Some(Loss::Jobs { .. }), Some(deadline)) if may_expire_for_jobs(context, claim, hold) => {
+            return format!("; this one may expire on {deadline}, because an earlier drain could kill its Jobs.");
+        }
+        _ => {}
     }
     let last_resort = LastResort::of(claim, hold.kind);
     let (then, afterwards) = match (last_resort, hold.kind.override_effect()) {
@@ -296,7 +318,7 @@ fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blo
         urgencies if urgencies.contains(&Urgency::Backlog) && !urgencies.contains(&Urgency::LastChance) && claim.deadline().is_some() => {
             "; this one is replaced at the last moment before it expires".into()
         }
-        _ => match urgency::last_chance(context, claim) {
+        _ => match overridden_from(context, claim, hold) {
             Some(last) if last > context.now => format!("; this one can be {then} from {}", to_annotation(last)),
             Some(_) | None => String::new(),
         },

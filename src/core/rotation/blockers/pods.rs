@@ -9,12 +9,12 @@ use crate::{
         karpenter::{NodeClaim, NodePool},
         keys,
         pod::Pod,
-        time::{later, to_annotation},
+        time::{Time, later, to_annotation},
     },
     pods::{
         budgets::{STARTING, awaits_a_successor, exhausted_at, in_namespace_of},
         eviction::{self, Cause, HeldPod},
-        fit, is_pass, is_placeholder, limits, pod_name, template,
+        fit, is_pass, is_placeholder, limits, never_completes, pod_name, template,
         workload::{Unready, Workload, is_serving},
     },
     rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
@@ -92,7 +92,15 @@ fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer)
     };
     let mut detail = eviction::describe(&held);
     detail.extend(context.view.or_default(unready_replica(context, &held))?.map(|unready| format!(". {unready}")));
-    Ok(Some(Blocker { remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)), ..Blocker::new(kind, detail) }))
+    let until = if kind == BlockerKind::Work { spared_until(context, claim, &held) } else { None };
+    Ok(Some(Blocker { until, remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)), ..Blocker::new(kind, detail) }))
+}
+
+/// Returns until when a drain would be forced before the node's deadline, and so kill Jobs that expiration lets finish. It is
+/// `None` if that time has passed, if no drain is forced, or if waiting is useless because one of the Pods never completes.
+fn spared_until(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<Time> {
+    let until = later(claim.deadline()?, -claim.spec.grace()?);
+    (context.now < until && !held.iter().any(|held| never_completes(held.pod, context.now))).then_some(until)
 }
 
 /// Returns an unready Pod that has used up the PDB of a Ready one. `ready_replicas` reads the same Pods, unless it is off.

@@ -366,6 +366,7 @@ fn estimate_without_rotation(
     let flight = assessment.flights().find(|flight| flight.claim == *name);
     let repair = repairs::from_stored_state(context, claim);
     let awaits_jobs = held.as_ref().is_some_and(|held| held.last_resort == LastResort::AfterJobs);
+    let spares_jobs = held.as_ref().is_some_and(|held| matches!(held.loss, Some(Loss::Jobs { .. })));
     let is_stopped = |flight: &InFlight| flight.gate.is_some() || repair.is_some() || (held.is_some() && context.is_anchored(name));
     let is_leaving = flight.is_some_and(|flight| !is_stopped(flight)) || claim.is_leaving();
     let is_drift_free = !context.settings().drift_in_windows || assessment.drift == Drift::NotHeld;
@@ -385,6 +386,7 @@ fn estimate_without_rotation(
         _ if is_leaving => Fate::Leaving,
         _ if drifts => Fate::Drifts,
         _ if may_open && candidate.is_some() => Fate::Waits,
+        _ if spares_jobs && gate.is_none() && matches!(obstacle, Some(Obstacle::Held(_))) => Fate::Waits,
         Some(deadline) => Fate::Expires(deadline),
         None if awaits_jobs && gate.is_none() => Fate::Waits,
         None => Fate::Stays,
@@ -422,6 +424,7 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
         LastResort::Forced(_) | LastResort::Drained if due == Due::Asked => Some(from),
         LastResort::Forced(_) | LastResort::Drained | LastResort::AfterJobs | LastResort::OnlyBeforeExpiration => match held.loss {
             None => Some(from.max(last_chance(context, claim)?)),
+            Some(Loss::Jobs { until }) => Some(from.max(until)),
             Some(Loss::Data) => None,
         },
     }

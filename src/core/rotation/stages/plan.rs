@@ -106,7 +106,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
     let error = planning.error().or_else(|| context.view.failure(deferred.clone()).ok());
     let opening = if planning.is_incomplete() { None } else { budget.opening };
     planning.add_preview(preview.skipped);
-    planning.skipped.extend(context.anchored().filter_map(|claim| node::hold_of_repeated_wait(&context, claim)));
+    planning.skipped.extend(context.anchored().filter_map(|claim| node::hold_of_overdue_wait(&context, claim)));
     let command = merge_commands(&context, &running, &mut planning);
     let mut events = command.events.clone();
     planning.add_events(&mut events, preview.events);

@@ -387,6 +387,13 @@ impl Fleet {
         self.add(Kind::Pod, name, merged(object, &owned("apps/v1", "ReplicaSet")), change)
     }
 
+    /// Adds a protected Job Pod of this age to the node of a claim.
+    pub fn with_job(self, claim: &str, age: TimeDelta) -> Self {
+        let name = format!("job-{}", self.objects.len());
+        let fleet = self.pod(&name, &format!("node-{claim}"), |pod| pod.age(age).note(keys::DO_NOT_DISRUPT, "true"));
+        fleet.patch(Kind::Pod, &name, owned("batch/v1", "Job"))
+    }
+
     /// Makes the Pod of this claim the only one of a Deployment of the same name, which has opted in.
     pub fn opting_in(mut self, name: &str) -> Self {
         let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{name}-5d"), "uid": "u", "controller": true});

@@ -7,13 +7,6 @@ const CORDONS_A: &str = "NodeClaim a: write noderotation.io/awaiting-jobs";
 const UNCORDONS_A: &str = "restore node-a from a";
 
 impl Fleet {
-    /// Adds a protected Job Pod of this age to the node of a claim.
-    pub fn with_job(self, claim: &str, age: TimeDelta) -> Self {
-        let name = format!("job-{}", self.objects.len());
-        let fleet = self.pod(&name, &format!("node-{claim}"), |pod| pod.age(age).note(keys::DO_NOT_DISRUPT, "true"));
-        fleet.patch(Kind::Pod, &name, owned("batch/v1", "Job"))
-    }
-
     /// Adds a claim that has been due since before the last window, and has a new Job.
     fn busy(self, claim: &str) -> Self {
         self.claim(claim, |claim| claim.age(days(10) + hours(12))).with_job(claim, mins(5))
@@ -406,7 +399,7 @@ fn a_cordon_for_jobs_taints_no_other_node() {
 #[test]
 fn the_next_node_at_its_last_chance_is_only_reported_as_held_if_its_grace_period_may_cut_young_jobs_short() {
     let is_reported = |grace: &str| {
-        let late = |claim: Object| claim.age(days(13)).spec("terminationGracePeriod", json!(grace));
+        let late = |claim: Object| claim.age(days(14) - hours(5)).spec("terminationGracePeriod", json!(grace));
         check(&fleet().claim("a", late).with_job("a", mins(5)).claim("b", late).with_job("b", mins(5))).contains("NodeHeld")
     };
     assert_eq!(["5h59m", "6h"].map(is_reported), [true, false]);

@@ -73,9 +73,63 @@ fn no_deadline_overrides_a_halt() {
 #[test]
 fn no_deadline_takes_the_majority_of_a_workload_that_a_drain_has_hurt() {
     let one_down = |others: usize| {
-        let fleet = at_age(&due(), LAST_MOMENT).other_pool("other", mins(20)).serving("node-a").unready("node-x", hours(1));
-        (0..others).fold(fleet, |fleet, _| fleet.serving("node-other"))
+        let fleet = at_age(&due(), LAST_MOMENT).host("y", |claim| claim).serving("node-a").unready("node-x", hours(1));
+        (0..others).fold(fleet, |fleet, _| fleet.serving("node-y"))
     };
-    let hurt = |others| one_down(others).watching("other", "db", others + 2, mins(1));
+    let hurt = |others| one_down(others).watching("web", "db", others + 2, mins(1));
     assert_eq!([hurt(1), hurt(2), hurt(3), one_down(1)].each_ref().map(starts), ["", "", STARTS_A, STARTS_A]);
+}
+
+const CORDONS_A: &str = "NodeClaim a: write noderotation.io/awaiting-jobs";
+
+/// The node's first window is its last chance.
+fn at_last_chance() -> Fleet {
+    at_age(&due(), days(13)).template(json!({"expireAfter": "720h"})).setting("ageThreshold", json!("311h"))
+}
+
+#[test]
+fn at_its_last_chance_a_node_with_a_job_is_cordoned_instead_of_drained() {
+    let busy = at_last_chance().with_job("a", hours(2));
+    let told = check(&busy.clone().claim("b", |claim| claim.age(days(13) - mins(30)).spec("expireAfter", json!("720h"))));
+    assert!(told.contains(CORDONS_A) && !told.contains("create the placeholder") && !told.contains("NodeHeld"), "{told}");
+    assert_step_contains(&busy.cordoned(mins(50)), &["is cordoned until its Jobs have finished"]);
+    assert_step_contains(&at_last_chance().cordoned(mins(50)), &["create the placeholder of a"]);
+    assert_step_contains(&at_age(&surged(mins(5)), days(13)).with_job("a", mins(1)), &["web: await-surge", "do-not-disrupt"]);
+}
+
+#[test]
+fn such_a_node_is_reported_as_held_in_the_second_half_of_that_window_or_for_a_long_job() {
+    let words = "this one may expire on 2026-12-03T03:00:00Z, because an earlier drain could kill its Jobs";
+    let waiting = at_last_chance().with_job("a", mins(5)).cordoned(mins(5));
+    let is_reported = |time: &str| check(&waiting.when(at(time))).contains(words);
+    assert_eq!(["2026-12-02T03:59:00Z", "2026-12-02T04:00:00Z"].map(is_reported), [false, true]);
+    assert_step_contains(&at_last_chance().with_job("a", hours(7)), &["web: idle", "Warning NodeHeld", words]);
+}
+
+#[test]
+fn its_drain_begins_if_it_is_requested_or_would_not_be_forced_before_the_deadline() {
+    let with_grace = |grace: &str| at_last_chance().old_claim(|claim| claim.spec("terminationGracePeriod", json!(grace)));
+    let launches = |fleet: Fleet| check(&fleet.with_job("a", hours(7))).contains("create the placeholder of a");
+    let fleets = [with_grace("23h59m"), with_grace("24h"), without_grace(at_last_chance()), requested(at_last_chance())];
+    assert_eq!(fleets.map(launches), [false, true, true, true]);
+}
+
+#[test]
+fn only_a_pod_that_has_run_for_six_hours_under_another_controller_than_a_job_is_not_waited_for() {
+    let runner = |patch: Value| troubles::add(at_last_chance(), BlockerKind::Work).patch(Kind::Pod, "app-a", patch);
+    let started = |since| runner(json!({"status": {"startTime": ago(since)}}));
+    let ownerless = runner(json!({"metadata": {"ownerReferences": null}}));
+    let job = json!({"apiVersion": "batch/v1", "kind": "Job", "name": "app", "uid": "app", "controller": true});
+    let fleets = [started(hours(6)), started(hours(6) - secs(1)), runner(json!({"metadata": {"ownerReferences": [job]}})), ownerless];
+    assert_eq!(fleets.each_ref().map(starts), [STARTS_A, "", "", ""]);
+}
+
+#[test]
+fn a_cordon_at_the_last_chance_gives_its_slot_only_to_a_node_that_can_be_drained() {
+    let last = |claim: Object| claim.age(days(13));
+    let beside_busy = at_last_chance().with_job("a", mins(5)).claim("b", last).with_job("b", mins(5));
+    assert_step_contains(&beside_busy.clone().cordoned(mins(5)), &["is cordoned until its Jobs have finished"]);
+    let beside_protected = beside_busy.claim("c", last).change(Kind::Pod, "app-c", |pod| pod.note(keys::DO_NOT_DISRUPT, "true"));
+    assert_step_contains(&beside_protected.clone().cordoned(mins(5)), &["NodeClaim c needs its slot"]);
+    assert_eq!(starts(&beside_protected), "placeholder c");
 }

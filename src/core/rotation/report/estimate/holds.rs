@@ -6,7 +6,7 @@ use crate::{
     headroom,
     rotation::{
         blocker_table::{Act, BlockerCode, BlockerKind},
-        blockers::{jobs, node, overrides, pods, remedy},
+        blockers::{jobs, node, pods, remedy},
         cause::Blocker,
         context::PoolContext,
         report::repairs,
@@ -34,7 +34,7 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
     }
     let loss = Loss::of(&hold);
     let cordon = match node::planned_cordon(context, claim, &hold) {
-        _ if is_awaiting_jobs(context, claim) => {
+        _ if is_awaiting_jobs(context, claim, &hold) => {
             Some(format!("it is cordoned, and will be replaced when {}", jobs::describe_end(context, claim)))
         }
         cordon_at => cordon_at.map(|cordon_at| node::describe_cordon(context, claim, cordon_at)),
@@ -52,6 +52,14 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         {
             let node = claim.node().unwrap_or_default();
             format!("{}; it is not retried before {}, except by `noderotation rotate {node}`", hold.detail, to_annotation(retry))
+        }
+        _ if matches!(loss, Some(Loss::Jobs { .. })) && !context.rules().is_asked_for(claim) => {
+            format!(
+                "{}; once {}, `noderotation open {} --for 2h` replaces it",
+                hold.detail,
+                jobs::describe_end(context, claim),
+                context.name()
+            )
         }
         _ => hold.detail,
     };
@@ -86,6 +94,6 @@ fn describe_operator(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
 }
 
 /// Whether the node is cordoned for its Jobs, and no request or deadline overrides their hold.
-fn is_awaiting_jobs(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    claim.awaits_jobs() && matches!(overrides::reason_for(context, claim, BlockerKind::Work), Ok(None))
+fn is_awaiting_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+    claim.awaits_jobs() && node::is_overridden(context, claim, hold) == Ok(false)
 }

@@ -298,7 +298,8 @@ impl<'a> Search<'a> {
             overrides::has_urgency(context, claim, Urgency::LastChance) == Ok(true)
                 && node::moves_up_at_last_chance(context, claim) == Ok(true)
         };
-        let held = Vec::from_iter(self.held.extract_if(.., moves_up));
+        let mut held = Vec::from_iter(self.held.extract_if(.., moves_up));
+        held.sort_by_cached_key(|(selected, hold)| HeldOrder::new(context, *selected, hold));
         self.try_each(held, |search, (selected, hold)| search.try_held(selected, &hold))
     }
 
@@ -431,7 +432,7 @@ enum HeldOrder {
     DrainEnds,
     /// Nodes whose attempts may be canceled again take turns.
     MayBeGivenUp { failed_at: Option<Time> },
-    /// Nodes that wait for their Jobs still have time. They take turns too, because one Job may outlast every wait.
+    /// Nodes that wait for their Jobs keep their slots for longest. They take turns too, because one Job may outlast every wait.
     AwaitsJobs { failed_at: Option<Time> },
 }
 

@@ -2,6 +2,7 @@
 
 use super::start::{self, Planning};
 use crate::{
+    api::karpenter::NodeClaim,
     candidates::Candidate,
     rotation::{
         blocker_table::{Act, BlockerKind},
@@ -61,16 +62,17 @@ pub fn search<'a>(context: &PoolContext<'a>, context_of: impl Fn(&str) -> PoolCo
 
 /// Returns the node that would start if the NodePool's youngest wait for Jobs ended. Under `--max-in-flight`, it may be
 /// in any NodePool. It is requested, or at its last chance: any other node may be busy again a pass later, and the two
-/// would take the slot from each other forever.
+/// would take the slot from each other forever. For the same reason, two urgent nodes don't take it for their cordons.
 fn find_rival<'a>(context: &PoolContext<'a>, context_of: impl Fn(&str) -> PoolContext<'a>) -> Result<Option<String>, Missing> {
     let Some(waiting) = context.anchored().filter(|claim| claim.awaits_jobs()).last() else { return Ok(None) };
     let is_affected = |pool: &&String| *pool == context.name() || cluster::free_slots(context) == Some(0);
+    let for_cordon = !is_urgent(context, waiting);
     for pool in context.view.pools.keys().filter(is_affected) {
         let other = context_of(pool);
         let anchors = Vec::from_iter(other.anchors.iter().filter(|anchor| anchor.claim != waiting.metadata.name).cloned());
         let without_wait = PoolContext { anchors: &anchors, in_flight: context.in_flight.saturating_sub(1), ..other };
-        if let Some(claim) = urgent_start(without_wait)?
-            && urgent_start(context_of(pool))?.is_none()
+        if let Some(claim) = urgent_start(without_wait, for_cordon)?
+            && urgent_start(context_of(pool), for_cordon)?.is_none()
         {
             return Ok(Some(claim));
         }
@@ -78,13 +80,24 @@ fn find_rival<'a>(context: &PoolContext<'a>, context_of: impl Fn(&str) -> PoolCo
     Ok(None)
 }
 
-/// Returns the NodeClaim that would start in this NodePool if only those that override a hold by Jobs were due.
-fn urgent_start(context: PoolContext<'_>) -> Result<Option<String>, Missing> {
-    let is_urgent = |name: &str| {
-        context.claim(name).is_some_and(|claim| matches!(overrides::reason_for(&context, claim, BlockerKind::Work), Ok(Some(_))))
+/// Returns the NodeClaim that would start in this NodePool if only urgent ones were due. Those that would only be cordoned
+/// for their Jobs count if `for_cordon` is set.
+fn urgent_start(context: PoolContext<'_>, for_cordon: bool) -> Result<Option<String>, Missing> {
+    let competes = |claim: &NodeClaim| {
+        let awaits_jobs = || Ok(node::hold(&context, claim)?.is_some_and(|hold| node::may_await_jobs(&context, claim, &hold)));
+        Ok(is_urgent(&context, claim) && (for_cordon || !context.view.or_default(awaits_jobs())?))
     };
-    let urgent = Vec::from_iter(context.candidates().iter().filter(|candidate| is_urgent(&candidate.claim)).cloned());
+    let urgent = context.candidates().iter().map(|candidate| {
+        let is_rival = context.claim(&candidate.claim).map_or(Ok(false), competes)?;
+        Ok(is_rival.then(|| candidate.clone()))
+    });
+    let urgent = Vec::from_iter(Missing::all(urgent)?.into_iter().flatten());
     Ok(search_among(context, urgent)?.start.map(|start| start.candidate.claim))
+}
+
+/// Whether the node is requested, or at its last chance.
+fn is_urgent(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    matches!(overrides::reason_for(context, claim, BlockerKind::Work), Ok(Some(_)))
 }
 
 /// Searches for a start as if only these nodes were due.

@@ -92,7 +92,10 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
             fleet.other_pool("first", days(7)).serving("node-first").serving("node-a").mostly_elsewhere().allowing(1)
         }
         BlockerKind::Work => {
-            pod(fleet, json!({"metadata": {"annotations": {keys::DO_NOT_DISRUPT: "9h"}, "creationTimestamp": ago(days(30))}}))
+            let owner = json!({"apiVersion": "example.com/v1", "kind": "Runner", "name": "idle", "uid": "idle", "controller": true});
+            let metadata =
+                json!({"annotations": {keys::DO_NOT_DISRUPT: "true"}, "creationTimestamp": ago(days(30)), "ownerReferences": [owner]});
+            pod(fleet, json!({"metadata": metadata, "spec": {"restartPolicy": "Never"}, "status": {"startTime": ago(days(30))}}))
         }
         BlockerKind::Protection => fleet.budgeted(),
         BlockerKind::WorkloadLate => {

@@ -2,6 +2,7 @@
 
 use crate::{
     api::{
+        budget::NO_DRIFT,
         keys,
         state::Due,
         time::{Time, duration_in_words, later, to_annotation},
@@ -122,6 +123,10 @@ fn describe_obstacle(obstacle: &Obstacle, calendar: Calendar) -> String {
         Obstacle::NotReady => "not Ready".into(),
         Obstacle::NoWindow => "no window opens in time".into(),
         Obstacle::NoPlace => "the windows are too short to replace all nodes".into(),
+        Obstacle::KeptByBudget => format!(
+            "drifted, but kept by expireAfter: Never and a NodePool disruption budget of 0 (with replaceDrifted, adding the budget \
+             {NO_DRIFT} replaces such nodes in the windows)"
+        ),
     }
 }
 
@@ -150,7 +155,7 @@ fn describe_problem(first: &Node, count: usize, calendar: Calendar) -> Option<St
             Styled(format!("the halted NodePool tries {} as a canary on {}", display_name(first), calendar.date_time(at)), Tone::Warning)
         }
         Fate::Leaving | Fate::Replaced(_) => return None,
-        Fate::Stays if first.due.is_none() => return None,
+        Fate::Stays if first.due.is_none() && first.obstacle != Some(Obstacle::KeptByBudget) => return None,
         Fate::Stays => Styled(format!("{}: {why}", counted(count, "node is not replaced", "nodes are not replaced")), Tone::Warning),
         Fate::Waits if let Some(at) = first.deadline => {
             Styled(format!("{} may expire{which} on {}: {why}", counted(count, "node", "nodes"), calendar.date_time(at)), Tone::Warning)

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     cli::exit::ExitCode,
-    policy::{Policy, resolve::governing},
+    policy::{Policy, drift::keeps_nodes, resolve::governing},
     world::{
         fleet::LeftOut,
         scenario::{
@@ -137,14 +137,17 @@ fn exceptions(pool: &PoolForecast) -> impl Iterator<Item = PoolException> {
     pool.verdict.exceptions.iter().map(|(kind, message)| PoolException { pool: pool.name.clone(), kind: *kind, message: message.clone() })
 }
 
-/// Returns the optional changes for the NodePools that consolidate outside the windows, or are at their limits.
+/// Returns the optional changes for the NodePools that consolidate outside the windows, are at their limits, or keep
+/// their drifted nodes.
 fn optional_changes(scenario: &Scenario, forecast: &Forecast) -> Vec<PoolChange> {
     let rules = scenario.rules();
     let consolidating = rules.iter().zip(&forecast.pools).filter(|(_, pool)| pool.consolidates);
     let all = Vec::from_iter(scenario.pools.iter().map(|spec| &*spec.pool));
+    let rotated = rules.iter().filter(|rule| !rule.policy.is_some_and(|policy| keeps_nodes(&rule.pool.pool, &policy.settings)));
     consolidating
         .filter_map(|(rule, _)| changes::restrict_consolidation(&rule.pool.pool, &rule.policy?.settings, &rule.schedule, scenario.from))
-        .chain(scenario.pools.iter().filter_map(|spec| changes::raise_limits(&spec.pool, spec.size(), &all)))
+        .chain(rotated.filter_map(|rule| changes::raise_limits(&rule.pool.pool, rule.pool.size(), &all)))
+        .chain(rules.iter().filter_map(|rule| changes::replace_kept_nodes(&rule.pool.pool, rule.pool.size(), &rule.policy?.settings)))
         .collect()
 }
 

@@ -18,7 +18,7 @@ use crate::{
     headroom::{self, Shortfall},
     policy::{
         ReplacementMethod, Settings,
-        drift::{BUILT_IN_LABEL, is_built_in, is_forbidden},
+        drift::{BUILT_IN_LABEL, can_replace, is_built_in, is_forbidden, keeps_nodes},
     },
     schedule::{allowance::allowance, findings::weekly, window::Schedule},
     world::{
@@ -57,6 +57,7 @@ pub enum Purpose {
     HandOverBudgets,
     ScheduleConsolidation,
     RaiseLimits,
+    ReplaceKeptNodes,
 }
 
 impl PoolChange {
@@ -134,6 +135,17 @@ fn forbid_drift(pool: &mut NodePool) -> PoolChange {
     let addition = json!([{"op": "add", "path": "/spec/disruption/budgets/0", "value": budgets[0]}]);
     pool.spec.disruption["budgets"] = budgets.into();
     PoolChange { addition: Some(addition), ..change }
+}
+
+/// Returns an optional change that has the drifted nodes of a NodePool replaced, although they are otherwise meant to stay.
+pub fn replace_kept_nodes(pool: &NodePool, nodes: usize, settings: &Settings) -> Option<PoolChange> {
+    let can_work = settings.replace_drifted && can_replace(pool, settings) && headroom::full(pool, nodes).is_none();
+    let cost = "Without this entry they stay, because they never expire and a disruption budget of 0 nodes forbids every disruption.";
+    (can_work && keeps_nodes(pool, settings)).then(|| PoolChange {
+        purpose: Purpose::ReplaceKeptNodes,
+        cost: cost.into(),
+        ..forbid_drift(&mut pool.clone())
+    })
 }
 
 /// Makes noderotation the manager of the NodePool's disruption budgets, as `driftInWindows` requires, and returns that

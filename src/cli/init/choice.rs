@@ -64,8 +64,10 @@ pub struct Chosen {
 pub fn settings_to_try(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
     let Rule { pool: spec, policy, schedule, derivation, .. } = rule;
     let (pool, nodes) = (&*spec.pool, spec.size());
-    let drift = drift::recommended_setting(pool, ReplacementMethod::Placeholder);
-    let Some(policy) = policy.filter(|_| pool.spec.replicas.is_none()) else {
+    // Any other setting would require loosening the disruption budget that keeps these nodes.
+    let is_kept = policy.is_some_and(|policy| drift::keeps_nodes(pool, &policy.settings)) && !drift::is_built_in(pool);
+    let drift = if is_kept { Setting::ReplaceDrifted } else { drift::recommended_setting(pool, ReplacementMethod::Placeholder) };
+    let Some(policy) = policy.filter(|_| pool.spec.replicas.is_none() && !is_kept) else {
         return vec![Chosen { choice: MethodChoice { drift, concurrency: Concurrency::MaxSurge(1) }, why: None, chances: None }];
     };
     let settings = Settings { replace_drifted: drift == Setting::ReplaceDrifted, ..policy.settings.clone() };

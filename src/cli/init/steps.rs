@@ -126,6 +126,7 @@ fn change_step(changes: &[&PoolChange]) -> NextStep {
         Purpose::HandOverBudgets => NextStep::required(format!("Let noderotation manage the disruption budgets of {pools}.")),
         Purpose::ScheduleConsolidation => NextStep::optional(format!("Restrict consolidation in {pools} to the windows.")),
         Purpose::RaiseLimits => NextStep::optional(format!("Raise the limits of {pools}, which leave no room for a replacement node.")),
+        Purpose::ReplaceKeptNodes => NextStep::optional(format!("Replace the drifted nodes of {pools} in the windows.")),
     };
     let mut manifests: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     changes.iter().for_each(|change| manifests.entry(&change.manifest).or_default().push(&change.pool));

@@ -3,7 +3,7 @@
 use super::choice::general_budget;
 use crate::{
     api::budget::{forbidding, has_all_reasons, of_others},
-    policy::ReplacementMethod,
+    policy::{ReplacementMethod, drift::keeps_nodes},
     world::scenario::Rule,
 };
 
@@ -24,7 +24,7 @@ pub fn describe(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
     let is_closed = forbidding(&general).is_some();
     let despite_zero = "Its disruption budget of 0 nodes doesn't stop rotations. To stop them, freeze the NodePool.";
     let sentences = [
-        is_closed.then_some(despite_zero),
+        (is_closed && !keeps_nodes(&spec.pool, settings)).then_some(despite_zero),
         (at_a_time > budget && !is_closed).then_some(above_budget.as_str()),
         (settings.by == ReplacementMethod::Karpenter).then_some(by_karpenter),
         settings.drift_in_windows.then_some(by_drift),

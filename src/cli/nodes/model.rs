@@ -154,6 +154,7 @@ impl NodeRow {
                 Obstacle::NotReady => "not-ready",
                 Obstacle::NoWindow => "no-window",
                 Obstacle::NoPlace => "no-place",
+                Obstacle::KeptByBudget => "kept-by-budget",
             }),
             why: describe::explain(&node, calendar),
             checked: node.is_checked,

@@ -213,6 +213,7 @@ impl Status {
             .collect();
         let events = Vec::from_iter(steps.values().flat_map(Step::events).filter_map(|notice| Note::of_event(notice, forecasts, now)));
         let mut notes = problems::requests(look, forecasts);
+        notes.extend(problems::kept_nodes(look, forecasts));
         notes.extend(events.iter().filter(|note| note.reason.is_note() && !note.is_awaited).cloned());
         // Until a pass has ended, its flags are unknown.
         if matches!(lease, Ok(Some(Record { last: Some(_), .. }))) {

@@ -21,7 +21,7 @@ use crate::{
     rotation::{
         blocker_table::BlockerCode,
         report::{
-            estimate::{Fate, Node},
+            estimate::{Fate, Node, Obstacle},
             problems::{self, Kind, Problem},
         },
         step::{Assessment, Step},
@@ -149,6 +149,17 @@ pub fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
             let message = format!("NodeClaim {} was requested by a user, and {outlook}", node.claim);
             notes.push(Note::new(pool, Kind::Requested, message).about(&node.claim));
         }
+    }
+    notes
+}
+
+/// Returns a note for each NodePool whose drifted nodes are meant to stay.
+pub fn kept_nodes(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+    let mut notes = Vec::new();
+    for (pool, forecast) in forecasts {
+        let kept = forecast.nodes.iter().filter(|node| node.obstacle == Some(Obstacle::KeptByBudget));
+        let sentences = describe::summarize_problems(kept, forecast::calendar(look));
+        notes.extend(sentences.into_iter().map(|Styled(sentence, _)| Note::new(pool, Kind::DriftedNodesKept, sentence)));
     }
     notes
 }

@@ -10,7 +10,7 @@ use crate::{
         state::Due,
         time::{Time, later},
     },
-    policy::AgeThreshold,
+    policy::{AgeThreshold, drift::keeps_node},
     schedule::derive::Derivation,
 };
 
@@ -26,7 +26,7 @@ const REASONS: [(Due, Since); 5] = [
     // A blackout only brings a replacement for age forward.
     (Due::Blackout, before_blackout),
     // This is last, because with `driftInWindows` a pass starts rotations only for the other reasons.
-    (Due::Drift, |rules, life| rules.settings.holds_drift().then(|| life.claim.drifted_at())?),
+    (Due::Drift, due_by_drift),
 ];
 
 /// When and why a NodeClaim becomes due.
@@ -263,6 +263,11 @@ fn by_latest_start<'l, 'c>(lives: &'l mut [Life<'c>]) -> Vec<(Time, &'l mut Life
 /// Returns the time from which a user has requested this NodeClaim's replacement, if any.
 fn requested_at(claim: &NodeClaim) -> Option<Time> {
     claim.metadata.stamp(keys::ROTATE_REQUESTED).time()
+}
+
+/// Returns since when drift has made the NodeClaim due, if it has.
+fn due_by_drift(Rules { pool, settings, .. }: &Rules<'_>, Life { claim, .. }: &Life<'_>) -> Option<Time> {
+    settings.holds_drift().then(|| claim.drifted_at())?.filter(|_| !keeps_node(pool, settings, claim))
 }
 
 /// Returns when a blackout makes the NodeClaim due: once at most `minRotationChances` windows are left for it, or at

@@ -1,10 +1,10 @@
 //! Advises how to limit the replacement of a NodePool's drifted nodes to the windows. All advice about drift comes from
 //! here.
 
-use super::{ReplacementMethod, Settings};
+use super::{AgeThreshold, ReplacementMethod, Settings};
 use crate::api::{
     budget::{self, NO_DRIFT, Obstacle},
-    karpenter::NodePool,
+    karpenter::{NodeClaim, NodePool},
     safe_text::shell_word,
 };
 
@@ -15,6 +15,7 @@ pub const WITHOUT_BUDGETS: &str = r#"{"spec":{"disruption":{"budgets":null}}}"#;
 /// advice to change the template. Karpenter hashes all of it except `requirements` (its `pkg/apis/v1/nodepool.go`).
 pub fn template_warning(pool: &NodePool, settings: &Settings) -> String {
     let consequence = match remedy(pool, settings) {
+        _ if keeps_nodes(pool, settings) => "the NodePool's disruption budget of 0 nodes keeps the existing nodes".into(),
         None => "every node of the NodePool drifts, and is replaced in the windows".into(),
         Some(remedy) if is_forbidden(pool) => {
             format!("the NodePool's disruption budgets keep each node until it is due. To replace all in the windows, {remedy}")
@@ -95,6 +96,21 @@ pub fn can_replace(pool: &NodePool, settings: &Settings) -> bool {
 /// Returns whether the user's disruption budgets block drift at all times.
 pub fn is_forbidden(pool: &NodePool) -> bool {
     budget::forbidding(&budget::of_others(pool)).is_some()
+}
+
+/// Returns whether the NodePool's nodes are meant to stay even if they drift: they never expire, and a disruption budget
+/// forbids every disruption. [`NO_DRIFT`] beside that budget, or an age in the policy, asks for their replacement anyway.
+pub fn keeps_nodes(pool: &NodePool, settings: &Settings) -> bool {
+    if pool.spec.template.spec.expire_after().is_some() || settings.max_age.is_some() || settings.age_threshold != AgeThreshold::Auto {
+        return false;
+    }
+    let (general, specific): (Vec<_>, Vec<_>) = budget::of_others(pool).into_iter().partition(budget::has_all_reasons);
+    budget::forbidding(&general).is_some() && budget::forbidding(&specific).is_none()
+}
+
+/// Returns whether the NodeClaim is one of those nodes. An older one may have its own `expireAfter`.
+pub fn keeps_node(pool: &NodePool, settings: &Settings, claim: &NodeClaim) -> bool {
+    claim.spec.expire_after().is_none() && keeps_nodes(pool, settings)
 }
 
 /// Whether the field manager is a tool for manual edits, so that there is no manifest to change.

@@ -288,7 +288,9 @@ impl PoolForecast {
             findings,
             consolidates: budgets::consolidates_outside(&pool.pool, open, span()),
             max_age,
-            drift_remedy: policy.filter(|_| has_new_image).and_then(|policy| drift::remedy(&pool.pool, &policy.settings)),
+            drift_remedy: policy
+                .filter(|policy| has_new_image && !drift::keeps_nodes(&pool.pool, &policy.settings))
+                .and_then(|policy| drift::remedy(&pool.pool, &policy.settings)),
             held: with.held,
             oldest: max_age.and_then(|_| {
                 verdict::lifetimes(rule, &with.history, scenario.until).into_values().map(|life| life.end - life.start).max()

@@ -19,7 +19,10 @@ use crate::{
     },
     candidates::{Candidate, Rules, is_opted_out},
     headroom,
-    policy::{ReplacementMethod, drift::is_forbidden},
+    policy::{
+        ReplacementMethod,
+        drift::{is_forbidden, keeps_node},
+    },
     rotation::{
         blocker::Blocker,
         blocker_table::{BlockerCode, BlockerKind, Urgency},
@@ -89,6 +92,8 @@ pub enum Obstacle {
     NoWindow,
     /// The windows before its deadline are filled by other nodes.
     NoPlace,
+    /// It has drifted, but never expires, and a NodePool disruption budget forbids every disruption.
+    KeptByBudget,
 }
 
 /// The estimate for one node.
@@ -371,9 +376,11 @@ fn estimate_without_rotation(
     let is_leaving = flight.is_some_and(|flight| !is_stopped(flight)) || claim.is_leaving();
     let is_drift_free = !context.settings().drift_in_windows || assessment.drift == Drift::NotHeld;
     let drifts = claim.drifted_at().is_some() && is_drift_free && !is_forbidden(context.pool) && !is_protected && held.is_none();
+    let is_kept = candidate.is_none() && claim.drifted_at().is_some() && keeps_node(context.pool, context.settings(), claim);
     let obstacle = match held {
         _ if is_leaving || drifts => None,
         _ if context.policy.is_none() => Some(Obstacle::NoPolicy),
+        _ if is_kept => Some(Obstacle::KeptByBudget),
         _ if is_protected => Some(Obstacle::Protected),
         _ if let Some(repair) = repair => Some(Obstacle::NeedsRepair(repair.why)),
         Some(held) => Some(Obstacle::Held(held)),

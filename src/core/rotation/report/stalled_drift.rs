@@ -17,7 +17,7 @@ use crate::{
     },
     candidates::is_opted_out,
     headroom::headroom,
-    policy::drift::{is_forbidden, remedy},
+    policy::drift::{is_forbidden, keeps_node, remedy},
     rotation::{
         blocker_table::{Act, BlockerCode, Ends},
         blockers::{node, pods, policy::unclear_policy_blocker},
@@ -61,6 +61,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState, deferred: &mut Missin
     drifted.sort_by_key(|(since, _)| *since);
 
     let mut next = Stalled { drifted: drifted.len(), ..Stalled::default() };
+    drifted.retain(|(_, claim)| !keeps_node(context.pool, context.settings(), claim));
     let from = context.pool.metadata.annotation(keys::DRIFT_PROGRESS);
     let progress = (context.settings().holds_drift() && !drifted.is_empty()).then(|| DriftProgress::updated(context, from, drifted.len()));
     let to = progress.and_then(|progress| serde_json::to_string(&progress).ok());

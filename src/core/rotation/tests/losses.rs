@@ -133,3 +133,37 @@ fn a_cordon_at_the_last_chance_gives_its_slot_only_to_a_node_that_can_be_drained
     assert_step_contains(&beside_protected.clone().cordoned(mins(5)), &["NodeClaim c needs its slot"]);
     assert_eq!(starts(&beside_protected), "placeholder c");
 }
+
+/// `a` has drifted, never expires, and its NodePool has these disruption budgets.
+fn never_expiring(budgets: Value) -> Fleet {
+    let drifted = |claim: Object| claim.age(days(30)).spec("expireAfter", json!("Never")).drifted_since(days(20));
+    let fleet =
+        due().old_claim(drifted).template(json!({"expireAfter": "Never"})).with_derived_age().setting("replaceDrifted", json!(true));
+    let progress = json!({"drifted": 1, "movedAt": ago(days(20))}).to_string();
+    fleet.note(keys::DRIFT_PROGRESS, progress).patch(Kind::NodePool, "web", json!({"spec": {"disruption": {"budgets": budgets}}}))
+}
+
+#[test]
+fn a_drifted_node_stays_without_an_alert_if_it_never_expires_and_no_disruption_is_allowed() {
+    for budget in [json!({"nodes": "0"}), json!({"nodes": "0%", "reasons": ["Empty", "Drifted", "Underutilized"]})] {
+        let step = only_step(&never_expiring(json!([budget])));
+        assert_eq!((step.start.is_some(), step.assessment.drifted, step.assessment.drift_stalled), (false, 1, 0));
+        assert_eq!(Vec::from_iter(step.events().map(|event| event.reason)), [""; 0]);
+    }
+}
+
+#[test]
+fn anything_that_asks_for_new_nodes_still_replaces_it() {
+    let closed = || never_expiring(json!([{"nodes": "0"}]));
+    for (case, fleet) in [
+        ("the drift budget", never_expiring(json!([{"nodes": "0"}, {"nodes": "0", "reasons": ["Drifted"]}]))),
+        ("a schedule", never_expiring(json!([{"nodes": "0", "schedule": "0 9 * * *", "duration": "8h"}]))),
+        ("maxAge", closed().setting("maxAge", json!("90d"))),
+        ("ageThreshold", closed().setting("ageThreshold", json!("2000h"))),
+        ("the template expires", closed().template(json!({"expireAfter": "2000h"}))),
+        ("the node expires", closed().old_claim(|claim| claim.spec("expireAfter", json!("2000h")))),
+        ("a request", requested(closed())),
+    ] {
+        assert_eq!(starts(&fleet), STARTS_A, "{case}");
+    }
+}

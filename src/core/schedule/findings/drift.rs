@@ -15,7 +15,7 @@ use crate::{
     },
     policy::{
         Settings,
-        drift::{can_replace, is_forbidden, remedy},
+        drift::{can_replace, is_forbidden, keeps_nodes, remedy},
     },
     schedule::{
         derive::{Case, Derivation},
@@ -45,7 +45,7 @@ impl PoolCheck<'_> {
 
     /// Returns a warning if `replaceDrifted` is set for a static NodePool, where it has no effect.
     pub(super) fn drift_in_static_pool(&self) -> Option<String> {
-        self.pool.spec.replicas.filter(|_| self.settings.replace_drifted)?;
+        self.pool.spec.replicas.filter(|_| self.settings.replace_drifted && !keeps_nodes(self.pool, self.settings))?;
         let remedy = remedy(self.pool, self.settings)?;
         Some(format!("replaceDrifted has no effect in a static NodePool, where Karpenter launches no node for a placeholder: {remedy}"))
     }
@@ -53,7 +53,7 @@ impl PoolCheck<'_> {
     /// Returns a message if drift is limited to the windows, and replacing all nodes takes more than one window.
     pub(super) fn drift_spans_windows(&self) -> Option<String> {
         let is_held = if self.settings.replace_drifted { can_replace(self.pool, self.settings) } else { self.is_drift_by_karpenter() };
-        let window = self.schedule.usually_shortest.filter(|_| is_held)?;
+        let window = self.schedule.usually_shortest.filter(|_| is_held && !keeps_nodes(self.pool, self.settings))?;
         let nodes = usize::try_from(self.claims).ok()?;
         let settings = self.settings.for_drift(nodes);
         let derivation = Derivation::of_pool(&settings, self.schedule, self.pool, nodes, self.derivation.cadence);

@@ -104,6 +104,7 @@ problems! {
     PauseOverridden, [Notes], None, [];
     DisruptionBlocked, [Notes], None, [];
     BudgetKept, [Notes], None, [];
+    DriftedNodesKept, [Notes], None, [];
     PaceLimited, [Details], None, [];
     RolloutOptOut, [Details], None, [];
     LabelWithoutEffect, [Notes], None, [];

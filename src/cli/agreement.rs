@@ -27,6 +27,7 @@ use crate::{
 
 mod incident;
 mod limits;
+mod losses;
 mod order;
 mod predictions;
 mod sentences;

@@ -11,6 +11,7 @@ use crate::{
 
 mod fallback;
 mod jobs;
+mod losses;
 mod search;
 mod seeded;
 mod steps;

@@ -64,6 +64,9 @@ fn describe_wait(look: &Look, step: &Step, waiting: &[&Node]) -> Option<String> 
     };
     Some(match first.fate.start() {
         Some(start) if start > look.now => format!("Next node {preposition} {} ({why})", to_annotation(start)),
-        Some(_) | None => format!("{} ({why})", counted(waiting.len(), "due node waits", "due nodes wait")),
+        Some(_) | None => {
+            let risk = if first.fate == Fate::Waits && first.deadline.is_some() { ", and may expire" } else { "" };
+            format!("{}{risk} ({why})", counted(waiting.len(), "due node waits", "due nodes wait"))
+        }
     })
 }

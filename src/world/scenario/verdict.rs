@@ -20,7 +20,7 @@ use crate::{
         time::{Time, later},
     },
     candidates::is_opted_out,
-    policy::drift::is_built_in,
+    policy::drift::{is_built_in, keeps_nodes},
     schedule::findings::{Code, Finding, Level},
     world::history::{Entry, Event},
 };
@@ -188,7 +188,7 @@ impl VerdictInput<'_> {
                 &format!("Karpenter forcibly deletes Pods in {forced} of its drains, because of terminationGracePeriod."),
             );
         }
-        if pool.spec.replicas.is_some() {
+        if pool.spec.replicas.is_some() && !self.rule.policy.is_some_and(|policy| keeps_nodes(pool, &policy.settings)) {
             let message = "It is a static NodePool, so Karpenter launches no replacement node in advance, and its nodes expire. Only AMI updates wait for the windows.";
             add(Exception::StaticPool, message);
             return found;
@@ -204,7 +204,9 @@ impl VerdictInput<'_> {
             // The successors of a held node are held as well, but exist only in the simulation.
             let is_launched = |claim: &&str| self.events(Event::Launched).any(|entry| entry.claim == *claim);
             let (launched, given): (Vec<&str>, Vec<&str>) = self.held.iter().copied().partition(is_launched);
-            let named = if given.is_empty() { launched } else { given };
+            let mut named = if given.is_empty() { launched } else { given };
+            // Nodes that expire come first, so that they are named and explained.
+            named.sort_by_cached_key(|claim| self.events(Event::Expired).position(|entry| entry.claim == *claim).unwrap_or(usize::MAX));
             let example =
                 hanging.or_else(|| named.iter().find_map(|claim| self.played.held.get(*claim).cloned())).unwrap_or_else(unmovable);
             let claims = list_first(named, NAMED);

@@ -33,6 +33,12 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         return Ok(HoldCheck::Free);
     }
     let loss = Loss::of(&hold);
+    let advice = match loss {
+        Some(Loss::Jobs { .. }) if !context.rules().is_asked_for(claim) => {
+            format!("; `noderotation open {} --for 2h` gives it another window", context.name())
+        }
+        Some(_) | None => String::new(),
+    };
     let cordon = match node::planned_cordon(context, claim, &hold) {
         _ if is_awaiting_jobs(context, claim, &hold) => {
             Some(format!("it is cordoned, and will be replaced when {}", jobs::describe_end(context, claim)))
@@ -40,7 +46,7 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         cordon_at => cordon_at.map(|cordon_at| node::describe_cordon(context, claim, cordon_at)),
     };
     if let Some(cordon) = cordon {
-        return Ok(HoldCheck::Held(Held { why: format!("{}; {cordon}", hold.detail), last_resort: LastResort::AfterJobs, loss }));
+        return Ok(HoldCheck::Held(Held { why: format!("{}; {cordon}{advice}", hold.detail), last_resort: LastResort::AfterJobs, loss }));
     }
     let last_resort = LastResort::of(claim, hold.kind);
     let why = match last_resort {
@@ -53,15 +59,7 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
             let node = claim.node().unwrap_or_default();
             format!("{}; it is not retried before {}, except by `noderotation rotate {node}`", hold.detail, to_annotation(retry))
         }
-        _ if matches!(loss, Some(Loss::Jobs { .. })) && !context.rules().is_asked_for(claim) => {
-            format!(
-                "{}; once {}, `noderotation open {} --for 2h` replaces it",
-                hold.detail,
-                jobs::describe_end(context, claim),
-                context.name()
-            )
-        }
-        _ => hold.detail,
+        _ => hold.detail + &advice,
     };
     Ok(HoldCheck::Held(Held { why, last_resort, loss }))
 }

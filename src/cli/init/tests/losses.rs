@@ -1,0 +1,49 @@
+//! The answer for nodes that are left to expire, or are meant to stay.
+
+use super::*;
+use crate::world::history::Event;
+
+fn pod(node: i32, patch: &Value) -> Value {
+    let owner =
+        json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": format!("db-{node}"), "uid": node.to_string(), "controller": true});
+    let mut pod = json!({
+        "apiVersion": "v1", "kind": "Pod", "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
+        "metadata": {"name": format!("db-{node}-0"), "namespace": "shop", "ownerReferences": [owner]},
+        "spec": {"nodeName": format!("data-{node}"), "containers": [{"name": "c"}]},
+    });
+    json_patch::merge(&mut pod, patch);
+    pod
+}
+
+#[test]
+fn a_node_with_a_local_volume_is_named_before_other_held_nodes() {
+    let protected = (0..4).map(|node| pod(node, &json!({"metadata": {"annotations": {"karpenter.sh/do-not-disrupt": "true"}}})));
+    let local = [
+        pod(4, &json!({"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}})),
+        json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data", "namespace": "shop"}, "spec": {"volumeName": "disk"}}),
+        json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"}, "spec": {"hostPath": {"path": "/data"}}}),
+    ];
+    let answer = init(&Vec::from_iter(pool("data", 5, 9, &json!({})).into_iter().chain(protected).chain(local)), NIGHTS);
+    let held = &answer.exceptions.iter().find(|exception| exception.kind == Kind::HeldNodes).unwrap().message;
+    for words in ["forcibly drained: data-4, ", "PersistentVolume disk is local to the node", "this one is left to expire on 2026-12-06"] {
+        assert!(held.contains(words), "{held}");
+    }
+    assert!(report(&answer).contains("data-4"), "{}", report(&answer));
+}
+
+#[test]
+fn no_budget_is_loosened_for_nodes_that_are_meant_to_stay_and_the_drift_budget_is_optional() {
+    let kept = |name, patch: Value| {
+        let mut spec = json!({"spec": {"template": {"spec": {"expireAfter": "Never"}}, "disruption": {"budgets": [{"nodes": "0"}]}}});
+        json_patch::merge(&mut spec["spec"], &patch);
+        pool(name, 3, 9, &spec)
+    };
+    let fleet = [kept("plain", json!({})), kept("full", json!({"limits": {"nodes": 3}})), kept("static", json!({"replicas": 3}))];
+    let answer = init(&fleet.concat(), NIGHTS);
+    assert!(answer.is_safe && answer.changes.is_empty(), "{}", report(&answer));
+    assert!(answer.forecast.new_ami_at.is_some() && answer.forecast.timeline.iter().all(|entry| entry.event != Event::Gone));
+    let offered = answer.offers.iter().filter(|offer| offer.purpose == changes::Purpose::ReplaceKeptNodes);
+    let offered = Vec::from_iter(offered.map(|offer| (offer.pool.as_str(), &offer.patch["spec"]["disruption"]["budgets"])));
+    assert_eq!(offered, [("plain", &json!([{"nodes": "0", "reasons": ["Drifted"]}, {"nodes": "0"}]))]);
+    insta::assert_snapshot!(report(&answer));
+}

@@ -17,7 +17,7 @@ use crate::{
     pools::{is_deleting, large, name},
 };
 
-const PODS: &str = "/api/v1/namespaces/default/pods";
+pub const PODS: &str = "/api/v1/namespaces/default/pods";
 /// The shortest run time of a Job's Pod.
 const WORK: TimeDelta = TimeDelta::seconds(10);
 const OURS: [&str; 2] = ["ours", "ours-grace"];
@@ -29,7 +29,7 @@ fn nodepool(name: &str) -> Pool {
 }
 
 /// A Job that always runs so many protected Pods. Two fill a node, and each runs until the test removes its label.
-fn job(pool: &str, pods: u32) -> Value {
+pub fn job(pool: &str, pods: u32) -> Value {
     let workload =
         Workload::new(pool, pool).cpu("3").pod_annotation(keys::DO_NOT_DISRUPT, "true").pod_spec("restartPolicy", json!("Never"));
     let mut template = workload.without_budget().objects().remove(0)["spec"]["template"].take();
@@ -127,7 +127,7 @@ async fn start_job(passes: &Passes, name: &str, node: &str) {
     passes.kubectl(&format!("wait job {name} --for=jsonpath={{.status.ready}}=1")).await;
 }
 
-async fn finish_job(passes: &Passes, name: &str) {
+pub async fn finish_job(passes: &Passes, name: &str) {
     passes.kubectl(&format!("label pods --selector=job-name={name} {BUSY_LABEL}-")).await;
     passes.kubectl(&format!("wait job {name} --for=condition=Complete")).await;
 }

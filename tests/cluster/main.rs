@@ -35,6 +35,7 @@ mod incident;
 mod installed;
 mod jobs;
 mod kill;
+mod losses;
 mod marks;
 mod matrix;
 mod metrics;

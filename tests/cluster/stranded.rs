@@ -19,7 +19,7 @@ use crate::{
 
 const CSI_ZONE: &str = "topology.ebs.csi.aws.com/zone";
 
-fn term(key: &str, operator: &str, values: &[&str]) -> Value {
+pub fn term(key: &str, operator: &str, values: &[&str]) -> Value {
     json!({"matchExpressions": [{"key": key, "operator": operator, "values": values}]})
 }
 
@@ -29,7 +29,7 @@ fn in_zones(name: &str, zones: &[&str]) -> Pool {
 }
 
 /// Launches the only node of a NodePool in the first zone, and returns its name.
-async fn launch_node(passes: &Passes, name: &str) -> String {
+pub async fn launch_node(passes: &Passes, name: &str) -> String {
     passes.launch(&in_zones(name, &ZONES[..1]), &Workload::new(&format!("{name}-first"), name).without_budget()).await;
     passes.node(&passes.only_claim(name).await).await
 }
@@ -96,7 +96,7 @@ async fn a_database_whose_zone_has_left_its_nodepool_keeps_its_node_until_the_zo
 }
 
 /// Returns the label `kubernetes.io/hostname`, which KWOK doesn't set to the Node's name.
-async fn hostname(passes: &Passes, node: &str) -> String {
+pub async fn hostname(passes: &Passes, node: &str) -> String {
     passes.read(&format!("/api/v1/nodes/{node}")).await["metadata"]["labels"][keys::HOSTNAME_LABEL].as_str().unwrap().into()
 }
 

@@ -104,11 +104,12 @@ pub fn add_local_database(scenario: &mut Scenario, pool: usize, disk: Disk, move
     placed.workload.moves_by = moves_by;
     for (ordinal, node) in placed.nodes.iter().enumerate() {
         let claim = format!("data-{name}-{ordinal}");
-        let terms = match disk {
-            Disk::NodeAffinity => json!([{"matchExpressions": [{"key": keys::HOSTNAME_LABEL, "operator": "In", "values": [node]}]}]),
-            Disk::HostPath => json!([]),
+        let terms = json!([{"matchExpressions": [{"key": keys::HOSTNAME_LABEL, "operator": "In", "values": [node]}]}]);
+        let volume = match disk {
+            Disk::NodeAffinity => json!({"local": {"path": "/data"}, "nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}),
+            Disk::HostPath => json!({"hostPath": {"path": "/data"}, "accessModes": ["ReadWriteOnce"]}),
         };
-        let volume = Volume::Bound { name: claim.clone(), terms: serde_json::from_value(terms).unwrap() };
+        let volume = Volume::from_spec(&claim, &volume);
         Arc::make_mut(&mut scenario.given.volumes).insert((NAMESPACE.into(), claim), volume);
     }
     spec.placed.push(placed);

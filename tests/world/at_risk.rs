@@ -18,11 +18,10 @@ use serde_json::{Value, json};
 use crate::{
     failing_pods::remove_troubles,
     jobs::add_runner,
+    judges::snapshot::LOCAL,
     scenario::{Meddling, Scenario, begin, one_of, pool},
 };
 
-/// The beginning of the names of the StatefulSets with local volumes.
-const LOCAL: &str = "local-";
 /// The names of the workloads with such a volume. Passes read neither kind, so their Pods don't show it.
 pub const EMPTY_DIR: &str = "empty-dir";
 pub const EPHEMERAL: &str = "ephemeral";
@@ -33,11 +32,6 @@ pub enum Disk {
     NodeAffinity,
     /// It has no node affinity, so its Pod starts on any node, without its data.
     HostPath,
-}
-
-/// Whether the data of this PersistentVolumeClaim ends with its node, whatever passes make of its PersistentVolume.
-pub fn is_local(claim: &str) -> bool {
-    claim.strip_prefix("data-").is_some_and(|name| name.starts_with(LOCAL))
 }
 
 /// Adds some of each kind to the scenario of a seed.

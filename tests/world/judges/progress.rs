@@ -116,13 +116,13 @@ impl Wait {
             return Ok(());
         }
         let staying = || pool.claims().filter(|claim| !claim.metadata.is_deleting());
-        let may_go = |claim: &&NodeClaim| is_sound(pool, claim) && !self.may_back_off(claim, settings);
+        let may_go = |claim: &&NodeClaim| is_sound(cluster, pool, claim) && !self.may_back_off(claim, settings);
         let Some(waiting) = staying().filter(may_go).find(|claim| is_due(history, pool, settings, claim, at)) else {
             self.length = TimeDelta::zero();
             return Ok(());
         };
         self.length += step;
-        let unsound = i32::try_from(staying().filter(|claim| !is_sound(pool, claim)).count()).unwrap();
+        let unsound = i32::try_from(staying().filter(|claim| !is_sound(cluster, pool, claim)).count()).unwrap();
         let one_attempt = settings.ready_timeout + settings.failure_pause;
         let is_beside_a_drain = settings.by == ReplacementMethod::Placeholder && pool.anchored().any(drains_by_placeholder);
         if self.length > if is_beside_a_drain { BESIDE_A_DRAIN } else { PATIENCE } + one_attempt * unsound {
@@ -148,12 +148,13 @@ fn begins_a_drain(pool: &Pool, next: &Moment) -> bool {
     claims.filter(|claim| claim.metadata.is_deleting()).any(|claim| was_staying(claim) && is_replaced(claim))
 }
 
-/// Whether its Node is Ready and not opted out, and its Pods can move.
-fn is_sound(pool: &Pool, claim: &NodeClaim) -> bool {
+/// Whether its Node is Ready and not opted out, and its Pods can move with their data.
+fn is_sound(cluster: &Snapshot, pool: &Pool, claim: &NodeClaim) -> bool {
     let Some(node) = claim.node().and_then(|node| pool.nodes.get(node)) else { return false };
     let is_protected = node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true");
     let is_opted_out = is_protected && node.metadata.annotation(keys::DO_NOT_DISRUPT_OWNED).is_none();
-    node.is_ready() && !is_opted_out && pool.movable.contains(&claim.metadata.name)
+    let can_move = pool.movable.contains(&claim.metadata.name) && !cluster.pods_on(claim).any(Replica::has_local_volume);
+    node.is_ready() && !is_opted_out && can_move
 }
 
 /// By the documented formula, less the time of one rotation. Drift alone is left to Karpenter.

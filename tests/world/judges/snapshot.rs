@@ -15,7 +15,7 @@ use noderotation::{
         shared::Shared,
         time::{Time, from_api},
     },
-    pods::{node_of, workload::Workload},
+    pods::{node_of, volume_claims, workload::Workload},
     policy::{Policy, Settings, resolve::governing},
     view::TERMINATING,
     world::{
@@ -23,6 +23,9 @@ use noderotation::{
         models::{World, pods::Phase},
     },
 };
+
+/// The beginning of the names of the StatefulSets with local volumes.
+pub const LOCAL: &str = "local-";
 
 #[derive(Clone)]
 pub struct Snapshot {
@@ -113,6 +116,11 @@ impl Snapshot {
         self.services.iter().flat_map(|service| &service.pods).chain(&self.jobs).chain(&self.others)
     }
 
+    /// Returns the Pods on a NodeClaim's Node that aren't terminating.
+    pub fn pods_on(&self, claim: &NodeClaim) -> impl Iterator<Item = &Replica> {
+        self.pods().filter(|pod| pod.node().is_some() && pod.node() == claim.node() && !pod.is_ending)
+    }
+
     pub fn is_blocked_by_pdb(&self, pod: &Replica) -> bool {
         self.exhausted_pdbs.iter().any(|name| pod.object.metadata.label("app") == Some(name))
     }
@@ -145,6 +153,10 @@ impl Replica {
             is_on_bad_image: pod.phase == Phase::Starting && world.is_on_bad_image(id),
             finishes_at: pod.origin.habits.job.zip(started).map(|(work, started)| from_api(started) + TimeDelta::seconds(work)),
         }
+    }
+
+    pub fn has_local_volume(&self) -> bool {
+        volume_claims(&self.object).any(is_local)
     }
 
     pub fn is_protected(&self) -> bool {
@@ -244,6 +256,11 @@ impl Pool {
 /// When Karpenter began its present command to replace a NodeClaim as drifted.
 pub fn command_begun(claim: &NodeClaim) -> Option<Time> {
     claim.condition("DisruptionReason").filter(|command| command.reason == DRIFTED)?.last_transition_time
+}
+
+/// Whether the data of this PersistentVolumeClaim ends with its node, whatever passes make of its PersistentVolume.
+pub fn is_local(claim: &str) -> bool {
+    claim.strip_prefix("data-").is_some_and(|name| name.starts_with(LOCAL))
 }
 
 pub fn is_leaving(claim: &NodeClaim) -> bool {

@@ -138,7 +138,7 @@ impl Drain<'_> {
 
     /// Returns the Pods on its node.
     pub fn pods(&self) -> impl Iterator<Item = &Replica> {
-        self.cluster.pods().filter(|pod| pod.node() == Some(self.node()) && !pod.is_ending)
+        self.cluster.pods_on(self.claim)
     }
 
     pub fn takes_ready_pod_of(&self, service: &Service) -> bool {

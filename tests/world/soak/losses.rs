@@ -17,11 +17,11 @@ use noderotation::{
 
 use super::{Told, alone::without_passes, play};
 use crate::{
-    at_risk::{EMPTY_DIR, EPHEMERAL, is_local},
+    at_risk::{EMPTY_DIR, EPHEMERAL},
     defects::Defect,
     judges::{
         history::History,
-        snapshot::{Pool, Replica, Service, Snapshot},
+        snapshot::{Pool, Replica, Service, Snapshot, is_local},
     },
     outcomes::{
         Case, Exception,

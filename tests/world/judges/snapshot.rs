@@ -159,6 +159,10 @@ impl Replica {
         volume_claims(&self.object).any(is_local)
     }
 
+    pub fn allows_eviction(&self) -> bool {
+        self.object.metadata.annotation(keys::MOVE) == Some(keys::BY_EVICTION)
+    }
+
     pub fn is_protected(&self) -> bool {
         self.object.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true")
     }

@@ -28,6 +28,7 @@ pub fn no_drain_strands_a_pod(history: &History, drains: &[Drain<'_>]) -> Vec<Ca
                         (Exception::AskedFor, drain.is_asked_for()),
                         (Exception::OutOfTime, is_out_of_time),
                         (Exception::LastChance, names_node && drain.is_last_chance(history)),
+                        (Exception::MoveEvict, pod.has_local_volume() && pod.allows_eviction()),
                     ]),
                 });
             }

@@ -8,7 +8,6 @@ use chrono::TimeDelta;
 use noderotation::{
     api::{
         karpenter::NodeClaim,
-        keys,
         time::{Time, later},
     },
     pods::{is_ownerless, volume_claims},
@@ -85,8 +84,7 @@ fn destroyed_volumes(scenario: &Scenario, history: &History, drain: &Drain<'_>) 
     let case = |volume: &String| {
         let mut pods = history.moments[..drain.begun].iter().rev().flat_map(|moment| moment.cluster.pods());
         let pod = pods.find(|pod| pod.node().is_some() && volume_claims(&pod.object).any(|claim| claim == volume))?;
-        let allows_eviction = pod.object.metadata.annotation(keys::MOVE) == Some(keys::BY_EVICTION);
-        let exception = first([(Exception::LossRequested, drain.is_asked_for()), (Exception::MoveEvict, allows_eviction)]);
+        let exception = first([(Exception::LossRequested, drain.is_asked_for()), (Exception::MoveEvict, pod.allows_eviction())]);
         (pod.node() == Some(drain.node())).then(|| Case { words: format!("destroys the local volume {volume} early"), exception })
     };
     scenario.given.volumes.keys().map(|(_, claim)| claim).filter(|claim| is_local(claim)).filter_map(case).collect()

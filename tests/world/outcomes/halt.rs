@@ -10,6 +10,7 @@ use super::{
     drains::{self, By, Drain},
     first,
     moves::Move,
+    stranding::names_node,
     warnings::{TRIAL, is_in_same_window},
 };
 use crate::judges::history::History;
@@ -65,7 +66,10 @@ fn causes_of_halt<'a>(history: &History, moves: &[Move<'_>], broken: &[&'a Move<
     let is_here = |moved: &Move<'_>| moved.drain.pool.name() == drain.pool.name();
     let lasts =
         |moved: &Move<'_>| !moved.has_ended_by(drain.now()) || (moved.is_moved_back && is_in_same_window(history, moved.drain, drain));
-    let mut causes = Vec::from_iter(broken.iter().copied().filter(|moved| moved.was_healthy && is_here(moved) && lasts(moved)));
+    // A pinned Pod fails whatever the new nodes are like.
+    let is_pinned = |moved: &Move<'_>| moved.drain.cluster.services[moved.service].pods.iter().any(|pod| names_node(&pod.object));
+    let counts = |moved: &&Move<'_>| moved.was_healthy && !is_pinned(moved) && is_here(moved) && lasts(moved);
+    let mut causes = Vec::from_iter(broken.iter().copied().filter(counts));
     let Some(last_break) = causes.iter().filter_map(|moved| moved.broken_since).max() else { return causes };
     causes.retain(|moved| !moved.has_ended_by(history.moments[last_break].cluster.now));
     let too_early = causes.iter().map(|moved| moved.drain.now() + drain.settings().settle_timeout).max();

@@ -215,7 +215,7 @@ fn a_pool_stops_after_two_bad_drains_and_the_next_window_tries_one_node() {
         });
         night.until("04:05");
         assert_eq!((night.old_claims().len(), night.pass().are_nodes_bad), (4, true), "{way:?}");
-        assert!(night.told("NewNodesBad", "Only nodes about to expire are replaced") > 0, "{way:?}");
+        assert!(night.told("NewNodesBad", "may expire") > 0, "{way:?}");
         night.until("01:00");
         night.until("04:05");
         assert!(night.old_claims().len() >= 3, "{way:?}");

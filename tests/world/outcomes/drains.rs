@@ -157,6 +157,11 @@ impl Drain<'_> {
         self.placeholder()?.spec.as_ref()?.node_name.as_deref()
     }
 
+    /// Whether its grace period would end before the node's deadline.
+    pub fn is_forced_before_deadline(&self) -> bool {
+        self.claim.deadline().zip(self.claim.spec.grace()).is_some_and(|(deadline, grace)| later(self.now(), grace) < deadline)
+    }
+
     /// Whether no later window opens in time for a whole rotation.
     pub fn is_last_chance(&self, history: &History) -> bool {
         let schedule = history.schedule(self.settings(), self.now());

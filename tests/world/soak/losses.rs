@@ -33,6 +33,11 @@ use crate::{
 
 pub const NAME: &str = "(losses)";
 
+/// An objection ends with its cause, if that is one of these.
+pub const IN_LAST_GRACE_PERIOD: &str = ", because the node's deadline is less than its grace period away";
+pub const BESIDE_EVICTED_VOLUME: &str = ", because a local volume with `move: evict` gives up the whole node";
+pub const WITHOUT_SAFEGUARDS: &str = ", because `settleTimeout: 0s` turns off the safeguards for workloads";
+
 /// Plays a scenario, and adds this judge's objections and exceptions to those of the others.
 pub fn play_and_compare(scenario: &Scenario, defect: Option<Defect>) -> Told {
     let mut told = play(scenario, defect, None);
@@ -113,8 +118,9 @@ fn killed_jobs(history: &History, drain: &Drain<'_>, deleted_alone: impl Fn(&Nod
         for job in before.jobs.iter().filter(|job| job.node() == Some(drain.node()) && job.is_protected() && is_ended(job, after)) {
             let Some(finish) = job.finishes_at.filter(|finish| after.now < *finish) else { continue };
             if forced_alone().is_none_or(|forced| finish < forced) {
+                let (name, cause) = (&job.object.metadata.name, cause_of_kill(drain));
                 cases.push(Case {
-                    words: format!("kills the Job {} at {}, which would have finished at {finish}", job.object.metadata.name, after.now),
+                    words: format!("kills the Job {name} at {}, which would have finished at {finish}{cause}", after.now),
                     exception: first([
                         (Exception::LossRequested, drain.is_asked_for()),
                         (Exception::JobBesideProtectedService, drain.pods().any(is_protected_service)),
@@ -124,6 +130,16 @@ fn killed_jobs(history: &History, drain: &Drain<'_>, deleted_alone: impl Fn(&Nod
         }
     }
     cases
+}
+
+fn cause_of_kill(drain: &Drain<'_>) -> &'static str {
+    if drain.claim.deadline().is_some() && !drain.is_forced_before_deadline() {
+        IN_LAST_GRACE_PERIOD
+    } else if drain.pods().any(|pod| pod.has_local_volume() && pod.allows_eviction()) {
+        BESIDE_EVICTED_VOLUME
+    } else {
+        ""
+    }
 }
 
 /// Whether a running Pod is terminating or gone at the next moment.
@@ -145,7 +161,8 @@ fn lost_majorities(scenario: &Scenario, history: &History, drains: &[Drain<'_>],
             let is_moved = |pod: &&Replica| others().any(|other| has_moved(history, other, index, pod));
             if let Some(hurt) = service.pods.iter().filter(|pod| fails_on_bad_node(scenario, before, pod)).find(is_moved) {
                 let (name, hurt) = (&service.name, &hurt.object.metadata.name);
-                let words = format!("takes the majority of {name} at {}, whose Pod {hurt} fails on a bad node", after.now);
+                let cause = if drain.is_unguarded() { WITHOUT_SAFEGUARDS } else { "" };
+                let words = format!("takes the majority of {name} at {}, whose Pod {hurt} fails on a bad node{cause}", after.now);
                 cases.push(Case { words, exception: None });
             }
         }

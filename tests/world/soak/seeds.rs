@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// The ceilings hold for the seeds below this one. `make verify` always plays them.
-const FIXED_SEEDS: u64 = 2000;
+pub const FIXED_SEEDS: u64 = 2000;
 
 /// How many cases are printed of an exception that exceeds its ceiling.
 const LISTED_CASES: usize = 30;

@@ -13,6 +13,7 @@ mod canary;
 mod crashes;
 mod cut_off;
 mod defects;
+mod early_losses;
 mod failed_rollouts;
 mod failing_pods;
 mod faulty_cluster;

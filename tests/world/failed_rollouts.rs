@@ -1,4 +1,4 @@
-//! The stop after two failed rollouts keeps StatefulSets off a bad AMI, and rarely lets a node expire on a healthy one.
+//! The stop after two failed rollouts keeps StatefulSets off a bad AMI, and makes no node expire on a healthy one.
 
 use chrono::TimeDelta;
 use noderotation::{
@@ -105,11 +105,9 @@ fn with_weekly_windows_six_deployments_that_can_never_roll_let_no_node_expire() 
     assert_eq!(Weekly { nodes: 12, one_in: 1, hours_apart: 1, window_end: "06:00" }.expirations("10m"), 0);
 }
 
-/// A node expires if other attempts take the slot until the end of its last window, while it waits for `retryBackoff`. The
-/// stop moves attempts into that window, so this happens in two of these fleets.
 #[test]
 #[ignore = "make verify"]
-fn in_30_such_fleets_the_stop_costs_at_most_two_nodes() {
+fn in_30_such_fleets_no_node_expires() {
     let (mut without, mut with) = (0, 0);
     for nodes in [8, 12, 18] {
         for (one_in, hours_apart) in [(1, 1), (1, 12), (1, 24), (2, 1), (2, 12)] {
@@ -122,5 +120,5 @@ fn in_30_such_fleets_the_stop_costs_at_most_two_nodes() {
             }
         }
     }
-    assert!(without == 0 && with <= 2, "{without} expire without the stop, and {with} with it");
+    assert_eq!((without, with), (0, 0), "expirations without the stop, and with it");
 }

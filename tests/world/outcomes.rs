@@ -42,7 +42,7 @@ pub enum Exception {
     NoTimeForAnotherHost,
     /// The placeholder of a whole node fitted on a larger one, which a pass doesn't cordon for that.
     LargerHost,
-    /// The node was at its last moment, so the canary, a halt or an incident could not hold it.
+    /// The node was at its last moment, so the canary, a broken workload or an incident could not hold it.
     OutOfTime,
     /// No later window was in time for the node.
     LastChance,

@@ -35,7 +35,7 @@ pub fn no_healthy_pod_moves_while_workloads_are_broken(history: &History, drains
         };
         let exception = first([
             (Exception::AskedFor, drain.is_asked_for()),
-            (Exception::OutOfTime, drain.is_out_of_time(history)),
+            (Exception::OutOfTime, harmed.is_some() && drain.is_out_of_time(history)),
             (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift),
             (Exception::FreedPlace, harmed.is_none() && takes_freed_place(history, drains, &retries, drain)),
             (Exception::Retry, harmed.is_none() && is_retry(history, &counting, &retries, drain)),

@@ -5,6 +5,7 @@ mod alerts;
 mod canary;
 mod deletions;
 pub mod drains;
+pub mod expirations;
 mod gathering;
 mod halt;
 mod jobs;
@@ -63,6 +64,8 @@ pub enum Exception {
     EmptyDir,
     EphemeralVolume,
     OwnerlessPod,
+    /// The node expires, because a drain would have destroyed a local volume.
+    ExpiresWithLocalVolume,
     /// It is tried last, so each of its cases would be an objection without it.
     SettleTimeoutZero,
 }
@@ -78,7 +81,7 @@ type Judge = fn(&History, &[Drain<'_>]) -> Vec<Case>;
 /// The judge that only reads the history of a healthy cluster.
 const QUIET: &str = "(quiet)";
 
-pub const JUDGES: [(&str, Judge); 10] = [
+pub const JUDGES: [(&str, Judge); 11] = [
     ("(halt)", halt::no_healthy_pod_moves_while_workloads_are_broken),
     ("(alerts)", alerts::a_workload_that_stays_down_raises_the_critical_alert),
     (QUIET, quiet::noise_halts_nothing_wakes_nobody_and_holds_no_node),
@@ -89,6 +92,7 @@ pub const JUDGES: [(&str, Judge); 10] = [
     ("(jobs)", jobs::no_protected_job_is_drained_before_the_last_chance),
     ("(gathering)", gathering::no_host_of_our_choice_gathers_a_service),
     ("(stranding)", stranding::no_drain_strands_a_pod),
+    (expirations::NAME, expirations::a_node_that_is_left_to_expire_has_a_reason),
 ];
 
 pub fn cases(history: &History, is_healthy: bool) -> Vec<Case> {

@@ -162,6 +162,12 @@ impl Drain<'_> {
         self.claim.deadline().zip(self.claim.spec.grace()).is_some_and(|(deadline, grace)| later(self.now(), grace) < deadline)
     }
 
+    pub fn is_due(&self, history: &History) -> bool {
+        let schedule = history.schedule(self.settings(), self.now());
+        let rules = Rules::new(&self.pool.object, self.settings(), &schedule, history.cadence, self.now());
+        rules.upcoming(&[self.claim]).iter().any(|due| due.triggered_at <= self.now())
+    }
+
     /// Whether no later window opens in time for a whole rotation.
     pub fn is_last_chance(&self, history: &History) -> bool {
         let schedule = history.schedule(self.settings(), self.now());

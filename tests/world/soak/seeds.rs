@@ -27,7 +27,7 @@ pub const FIXED_SEEDS: u64 = 2000;
 /// How many cases are printed of an exception that exceeds its ceiling.
 const LISTED_CASES: usize = 30;
 
-/// The most expirations in the worlds of each theme. Raise one only with a reason.
+/// The most expirations in the worlds of each theme, apart from those that passes choose. Raise one only with a reason.
 const MOST_EXPIRATIONS: [(Theme, usize); 7] = [
     (Theme::Calm, 4),
     (Theme::Busy, 3),
@@ -53,6 +53,7 @@ fn most_cases(exception: Exception) -> usize {
         Exception::MoveEvict | Exception::EmptyDir | Exception::EphemeralVolume => 500,
         Exception::JobBesideProtectedService | Exception::KarpentersOwnDrain => 80,
         Exception::LossRequested | Exception::PinnedPod | Exception::OwnerlessPod => 50,
+        Exception::ExpiresWithLocalVolume => 9001,
         Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }
@@ -89,7 +90,8 @@ impl Sums {
             self.exceptions.entry(*exception).or_default().push(command(words));
         }
         if let Some(theme) = Theme::of(scenario) {
-            self.prices.entry(theme).or_default().insert(scenario.seed, told.price);
+            let chosen = told.exceptions.iter().filter(|(_, words)| words.starts_with(outcomes::expirations::NAME)).count();
+            self.prices.entry(theme).or_default().insert(scenario.seed, Price { expired: told.price.expired - chosen, ..told.price });
         }
         // Later objections of the ledger, or of the same judge, may follow from the first.
         let of_judges = judge_names().filter_map(|name| told.wrong.iter().find(|wrong| wrong.starts_with(name)));

@@ -1,0 +1,48 @@
+//! Finds the expirations that passes choose, because a drain would have brought a loss forward. The soak counts them
+//! apart from the others. This judge reads the Pods and our metrics.
+
+use noderotation::api::karpenter::NodeClaim;
+
+use super::{
+    Case, Exception,
+    drains::{By, Drain},
+    first,
+};
+use crate::judges::{gates::closed_gate, history::History};
+
+pub const NAME: &str = "(expirations)";
+
+pub fn a_node_that_is_left_to_expire_has_a_reason(history: &History, _: &[Drain<'_>]) -> Vec<Case> {
+    let case = |claim: &NodeClaim| {
+        let possible = possible_drains(history, claim);
+        let reason = possible.iter().filter(|drain| drain.is_last_chance(history)).filter_map(reason_to_stay).min()?;
+        Some(Case { words: format!("{}: {} is left to expire", claim.deadline()?, claim.metadata.name), exception: Some(reason) })
+    };
+    expired(history).filter_map(case).collect()
+}
+
+/// Returns the NodeClaims that were deleted at their deadlines.
+fn expired(history: &History) -> impl Iterator<Item = &NodeClaim> {
+    let changes = history.moments.windows(2).flat_map(|pair| pair[0].cluster.pools.iter().zip(&pair[1].cluster.pools));
+    changes.flat_map(|(before, after)| {
+        let expires = |claim: &&NodeClaim| claim.metadata.is_deleting() && claim.metadata.deletion_timestamp == claim.deadline();
+        after.claims().filter(expires).filter(|claim| before.claim(&claim.metadata.name).is_some_and(|claim| !claim.metadata.is_deleting()))
+    })
+}
+
+/// Returns the drain that each whole pass could have begun, while the node was due and no gate was closed.
+fn possible_drains<'a>(history: &'a History, claim: &NodeClaim) -> Vec<Drain<'a>> {
+    let drains = history.passes.iter().filter(|pass| pass.is_whole).filter_map(|pass| {
+        let cluster = history.read_by(pass);
+        let pool = cluster.pool(claim.pool()?).filter(|pool| closed_gate(history, pool, cluster.now).is_none())?;
+        let claim = pool.claim(&claim.metadata.name).filter(|claim| !claim.metadata.is_deleting())?;
+        Some(Drain { by: By::Pass, decided: pass.read, begun: pass.read, cluster, pool, claim })
+    });
+    drains.filter(|drain| drain.is_due(history)).collect()
+}
+
+/// Returns why this drain would bring a loss forward.
+fn reason_to_stay(drain: &Drain<'_>) -> Option<Exception> {
+    let has_data = drain.pods().any(|pod| pod.has_local_volume() && !pod.allows_eviction());
+    first([(Exception::ExpiresWithLocalVolume, has_data)])
+}

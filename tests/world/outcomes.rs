@@ -66,6 +66,8 @@ pub enum Exception {
     OwnerlessPod,
     /// The node expires, because a drain would have destroyed a local volume.
     ExpiresWithLocalVolume,
+    /// The node expires, because a forced drain could have killed a protected Job.
+    ExpiresWithJob,
     /// It is tried last, so each of its cases would be an objection without it.
     SettleTimeoutZero,
 }

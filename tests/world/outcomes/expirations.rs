@@ -44,5 +44,6 @@ fn possible_drains<'a>(history: &'a History, claim: &NodeClaim) -> Vec<Drain<'a>
 /// Returns why this drain would bring a loss forward.
 fn reason_to_stay(drain: &Drain<'_>) -> Option<Exception> {
     let has_data = drain.pods().any(|pod| pod.has_local_volume() && !pod.allows_eviction());
-    first([(Exception::ExpiresWithLocalVolume, has_data)])
+    let has_job = drain.pods().any(|pod| pod.finishes_at.is_some() && pod.is_protected());
+    first([(Exception::ExpiresWithLocalVolume, has_data), (Exception::ExpiresWithJob, has_job && drain.is_forced_before_deadline())])
 }

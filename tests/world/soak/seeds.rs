@@ -54,6 +54,7 @@ fn most_cases(exception: Exception) -> usize {
         Exception::JobBesideProtectedService | Exception::KarpentersOwnDrain => 80,
         Exception::LossRequested | Exception::PinnedPod | Exception::OwnerlessPod => 50,
         Exception::ExpiresWithLocalVolume => 9001,
+        Exception::ExpiresWithJob => 9002,
         Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }

@@ -68,6 +68,10 @@ pub enum Exception {
     ExpiresWithLocalVolume,
     /// The node expires, because a forced drain could have killed a protected Job.
     ExpiresWithJob,
+    /// The node expires, because its NodePool was halted in its last window.
+    ExpiresInHalt,
+    /// The node expires, because it has half or more of a workload that an earlier drain has harmed.
+    ExpiresForMajority,
     /// It is tried last, so each of its cases would be an objection without it.
     SettleTimeoutZero,
 }

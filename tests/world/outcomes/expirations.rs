@@ -7,15 +7,20 @@ use super::{
     Case, Exception,
     drains::{By, Drain},
     first,
+    last_pods::is_harmed,
 };
-use crate::judges::{gates::closed_gate, history::History};
+use crate::judges::{
+    gates::closed_gate,
+    history::{Gauges, History},
+};
 
 pub const NAME: &str = "(expirations)";
 
-pub fn a_node_that_is_left_to_expire_has_a_reason(history: &History, _: &[Drain<'_>]) -> Vec<Case> {
+pub fn a_node_that_is_left_to_expire_has_a_reason(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let case = |claim: &NodeClaim| {
         let possible = possible_drains(history, claim);
-        let reason = possible.iter().filter(|drain| drain.is_last_chance(history)).filter_map(reason_to_stay).min()?;
+        let last_chances = possible.iter().filter(|drain| drain.is_last_chance(history));
+        let reason = last_chances.filter_map(|drain| reason_to_stay(history, drains, drain)).min()?;
         Some(Case { words: format!("{}: {} is left to expire", claim.deadline()?, claim.metadata.name), exception: Some(reason) })
     };
     expired(history).filter_map(case).collect()
@@ -42,8 +47,26 @@ fn possible_drains<'a>(history: &'a History, claim: &NodeClaim) -> Vec<Drain<'a>
 }
 
 /// Returns why this drain would bring a loss forward.
-fn reason_to_stay(drain: &Drain<'_>) -> Option<Exception> {
+fn reason_to_stay(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>) -> Option<Exception> {
     let has_data = drain.pods().any(|pod| pod.has_local_volume() && !pod.allows_eviction());
     let has_job = drain.pods().any(|pod| pod.finishes_at.is_some() && pod.is_protected());
-    first([(Exception::ExpiresWithLocalVolume, has_data), (Exception::ExpiresWithJob, has_job && drain.is_forced_before_deadline())])
+    first([
+        (Exception::ExpiresWithLocalVolume, has_data),
+        (Exception::ExpiresWithJob, has_job && drain.is_forced_before_deadline()),
+        (Exception::ExpiresInHalt, gauges_at(history, drain).is_halted),
+        (Exception::ExpiresForMajority, takes_majority(history, drains, drain)),
+    ])
+}
+
+fn gauges_at(history: &History, drain: &Drain<'_>) -> Gauges {
+    history.passes[history.passes.partition_point(|pass| pass.read < drain.decided)].gauges_of(drain.pool.name())
+}
+
+/// Whether the drain would leave half or fewer of the Pods of a workload that an earlier drain has harmed.
+fn takes_majority(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>) -> bool {
+    drain.cluster.services.iter().enumerate().any(|(index, service)| {
+        let left = service.serving().filter(|pod| pod.node() != Some(drain.node())).count();
+        let is_short = service.serving().count() < service.wanted && left * 2 <= service.wanted;
+        is_short && drain.takes_ready_pod_of(service) && is_harmed(history, drains, drain, index)
+    })
 }

@@ -70,7 +70,7 @@ fn exception(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>, index: 
 }
 
 /// Whether the service was whole before an earlier drain of ours, and has not been whole for `settleTimeout` since.
-fn is_harmed(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>, index: usize) -> bool {
+pub fn is_harmed(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>, index: usize) -> bool {
     let harms = |earlier: &Drain<'_>| {
         let service = &earlier.cluster.services[index];
         let since = || history.moments[earlier.begun..=drain.decided].windows(2);

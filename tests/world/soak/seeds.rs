@@ -55,6 +55,8 @@ fn most_cases(exception: Exception) -> usize {
         Exception::LossRequested | Exception::PinnedPod | Exception::OwnerlessPod => 50,
         Exception::ExpiresWithLocalVolume => 9001,
         Exception::ExpiresWithJob => 9002,
+        Exception::ExpiresInHalt => 9003,
+        Exception::ExpiresForMajority => 9004,
         Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }

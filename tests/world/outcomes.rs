@@ -98,7 +98,7 @@ pub const JUDGES: [(&str, Judge); 11] = [
     ("(jobs)", jobs::no_protected_job_is_drained_before_the_last_chance),
     ("(gathering)", gathering::no_host_of_our_choice_gathers_a_service),
     ("(stranding)", stranding::no_drain_strands_a_pod),
-    (expirations::NAME, expirations::a_node_that_is_left_to_expire_has_a_reason),
+    (expirations::NAME, expirations::a_node_that_is_left_to_expire_raises_an_alert),
 ];
 
 pub fn cases(history: &History, is_healthy: bool) -> Vec<Case> {

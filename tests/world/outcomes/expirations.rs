@@ -1,5 +1,5 @@
 //! Finds the expirations that passes choose, because a drain would have brought a loss forward. The soak counts them
-//! apart from the others. This judge reads the Pods and our metrics.
+//! apart from the others. An alert must fire for each from the node's first window on. This judge reads the Pods and our metrics.
 
 use noderotation::api::karpenter::NodeClaim;
 
@@ -16,14 +16,29 @@ use crate::judges::{
 
 pub const NAME: &str = "(expirations)";
 
-pub fn a_node_that_is_left_to_expire_has_a_reason(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
-    let case = |claim: &NodeClaim| {
-        let possible = possible_drains(history, claim);
-        let last_chances = possible.iter().filter(|drain| drain.is_last_chance(history));
-        let reason = last_chances.filter_map(|drain| reason_to_stay(history, drains, drain)).min()?;
-        Some(Case { words: format!("{}: {} is left to expire", claim.deadline()?, claim.metadata.name), exception: Some(reason) })
-    };
-    expired(history).filter_map(case).collect()
+pub fn a_node_that_is_left_to_expire_raises_an_alert(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
+    let reason_of = |drain: &Drain<'_>| reason_to_stay(history, drains, drain);
+    let mut cases = Vec::new();
+    for claim in expired(history) {
+        let (name, possible) = (&claim.metadata.name, possible_drains(history, claim));
+        let Some(reason) = possible.iter().filter(|drain| drain.is_last_chance(history)).filter_map(reason_of).min() else { continue };
+        cases.push(Case { words: format!("{}: {name} is left to expire", claim.deadline().unwrap()), exception: Some(reason) });
+        // Jobs may still end in time, so they need no alert before the last window.
+        let needs_alert =
+            |drain: &Drain<'_>| reason_of(drain) == Some(reason) && (reason != Exception::ExpiresWithJob || drain.is_last_chance(history));
+        for window in possible.chunk_by(|one, next| are_in_one_window(history, one, next)) {
+            let mut gauges = window.iter().map(|drain| gauges_at(history, drain));
+            if window.iter().all(needs_alert) && !gauges.any(|gauges| gauges.has_held_nodes || gauges.is_halted) {
+                let words = format!("{}: no alert fires in this window for {name} ({reason:?})", window[0].now());
+                cases.push(Case { words, exception: None });
+            }
+        }
+    }
+    cases
+}
+
+fn are_in_one_window(history: &History, one: &Drain<'_>, next: &Drain<'_>) -> bool {
+    history.schedule(one.settings(), one.now()).open_at(one.now()).is_some_and(|window| next.now() < window.end)
 }
 
 /// Returns the NodeClaims that were deleted at their deadlines.

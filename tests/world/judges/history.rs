@@ -57,6 +57,8 @@ pub struct Gauges {
     pub is_halted: bool,
     pub has_workloads_down: bool,
     pub has_held_nodes: bool,
+    /// Whether an alert says that due nodes can't be replaced, or names the workload that keeps them.
+    pub alerts_on_due_nodes: bool,
 }
 
 impl Gauges {
@@ -69,6 +71,9 @@ impl Gauges {
             is_halted: is_set("noderotation_new_nodes_bad"),
             has_workloads_down: is_set("noderotation_workloads_down"),
             has_held_nodes: is_set("noderotation_held"),
+            alerts_on_due_nodes: ["held", "needs_repair", "new_nodes_bad", "workloads_not_back"]
+                .iter()
+                .any(|name| is_set(&format!("noderotation_{name}"))),
         }
     }
 }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::judges::{
     gates::closed_gate,
-    history::{Gauges, History},
+    history::{Gauges, History, Pass},
 };
 
 pub const NAME: &str = "(expirations)";
@@ -27,8 +27,12 @@ pub fn a_node_that_is_left_to_expire_raises_an_alert(history: &History, drains: 
         let needs_alert =
             |drain: &Drain<'_>| reason_of(drain) == Some(reason) && (reason != Exception::ExpiresWithJob || drain.is_last_chance(history));
         for window in possible.chunk_by(|one, next| are_in_one_window(history, one, next)) {
-            let mut gauges = window.iter().map(|drain| gauges_at(history, drain));
-            if window.iter().all(needs_alert) && !gauges.any(|gauges| gauges.has_held_nodes || gauges.is_halted) {
+            // Another NodePool's drain can have hurt the workload.
+            let alerts = |drain: &Drain<'_>| match reason {
+                Exception::ExpiresForMajority => pass_of(history, drain).gauges.values().any(|gauges| gauges.alerts_on_due_nodes),
+                _ => gauges_at(history, drain).alerts_on_due_nodes,
+            };
+            if window.iter().all(needs_alert) && !window.iter().any(alerts) {
                 let words = format!("{}: no alert fires in this window for {name} ({reason:?})", window[0].now());
                 cases.push(Case { words, exception: None });
             }
@@ -74,7 +78,11 @@ fn reason_to_stay(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>) ->
 }
 
 fn gauges_at(history: &History, drain: &Drain<'_>) -> Gauges {
-    history.passes[history.passes.partition_point(|pass| pass.read < drain.decided)].gauges_of(drain.pool.name())
+    pass_of(history, drain).gauges_of(drain.pool.name())
+}
+
+fn pass_of<'a>(history: &'a History, drain: &Drain<'_>) -> &'a Pass {
+    &history.passes[history.passes.partition_point(|pass| pass.read < drain.decided)]
 }
 
 /// Whether the drain would leave half or fewer of the Pods of a workload that an earlier drain has harmed.

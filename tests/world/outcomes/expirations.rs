@@ -54,7 +54,7 @@ fn expired(history: &History) -> impl Iterator<Item = &NodeClaim> {
     })
 }
 
-/// Returns the drain that each whole pass could have begun, while the node was due and no gate was closed.
+/// Returns the drain that each whole pass could have begun in a scheduled window, while the node was due and no gate was closed.
 fn possible_drains<'a>(history: &'a History, claim: &NodeClaim) -> Vec<Drain<'a>> {
     let drains = history.passes.iter().filter(|pass| pass.is_whole).filter_map(|pass| {
         let cluster = history.read_by(pass);
@@ -62,7 +62,8 @@ fn possible_drains<'a>(history: &'a History, claim: &NodeClaim) -> Vec<Drain<'a>
         let claim = pool.claim(&claim.metadata.name).filter(|claim| !claim.metadata.is_deleting())?;
         Some(Drain { by: By::Pass, decided: pass.read, begun: pass.read, cluster, pool, claim })
     });
-    drains.filter(|drain| drain.is_due(history)).collect()
+    let is_scheduled = |drain: &Drain<'_>| history.schedule(drain.settings(), drain.now()).open_at(drain.now()).is_some();
+    drains.filter(|drain| drain.is_due(history) && is_scheduled(drain)).collect()
 }
 
 /// Returns why this drain would bring a loss forward.

@@ -32,7 +32,7 @@ pub fn a_node_that_is_left_to_expire_raises_an_alert(history: &History, drains: 
                 Exception::ExpiresForMajority => pass_of(history, drain).gauges.values().any(|gauges| gauges.alerts_on_due_nodes),
                 _ => gauges_at(history, drain).alerts_on_due_nodes,
             };
-            if window.iter().all(needs_alert) && !window.iter().any(alerts) {
+            if window.iter().all(needs_alert) && !window.iter().any(alerts) && !is_interrupted(history, &window[0]) {
                 let words = format!("{}: no alert fires in this window for {name} ({reason:?})", window[0].now());
                 cases.push(Case { words, exception: None });
             }
@@ -43,6 +43,16 @@ pub fn a_node_that_is_left_to_expire_raises_an_alert(history: &History, drains: 
 
 fn are_in_one_window(history: &History, one: &Drain<'_>, next: &Drain<'_>) -> bool {
     history.schedule(one.settings(), one.now()).open_at(one.now()).is_some_and(|window| next.now() < window.end)
+}
+
+/// Whether passes stop or fail in the rest of this window, or a gate closes.
+fn is_interrupted(history: &History, drain: &Drain<'_>) -> bool {
+    let end = history.schedule(drain.settings(), drain.now()).open_at(drain.now()).map(|window| window.end);
+    let mut later = history.moments[drain.decided + 1..].iter().take_while(|moment| Some(moment.cluster.now) < end);
+    later.any(|moment| {
+        let is_closed = moment.cluster.pool(drain.pool.name()).is_some_and(|pool| closed_gate(history, pool, moment.cluster.now).is_some());
+        is_closed || (moment.watcher.is_none() && moment.cluster.now > drain.now())
+    })
 }
 
 /// Returns the NodeClaims that were deleted at their deadlines.

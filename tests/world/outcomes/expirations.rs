@@ -64,7 +64,7 @@ fn expired(history: &History) -> impl Iterator<Item = &NodeClaim> {
     })
 }
 
-/// Returns the drain that each whole pass could have begun in a scheduled window, while the node was due and no gate was closed.
+/// Returns the drain that each whole pass could have begun in a scheduled window, while the node was due, not requested, and no gate was closed.
 fn possible_drains<'a>(history: &'a History, claim: &NodeClaim) -> Vec<Drain<'a>> {
     let drains = history.passes.iter().filter(|pass| pass.is_whole).filter_map(|pass| {
         let cluster = history.read_by(pass);
@@ -73,7 +73,7 @@ fn possible_drains<'a>(history: &'a History, claim: &NodeClaim) -> Vec<Drain<'a>
         Some(Drain { by: By::Pass, decided: pass.read, begun: pass.read, cluster, pool, claim })
     });
     let is_scheduled = |drain: &Drain<'_>| history.schedule(drain.settings(), drain.now()).open_at(drain.now()).is_some();
-    drains.filter(|drain| drain.is_due(history) && is_scheduled(drain)).collect()
+    drains.filter(|drain| drain.is_due(history) && !drain.is_asked_for() && is_scheduled(drain)).collect()
 }
 
 /// Returns why this drain would bring a loss forward.

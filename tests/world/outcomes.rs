@@ -9,7 +9,7 @@ pub mod expirations;
 mod gathering;
 mod halt;
 mod jobs;
-mod last_pods;
+pub mod last_pods;
 mod moves;
 mod quiet;
 pub mod stranding;

@@ -2,14 +2,24 @@
 
 use super::{
     Told,
-    losses::{BESIDE_EVICTED_VOLUME, IN_LAST_GRACE_PERIOD, NAME, WITHOUT_SAFEGUARDS, play_and_compare},
+    losses::{
+        BESIDE_EVICTED_VOLUME, IN_LAST_GRACE_PERIOD, NAME, OF_UNHEALTHY_WORKLOAD, ON_REQUEST, WITH_THE_FAILING_POD, WITHOUT_ITS_POD,
+        WITHOUT_SAFEGUARDS, play_and_compare,
+    },
     seeds::FIXED_SEEDS,
 };
 use crate::scenario::Scenario;
 
 /// Each cause, with the fixed seeds that show it.
-const KNOWN: [(&str, &[u64]); 3] =
-    [(IN_LAST_GRACE_PERIOD, &[155, 214]), (BESIDE_EVICTED_VOLUME, &[235]), (WITHOUT_SAFEGUARDS, &[301, 377])];
+const KNOWN: [(&str, &[u64]); 7] = [
+    (IN_LAST_GRACE_PERIOD, &[155, 214]),
+    (BESIDE_EVICTED_VOLUME, &[235]),
+    (WITHOUT_SAFEGUARDS, &[301, 377]),
+    (WITHOUT_ITS_POD, &[475]),
+    (WITH_THE_FAILING_POD, &[429]),
+    (ON_REQUEST, &[615]),
+    (OF_UNHEALTHY_WORKLOAD, &[726]),
+];
 
 /// Plays a seed, and prints its known losses instead of objecting to them. A fixed seed must have just those that are
 /// listed for it, and any other seed may have each.

@@ -26,6 +26,7 @@ use crate::{
         Case, Exception,
         drains::{self, By, Drain},
         first,
+        last_pods::is_harmed,
         stranding::names_node,
     },
     scenario::{Scenario, begin},
@@ -36,6 +37,10 @@ pub const NAME: &str = "(losses)";
 /// An objection ends with its cause, if that is one of these.
 pub const IN_LAST_GRACE_PERIOD: &str = ", because the node's deadline is less than its grace period away";
 pub const BESIDE_EVICTED_VOLUME: &str = ", because a local volume with `move: evict` gives up the whole node";
+pub const WITHOUT_ITS_POD: &str = ", because its Pod is not on the node";
+pub const WITH_THE_FAILING_POD: &str = ", because a failing Pod holds no node that it runs on itself";
+pub const ON_REQUEST: &str = ", because a request overrides the hold";
+pub const OF_UNHEALTHY_WORKLOAD: &str = ", because the workload wasn't whole before its move";
 pub const WITHOUT_SAFEGUARDS: &str = ", because `settleTimeout: 0s` turns off the safeguards for workloads";
 
 /// Plays a scenario, and adds this judge's objections and exceptions to those of the others.
@@ -90,7 +95,8 @@ fn destroyed_volumes(scenario: &Scenario, history: &History, drain: &Drain<'_>) 
         let mut pods = history.moments[..drain.begun].iter().rev().flat_map(|moment| moment.cluster.pods());
         let pod = pods.find(|pod| pod.node().is_some() && volume_claims(&pod.object).any(|claim| claim == volume))?;
         let exception = first([(Exception::LossRequested, drain.is_asked_for()), (Exception::MoveEvict, pod.allows_eviction())]);
-        (pod.node() == Some(drain.node())).then(|| Case { words: format!("destroys the local volume {volume} early"), exception })
+        let cause = if drain.pods().any(|present| present.id == pod.id) { "" } else { WITHOUT_ITS_POD };
+        (pod.node() == Some(drain.node())).then(|| Case { words: format!("destroys the local volume {volume} early{cause}"), exception })
     };
     scenario.given.volumes.keys().map(|(_, claim)| claim).filter(|claim| is_local(claim)).filter_map(case).collect()
 }
@@ -160,14 +166,28 @@ fn lost_majorities(scenario: &Scenario, history: &History, drains: &[Drain<'_>],
             let others = || drains.iter().filter(|other| other.begun < drain.begun);
             let is_moved = |pod: &&Replica| others().any(|other| has_moved(history, other, index, pod));
             if let Some(hurt) = service.pods.iter().filter(|pod| fails_on_bad_node(scenario, before, pod)).find(is_moved) {
+                let cause = cause_of_lost_majority(drain, hurt, is_harmed(history, drains, drain, index));
                 let (name, hurt) = (&service.name, &hurt.object.metadata.name);
-                let cause = if drain.is_unguarded() { WITHOUT_SAFEGUARDS } else { "" };
                 let words = format!("takes the majority of {name} at {}, whose Pod {hurt} fails on a bad node{cause}", after.now);
                 cases.push(Case { words, exception: None });
             }
         }
     }
     cases
+}
+
+fn cause_of_lost_majority(drain: &Drain<'_>, hurt: &Replica, was_whole: bool) -> &'static str {
+    if drain.is_unguarded() {
+        WITHOUT_SAFEGUARDS
+    } else if hurt.node() == Some(drain.node()) {
+        WITH_THE_FAILING_POD
+    } else if drain.is_asked_for() {
+        ON_REQUEST
+    } else if !was_whole {
+        OF_UNHEALTHY_WORKLOAD
+    } else {
+        ""
+    }
 }
 
 /// Whether a drain took a Ready Pod of the workload of this index, and `pod` was created during that drain.

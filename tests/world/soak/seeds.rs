@@ -13,7 +13,11 @@ use std::{
 
 use serde_json::json;
 
-use super::{Price, Told, known_losses::play_seed, losses, play};
+use super::{
+    Price, Told, known_losses,
+    losses::{self, play_and_compare},
+    play,
+};
 use crate::{
     failing_pods::Theme,
     judges,
@@ -22,7 +26,7 @@ use crate::{
 };
 
 /// The ceilings hold for the seeds below this one. `make verify` always plays them.
-pub const FIXED_SEEDS: u64 = 2000;
+const FIXED_SEEDS: u64 = 2000;
 
 /// How many cases are printed of an exception that exceeds its ceiling.
 const LISTED_CASES: usize = 30;
@@ -66,6 +70,7 @@ struct Sums {
     worlds: u64,
     rotations: u64,
     writes: usize,
+    with_known_losses: usize,
     /// The command that repeats each objection.
     failing: Vec<String>,
     /// The command that repeats each excused case.
@@ -117,6 +122,9 @@ impl Sums {
                 exceeded.push(format!("{exception:?} excuses {} cases, such as:\n{listed}", cases.len()));
             }
         }
+        if self.with_known_losses > known_losses::MOST_SEEDS {
+            exceeded.push(format!("{} seeds have a known loss", self.with_known_losses));
+        }
         assert!(exceeded.is_empty(), "{}", exceeded.join("\n"));
     }
 
@@ -140,7 +148,8 @@ impl Sums {
 
 fn play_with_its_log(seed: u64) {
     let scenario = Scenario::of(seed);
-    let told = play_seed(&scenario);
+    let mut told = play_and_compare(&scenario, None);
+    known_losses::take_from(&mut told, seed);
     println!("policy {}", scenario.policy);
     for spec in &scenario.pools {
         println!("pool {}", json!([spec.pool.metadata.name, spec.pool.spec.limits, spec.pool.spec.disruption]));
@@ -172,9 +181,12 @@ fn invariants_hold_in_every_world() {
             if only.as_ref().is_some_and(|only| !only.contains(&Theme::of(&scenario).map_or("None".into(), |theme| format!("{theme:?}")))) {
                 continue;
             }
-            let told = play_seed(&scenario);
+            let mut told = play_and_compare(&scenario, None);
+            let has_known_loss = known_losses::take_from(&mut told, seed);
             if seed < FIXED_SEEDS {
-                of_fixed_seeds.lock().unwrap().add(&scenario, &told);
+                let mut fixed = of_fixed_seeds.lock().unwrap();
+                fixed.add(&scenario, &told);
+                fixed.with_known_losses += usize::from(has_known_loss);
             }
             let mut sums = sums.lock().unwrap();
             sums.add(&scenario, &told);

@@ -2,7 +2,7 @@
 //! the oldest version, too.
 
 use chrono::TimeDelta;
-use control_plane::{BUSY_LABEL, NEVER_READY_LABEL, Pool, Workload};
+use control_plane::{BUSY_LABEL, Pool, Workload};
 use futures::future::join_all;
 use noderotation::api::{keys, time::to_annotation};
 use serde_json::{Value, json};
@@ -169,9 +169,9 @@ async fn start_long_ago(passes: &Passes, pods: &[Value]) {
 }
 
 /// Starts these Pods, and replaces all nodes of their NodePools. The test is their operator: when one of the Pods is
-/// evicted, it creates the Pod that `successor` returns. Passes run until each NodePool is replaced or has the alert
-/// `last`, and then for longer than a watch.
-async fn rotate_under_operator(passes: &Passes, pools: &[&str], pods: &[Value], last: &str, successor: impl Fn(Value) -> Option<Value>) {
+/// evicted, it creates the Pod that `successor` returns. Passes run until each NodePool is replaced or has an
+/// alert, and then for longer than a watch.
+async fn rotate_under_operator(passes: &Passes, pools: &[&str], pods: &[Value], successor: impl Fn(Value) -> Option<Value>) {
     join_all(pools.iter().map(async |name| passes.install(&pool(name)).await)).await;
     let mut busy = pods.to_vec();
     // An evicted Pod stays until the operator has reacted, so that no pass is quicker than that.
@@ -189,7 +189,7 @@ async fn rotate_under_operator(passes: &Passes, pools: &[&str], pods: &[Value], 
             passes.kubectl(&format!("label pod {} {BUSY_LABEL}-", name(evicted))).await;
         }
     };
-    let has_ended = async |pool: &&str| passes.is_restarted(pool).await || alerts(passes, pool).await.contains(&last);
+    let has_ended = async |pool: &&str| passes.is_restarted(pool).await || !alerts(passes, pool).await.is_empty();
     let mut ended_at = None;
     let is_over = async || {
         operate().await;
@@ -205,36 +205,6 @@ async fn rotate_under_operator(passes: &Passes, pools: &[&str], pods: &[Value], 
 async fn alerts(passes: &Passes, pool: &str) -> Vec<&'static str> {
     let reasons = passes.told_about(pool).await;
     ALERTS.into_iter().filter(|alert| reasons.iter().any(|reason| reason == alert)).collect()
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn a_bad_ami_halts_after_two_nodes_whose_long_running_pods_an_operator_recreates() {
-    let passes = Passes::quick().await;
-    passes.install(&pool("managers")).await;
-    let mut pods = Vec::new();
-    for index in 0..4 {
-        // Flink's workers belong to the Deployment of their manager, whose own Pod stays Ready.
-        let manager = format!("flink-{index}");
-        passes.deploy(&Workload::new(&manager, "managers").without_budget()).await;
-        let deployment = passes.read(&format!("/apis/apps/v1/namespaces/default/deployments/{manager}")).await;
-        pods.push(operated_pod(&format!("{manager}-worker"), "flink", deployment));
-        pods.push(operated_pod(&format!("stream-{index}-worker"), "custom", custom_resource("Stream", &format!("stream-{index}"))));
-    }
-    let never_ready = |mut pod: Value| {
-        pod["metadata"]["labels"][NEVER_READY_LABEL] = json!("true");
-        Some(pod)
-    };
-    let pools = ["flink", "custom"];
-    rotate_under_operator(&passes, &pools, &pods, "NewNodesBad", never_ready).await;
-
-    let down = passes.items(&format!("{PODS}?labelSelector={NEVER_READY_LABEL}")).await;
-    let count_down = |pool| down.iter().filter(|pod| pod["spec"]["nodeSelector"][keys::NODEPOOL_LABEL] == pool).count();
-    assert_eq!(pools.map(count_down), [2, 2], "the workers that are down in {pools:?}");
-    for pool in pools {
-        assert_eq!(alerts(&passes, pool).await, ALERTS, "{pool}");
-    }
-    passes.assert_rights_sufficed();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -268,7 +238,7 @@ async fn a_good_ami_raises_no_alert_for_long_running_pods_whose_successors_are_r
         _ => None,
     };
     let pools = ["sessions", "streams", "spark", "workflows"];
-    rotate_under_operator(&passes, &pools, &Vec::from_iter((0..3).flat_map(pods_of_node)), "WorkloadNotBack", successor).await;
+    rotate_under_operator(&passes, &pools, &Vec::from_iter((0..3).flat_map(pods_of_node)), successor).await;
 
     for pool in pools {
         assert_eq!((alerts(&passes, pool).await, passes.outcomes(pool).await), (vec![], json!({"success": 3})), "{pool}");

@@ -140,12 +140,23 @@ impl<'a> Rules<'a> {
     /// Returns when the backoff after a failure ends. It ends early when the next window opens. In the node's last window it
     /// isn't doubled, and leaves time for one more attempt, because no later retry is in time.
     fn end_of_backoff(&self, claim: &NodeClaim, failed_at: Time, retries: u32) -> Time {
-        let Settings { retry_backoff, ready_timeout, .. } = *self.settings;
+        let Settings { retry_backoff, ready_timeout, failure_pause, .. } = *self.settings;
         let until = match self.last_window_at(claim, failed_at) {
-            Some(window) => later(failed_at, retry_backoff).min(later(window.end, -ready_timeout)),
+            Some(window) => {
+                let left_for_backoff = later(window.end, -ready_timeout) - failed_at;
+                // A canceled attempt causes no pause, and must not be repeated in every pass.
+                later(failed_at, retry_backoff.min(left_for_backoff.max(failure_pause)))
+            }
             None => later(failed_at, escalated(retry_backoff, retries)),
         };
         self.schedule.next_start(failed_at).map_or(until, |opens| opens.min(until))
+    }
+
+    /// Whether the NodeClaim would still back off if this weren't its last window, and that has time for more than two attempts.
+    pub(crate) fn is_early_retry(&self, claim: &NodeClaim) -> bool {
+        let Some(failed_at) = claim.metadata.stamp(keys::FAILED_AT).time() else { return false };
+        let has_time = self.last_window_at(claim, failed_at).is_some_and(|window| window.end - self.now > self.settings.ready_timeout * 2);
+        has_time && self.now < later(failed_at, escalated(self.settings.retry_backoff, retry_count(&claim.metadata)))
     }
 
     /// Returns the window that is open at this time, if no later one is in time for the NodeClaim's deadline.

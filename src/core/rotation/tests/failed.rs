@@ -89,9 +89,19 @@ fn in_the_last_window_the_backoff_is_not_doubled_and_leaves_time_for_an_attempt(
         only_step(&due().old_claim(failed).when(at(time))).start.is_some()
     };
     let (later_window, last_window) = (days(6), days(13));
-    for (failed_at, before, from) in [("02:20", "02:49", "02:50"), ("05:30", "05:44", "05:45")] {
+    for (failed_at, before, from) in [("02:20", "02:49", "02:50"), ("05:30", "05:44", "05:45"), ("05:44", "05:53", "05:54")] {
         let [failed_at, before, from] = [failed_at, before, from].map(|time| format!("2026-12-02T{time}:00Z"));
         assert_eq!([&before, &from].map(|time| retries(last_window, &failed_at, time)), [false, true], "{failed_at}");
         assert!(!retries(later_window, &failed_at, &from), "{failed_at}");
     }
+}
+
+#[test]
+fn an_early_retry_in_the_last_window_comes_after_other_nodes_until_the_window_ends() {
+    let first_at = |time: &str, retries: &str| {
+        let failing = due().old_claim(|claim| claim.age(days(13)).failed(mins(40)).note(keys::RETRY_COUNT, retries));
+        only_step(&failing.claim("b", |claim| claim).when(at(&format!("2026-12-02T{time}:00Z")))).start.unwrap().candidate.claim
+    };
+    assert_eq!(["03:00", "05:29", "05:30"].map(|time| first_at(time, "4")), ["b", "b", "a"]);
+    assert_eq!(["03:19", "03:20"].map(|time| first_at(time, "2")), ["b", "a"], "its doubled backoff is over");
 }

@@ -236,13 +236,24 @@ impl<'a> Search<'a> {
     /// Tries the nodes that need this window, and then the others, each group once all before it are known. Returns the
     /// finding about the crowded ones.
     fn try_all_nodes(&mut self) -> Result<Option<Finding>, Missing> {
-        let (urgent, others) = select::candidates(self.context, self.state).into_iter().partition(|selected| self.is_urgent(*selected));
+        let mut candidates = select::candidates(self.context, self.state);
+        let early = Vec::from_iter(candidates.extract_if(.., |selected| self.is_early_retry(*selected)));
+        let (urgent, others) = candidates.into_iter().partition(|selected| self.is_urgent(*selected));
         self.try_free_nodes(urgent)?;
         let finding = self.try_crowded_nodes()?;
         self.try_held_nodes_at_last_chance()?;
         self.try_free_nodes(others)?;
+        if self.to_mark.is_empty() {
+            self.try_free_nodes(early)?;
+        }
         self.try_held_nodes()?;
         Ok(finding)
+    }
+
+    /// Whether only its last window has ended a node's backoff. Such retries come after all other free nodes, or two nodes that
+    /// always fail would take every turn.
+    fn is_early_retry(&self, Selected { candidate, claim }: Selected<'_>) -> bool {
+        candidate.due != Due::Asked && self.context.rules().is_early_retry(claim)
     }
 
     /// Whether a node is requested, runs only the Pods of broken workloads, or has no later window.

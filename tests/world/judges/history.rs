@@ -4,7 +4,11 @@ use std::{cell::RefCell, collections::BTreeMap, ops::Range, sync::Arc};
 
 use chrono::{NaiveDate, TimeDelta};
 use noderotation::{
-    api::time::Time,
+    api::{
+        karpenter::NodeClaim,
+        time::{Time, later},
+    },
+    candidates::Rules,
     policy::Settings,
     report::metrics::{METRICS, Source},
     rotation::{context::Config, step::Assessment},
@@ -224,6 +228,14 @@ impl History {
             }
         }
         found
+    }
+
+    /// Whether no later window opens in time for a whole rotation of this NodeClaim.
+    pub fn is_last_chance(&self, pool: &Pool, claim: &NodeClaim, at: Time) -> bool {
+        let Some(settings) = pool.settings() else { return false };
+        let schedule = self.schedule(settings, at);
+        let next = schedule.next_start(at).unwrap_or(later(at, self.cadence * 2));
+        Rules::new(&pool.object, settings, &schedule, self.cadence, at).latest_start(claim).is_some_and(|latest| latest < next)
     }
 
     /// A schedule takes long to compute, and holds for a day.

@@ -19,7 +19,7 @@ use super::{
     gates::closed_gate,
     history::{History, Moment},
     limits::{capacity, fit_limits},
-    snapshot::{Pool, Replica, Service, Snapshot, command_begun, is_leaving},
+    snapshot::{Pool, Replica, Service, Snapshot, claim_of, command_begun, is_leaving},
 };
 
 /// Open gates for this long are enough for a drain that runs into its bound, a cooldown, and a new node.
@@ -121,6 +121,9 @@ impl Wait {
             self.length = TimeDelta::zero();
             return Ok(());
         };
+        if is_behind_a_last_chance(history, pool, waiting, at) {
+            return Ok(());
+        }
         self.length += step;
         let unsound = i32::try_from(staying().filter(|claim| !is_sound(cluster, pool, claim)).count()).unwrap();
         let one_attempt = settings.ready_timeout + settings.failure_pause;
@@ -172,6 +175,13 @@ fn is_due(history: &History, pool: &Pool, settings: &Settings, claim: &NodeClaim
         }
     };
     is_asked_for || is_restarted || threshold.is_some_and(|age| later(created, age) < at)
+}
+
+/// Whether this node has a later window, while a held one that has none is cordoned in a slot.
+fn is_behind_a_last_chance(history: &History, pool: &Pool, waiting: &NodeClaim, at: Time) -> bool {
+    let has_placeholder = |claim: &NodeClaim| pool.placeholders.iter().any(|pod| claim_of(pod) == claim.metadata.name);
+    let mut cordoned = pool.anchored().filter(|claim| !claim.metadata.is_deleting() && !has_placeholder(claim));
+    cordoned.any(|claim| history.is_last_chance(pool, claim, at)) && !history.is_last_chance(pool, waiting, at)
 }
 
 /// Whether the rollouts of two nodes have failed in this window, since the last success.

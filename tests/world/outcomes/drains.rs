@@ -168,12 +168,8 @@ impl Drain<'_> {
         rules.upcoming(&[self.claim]).iter().any(|due| due.triggered_at <= self.now())
     }
 
-    /// Whether no later window opens in time for a whole rotation.
     pub fn is_last_chance(&self, history: &History) -> bool {
-        let schedule = history.schedule(self.settings(), self.now());
-        let rules = Rules::new(&self.pool.object, self.settings(), &schedule, history.cadence, self.now());
-        let next = schedule.next_start(self.now()).unwrap_or(later(self.now(), history.cadence * 2));
-        rules.latest_start(self.claim).is_some_and(|latest| latest < next)
+        history.is_last_chance(self.pool, self.claim, self.now())
     }
 
     /// Whether the open time before some deadline is just enough for this node, and for the due nodes that can go and end

@@ -29,7 +29,8 @@ fn passes_start_nothing(history: &History) -> Ruling {
             let Some(pool) = read.pool(&start.pool) else { continue };
             let gate = || closed_gate(history, pool, read.now);
             let closed = match start.kind {
-                StartKind::Anchor => gate().or(failure_pause(pool, &start.name, read.now)).or(cooldown(read, pool, &start.name)),
+                StartKind::Anchor if is_requested_repair(read, pool, &start.name) => gate(),
+                StartKind::Anchor => gate().or(failure_pause(pool, &start.name, read.now)).or(cooldown(read, pool)),
                 StartKind::Mark | StartKind::Prelaunch(_) => gate().or(failure_pause(pool, &start.name, read.now)),
                 StartKind::Taint => gate(),
                 // A rotation in flight goes on.
@@ -41,6 +42,13 @@ fn passes_start_nothing(history: &History) -> Ruling {
         }
     }
     Ok(())
+}
+
+/// Whether a user has requested this node, and it runs a late Pod of a moved workload. That skips the pauses.
+fn is_requested_repair(read: &Snapshot, pool: &Pool, claim: &str) -> bool {
+    let requested = pool.claim(claim).filter(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_some());
+    let mut unready = read.services.iter().flat_map(|service| late_pods(pool, service, read.now));
+    requested.is_some_and(|claim| unready.any(|pod| pod.node() == claim.node()))
 }
 
 /// Passes have one cadence to take marks back, and to close the budget.
@@ -104,13 +112,7 @@ fn failure_pause(pool: &Pool, claim: &str, at: Time) -> Option<&'static str> {
     is_paused(pool, keys::LAST_FAILURE_AT, pool.settings()?.failure_pause, at).then_some("failure-pause")
 }
 
-/// The cooldown doesn't apply to a repair: a requested node that runs an unready Pod of a late or broken workload.
-fn cooldown(read: &Snapshot, pool: &Pool, claim: &str) -> Option<&'static str> {
-    let requested = pool.claim(claim).filter(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_some());
-    let mut unready = read.services.iter().flat_map(|service| late_pods(pool, service, read.now));
-    if requested.is_some_and(|claim| unready.any(|pod| pod.node() == claim.node())) {
-        return None;
-    }
+fn cooldown(read: &Snapshot, pool: &Pool) -> Option<&'static str> {
     // Several slots have a cooldown each, which the judge of rotations in flight counts.
     (pool.max_surge() == 1).then_some(())?;
     is_paused(pool, keys::LAST_ROTATION_AT, pool.settings()?.cooldown_after, read.now).then_some("cooldown")

@@ -316,6 +316,8 @@ pub struct Model {
     pub register: RangeInclusive<i64>,
     /// The time from registering a Node until it is Ready.
     pub initialize: RangeInclusive<i64>,
+    /// If set, a Node is Ready as soon as it joins, and its NodeClaim only names it after this time.
+    pub naming: Option<RangeInclusive<i64>>,
     /// The time from scheduling a placeholder until it runs.
     pub pause: RangeInclusive<i64>,
     /// The time from the end of a drain until the instance is terminated.
@@ -355,6 +357,7 @@ impl Default for Model {
             launch: 2..=8,
             register: 20..=50,
             initialize: 5..=20,
+            naming: None,
             pause: 1..=4,
             terminate: 10..=40,
             drain: 0,

@@ -9,10 +9,11 @@ use crate::{
     admission::Admission,
     defects::Defect,
     judges::{
-        history::{Gauges, History},
+        history::{Gauges, History, Reap},
         snapshot::Snapshot,
     },
     ledger::Ledger,
+    motion::Motion,
     refused::{Refusal, WORDS},
     rollout_troubles,
     scenario::Scenario,
@@ -26,7 +27,7 @@ use noderotation::{
         time::{Time, later},
     },
     cluster::{Cluster, Failure},
-    effect::{Effect, Fresh, Outcome, PlaceholderWrite, Verdict, apply, apply_for_dry_run},
+    effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, PlaceholderWrite, Verdict, apply, apply_for_dry_run},
     pass::{PassReport, PoolOutcome, carry_out, decide_with_facts},
     policy::Policy,
     rotation::{
@@ -35,7 +36,7 @@ use noderotation::{
         notice::Notice,
         report::history::digest::Digest,
     },
-    view::{Answer, Need, View},
+    view::{Answer, NO_NODE, Need, View},
     world::models::World,
 };
 use rand::{Rng, SeedableRng};
@@ -104,6 +105,22 @@ pub struct FaultyCluster {
     serial: Cell<u32>,
     pass: Cell<u32>,
     rng: RefCell<Pcg64Mcg>,
+    motion: Option<RefCell<Motion>>,
+    reads: RefCell<Reads>,
+}
+
+#[derive(PartialEq)]
+enum Request {
+    Read,
+    Write,
+}
+
+/// When the pass under way has read the cluster.
+#[derive(Default, Clone)]
+struct Reads {
+    begun: Time,
+    /// The newest Pod of the cluster when the pass read the Pods of a node, by node.
+    newest_pod: BTreeMap<String, u32>,
 }
 
 impl FaultyCluster {
@@ -136,6 +153,8 @@ impl FaultyCluster {
             serial: Cell::new(0),
             pass: Cell::new(0),
             rng: RefCell::new(Pcg64Mcg::seed_from_u64(scenario.seed ^ 0xFA01)),
+            motion: scenario.is_moving.then(|| Motion::new(scenario.seed).into()),
+            reads: RefCell::default(),
         }
     }
 
@@ -150,6 +169,33 @@ impl FaultyCluster {
             if next == until {
                 return;
             }
+        }
+    }
+
+    /// Lets a moving cluster act until the next request of the pass arrives.
+    fn await_request(&self, request: Request) {
+        let Some(motion) = &self.motion else { return };
+        let Some(arrival) = motion.borrow_mut().next_request(&mut self.world.borrow_mut(), self.reads.borrow().begun) else { return };
+        // Karpenter then acts on the first writes before the pass has made the others.
+        if request == Request::Write {
+            self.history.borrow_mut().lapse();
+        }
+        self.advance(arrival);
+        self.ledger.borrow_mut().may_read(&self.world.borrow());
+    }
+
+    /// Replaces one of the lists with which a pass begins by a later one.
+    fn list_later(&self, kind: Kind, view: &mut View) {
+        self.await_request(Request::Read);
+        let now = &self.world.borrow().view;
+        match kind {
+            Kind::NodePool => view.pools = now.pools.clone(),
+            Kind::NodeClaim => view.claims = now.claims.clone(),
+            Kind::Pod => view.placeholders = now.placeholders.clone(),
+            _ => view.marked = now.marked.clone(),
+        }
+        if let Some(pass) = self.recorded.get().filter(|_| kind == Kind::NodeClaim) {
+            self.history.borrow_mut().read_late(pass, self.snapshot());
         }
     }
 
@@ -212,6 +258,7 @@ impl FaultyCluster {
     fn process(&self) -> PassReport {
         self.serial.update(|serial| serial + 1);
         self.pass.set(self.serial.get());
+        self.reads.replace(Reads { begun: self.now(), ..Reads::default() });
         self.recorded.set(Some(self.history.borrow_mut().begin_pass(self.snapshot())));
         let pass = async {
             let (view, day) = (self.load().await.unwrap(), self.now().date_naive());
@@ -221,8 +268,11 @@ impl FaultyCluster {
             let schedules = self.schedules.borrow().2.clone();
             let now = self.now();
             let history = self.config.history.map(|_| Recording { last_look: self.last_look.get() });
-            let report =
-                carry_out(self, 1, decide_with_facts(self, view, &Config { history, ..self.config.clone() }, &schedules).await).await;
+            let look = decide_with_facts(self, view, &Config { history, ..self.config.clone() }, &schedules).await;
+            if let Some(pass) = self.recorded.get() {
+                self.history.borrow_mut().passes[pass].decided = look.now;
+            }
+            let report = carry_out(self, 1, look).await;
             if !report.is_history_behind {
                 self.last_look.set(Some(now));
             }
@@ -234,8 +284,9 @@ impl FaultyCluster {
 
     fn rival(&self) {
         let (ours, faults, at) = (self.pass.get(), self.one_in_faults.take(), self.fault_at.take());
-        let recorded = self.recorded.get();
+        let (recorded, reads) = (self.recorded.get(), self.reads.take());
         self.process();
+        self.reads.replace(reads);
         self.recorded.set(recorded);
         self.pass.set(ours);
         self.one_in_faults.set(faults);
@@ -252,6 +303,7 @@ impl FaultyCluster {
         if let Some(defect) = self.defect {
             defect.prepares(effect, &mut self.world.borrow_mut());
         }
+        let reap = self.as_reap(effect);
         let admitted = self.admitted(effect, &self.world.borrow());
         let outcome = match admitted {
             Ok(effect) => rollout_troubles::perform(&mut self.world.borrow_mut(), &effect, &id),
@@ -266,11 +318,27 @@ impl FaultyCluster {
         }
         if let Outcome::Landed { before, after } = &outcome {
             self.ledger.borrow_mut().landed(effect, before.as_deref(), after.as_ref(), &self.world.borrow());
+            self.history.borrow_mut().reaps.extend(reap);
             if let Some(pass) = self.recorded.get() {
                 self.history.borrow_mut().wrote(pass, self.snapshot());
             }
         }
         outcome
+    }
+
+    /// Describes an effect that is about to delete a new node as unused.
+    fn as_reap(&self, effect: &Effect) -> Option<Reap> {
+        let Effect::Claim(claim, ClaimWrite::Reap { .. }) = effect else { return None };
+        let (world, reads) = (self.world.borrow(), self.reads.borrow());
+        let (node, _) = world.host_of.iter().find(|(name, host)| *name != claim && world.host_of.get(claim) == Some(host))?;
+        let newest_pods = [node, NO_NODE].into_iter().filter_map(|node| reads.newest_pod.get(node).copied());
+        Some(Reap {
+            moment: self.history.borrow().last(),
+            claim: claim.clone(),
+            node: node.clone(),
+            pods: world.pods_that_need(claim),
+            newest_pod_at_read: newest_pods.min().unwrap_or(u32::MAX),
+        })
     }
 
     /// The effect with the placeholder that admission makes of the one it creates.
@@ -329,6 +397,11 @@ impl Cluster for FaultyCluster {
 
     async fn load(&self) -> Result<View, Failure> {
         let mut view = self.world.borrow().view.clone();
+        if let Some(motion) = &self.motion {
+            let mut lists = [Kind::NodePool, Kind::NodeClaim, Kind::Pod, Kind::Node];
+            motion.borrow_mut().shuffle(&mut lists);
+            lists.into_iter().for_each(|kind| self.list_later(kind, &mut view));
+        }
         if let Some(defect) = self.defect {
             defect.deceives(&mut view);
         }
@@ -336,7 +409,16 @@ impl Cluster for FaultyCluster {
     }
 
     async fn read(&self, view: &mut View, needs: &BTreeSet<Need>) {
+        let mut needs = Vec::from_iter(needs);
+        if let Some(motion) = &self.motion {
+            motion.borrow_mut().shuffle(&mut needs);
+        }
         for need in needs {
+            self.await_request(Request::Read);
+            if let Need::PodsOn(node) = need {
+                let newest = self.world.borrow().pods.iter().next_back().map(|(id, _)| id);
+                self.reads.borrow_mut().newest_pod.insert(node.clone(), newest.unwrap_or_default());
+            }
             match need {
                 Need::Rehearsal(rehearsal) => drop(view.facts.rehearsals.insert(rehearsal.clone(), self.rehearsed(&rehearsal.0))),
                 Need::Query(query) if self.is_incident => {
@@ -353,6 +435,7 @@ impl Cluster for FaultyCluster {
 
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure> {
         self.alive()?;
+        self.await_request(Request::Write);
         let fault = self.is_write(effect).then(|| self.fault(effect)).flatten();
         if fault.is_some() {
             self.history.borrow_mut().lapse();

@@ -22,7 +22,7 @@ use crate::{
     at_risk,
     canary::{oldest, terminate_in, with_single_workloads},
     failing_pods::{self, Theme},
-    rollout_troubles,
+    motion, rollout_troubles,
     scenario::{Meddling, Scenario, begin, one_of},
     ways::{add_slots, pin_the_oldest},
 };
@@ -54,6 +54,9 @@ pub fn add(mut scenario: Scenario) -> Scenario {
     failing_pods::add_to_some(&mut scenario);
     if Theme::of(&scenario) == Some(Theme::Losses) {
         at_risk::add(&mut scenario);
+    }
+    if scenario.seed % 8 == 7 {
+        motion::add(&mut scenario);
     }
     scenario
 }

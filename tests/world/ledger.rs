@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::operator::Operator;
 use noderotation::{
     api::{
         anchors::Anchor,
@@ -73,7 +72,7 @@ pub struct Ledger {
     is_refused: bool,
     /// Claims that this pass has anchored all the same. That is right for a held node, which is only cordoned.
     unrehearsed: BTreeSet<String>,
-    /// Claims whose surge was Ready when the pass began.
+    /// Claims whose surge was Ready when the pass read the cluster.
     ready: BTreeSet<String>,
     pub rotations: u64,
 }
@@ -124,7 +123,13 @@ impl Ledger {
         self.leftovers = leftovers(world);
         self.is_refused = is_refused;
         self.unrehearsed.clear();
-        self.ready = world.view.claims.keys().filter(|claim| surge_runs(world, claim)).cloned().collect();
+        self.ready.clear();
+        self.may_read(world);
+    }
+
+    /// The pass under way may read the cluster as it is now.
+    pub fn may_read(&mut self, world: &World) {
+        self.ready.extend(world.view.claims.keys().filter(|claim| surge_runs(world, claim)).cloned());
     }
 
     /// A pass has ended: what was left over before it, and could be removed, is gone (2).
@@ -170,10 +175,6 @@ impl Ledger {
             }
             Effect::Claim(claim, ClaimWrite::SetExpired { .. }) => self.note(Reason::RotationExpired, claim),
             Effect::Claim(claim, ClaimWrite::Delete { uid }) => self.claim_deleted(claim, uid, world, pool),
-            Effect::Claim(claim, ClaimWrite::Reap { .. }) => {
-                let pods = world.workload_pods_on(claim);
-                self.demand(pods == 0, || format!("(5) {claim} is reaped with {pods} Pods of others on it"));
-            }
             Effect::Unprotect { .. } => {
                 let node = after.and_then(|after| if let Fresh::Pod(pod) = after { node_of(pod) } else { None });
                 let drains = node.and_then(|node| world.node(node)).is_some_and(|node| node.metadata.is_deleting());

@@ -29,6 +29,7 @@ mod judges;
 mod ledger;
 mod marks;
 mod mixed;
+mod motion;
 mod node_history;
 mod noise;
 mod operator;

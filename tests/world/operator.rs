@@ -42,8 +42,6 @@ pub trait Operator {
     fn delete_claim(&mut self, claim: &str);
     /// Replaces the NodePool with its manifest, as `kubectl replace` does. Karpenter writes its hash again.
     fn replace_pool(&mut self, index: usize);
-    /// How many Pods of workloads are on a claim's Node.
-    fn workload_pods_on(&self, claim: &str) -> usize;
 }
 
 impl Operator for World {
@@ -165,10 +163,6 @@ impl Operator for World {
         pool.metadata.annotations.retain(|key, _| key.starts_with(keys::HASH));
         pool.spec = self.pools[index].spec.pool.spec.clone();
         self.patch(&Target { kind: Kind::NodePool, namespace: String::new(), name }, Patch::default());
-    }
-
-    fn workload_pods_on(&self, claim: &str) -> usize {
-        pods_on(self, claim).len()
     }
 }
 

@@ -11,6 +11,7 @@ mod halt;
 mod jobs;
 pub mod last_pods;
 mod moves;
+mod new_nodes;
 mod quiet;
 pub mod stranding;
 mod warnings;
@@ -72,6 +73,10 @@ pub enum Exception {
     ExpiresInHalt,
     /// The node expires, because it has half or more of a workload that an earlier drain has harmed.
     ExpiresForMajority,
+    /// The Pod was created after the pass had read the Pods that could need the new node.
+    PodAfterLastRead,
+    /// The new node had registered, and wasn't Ready after half of `readyTimeout`. Karpenter plans Pods for it until it is deleted.
+    PodWaitsForLateNode,
     /// It is tried last, so each of its cases would be an objection without it.
     SettleTimeoutZero,
 }
@@ -87,7 +92,7 @@ type Judge = fn(&History, &[Drain<'_>]) -> Vec<Case>;
 /// The judge that only reads the history of a healthy cluster.
 const QUIET: &str = "(quiet)";
 
-pub const JUDGES: [(&str, Judge); 11] = [
+pub const JUDGES: [(&str, Judge); 12] = [
     ("(halt)", halt::no_healthy_pod_moves_while_workloads_are_broken),
     ("(alerts)", alerts::a_workload_that_stays_down_raises_the_critical_alert),
     (QUIET, quiet::noise_halts_nothing_wakes_nobody_and_holds_no_node),
@@ -98,6 +103,7 @@ pub const JUDGES: [(&str, Judge); 11] = [
     ("(jobs)", jobs::no_protected_job_is_drained_before_the_last_chance),
     ("(gathering)", gathering::no_host_of_our_choice_gathers_a_service),
     ("(stranding)", stranding::no_drain_strands_a_pod),
+    ("(new nodes)", new_nodes::no_pass_deletes_a_new_node_that_is_needed),
     (expirations::NAME, expirations::a_node_that_is_left_to_expire_raises_an_alert),
 ];
 

@@ -72,6 +72,8 @@ pub struct Scenario {
     pub vandal: bool,
     /// Whether nothing goes wrong.
     pub calm: bool,
+    /// Whether the cluster moves between the requests of a pass.
+    pub is_moving: bool,
 }
 
 /// A deed of the operator.
@@ -89,6 +91,8 @@ pub enum Meddling {
     Delete(usize),
     /// Deletes the claim whose rotation is in flight.
     DeleteInFlight,
+    /// Aborts the oldest rotation by placeholder.
+    Abort,
     /// Asks for the claim of this index.
     Ask(usize),
     /// Takes the policies away, and gives them back after so many minutes.
@@ -209,6 +213,7 @@ impl Scenario {
             meddling: Vec::new(),
             vandal: false,
             calm: true,
+            is_moving: false,
         }
     }
 
@@ -286,6 +291,7 @@ impl Scenario {
             meddling,
             vandal: vandal && !calm,
             calm,
+            is_moving: false,
         };
         if !seed.is_multiple_of(3) {
             ways::vary(&mut scenario, rng);

@@ -4,6 +4,7 @@ mod alone;
 mod known_losses;
 pub mod losses;
 mod missed_passes;
+mod moving;
 mod pairs;
 mod scorecard;
 mod seeds;
@@ -331,6 +332,10 @@ pub fn meddle_with(world: &mut World, pool: usize, ledger: &mut Ledger, now: Tim
         }
         Meddling::Delete(index) => world.delete_claim(claims.get(index)?),
         Meddling::DeleteInFlight => world.delete_claim(&in_flight(world, &name)?),
+        Meddling::Abort => {
+            let claim = anchor(world, &name)?.to_owned();
+            world.annotate(Kind::NodePool, &name, keys::ABORT, Some(&claim));
+        }
         Meddling::Ask(index) => world.annotate(Kind::NodeClaim, claims.get(index)?, keys::ROTATE_REQUESTED, Some(&to_annotation(now))),
         // A broken freeze would hold the world.
         Meddling::Spoil(kind, index, key, value) if key != keys::FREEZE => {

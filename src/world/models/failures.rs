@@ -46,6 +46,14 @@ impl World {
         bad.is_some_and(|bad| created().is_some_and(|created| bad.contains(&created)))
     }
 
+    /// Returns the workloads' Pods that run on a node, or that are pending and planned for it.
+    pub fn pods_that_need(&self, name: &str) -> Vec<u32> {
+        let (_, nominations) = self.plan_nodes(self.pending.clone());
+        let waiting = nominations.into_iter().filter(|(_, host)| host.is_some() && host.as_ref() == self.host_of.get(name));
+        let running = self.host(name).into_iter().flat_map(|host| host.pods.iter().copied());
+        running.chain(waiting.map(|(id, _)| id)).filter(|id| !self.pods[id].is_placeholder()).collect()
+    }
+
     /// Returns whether the drain of a node is over, and its instance is terminating.
     pub fn is_terminating(&self, name: &str) -> bool {
         self.host(name).is_some_and(|host| host.ending)

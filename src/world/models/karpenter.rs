@@ -101,25 +101,31 @@ impl World {
         pool.metadata.resource_version = serial.to_string();
     }
 
-    /// Advances a host to a launch stage, and updates its NodeClaim and Node. The Node is created when it registers.
+    /// Advances a host to a launch stage, and updates its NodeClaim and Node.
     pub(super) fn advance_to_stage(&mut self, id: u32, stage: LaunchStage) {
+        self.advance_node(id, stage);
+        let Some(host) = self.hosts.get(id) else { return };
+        let Some(claim) = self.view.claims.get_mut(&host.claim) else { return };
+        let status = &mut *claim.status;
+        for (kind, from) in STAGES {
+            upsert_condition(&mut status.conditions, kind, if stage >= from { "True" } else { "Unknown" }, Some(self.now));
+        }
+        status.node_name = (stage >= LaunchStage::Registered).then(|| host.node.clone());
+        if status.capacity.is_empty() {
+            let instance_type = self.pools[host.pool].instance_type(host.capacity).clone();
+            status.capacity = instance_type.capacity;
+            status.allocatable = instance_type.allocatable;
+        }
+        claim.metadata.resource_version = self.serial.to_string();
+    }
+
+    /// Advances a host to a launch stage, and updates only its Node. That is created when it registers.
+    fn advance_node(&mut self, id: u32, stage: LaunchStage) {
         let version = self.next_serial();
         let now = self.now;
         let Some(host) = self.hosts.advance(id, stage) else { return };
         let pool = &mut self.pools[host.pool];
-        let instance_type = pool.instance_type(host.capacity).clone();
-        if let Some(claim) = self.view.claims.get_mut(&host.claim) {
-            let status = &mut *claim.status;
-            for (kind, from) in STAGES {
-                upsert_condition(&mut status.conditions, kind, if stage >= from { "True" } else { "Unknown" }, Some(now));
-            }
-            status.node_name = (stage >= LaunchStage::Registered).then(|| host.node.clone());
-            if status.capacity.is_empty() {
-                status.capacity = instance_type.capacity;
-                status.allocatable = instance_type.allocatable.clone();
-            }
-            claim.metadata.resource_version = version.to_string();
-        }
+        let allocatable = pool.instance_type(host.capacity).allocatable.clone();
         if stage >= LaunchStage::Registered {
             let node = Arc::make_mut(&mut pool.nodes).entry(host.node.clone()).or_insert_with_key(|name| {
                 let metadata = Meta {
@@ -131,7 +137,7 @@ impl World {
                     ..Meta::default()
                 };
                 let spec = ObjectSpec { unschedulable: false, taints: host.taints.clone() };
-                let status = NodeStatus { allocatable: instance_type.allocatable, conditions: Vec::new() };
+                let status = NodeStatus { allocatable, conditions: Vec::new() };
                 Node { metadata, spec, status: status.into() }.into()
             });
             let ready = if stage == LaunchStage::Ready { "True" } else { "False" };
@@ -179,11 +185,16 @@ impl World {
     /// Registers a host's Node and schedules its initialization, unless it is chosen never to become Ready.
     pub(super) fn registered(&mut self, id: u32) {
         let Some(pool) = self.hosts.get(id).filter(|host| !host.ending).map(|host| host.pool) else { return };
-        self.advance_to_stage(id, LaunchStage::Registered);
         if self.pools[pool].fails(|model| model.one_in_never_ready, self.now) {
-            return;
+            return self.advance_to_stage(id, LaunchStage::Registered);
         }
-        let delay = self.pools[pool].delay(|model| &model.initialize);
+        let delay = if let Some(naming) = self.pools[pool].model.naming.clone() {
+            self.advance_node(id, LaunchStage::Ready);
+            self.pools[pool].draw(&naming)
+        } else {
+            self.advance_to_stage(id, LaunchStage::Registered);
+            self.pools[pool].delay(|model| &model.initialize)
+        };
         self.schedule_after(delay, ScheduledEvent::Initialized(id));
     }
 

@@ -27,17 +27,17 @@ fn passes_start_nothing(history: &History) -> Ruling {
         let read = history.read_by(pass);
         for start in &pass.starts {
             let Some(pool) = read.pool(&start.pool) else { continue };
-            let gate = || closed_gate(history, pool, read.now);
+            let gate = || closed_gate(history, pool, pass.decided);
             let closed = match start.kind {
                 StartKind::Anchor if is_requested_repair(read, pool, &start.name) => gate(),
-                StartKind::Anchor => gate().or(failure_pause(pool, &start.name, read.now)).or(cooldown(read, pool)),
-                StartKind::Mark | StartKind::Prelaunch(_) => gate().or(failure_pause(pool, &start.name, read.now)),
+                StartKind::Anchor => gate().or(failure_pause(pool, &start.name, pass.decided)).or(cooldown(pool, pass.decided)),
+                StartKind::Mark | StartKind::Prelaunch(_) => gate().or(failure_pause(pool, &start.name, pass.decided)),
                 StartKind::Taint => gate(),
                 // A rotation in flight goes on.
                 StartKind::Surge(_) => None,
             };
             if let Some(gate) = closed {
-                return Err(format!("{}: {:?} of {} behind the gate {gate}", read.now, start.kind, start.name));
+                return Err(format!("{}: {:?} of {} behind the gate {gate}", pass.decided, start.kind, start.name));
             }
         }
     }
@@ -112,10 +112,10 @@ fn failure_pause(pool: &Pool, claim: &str, at: Time) -> Option<&'static str> {
     is_paused(pool, keys::LAST_FAILURE_AT, pool.settings()?.failure_pause, at).then_some("failure-pause")
 }
 
-fn cooldown(read: &Snapshot, pool: &Pool) -> Option<&'static str> {
+fn cooldown(pool: &Pool, at: Time) -> Option<&'static str> {
     // Several slots have a cooldown each, which the judge of rotations in flight counts.
     (pool.max_surge() == 1).then_some(())?;
-    is_paused(pool, keys::LAST_ROTATION_AT, pool.settings()?.cooldown_after, read.now).then_some("cooldown")
+    is_paused(pool, keys::LAST_ROTATION_AT, pool.settings()?.cooldown_after, at).then_some("cooldown")
 }
 
 /// Returns the unready Pods of a workload if a rotation has moved it, and it is late or broken.

@@ -28,6 +28,7 @@ pub struct History {
     pub is_forged: bool,
     pub moments: Vec<Moment>,
     pub passes: Vec<Pass>,
+    pub reaps: Vec<Reap>,
     /// The moments after which a NodePool was replaced, and lost our annotations.
     pub wipes: Vec<usize>,
     /// The moment that the last whole pass read. `None` after a lapse.
@@ -45,14 +46,29 @@ pub struct Moment {
 }
 
 pub struct Pass {
-    /// Index of the moment at which it began.
+    /// Index of the moment at which it listed the NodeClaims.
     pub read: usize,
+    /// The time of its decision. That is later only if the cluster has moved during the pass.
+    pub decided: Time,
     pub starts: Vec<Start>,
     pub has_written: bool,
     /// What it has pushed about each pool.
     pub gauges: BTreeMap<String, Gauges>,
     /// Whether it has ended, and met no fault.
     pub is_whole: bool,
+}
+
+/// A new node that a pass has deleted as unused.
+pub struct Reap {
+    /// The last moment before the deletion.
+    pub moment: usize,
+    pub claim: String,
+    /// The name that its Node has or would get.
+    pub node: String,
+    /// The Pods that ran on it or waited for it.
+    pub pods: Vec<u32>,
+    /// The newest Pod of the cluster when the pass began to read those that could need the node.
+    pub newest_pod_at_read: u32,
 }
 
 /// The metrics of one pool that the judges read.
@@ -128,6 +144,7 @@ impl History {
             is_forged: false,
             moments: Vec::new(),
             passes: Vec::new(),
+            reaps: Vec::new(),
             wipes: Vec::new(),
             watcher: None,
             last_lapse: None,
@@ -148,9 +165,23 @@ impl History {
 
     /// Returns the number of the pass.
     pub fn begin_pass(&mut self, cluster: Snapshot) -> usize {
+        let decided = cluster.now;
         self.watch(cluster);
-        self.passes.push(Pass { read: self.last(), starts: Vec::new(), has_written: false, gauges: BTreeMap::new(), is_whole: false });
+        self.passes.push(Pass {
+            read: self.last(),
+            decided,
+            starts: Vec::new(),
+            has_written: false,
+            gauges: BTreeMap::new(),
+            is_whole: false,
+        });
         self.passes.len() - 1
+    }
+
+    /// A pass lists the NodeClaims only now, after the cluster has moved.
+    pub fn read_late(&mut self, pass: usize, cluster: Snapshot) {
+        self.watch(cluster);
+        self.passes[pass].read = self.last();
     }
 
     /// A pass has changed the cluster since the last moment.
@@ -189,7 +220,7 @@ impl History {
         self.is_forged || self.wipes.iter().any(|wipe| moments.contains(wipe)) || self.moments[moments].iter().any(is_ungoverned)
     }
 
-    fn last(&self) -> usize {
+    pub fn last(&self) -> usize {
         self.moments.len() - 1
     }
 

@@ -37,7 +37,7 @@ fn marks_fit_at_once(history: &History, pass: &Pass) -> Ruling {
         let Some(pool) = read.pool(&mark.pool) else { continue };
         let marks = pass.starts.iter().filter(|start| start.kind == StartKind::Mark && start.pool == mark.pool);
         let mut flights = pool.flights_by_karpenter();
-        flights.retain(|claim| !pool.claim(claim).is_some_and(|claim| is_past_its_bound(pool, claim, read.now)));
+        flights.retain(|claim| !pool.claim(claim).is_some_and(|claim| is_past_its_bound(pool, claim, pass.decided)));
         flights.extend(marks.map(|start| start.name.as_str()));
         if flights.len() > at_once(pool) {
             return Err(format!("{}: marks bring {flights:?} in flight, and atOnce is {}", read.now, at_once(pool)));
@@ -52,7 +52,7 @@ fn anchors_fit_max_surge(history: &History, pass: &Pass) -> Ruling {
     for pool in &read.pools {
         let starts = pass.starts.iter().filter(|start| start.kind == StartKind::Anchor && start.pool == pool.name()).count();
         let Some(settings) = pool.settings().filter(|_| starts > 0) else { continue };
-        let is_cooling = |success: &&Time| read.now - **success < settings.cooldown_after;
+        let is_cooling = |success: &&Time| pass.decided - **success < settings.cooldown_after;
         let taken = pool.anchors().len() + cooldowns(&pool.object.metadata).values().filter(is_cooling).count();
         if starts > 1 || taken >= pool.max_surge() {
             return Err(format!(

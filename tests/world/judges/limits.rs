@@ -25,7 +25,8 @@ pub fn no_more_nodes_are_asked_for_than_the_limits_hold(history: &History) -> Ru
         for pool in &read.pools {
             let starts: Vec<&Start> = pass.starts.iter().filter(|start| start.pool == pool.name()).collect();
             let mut asked = new_nodes(pool, &starts);
-            if asked.is_empty() || is_lone_mark(pool, &starts, read.now) {
+            // A node can have left between the lists of NodeClaims and NodePools.
+            if asked.is_empty() || pass.decided > read.now || is_lone_mark(pool, &starts, read.now) {
                 continue;
             }
             let waiting = pool.claims().filter(|claim| is_waiting_mark(claim) && !prelaunched.contains(&claim.metadata.name));

@@ -61,6 +61,8 @@ fn most_cases(exception: Exception) -> usize {
         Exception::ExpiresWithJob => 9002,
         Exception::ExpiresInHalt => 9003,
         Exception::ExpiresForMajority => 9004,
+        Exception::PodAfterLastRead => 9005,
+        Exception::PodWaitsForLateNode => 9006,
         Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }

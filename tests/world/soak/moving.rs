@@ -20,7 +20,7 @@ use crate::{
 const SAMPLE: &[u64] = &[26, 35, 77, 203, 228, 243, 471, 538, 883];
 
 /// The nights in which a pass is known to delete a node that is needed.
-const KNOWN_FAILURES: &[u64] = SAMPLE;
+const KNOWN_FAILURES: &[u64] = &[26, 35, 77, 203, 471, 883];
 
 fn night(seed: u64) -> Scenario {
     let rng = &mut Pcg64Mcg::seed_from_u64(seed ^ 0x2EAD);

@@ -121,6 +121,16 @@ fn a_surplus_node_that_is_due_is_either_removed_or_rotated() {
     assert_eq!(reaped(&surplus.note(keys::FURTHER_ROTATIONS, further)), [""; 0], "its pass died right after the anchor");
 }
 
+/// The placeholders were listed after a node had joined, and the NodeClaims before.
+#[test]
+fn a_rollback_keeps_the_node_that_the_placeholder_of_another_rotation_may_run_on() {
+    let other = |claim: Object| claim.state("pending").note(keys::STARTED_AT, ago(mins(2)));
+    let two = placed(|pod| pod).surge("maxSurge", json!(2)).claim("z", other).note(keys::FURTHER_ROTATIONS, r#"[{"claim": "z"}]"#);
+    let aborted = launched(two, "b", starting).without(Kind::Node, "node-b").note(keys::ABORT, "a");
+    assert_eq!(reaped(&aborted.clone().placeholder("z", |pod| pod.on("node-b"))), [""; 0]);
+    assert_eq!(reaped(&aborted.host("y", |claim| claim.age(days(1))).placeholder("z", |pod| pod.on("node-y"))), ["b"]);
+}
+
 #[test]
 fn only_the_reason_of_this_pool_is_quoted_and_none_while_a_node_starts() {
     let mismatch = "key karpenter.sh/nodepool, karpenter.sh/nodepool In [web] not in karpenter.sh/nodepool In [db]";

@@ -17,21 +17,23 @@ pub fn using_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) 
     context.anchors.iter().map(|anchor| anchor.claim.as_str()).filter(|name| *name != claim.metadata.name).find(has_it)
 }
 
-/// Returns the NodeClaims of the other rotations whose placeholders are not scheduled, each with its placeholder. Older
-/// rotations that are aborted or have timed out are left out, because they are rolled back first.
-pub fn with_unscheduled_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a NodeClaim, &'a Pod)> {
+/// Returns the NodeClaims of the other rotations whose placeholders wait for a node, each with its placeholder. One still
+/// waits while no NodeClaim names its Node, because that may be any NodeClaim that seems unused.
+///
+/// Older rotations that are aborted or have timed out are left out, because they are rolled back first.
+pub fn with_waiting_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a NodeClaim, &'a Pod)> {
     let is_other = |other: &&NodeClaim| other.metadata.name != claim.metadata.name;
     let has_timed_out = |other: &NodeClaim| context.now > attempt_timeout(context, other);
     let continues = |other: &&NodeClaim| !context.is_aborted(&other.metadata.name) && !has_timed_out(other);
     let earlier = context.anchored().take_while(is_other).filter(continues);
     let later = context.anchored().skip_while(is_other).skip(1);
     let placeholders = earlier.chain(later).filter_map(|other| Some((other, placeholder_of(context.view, &other.metadata.name)?)));
-    placeholders.filter(|(_, pod)| node_of(pod).is_none()).collect()
+    placeholders.filter(|(_, pod)| node_of(pod).is_none_or(|node| !context.records.nodes.contains_key(node))).collect()
 }
 
 /// Returns whether another rotation's placeholder may be scheduled on this new node.
 pub fn may_await(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> bool {
-    with_unscheduled_placeholder(context, claim).into_iter().any(|(_, placeholder)| may_fit(new_claim, placeholder))
+    with_waiting_placeholder(context, claim).into_iter().any(|(_, placeholder)| may_fit(new_claim, placeholder))
 }
 
 /// Returns whether a new node could run this placeholder. That is assumed until it is launched, when its labels and
@@ -56,5 +58,5 @@ pub fn must_queue(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
         return true;
     }
     let is_late = |other: &NodeClaim| context.now - attempt_start(context.now, &other.metadata) > context.settings().ready_timeout / 2;
-    with_unscheduled_placeholder(context, claim).into_iter().any(|(other, placeholder)| has_labels(claim, placeholder) && is_late(other))
+    with_waiting_placeholder(context, claim).into_iter().any(|(other, placeholder)| has_labels(claim, placeholder) && is_late(other))
 }

@@ -91,7 +91,7 @@ fn is_launch_missing(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: 
 pub fn blocker_for(context: &PoolContext<'_>, shortages: &[Shortage], claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let mut own = shortages.iter().filter(|shortage| shortage.affects(claim)).peekable();
     let Some(first) = own.peek().copied() else { return Ok(None) };
-    let mut retrying = other_rotations::with_unscheduled_placeholder(context, claim)
+    let mut retrying = other_rotations::with_waiting_placeholder(context, claim)
         .into_iter()
         .filter(|(_, placeholder)| other_rotations::has_labels(claim, placeholder));
     if let Some((other, _)) = retrying.next() {

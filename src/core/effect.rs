@@ -147,7 +147,7 @@ impl Fresh {
 pub fn apply(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
     match (effect, fresh) {
         (Effect::Pool(_, write), Some(Fresh::NodePool(pool))) => write.evaluate(pool, pass),
-        (Effect::Claim(_, write), Some(Fresh::NodeClaim(claim))) => write.evaluate(&claim.metadata, pass),
+        (Effect::Claim(_, write), Some(Fresh::NodeClaim(claim))) => write.evaluate(claim, pass),
         (Effect::Node(_, write), Some(Fresh::Node(node))) => write.evaluate(node),
         (Effect::Placeholder(write), Some(Fresh::Pod(pod))) => write.evaluate(pod),
         (Effect::Placeholder(PlaceholderWrite::Create { pod, .. }), None) => Verdict::Create(pod.clone()),

@@ -4,7 +4,7 @@
 use crate::{
     api::{anchors::Anchor, keys, totals::Totals},
     cluster::{Cluster, Failure},
-    effect::{Effect, Fresh, NodeWrite, Outcome, PlaceholderWrite},
+    effect::{ClaimWrite, Effect, Fresh, NodeWrite, Outcome, PlaceholderWrite},
     pods::pinned_node,
     rotation::{
         notice::Notice,
@@ -231,6 +231,8 @@ impl Performed {
                 self.conditions.push(Notice { message: format!("{}: {why}", event.message), ..event.clone() });
                 Continuation::Next
             }
+            // No later write depends on the deletion of an unused node.
+            (Effect::Claim(_, ClaimWrite::Reap { .. }), _) => Continuation::Next,
             _ => Continuation::Stop,
         }
     }

@@ -5,6 +5,7 @@ use super::{
     guard::{self, Guard},
 };
 use crate::api::{
+    karpenter::NodeClaim,
     keys, marks,
     meta::{Meta, Stamp},
     state::{State, next_retry_count},
@@ -66,6 +67,8 @@ pub enum ClaimWrite {
     /// Deletes an unused replacement NodeClaim.
     Reap {
         uid: String,
+        /// Whether it had a Node when it was found unused. A Node that has joined since may run Pods.
+        had_node: bool,
     },
     /// Overwrites this hash, so that Karpenter considers the NodeClaim drifted (its
     /// `pkg/controllers/nodeclaim/disruption/drift.go`).
@@ -101,7 +104,13 @@ impl ClaimWrite {
             Self::Mark { .. } => "mark, so that Karpenter replaces it",
             Self::Unmark { .. } => "remove the mark",
         };
-        (format!("NodeClaim {claim}: {message}"), guard::describe_all(&self.guards()))
+        let without_node = if self.requires_no_node() { ", and it has no Node" } else { "" };
+        (format!("NodeClaim {claim}: {message}"), guard::describe_all(&self.guards()) + without_node)
+    }
+
+    /// Whether the NodeClaim must still lack a Node. The guards only see its metadata.
+    fn requires_no_node(&self) -> bool {
+        matches!(self, Self::Reap { had_node: false, .. })
     }
 
     /// Returns the preconditions of the write.
@@ -116,7 +125,7 @@ impl ClaimWrite {
             Self::SetExpired { from } => vec![Guard::In(from), Guard::Deleting],
             Self::Clear => vec![Guard::Reversible],
             Self::Delete { uid } => vec![Guard::In(&[State::Draining]), Guard::Uid(uid)],
-            Self::Reap { uid } => vec![Guard::Uid(uid)],
+            Self::Reap { uid, .. } => vec![Guard::Uid(uid)],
             Self::Mark { hash } => {
                 vec![Guard::In(&[State::None, State::Failed]), Guard::NotDeleting, Guard::Unchanged(keys::HASH, Some(hash))]
             }
@@ -134,7 +143,7 @@ impl ClaimWrite {
             Self::NoteFailedRollouts { deployments } => claim.annotation(keys::ROLLOUTS_FAILED) == Some(deployments),
             Self::Note { key, value } => claim.annotation(key) == Some(value),
             Self::SetExpired { .. } => State::of(claim) == State::Expired,
-            Self::Delete { uid } | Self::Reap { uid } => claim.uid == *uid && claim.is_deleting(),
+            Self::Delete { uid } | Self::Reap { uid, .. } => claim.uid == *uid && claim.is_deleting(),
             Self::BeginAttempt { .. } | Self::NoteSurgeClaim { .. } | Self::Clear | Self::Unmark { .. } => false,
             Self::NoteShortage => claim.annotation(keys::SHORTAGE).is_some(),
             Self::NoteOriginal { capacity_type } => claim.annotation(keys::ORIGINAL_CAPACITY_TYPE) == Some(capacity_type),
@@ -144,12 +153,16 @@ impl ClaimWrite {
 
     /// Returns the request that applies this write to the NodeClaim, or why none is sent. `pass` is the current pass's
     /// ID.
-    pub(super) fn evaluate(&self, claim: &Meta, pass: &str) -> Verdict {
+    pub(super) fn evaluate(&self, object: &NodeClaim, pass: &str) -> Verdict {
+        let claim = &object.metadata;
         if self.is_done(claim, pass) {
             return Verdict::Already;
         }
         if let Some(verdict) = guard::check(&self.guards(), claim) {
             return verdict;
+        }
+        if let Some(node) = object.node().filter(|_| self.requires_no_node()) {
+            return Verdict::NotMine(format!("its Node {node} has joined"));
         }
         let patch = Patch::signed(claim, pass);
         Verdict::from(match self {
@@ -167,7 +180,7 @@ impl ClaimWrite {
             Self::BackOff { at, .. } => end_attempt(claim, failed(patch, *at)).set(keys::BACKED_OFF_AT, to_annotation(*at)),
             Self::SetExpired { .. } => end_attempt(claim, patch.set(keys::STATE, State::Expired.as_str())),
             Self::Clear => end_attempt(claim, Patch::of(claim)).clear_all(claim, &[keys::STATE, keys::WRITTEN_BY]),
-            Self::Delete { uid } | Self::Reap { uid } => return Verdict::Delete { uid: uid.clone() },
+            Self::Delete { uid } | Self::Reap { uid, .. } => return Verdict::Delete { uid: uid.clone() },
             Self::Mark { hash } => {
                 let was = format!("{}/{hash}", claim.annotation(keys::HASH_VERSION).unwrap_or_default());
                 Patch::of(claim).set(keys::HASH, marks::HASH).set(keys::HASH_WAS, was).clear_all(claim, &[keys::STATE])

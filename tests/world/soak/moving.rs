@@ -19,9 +19,6 @@ use crate::{
 /// `make test` plays these. In each, a node joins during a rollback, and a Pod runs on it or a drain goes to it.
 const SAMPLE: &[u64] = &[26, 35, 77, 203, 228, 243, 471, 538, 883];
 
-/// The nights in which a pass is known to delete a node that is needed.
-const KNOWN_FAILURES: &[u64] = &[26, 35, 77, 203, 471, 883];
-
 fn night(seed: u64) -> Scenario {
     let rng = &mut Pcg64Mcg::seed_from_u64(seed ^ 0x2EAD);
     let mut spec = pool("web", rng.random_range(4..8), "336h", Some("1h"), 0);
@@ -70,10 +67,6 @@ fn no_pass_deletes_a_node_that_is_needed() {
         }
         deleted += told.history.reaps.len();
         told.exceptions.iter().for_each(|(exception, _)| *excused.entry(*exception).or_insert(0) += 1);
-        if KNOWN_FAILURES.contains(&seed) {
-            assert!(told.wrong.iter().any(|wrong| wrong.starts_with("(new nodes)")), "night {seed} no longer fails");
-            continue;
-        }
         failing.extend(told.wrong.iter().map(|wrong| format!("NODEROTATION_NIGHT={seed}    # {wrong}")));
     }
     println!("{} moving nights have deleted {deleted} unused nodes. Exceptions: {excused:?}", seeds.len());

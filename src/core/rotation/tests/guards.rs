@@ -240,9 +240,10 @@ fn a_rollback_deletes_only_the_node_that_came_for_its_placeholder() {
         let fleet = fleet().awaiting(mins(16)).placeholder("a", |pod| pod).host("b", |claim| claim.condition("Initialized", "Unknown"));
         fleet.event("karpenter", NOMINATED, &format!("Pod should schedule on: nodeclaim/{claim}"))
     };
-    assert!(deletes(&nominated("b")) && !deletes(&nominated("bb")));
+    let late = |fleet: Fleet| fleet.change(Kind::NodeClaim, "b", |claim| claim.age(mins(14)));
+    assert!(deletes(&late(nominated("b"))) && !deletes(&late(nominated("bb"))));
     assert!(!check(&nominated("bb")).contains("SurgeNodeNotReady"));
-    let serving = nominated("b").pod("there", "node-b", |pod| pod).change(Kind::NodeClaim, "b", |claim| claim.age(mins(14)));
+    let serving = late(nominated("b").pod("there", "node-b", |pod| pod));
     assert!(!deletes(&serving));
     assert_step_contains(&serving, &["SurgeNodeNotReady on NodePool web (b)"]);
 }

@@ -1,6 +1,7 @@
 //! The nodes that come for a placeholder: of which type, how many, and which of them go again.
 
 use super::{capacity::asked, *};
+use crate::effect::{Fresh, Verdict, apply};
 
 const TYPE: &str = keys::INSTANCE_TYPE_LABEL;
 
@@ -95,30 +96,75 @@ fn a_rollback_deletes_the_placeholder_before_its_node() {
 }
 
 #[test]
-fn surplus_nodes_go_before_the_drain_unless_others_may_need_them() {
+fn surplus_nodes_stay_when_the_drain_begins() {
     let surplus = launched(launched(launched(surged(mins(5)), "b", |claim| claim), "c", |claim| claim), "d", starting);
-    assert_eq!(reaped(&surplus), ["c", "d"]);
-    assert_eq!(reaped(&surplus.clone().pod("work", "node-c", |pod| pod)), ["d"]);
-    assert_eq!(reaped(&surplus.clone().pod("waits", "", |pod| pod)), ["c"]);
-    assert_eq!(reaped(&surplus.clone().host("c", |claim| claim)), ["d"], "it came for another Pod");
+    assert_eq!((only_step(&surplus).action, reaped(&surplus)), (Action::Drain, vec![]));
+}
+
+/// An aborted attempt with the empty node `c`, and the NodeClaim `d`, whose Node hasn't joined.
+fn aborted_with_two_nodes() -> Fleet {
+    launched(launched(placed(|pod| pod), "c", |claim| claim), "d", starting).without(Kind::Node, "node-d").note(keys::ABORT, "a")
+}
+
+#[test]
+fn a_rollback_deletes_the_new_nodes_unless_others_may_need_them() {
+    let unused = aborted_with_two_nodes();
+    assert_eq!(reaped(&unused), ["c", "d"]);
+    assert_eq!(reaped(&unused.clone().pod("work", "node-c", |pod| pod)), ["d"]);
+    assert_eq!(reaped(&unused.clone().pod("waits", "", |pod| pod)), ["c"]);
+    assert_eq!(reaped(&unused.clone().host("c", |claim| claim)), ["d"], "it came for another Pod");
     let disrupted = |claim: Object| claim.condition("DisruptionReason", "True");
-    assert_eq!(reaped(&surplus.clone().other_pool("db", days(1)).change(Kind::NodeClaim, "db", disrupted)), ["c"]);
-    assert_eq!(reaped(&surplus.host("e", |claim| claim.age(days(1)).deleting(mins(1)))), [""; 0]);
+    assert_eq!(reaped(&unused.clone().other_pool("db", days(1)).change(Kind::NodeClaim, "db", disrupted)), ["c"]);
+    assert_eq!(reaped(&unused.host("e", |claim| claim.age(days(1)).deleting(mins(1)))), [""; 0]);
+}
+
+#[test]
+fn a_nodeclaim_without_a_node_stays_if_a_node_has_joined_that_no_nodeclaim_names() {
+    let with_unnamed_node = |age| {
+        let fleet = aborted_with_two_nodes().host("x", |claim| claim).without(Kind::NodeClaim, "x");
+        reaped(&fleet.change(Kind::Node, "node-x", |node| node.age(age)))
+    };
+    assert_eq!(with_unnamed_node(secs(1)), ["c"]);
+    assert_eq!(with_unnamed_node(hours(1)), ["c", "d"], "it is older than the NodeClaim");
+}
+
+#[test]
+fn the_deletion_is_not_sent_if_the_nodeclaim_has_gained_a_node_since_it_was_judged() {
+    let fleet = aborted_with_two_nodes();
+    let step = only_step(&fleet);
+    let is_sent = |fleet: &Fleet, claim: &str| {
+        let deletion = step.writes().find(|planned| planned.effect.target().name == claim).unwrap();
+        let fresh = Fresh::NodeClaim(typed(&fleet.get(Kind::NodeClaim, claim)));
+        matches!(apply(&deletion.effect, Some(&fresh), "pass"), Verdict::Delete { .. })
+    };
+    let joined = launched(fleet.clone(), "d", |claim| claim);
+    assert_eq!([is_sent(&fleet, "c"), is_sent(&fleet, "d"), is_sent(&joined, "d")], [true, true, false]);
+}
+
+#[test]
+fn a_nominated_node_that_another_pod_may_wait_for_is_only_deleted_once_it_is_late() {
+    let aborted_at = |age| {
+        let fleet = launched(fleet().awaiting(mins(10)).placeholder("a", |pod| pod), "b", |claim| claim.condition("Initialized", "False"));
+        let nominated = fleet.event("karpenter", "Nominated", "Pod should schedule on: nodeclaim/b").pod("waits", "", |pod| pod);
+        reaped(&nominated.change(Kind::NodeClaim, "b", |claim| claim.age(age)).note(keys::ABORT, "a"))
+    };
+    assert_eq!(aborted_at(mins(7)), [""; 0]);
+    assert_eq!(aborted_at(mins(8)), ["b"]);
 }
 
 /// Its rotation would count as expired.
 #[test]
-fn a_surplus_node_that_is_due_is_either_removed_or_rotated() {
-    let several = surged(mins(5)).surge("maxSurge", json!(3)).surge("settleTimeout", json!("0s")).setting("ageThreshold", json!("1s"));
-    let several = several.note(keys::LAST_ROTATION_AT, ago(mins(15)));
-    let surplus = launched(launched(several, "b", |claim| claim), "c", |claim| claim);
+fn an_outgrown_node_that_is_due_is_either_removed_or_rotated() {
+    let too_large = placed(|pod| pod.requesting(json!({"cpu": "5"}))).note(keys::LAST_ROTATION_AT, ago(mins(15)));
+    let several = too_large.surge("maxSurge", json!(3)).surge("settleTimeout", json!("0s")).setting("ageThreshold", json!("1s"));
+    let outgrown = launched(several, "c", |claim| claim.status("allocatable", json!({"cpu": "5"})));
     let started = |fleet: &Fleet| only_step(fleet).start.map(|start| start.candidate.claim);
-    assert_eq!(started(&surplus.clone().pod("work", "node-c", |pod| pod)).as_deref(), Some("c"));
-    assert_eq!(reaped(&surplus), ["c"]);
-    assert_eq!(started(&surplus), None);
+    assert_eq!(started(&outgrown.clone().pod("work", "node-c", |pod| pod)).as_deref(), Some("c"));
+    assert_eq!(reaped(&outgrown), ["c"]);
+    assert_eq!(started(&outgrown), None);
 
     let further = json!([{"claim": "c"}]).to_string();
-    assert_eq!(reaped(&surplus.note(keys::FURTHER_ROTATIONS, further)), [""; 0], "its pass died right after the anchor");
+    assert_eq!(reaped(&outgrown.note(keys::FURTHER_ROTATIONS, further)), [""; 0], "its pass died right after the anchor");
 }
 
 /// The placeholders were listed after a node had joined, and the NodeClaims before.

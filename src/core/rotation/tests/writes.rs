@@ -52,7 +52,7 @@ pub fn on_a_claim() -> ([Effect; 13], Vec<(String, Option<Value>)>) {
         ClaimWrite::Clear,
         ClaimWrite::BackOff { from: &[State::Pending, State::Draining], at },
         ClaimWrite::Delete { uid: uid.clone() },
-        ClaimWrite::Reap { uid },
+        ClaimWrite::Reap { uid, had_node: true },
     ];
     (writes.map(|write| Effect::Claim("a".into(), write)), states)
 }
@@ -93,7 +93,7 @@ pub fn words(effect: &Effect) -> String {
         Effect::Claim(claim, ClaimWrite::Clear) => format!("clear {claim}"),
         Effect::Claim(claim, ClaimWrite::BackOff { at, .. }) => format!("back off {claim} at {}", stamp(at)),
         Effect::Claim(claim, ClaimWrite::Delete { uid }) => format!("delete claim {claim} ({uid})"),
-        Effect::Claim(claim, ClaimWrite::Reap { uid }) => format!("reap claim {claim} ({uid})"),
+        Effect::Claim(claim, ClaimWrite::Reap { uid, .. }) => format!("reap claim {claim} ({uid})"),
         Effect::Node(node, NodeWrite::Protect { claim }) => format!("protect {node} for {claim}"),
         Effect::Node(node, NodeWrite::Cordon { claim }) => format!("cordon {node} for {claim}"),
         Effect::Node(node, NodeWrite::Restore { owner: Owner::Claim(claim) }) => format!("restore {node} from {claim}"),

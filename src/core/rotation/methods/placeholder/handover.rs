@@ -40,7 +40,7 @@ pub fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str,
         (None, None) => {}
     }
     next.events.extend(placement::override_event(context, claim, node)?);
-    let path = adopt_replacement(context, rotation, node, &mut next)?;
+    let path = adopt_replacement(context, rotation, node, &mut next);
     let moving = rollouts::moving(context, claim)?;
     if !moving.is_empty() {
         return rolling_out::begin(context, rotation, node, &moving, next);
@@ -77,9 +77,10 @@ pub fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool
     Ok(context.view.node(claim.node().unwrap_or_default())?.is_some_and(Node::is_disrupted))
 }
 
-/// Adds the writes that protect and untaint the replacement node, and delete surplus new nodes. Returns whether the
-/// replacement is new or already existed.
-fn adopt_replacement(context: &PoolContext<'_>, rotation: &Rotation<'_>, host: &str, next: &mut Command) -> Result<SurgePath, Missing> {
+/// Adds the writes that protect and untaint the replacement node. Returns whether it is new or already existed.
+///
+/// Surplus new nodes stay, because Karpenter may also have planned other Pods for them.
+fn adopt_replacement(context: &PoolContext<'_>, rotation: &Rotation<'_>, host: &str, next: &mut Command) -> SurgePath {
     let claim = rotation.claim;
     let its_claim = context.claim_on(host);
     // Karpenter may not have recorded the Node in its NodeClaim yet; until then the Node's own age counts. Timestamps
@@ -88,10 +89,6 @@ fn adopt_replacement(context: &PoolContext<'_>, rotation: &Rotation<'_>, host: &
     let is_new =
         its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= rotation.started);
     let is_new = is_new || its_claim.is_some_and(|new| launches::is_new(context, claim, new));
-    let is_surplus = |other: &&NodeClaim| its_claim.is_some_and(|host| host.metadata.name != other.metadata.name);
-    next.effects.extend(
-        launches::unused(context, claim)?.into_iter().filter(is_surplus).map(|other| launches::delete_unused(context, claim, other)),
-    );
     next.effects.extend(its_claim.filter(|_| is_new).and_then(|new| store_original_capacity_type(context, claim, new)));
     next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: claim.metadata.name.clone() })));
     // Karpenter plans no Pod for a tainted node, and would launch another one for the Pods on the old node. Earlier
@@ -99,7 +96,7 @@ fn adopt_replacement(context: &PoolContext<'_>, rotation: &Rotation<'_>, host: &
     if rotation.rollouts().is_some() || its_claim.is_some_and(|host| context.is_due(&host.metadata.name)) {
         next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Taint { is_due: false })));
     }
-    Ok(if is_new { SurgePath::Provisioned } else { SurgePath::Absorbed })
+    if is_new { SurgePath::Provisioned } else { SurgePath::Absorbed }
 }
 
 /// Turns `next` into the command that drains the old node, whose replacement `host` was Ready after `wait`. The

@@ -132,10 +132,19 @@ pub fn unused<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'
     let is_wanted =
         |new_claim: &NodeClaim| (is_draining && new_claim.is("Initialized")) || other_rotations::may_await(context, claim, new_claim);
     filter_claims(unassigned_claims(context, claim, new_since(context, claim)).filter(|new_claim| !is_wanted(new_claim)), |new_claim| {
-        let is_awaited = !new_claim.is("Initialized") && may_be_awaited(context)?;
-        Ok(!is_awaited && (new_claim.node().is_none() || is_empty(context, claim, new_claim)?))
+        if !new_claim.is("Initialized") && may_be_awaited(context)? {
+            return Ok(false);
+        }
+        if new_claim.node().is_some() { is_empty(context, claim, new_claim) } else { Ok(!may_have_joined(context, new_claim)?) }
     })
     .or_else(|missing| context.view.failure(missing).map(|_| Vec::new()))
+}
+
+/// Returns whether a Node that no NodeClaim names yet may belong to this one. It can already run Pods.
+fn may_have_joined(context: &PoolContext<'_>, new_claim: &NodeClaim) -> Result<bool, Missing> {
+    let nodes = context.view.nodes_of_pool(context.name())?.values().map(|node| &node.metadata);
+    let mut unnamed = nodes.filter(|node| !context.records.nodes.contains_key(&node.name));
+    Ok(unnamed.any(|node| node.creation_timestamp >= new_claim.metadata.creation_timestamp))
 }
 
 /// Returns whether both NodeClaims have the same instance type.
@@ -146,7 +155,8 @@ pub fn is_of_same_type(one: &NodeClaim, other: &NodeClaim) -> bool {
 
 /// Returns the write that deletes `new_claim`, an unused NodeClaim that was launched for the rotation of `claim`.
 pub fn delete_unused(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> Planned {
-    let reap = Effect::Claim(new_claim.metadata.name.clone(), ClaimWrite::Reap { uid: new_claim.metadata.uid.clone() });
+    let write = ClaimWrite::Reap { uid: new_claim.metadata.uid.clone(), had_node: new_claim.node().is_some() };
+    let reap = Effect::Claim(new_claim.metadata.name.clone(), write);
     let log =
         format!("deleted the unused NodeClaim {}, which was launched for the rotation of {}", new_claim.metadata.name, claim.metadata.name);
     context.dispensable(reap).gone_is_fine().on_landed(OnLanded::Log(log))

@@ -30,12 +30,13 @@ pub fn clean_up_and_reap(context: &PoolContext<'_>, rotation: &Rotation<'_>, nex
 }
 
 /// Returns whether `new_claim` runs no workload and was launched for the rotation's placeholder: that was scheduled on
-/// it, or Karpenter's Event nominates it.
+/// it, or Karpenter's Event nominates it. A nomination only counts for a node that is late, because other Pods may be
+/// waiting for one that still starts.
 fn is_own_and_empty(context: &PoolContext<'_>, rotation: &Rotation<'_>, new_claim: &NodeClaim) -> Result<bool, Missing> {
     let Some(node) = new_claim.node() else { return Ok(false) };
     let was_host = rotation.claim.metadata.annotation(keys::SURGE_CLAIM) == Some(&new_claim.metadata.name);
     let is_host = rotation.placeholder_state.node() == Some(node);
-    let is_own = was_host || is_host || is_nominated(context, rotation, new_claim)?;
+    let is_own = was_host || is_host || (is_late(context, new_claim) && is_nominated(context, rotation, new_claim)?);
     Ok(is_own && launches::is_empty(context, rotation.claim, new_claim)?)
 }
 
@@ -46,16 +47,19 @@ fn is_nominated(context: &PoolContext<'_>, rotation: &Rotation<'_>, new_claim: &
     Ok(events.any(|event| event.reason == NOMINATED && unscheduled::nominates_claim(event, new_claim)))
 }
 
-/// Returns an Event about a registered node that has not become Ready within half of `readyTimeout`. Every healthy node
-/// is NotReady for a while.
+/// Whether a new node has had half of `readyTimeout` to start. Every healthy node is NotReady for a while.
+fn is_late(context: &PoolContext<'_>, new_claim: &NodeClaim) -> bool {
+    new_claim.metadata.creation_timestamp.is_some_and(|created| context.now - created > context.settings().ready_timeout / 2)
+}
+
+/// Returns an Event about a registered node that is late, and has not become Ready.
 fn not_ready_event(context: &PoolContext<'_>, new_claim: &NodeClaim) -> Option<Notice> {
     let (claim, node) = (&new_claim.metadata.name, new_claim.node()?);
-    let is_late = context.now - new_claim.metadata.creation_timestamp? > context.settings().ready_timeout / 2;
     let message = format!(
         "NodeClaim {claim} (Node {node}) registered but never became Ready. It was not deleted, because other Pods may need it. \
          Karpenter only removes it if its NodeRepair feature gate is enabled: inspect the Node, and delete the NodeClaim if it is \
          unused."
     );
-    (is_late && new_claim.is("Registered") && !new_claim.is("Initialized"))
+    (is_late(context, new_claim) && new_claim.is("Registered") && !new_claim.is("Initialized"))
         .then(|| context.notice(Reason::SurgeNodeNotReady, message).on(claim))
 }

@@ -33,6 +33,8 @@ pub enum ClaimWrite {
     /// Records the rollouts of the attempt. An empty record removes the annotation.
     NoteRollouts {
         record: String,
+        /// Whether the attempt must still have no record. The first one's time is in the Pod templates that it has changed.
+        is_first: bool,
     },
     NoteFailedRollouts {
         deployments: String,
@@ -90,7 +92,7 @@ impl ClaimWrite {
             Self::NoteSurgeClaim { induced } => &format!("record {induced} as its replacement"),
             Self::NoteShortage => "record the capacity shortage",
             Self::NoteOriginal { capacity_type } => &format!("record that its replacement should be {capacity_type}"),
-            Self::NoteRollouts { record } if record.is_empty() => "remove the record of its rollouts",
+            Self::NoteRollouts { record, .. } if record.is_empty() => "remove the record of its rollouts",
             Self::NoteRollouts { .. } => "record the Deployments that move by a rollout",
             Self::NoteFailedRollouts { deployments } => &format!("record that the rollouts of {deployments} failed"),
             Self::Note { key, .. } => &format!("write {key}"),
@@ -120,6 +122,9 @@ impl ClaimWrite {
             Self::NoteSurgeClaim { .. } | Self::NoteShortage | Self::Note { .. } | Self::SetFailed { .. } => {
                 vec![Guard::In(&[State::Pending])]
             }
+            Self::NoteRollouts { is_first: true, .. } => {
+                vec![Guard::In(&[State::Pending]), Guard::NotDeleting, Guard::Unchanged(keys::ROLLOUTS, None)]
+            }
             Self::NoteRollouts { .. } | Self::NoteFailedRollouts { .. } => vec![Guard::In(&[State::Pending]), Guard::NotDeleting],
             Self::SetDraining { from } => vec![Guard::In(from)],
             Self::SetExpired { from } => vec![Guard::In(from), Guard::Deleting],
@@ -139,7 +144,7 @@ impl ClaimWrite {
         match self {
             Self::SetDraining { .. } => State::of(claim) == State::Draining,
             Self::SetFailed { .. } | Self::BackOff { .. } => State::of(claim) == State::Failed && claim.is_signed(pass),
-            Self::NoteRollouts { record } => claim.annotation(keys::ROLLOUTS).unwrap_or_default() == record,
+            Self::NoteRollouts { record, .. } => claim.annotation(keys::ROLLOUTS).unwrap_or_default() == record,
             Self::NoteFailedRollouts { deployments } => claim.annotation(keys::ROLLOUTS_FAILED) == Some(deployments),
             Self::Note { key, value } => claim.annotation(key) == Some(value),
             Self::SetExpired { .. } => State::of(claim) == State::Expired,
@@ -171,8 +176,8 @@ impl ClaimWrite {
             Self::NoteSurgeClaim { induced } => patch.set(keys::SURGE_CLAIM, induced),
             Self::NoteShortage => patch.set(keys::SHORTAGE, "true"),
             Self::NoteOriginal { capacity_type } => Patch::of(claim).set(keys::ORIGINAL_CAPACITY_TYPE, capacity_type),
-            Self::NoteRollouts { record } if record.is_empty() => patch.clear(keys::ROLLOUTS),
-            Self::NoteRollouts { record } => patch.set(keys::ROLLOUTS, record),
+            Self::NoteRollouts { record, .. } if record.is_empty() => patch.clear(keys::ROLLOUTS),
+            Self::NoteRollouts { record, .. } => patch.set(keys::ROLLOUTS, record),
             Self::NoteFailedRollouts { deployments } => patch.set(keys::ROLLOUTS_FAILED, deployments),
             Self::Note { key, value } => patch.set(*key, value),
             Self::SetDraining { .. } => patch.set(keys::STATE, State::Draining.as_str()),

@@ -408,3 +408,17 @@ fn the_history_names_the_replacement_and_not_a_rejected_host() {
         assert_eq!(steps["web"].history.as_ref().unwrap().history.nodes[0].replacement.as_deref(), Some("node-b"));
     }
 }
+
+/// The other pass has begun the rollouts with its own time, by which they are reverted.
+#[test]
+fn the_first_record_does_not_overwrite_that_of_an_overlapping_pass() {
+    use crate::effect::{ClaimWrite, Effect, Fresh, Verdict, apply};
+    let fleet = surged(mins(5)).opting_in("a");
+    let step = only_step(&fleet);
+    let first = step.writes().find(|planned| matches!(planned.effect, Effect::Claim(_, ClaimWrite::NoteRollouts { .. }))).unwrap();
+    let is_sent = |fleet: Fleet| {
+        matches!(apply(&first.effect, Some(&Fresh::NodeClaim(typed(&fleet.get(Kind::NodeClaim, "a")))), "pass"), Verdict::Patch(_))
+    };
+    let other = json!({"since": ago(secs(-5)), "node": "node-b", "deployments": ["shop/a"], "tries": 1});
+    assert_eq!([fleet.clone(), fleet.old_claim(|claim| claim.note(keys::ROLLOUTS, other.to_string()))].map(is_sent), [true, false]);
+}

@@ -16,6 +16,7 @@ use crate::{
         deployment::Deployment,
         events::Reason,
         karpenter::NodeClaim,
+        keys,
         safe_text::{NAMED, list_first},
         time::{Time, later, to_annotation},
     },
@@ -42,13 +43,18 @@ pub fn begin(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, pod
 /// Returns the write that stores the record of rollouts on the NodeClaim.
 pub fn store_record(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Planned {
     let record = serde_json::to_string(record).unwrap_or_default();
-    let write = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record });
+    let is_first = claim.metadata.annotation(keys::ROLLOUTS).is_none();
+    let write = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record, is_first });
     required_write(context, claim, write)
 }
 
 /// Returns the write that removes that record.
 pub fn remove_record(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
-    required_write(context, claim, Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record: String::new() }))
+    required_write(
+        context,
+        claim,
+        Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record: String::new(), is_first: false }),
+    )
 }
 
 /// Makes `next` wait for the recorded rollouts. It shrinks the placeholder to make room, and starts the rollouts that have

@@ -20,7 +20,7 @@ pub use clamp::{BeyondBand, Limited, SurgeRequest};
 pub enum Reservation {
     /// The requests of the old node's Pods.
     Pods,
-    /// All CPU and memory that Karpenter expects such a node to have free: `surge.wholeNodeReservation`.
+    /// Nearly all CPU and memory that Karpenter expects such a node to have free: `surge.wholeNodeReservation`.
     WholeNode,
 }
 

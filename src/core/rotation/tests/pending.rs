@@ -144,7 +144,7 @@ fn a_placeholder_on_a_node_that_is_due_makes_way_for_one_as_large_as_a_node() {
       [cordon node-a] | instead: clean up
       note that b came for a
       [delete the placeholder]
-      create the placeholder of a (cpu 4) | refused: SurgeRefused | instead: clean up
+      create the placeholder of a (cpu 3800m) | refused: SurgeRefused | instead: clean up
       wakes 2026-12-02T03:10:01Z
     ");
     let whole = due.clone().change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"));

@@ -41,5 +41,5 @@ fn one_slot_is_excused_for_each_daemonset_pod_that_is_pending_for_a_full_old_nod
 
 #[test]
 fn an_older_node_that_lacks_slots_is_left_for_one_of_the_old_size() {
-    assert_eq!(requested(&full(mins(5)).change(Kind::NodeClaim, "b", |claim| claim.age(days(1)))), resources(&[("cpu", "4")]));
+    assert_eq!(requested(&full(mins(5)).change(Kind::NodeClaim, "b", |claim| claim.age(days(1)))), resources(&[("cpu", "3800m")]));
 }

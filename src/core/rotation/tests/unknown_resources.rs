@@ -40,7 +40,7 @@ pub fn on_whole_node(since: TimeDelta) -> Fleet {
 #[test]
 fn the_placeholder_takes_a_whole_node_without_it() {
     for (resource, amount, _) in UNKNOWN {
-        assert_eq!(requested(&using(due(), resource, amount)), resources(&[("cpu", "4")]));
+        assert_eq!(requested(&using(due(), resource, amount)), resources(&[("cpu", "3800m")]));
     }
 }
 

@@ -66,13 +66,15 @@ impl SurgeRequest {
         !self.clamped.is_empty() || self.request.get(WINDOWS_ADDRESSES) > Quantity::units(1)
     }
 
-    /// Raises CPU and memory to all that the DaemonSets leave, so that the placeholder fits on no partly used node. A
-    /// resource of which they leave nothing keeps the Pods' request. One Windows address is then enough.
+    /// Raises CPU and memory to nearly all that the DaemonSets leave, so that the placeholder fits on no partly used node.
+    /// A resource of which they leave nothing keeps the Pods' request. One Windows address is then enough.
     pub fn reserve_whole_node(mut self, allocatable: &Resources, daemonsets: &Resources) -> Self {
         let limits = allocatable.saturating_sub(daemonsets);
         for resource in WHOLE {
             if let Some(limit) = limits.0.get(resource).filter(|limit| limit.is_positive()) {
-                self.request.0.insert(resource.into(), *limit);
+                let of_pods = self.request.get(resource);
+                let whole = limit.saturating_sub(margin(resource, allocatable.get(resource), of_pods));
+                self.request.0.insert(resource.into(), whole.max(of_pods));
             }
         }
         if let Some(addresses) = self.request.0.get_mut(WINDOWS_ADDRESSES) {
@@ -80,6 +82,16 @@ impl SurgeRequest {
         }
         self
     }
+}
+
+/// Returns how much of a resource a whole-node placeholder leaves free: 5% of the node, in whole millicores or MiB.
+/// Karpenter counts each DaemonSet that could run on the new node, even if the old one doesn't run it.
+///
+/// It is at most half of what the Pods request, or the placeholder would fit beside other replicas of them.
+fn margin(resource: &str, allocatable: Quantity, of_pods: Quantity) -> Quantity {
+    let step = if resource == "cpu" { Quantity::millis(1) } else { Quantity::units(1 << 20) };
+    let margin = (allocatable.0 / 20).min(of_pods.0 / 2).max(0);
+    Quantity(margin - margin % step.0)
 }
 
 /// Caps each resource at `allocatable - daemonsets`. A limit of 0 or less caps nothing, because the placeholder would
@@ -140,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_node_is_all_that_karpenter_plans_with_beside_the_daemonsets() {
+    fn a_whole_node_is_nearly_all_that_karpenter_plans_with_beside_the_daemonsets() {
         let (allocatable, daemonsets) =
             (resources(&[("cpu", "1930m"), ("memory", "3033Mi")]), resources(&[("cpu", "100m"), ("memory", "100Mi")]));
         let whole = |wanted: &[(&str, &str)], daemonsets: &Resources| {
@@ -149,8 +161,11 @@ mod tests {
         };
         assert_eq!(
             whole(&[("cpu", "1"), ("example.com/gpu", "1")], &daemonsets),
-            resources(&[("cpu", "1830m"), ("example.com/gpu", "1"), ("memory", "2933Mi")])
+            resources(&[("cpu", "1734m"), ("example.com/gpu", "1"), ("memory", "2933Mi")])
         );
+        // The margin is at most half of what the Pods request, and never takes what they need.
+        assert_eq!(whole(&[("cpu", "100m"), ("memory", "1Gi")], &daemonsets), resources(&[("cpu", "1780m"), ("memory", "2782Mi")]));
+        assert_eq!(whole(&[("cpu", "1800m"), ("memory", "2900Mi")], &daemonsets), resources(&[("cpu", "1800m"), ("memory", "2900Mi")]));
         assert_eq!(whole(&[("cpu", "5"), ("memory", "5Gi")], &daemonsets), resources(&[("cpu", "1830m"), ("memory", "2933Mi")]));
         // DaemonSets that leave no cpu leave the request as it is.
         assert_eq!(whole(&[("cpu", "1")], &resources(&[("cpu", "2")])), resources(&[("cpu", "1"), ("memory", "3033Mi")]));

@@ -40,6 +40,26 @@ fn one_slot_is_excused_for_each_daemonset_pod_that_is_pending_for_a_full_old_nod
 }
 
 #[test]
+fn an_empty_node_of_the_old_type_is_not_refused_for_its_slots() {
+    let of_types = |old: &str, new: &str| {
+        let fleet = full(mins(5)).old_claim(|claim| claim.label(keys::INSTANCE_TYPE_LABEL, old));
+        fleet.change(Kind::NodeClaim, "b", |claim| claim.label(keys::INSTANCE_TYPE_LABEL, new))
+    };
+    let in_use = of_types("large", "large").pod("visitor", "node-b", |pod| pod);
+    let actions = [of_types("large", "large"), of_types("large", "small"), in_use].map(|fleet| only_step(&fleet).action);
+    assert_eq!(actions, [Action::Drain, Action::AwaitSurge, Action::AwaitSurge]);
+}
+
+#[test]
+fn pods_that_have_moved_by_a_rollout_leave_that_node_empty_enough() {
+    let typed = |claim: Object| claim.label(keys::INSTANCE_TYPE_LABEL, "large");
+    let fleet = full(mins(5)).old_claim(typed).change(Kind::NodeClaim, "b", typed).opting_in("a");
+    let record = json!({"since": ago(mins(2)), "node": "node-b", "deployments": ["shop/a"], "tries": 1});
+    let rolled = fleet.old_claim(|claim| claim.note(keys::ROLLOUTS, record.to_string())).change(Kind::Pod, "app-a", |pod| pod.on("node-b"));
+    assert_eq!(only_step(&rolled.change(Kind::Node, "node-b", |node| node.frozen("a"))).action, Action::Drain);
+}
+
+#[test]
 fn an_older_node_that_lacks_slots_is_left_for_one_of_the_old_size() {
     assert_eq!(requested(&full(mins(5)).change(Kind::NodeClaim, "b", |claim| claim.age(days(1)))), resources(&[("cpu", "3800m")]));
 }

@@ -3,14 +3,18 @@
 //! The placeholder only proves that the node has room. The Pods are checked against its labels, taints, Pod count and
 //! host ports, and their anti-affinity and topology spread by hostname.
 
-use super::{phase::Rotation, ready};
+use super::{launches, phase::Rotation, ready};
 use crate::{
-    api::karpenter::{Node, NodeClaim},
+    api::{
+        karpenter::{Node, NodeClaim},
+        pod::Pod,
+    },
     pods::fit,
     rotation::{
         blockers::daemon_sets,
         cause::Blocker,
         context::PoolContext,
+        rollouts::Record,
         surge::{
             pod::{PlaceholderState, placeholder_of},
             request::unknown_to_karpenter,
@@ -117,6 +121,16 @@ fn reason_pods_do_not_fit(context: &PoolContext<'_>, claim: &NodeClaim, host: &N
     // The placeholder shows that the host has room for all other resources.
     let lack = |resource: &String| fit::lack_of(resource, &moving, host, &staying);
     Ok(fit::lack_of_slots(moving.len().saturating_sub(excused), host, &staying)
+        .filter(|_| !is_empty_and_of_old_type(context, claim, host, &staying))
         .or_else(|| fit::first_refusal(&moving, host, &staying))
         .or_else(|| unknown_to_karpenter(claim, old).iter().find_map(lack)))
+}
+
+/// Whether `host` has the old node's instance type, and runs no workload but those that this attempt has moved there.
+/// No other node would have more Pod slots then, as after `maxPods` was lowered.
+fn is_empty_and_of_old_type(context: &PoolContext<'_>, claim: &NodeClaim, host: &Node, staying: &[&Pod]) -> bool {
+    let rollouts = Record::of(context, claim);
+    let is_own = |pod: &Pod| ready::is_disposable(pod, &claim.metadata.name, &context.config.placeholder.namespace);
+    context.claim_on(&host.metadata.name).is_some_and(|host| launches::is_of_same_type(host, claim))
+        && staying.iter().all(|pod| is_own(pod) || rollouts.as_ref().is_some_and(|record| record.includes(pod)))
 }

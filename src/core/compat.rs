@@ -183,7 +183,7 @@ pub mod rotation_blockers_ready_replicas {
 
     #[deprecated = "only the rules need this"]
     pub fn colocation_blocker(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
-        Ok(crate::rotation::blockers::ready_replicas::find_colocation(context, claim, host)?.map(Blocker::from))
+        Ok(crate::rotation::blockers::colocation::find(context, claim, host)?.map(Blocker::from))
     }
 
     #[deprecated = "only the rules need this"]

@@ -2,7 +2,9 @@
 //! requests are left to the scheduler.
 
 use k8s_openapi::{
-    api::core::v1::{ContainerPort, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, Taint, Toleration},
+    api::core::v1::{
+        ContainerPort, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, Taint, Toleration, TopologySpreadConstraint,
+    },
     apimachinery::pkg::apis::meta::v1::LabelSelector,
 };
 
@@ -156,6 +158,31 @@ pub fn repels(pod: &Pod, other: &Pod) -> bool {
     anti_affinity(pod).iter().any(|term| term.topology_key == keys::HOSTNAME_LABEL && selects(term, pod, other))
 }
 
+/// Whether `pod` would rather not share a node with `other`: by an anti-affinity, or by a spread with `maxSkew: 1`, required
+/// or not. The labels of namespaces aren't known, so any `namespaceSelector` is assumed to match.
+pub(crate) fn avoids(pod: &Pod, other: &Pod) -> bool {
+    let matches = |selector: &Option<LabelSelector>| selector.as_ref().is_some_and(|own| labels::selects(own, &other.metadata.labels));
+    let by_term =
+        |term: &PodAffinityTerm| if term.namespace_selector.is_some() { matches(&term.label_selector) } else { selects(term, pod, other) };
+    let by_spread =
+        |spread: &TopologySpreadConstraint| pod.metadata.namespace == other.metadata.namespace && matches(&spread.label_selector);
+    terms_against_sharing(pod).any(by_term) || spreads_against_sharing(pod).any(by_spread)
+}
+
+/// Whether there can be a Pod that this one [`avoids`].
+pub(crate) fn may_avoid_some(pod: &Pod) -> bool {
+    terms_against_sharing(pod).next().is_some() || spreads_against_sharing(pod).next().is_some()
+}
+
+fn terms_against_sharing(pod: &Pod) -> impl Iterator<Item = &PodAffinityTerm> {
+    all_anti_affinity(pod).filter(|term| term.topology_key == keys::HOSTNAME_LABEL)
+}
+
+fn spreads_against_sharing(pod: &Pod) -> impl Iterator<Item = &TopologySpreadConstraint> {
+    let constraints = pod.spec.iter().flat_map(|spec| spec.topology_spread_constraints.iter().flatten());
+    constraints.filter(|constraint| constraint.topology_key == keys::HOSTNAME_LABEL && constraint.max_skew == 1)
+}
+
 /// Whether a preferred affinity of `pod` draws `other` to its node.
 #[doc(hidden)]
 pub fn attracts(pod: &Pod, other: &Pod) -> bool {
@@ -169,6 +196,13 @@ pub fn attracts(pod: &Pod, other: &Pod) -> bool {
 pub fn anti_affinity(pod: &Pod) -> &[PodAffinityTerm] {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_anti_affinity.as_ref());
     affinity.and_then(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_deref()).unwrap_or_default()
+}
+
+/// Returns the terms of the Pod's anti-affinity, required or preferred.
+pub(super) fn all_anti_affinity(pod: &Pod) -> impl Iterator<Item = &PodAffinityTerm> {
+    let apart = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_anti_affinity.as_ref());
+    let preferred = apart.into_iter().flat_map(|apart| apart.preferred_during_scheduling_ignored_during_execution.iter().flatten());
+    preferred.map(|weighted| &weighted.pod_affinity_term).chain(anti_affinity(pod))
 }
 
 /// Returns whether a Pod has a hard constraint on its zone: a selector, a spread, or a Pod affinity or anti-affinity.
@@ -195,10 +229,7 @@ pub fn spreads_over_zones(pod: &Pod) -> bool {
 pub fn spread_keys(pod: &Pod) -> impl Iterator<Item = &str> {
     let constraints = pod.spec.iter().flat_map(|spec| spec.topology_spread_constraints.iter().flatten());
     let spread = constraints.map(|constraint| constraint.topology_key.as_str());
-    let apart = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_anti_affinity.as_ref());
-    let preferred = apart.into_iter().flat_map(|apart| apart.preferred_during_scheduling_ignored_during_execution.iter().flatten());
-    let terms = preferred.map(|weighted| &weighted.pod_affinity_term).chain(anti_affinity(pod));
-    spread.chain(terms.map(|term| term.topology_key.as_str()))
+    spread.chain(all_anti_affinity(pod).map(|term| term.topology_key.as_str()))
 }
 
 /// Whether a label key denotes an availability zone.

@@ -7,12 +7,12 @@ use k8s_openapi::api::core::v1::PodAffinityTerm;
 
 use super::{
     budgets::{Budgets, in_namespace_of, size},
-    fit::{anti_affinity, host_ports},
+    fit::{all_anti_affinity, host_ports},
     pod_name, required_terms, volume_claims,
 };
 use crate::api::pod::Pod;
 
-/// The limit on one Pod's node selector entries, required affinity terms, spread constraints and
+/// The limit on one Pod's node selector entries, required node affinity terms, anti-affinity terms, spread constraints and
 /// PersistentVolumeClaims.
 const TERMS_OF_A_POD: usize = 100;
 /// The limit on the terms, their values, tolerations, containers and host ports of all Pods of a node.
@@ -68,13 +68,17 @@ fn length<T>(list: &Option<Vec<T>>) -> usize {
     list.as_ref().map_or(0, Vec::len)
 }
 
-/// Counts a Pod's node selector entries, required node affinity and anti-affinity terms, spread constraints and
+/// Counts a Pod's node selector entries, required node affinity terms, anti-affinity terms, spread constraints and
 /// PersistentVolumeClaims.
 fn terms(pod: &Pod) -> usize {
     let Some(spec) = &pod.spec else { return 0 };
     let affinity = required_terms(pod).iter().map(|term| (length(&term.match_expressions) + length(&term.match_fields)).max(1));
     let selector = spec.node_selector.as_ref().map_or(0, |selector| selector.len());
-    affinity.sum::<usize>() + selector + anti_affinity(pod).len() + length(&spec.topology_spread_constraints) + volume_claims(pod).count()
+    affinity.sum::<usize>()
+        + selector
+        + all_anti_affinity(pod).count()
+        + length(&spec.topology_spread_constraints)
+        + volume_claims(pod).count()
 }
 
 /// Counts a Pod's scheduling terms, their values and selectors, and its tolerations, containers and host ports.
@@ -82,7 +86,7 @@ fn entries(pod: &Pod) -> usize {
     let Some(spec) = &pod.spec else { return 0 };
     let values =
         required_terms(pod).iter().flat_map(|term| term.match_expressions.iter().flatten()).map(|requirement| length(&requirement.values));
-    let apart = anti_affinity(pod).iter().map(entries_of_term);
+    let apart = all_anti_affinity(pod).map(entries_of_term);
     let spread = spec.topology_spread_constraints.iter().flatten().filter_map(|spread| spread.label_selector.as_ref()).map(size);
     let tolerations = spec.tolerations.as_ref().map_or(0, |tolerations| tolerations.len());
     let lists = [terms(pod), tolerations, spec.containers.len(), length(&spec.init_containers), host_ports(pod).count()];

@@ -3,6 +3,7 @@
 
 pub(super) mod availability;
 pub(super) mod canary;
+pub(crate) mod colocation;
 pub mod daemon_sets;
 pub(super) mod gates;
 pub(super) mod jobs;

@@ -7,14 +7,9 @@ use super::pods::hold_for_unreadable_fact;
 use crate::{
     api::{
         karpenter::NodeClaim,
-        keys,
-        pod::Pod,
         time::{Time, later},
     },
-    pods::{
-        fit::spread_keys,
-        workload::{Unready, Workload},
-    },
+    pods::workload::{Unready, Workload},
     rotation::{
         blocker_table::BlockerKind,
         cause::Blocker,
@@ -59,11 +54,11 @@ enum ExamplePod<'a> {
 }
 
 /// What the drain of one node would do to a workload.
-struct DrainImpact<'a> {
+pub(super) struct DrainImpact<'a> {
     /// The number of Ready Pods on this node.
-    here: usize,
+    pub here: usize,
     /// The number of Ready Pods on other nodes that are not being replaced.
-    left: usize,
+    pub left: usize,
     /// The workload's missing Pods, by cause.
     missing_pods: Vec<MissingPods<'a>>,
 }
@@ -108,31 +103,6 @@ pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Mi
     Ok(shares)
 }
 
-/// Returns a blocker if moving this node's Pods to `host` would co-locate too many Ready Pods of a workload there: all of
-/// them, or so many that the other nodes have no majority of Pods that ask to be apart.
-pub(crate) fn find_colocation(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
-    for (workload, status) in context.view.or_default(statuses_on_node(context, claim))? {
-        let Some((_, on_host)) = status.serving.iter().find(|(node, _)| *node == host) else { continue };
-        let DrainImpact { here, left, .. } = drain_impact(context, claim, workload, &status);
-        let (together, ready) = (on_host.pods + here, status.ready());
-        let detail = if on_host.pods == left {
-            format!("Node {host} would have all Ready Pods of {workload}")
-        } else if ready < together + majority_of(status.wanted) && asks_to_be_apart(context.view.pods_of_claim(claim)?, workload) {
-            format!("Node {host} would have {together} of the {ready} Ready Pods of {workload}, which ask to run on different nodes")
-        } else {
-            continue;
-        };
-        return Ok(Some(Blocker::new(BlockerKind::Gathering, detail)));
-    }
-    Ok(None)
-}
-
-/// Whether the workload's Pods among these have an anti-affinity or a topology spread by hostname, even a soft one.
-fn asks_to_be_apart(pods: &[Pod], workload: &Workload) -> bool {
-    let mut apart = pods.iter().filter(|pod| spread_keys(pod).any(|key| key == keys::HOSTNAME_LABEL));
-    apart.any(|pod| Workload::of(pod).as_ref() == Some(workload))
-}
-
 /// Returns the workloads with a Ready Pod on the node. There are none with `settleTimeout: 0s`, which disables this
 /// check.
 fn workloads_on_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<impl Iterator<Item = &'a Workload> + use<'a>, Missing> {
@@ -142,7 +112,10 @@ fn workloads_on_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result
 }
 
 /// Returns the status of each workload with a Ready Pod on the node, except for those that exceed a size limit.
-fn statuses_on_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(&'a Workload, WorkloadStatus<'a>)>, Missing> {
+pub(super) fn statuses_on_node<'a>(
+    context: &PoolContext<'a>,
+    claim: &NodeClaim,
+) -> Result<Vec<(&'a Workload, WorkloadStatus<'a>)>, Missing> {
     let found =
         workloads_on_node(context, claim)?.map(|workload| Ok(WorkloadStatus::read(context, workload)?.map(|status| (workload, status))));
     Ok(Missing::all(found)?.into_iter().flatten().collect())
@@ -190,7 +163,12 @@ fn end_of_wait_for_request(context: &PoolContext<'_>, claim: &NodeClaim, workloa
 }
 
 /// Counts a workload's Ready Pods on this node and on others, and classifies its missing Pods by cause.
-fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, status: &WorkloadStatus<'a>) -> DrainImpact<'a> {
+pub(super) fn drain_impact<'a>(
+    context: &PoolContext<'_>,
+    claim: &NodeClaim,
+    workload: &Workload,
+    status: &WorkloadStatus<'a>,
+) -> DrainImpact<'a> {
     let own = claim.node().unwrap_or_default();
     let mut impact = DrainImpact { here: 0, left: 0, missing_pods: Vec::new() };
     for &(node, ready) in &status.serving {

@@ -167,27 +167,73 @@ fn two_replicas_are_not_put_on_one_node_unless_no_other_is_to_be_had() {
     }
 }
 
+/// Returns a term that selects the Pods with this label.
+fn selecting(topology: &str, (key, value): (&str, &str)) -> Value {
+    json!({"topologyKey": topology, "labelSelector": {"matchLabels": {key: value}}})
+}
+
+/// Returns the spec of a Pod with this term as its preferred anti-affinity.
+fn preferring_none(term: Value) -> Value {
+    json!({"affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "podAffinityTerm": term}]}}})
+}
+
+/// Returns the spec of a Pod with this term as its soft topology spread.
+fn spreading(term: Value, max_skew: u32) -> Value {
+    json!({"topologySpreadConstraints": [merged(term, &json!({"whenUnsatisfiable": "ScheduleAnyway", "maxSkew": max_skew}))]})
+}
+
 #[test]
 fn replicas_that_ask_to_be_apart_keep_a_majority_on_other_nodes() {
-    let apart_by = |key: &str| {
-        let term = json!({"weight": 1, "podAffinityTerm": {"topologyKey": key}});
-        json!({"affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}}})
-    };
-    let spread = json!({"topologySpreadConstraints": [{"topologyKey": keys::HOSTNAME_LABEL, "whenUnsatisfiable": "ScheduleAnyway"}]});
+    let own = |topology| selecting(topology, ("app", "db"));
     let on = |nodes: &str, spec: &Value| {
         let add = |fleet: Fleet, node| fleet.running("db", &format!("node-{node}"), |pod| Object(merged(pod.0, &json!({"spec": spec}))));
         nodes.chars().fold(surged(mins(5)), add)
     };
-    for spec in [apart_by(keys::HOSTNAME_LABEL), spread] {
+    for spec in [preferring_none(own(keys::HOSTNAME_LABEL)), spreading(own(keys::HOSTNAME_LABEL), 1)] {
         assert_step_contains(&on("abx", &spec), &["Node node-b would have 2 of the 3 Ready Pods of StatefulSet shop/db", "a whole node"]);
         let drains = |nodes| only_step(&on(nodes, &spec)).action == Action::Drain;
         assert_eq!(["abx", "abxy", "aabxy", "abxyz", "aax"].map(drains), [false, false, false, true, true]);
         let in_shortage = on("abx", &spec).old_claim(|claim| claim.note(keys::SHORTAGE, "true"));
         assert_step_contains(&in_shortage, &["delete claim a", "SafeguardYielded"]);
     }
-    for spec in [json!({}), apart_by(keys::ZONE_LABEL)] {
-        assert_eq!(only_step(&on("abx", &spec)).action, Action::Drain);
+    let from_another_app = preferring_none(selecting(keys::HOSTNAME_LABEL, ("app", "cache")));
+    for spec in [json!({}), preferring_none(own(keys::ZONE_LABEL)), spreading(own(keys::HOSTNAME_LABEL), 2), from_another_app] {
+        assert_eq!(only_step(&on("abx", &spec)).action, Action::Drain, "{spec}");
     }
+}
+
+/// Each member has its own StatefulSet, and this spec. One is on the old node, and one on the replacement.
+fn members(spec: &Value, change_other: impl FnOnce(Object) -> Object) -> Fleet {
+    let member = |pod: Object| Object(merged(pod.0, &json!({"spec": spec}))).label("cluster", "orders");
+    surged(mins(5)).running("first", "node-a", member).running("second", "node-b", |pod| change_other(member(pod)))
+}
+
+#[test]
+fn a_pod_is_kept_from_the_ready_pod_of_another_workload_that_it_avoids() {
+    let term = selecting(keys::HOSTNAME_LABEL, ("cluster", "orders"));
+    let drains = |fleet: Fleet| only_step(&fleet).action == Action::Drain;
+    let in_other_namespace = |pod: Object| Object(merged(pod.0, &json!({"metadata": {"namespace": "other"}})));
+    for spec in [preferring_none(term.clone()), spreading(term.clone(), 1)] {
+        let together = members(&spec, |pod| pod);
+        assert_step_contains(&together, &["asks not to share a node with Pod shop/second-", "which is on Node node-b", "a whole node"]);
+        assert_step_contains(
+            &together.clone().old_claim(|claim| claim.note(keys::SHORTAGE, "true")),
+            &["delete claim a", "SafeguardYielded"],
+        );
+        assert!(drains(together.surge("settleTimeout", json!("0s"))));
+        assert!(drains(members(&spec, |pod| pod.label("cluster", "users"))));
+        assert!(drains(members(&spec, |pod| pod.condition("Ready", "False"))));
+        assert!(drains(members(&spec, in_other_namespace)));
+    }
+    let in_some_namespaces = merged(term, &json!({"namespaceSelector": {"matchLabels": {"team": "a"}}}));
+    assert!(!drains(members(&preferring_none(in_some_namespaces), in_other_namespace)));
+}
+
+#[test]
+fn preferred_terms_count_toward_the_limit_of_a_pod() {
+    let terms = vec![json!({"weight": 1, "podAffinityTerm": selecting(keys::HOSTNAME_LABEL, ("app", "db"))}); 101];
+    let affinity = json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}});
+    assert_step_contains(&due().change(Kind::Pod, "app-a", |pod| pod.spec("affinity", affinity)), &["has 101 scheduling terms"]);
 }
 
 #[test]

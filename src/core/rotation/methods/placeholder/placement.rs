@@ -10,7 +10,7 @@ use crate::{
     pods::fit,
     rotation::{
         blocker_table::Urgency,
-        blockers::{overrides, ready_replicas},
+        blockers::{colocation, overrides},
         context::PoolContext,
         notice::Notice,
         surge::affinity,
@@ -35,17 +35,17 @@ pub fn objection_of_preferences(context: &PoolContext<'_>, claim: &NodeClaim, ho
         .then(|| format!("Node {host_name} lacks the label {label}, which a Pod's preferred affinity or topology spread uses")))
 }
 
-/// Returns why `host` should not be the replacement: it would run too many Ready Pods of a workload, and another node can be
+/// Returns why `host` should not be the replacement: it would run Pods that should stay apart, and another node can be
 /// launched.
 pub fn objection_of_spread(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
-    let Some(colocation) = ready_replicas::find_colocation(context, claim, host)? else { return Ok(None) };
+    let Some(colocation) = colocation::find(context, claim, host)? else { return Ok(None) };
     Ok((launches::is_possible(context, claim) && overrides::reason_for(context, claim, colocation.kind)?.is_none())
         .then_some(colocation.detail))
 }
 
-/// Returns the Event that a drain goes ahead although `host` will then run too many Ready Pods of a workload.
+/// Returns the Event that a drain goes ahead although `host` will then run Pods that should stay apart.
 pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Notice>, Missing> {
-    let Some(colocation) = ready_replicas::find_colocation(context, claim, host)? else { return Ok(None) };
+    let Some(colocation) = colocation::find(context, claim, host)? else { return Ok(None) };
     Ok(Some(match overrides::reason_for(context, claim, colocation.kind)? {
         Some(urgency) => overrides::override_event(context, claim, &colocation, urgency),
         None => overrides::override_event_because(context, claim, &colocation, "no other node is available"),

@@ -156,7 +156,7 @@ fn a_pass_sends_one_rejected_taint_to_each_nodepool() {
     for by in ["Placeholder", "Karpenter"] {
         let mut scenario = scenario(Trouble::None, Some(refusal));
         scenario.policy["surge"] = json!({"by": by});
-        scenario.pools.push(pool("db", 3, "168h", Some("1h"), 5));
+        scenario.pools = ["web", "db"].map(|name| pool(name, 5, "168h", Some("1h"), 5)).into();
         let cluster = FaultyCluster::new(&scenario, None);
         // The first pass taints before its start, and the second one for the rotation in flight.
         for minutes in [1, 2] {

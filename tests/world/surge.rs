@@ -121,12 +121,12 @@ fn a_pool_with_one_slot_has_no_annotation_of_parallel_rotations() {
 
 /// Each cooldown removes the taints, and the next rotation sets them again.
 #[test]
-fn ten_rotations_with_one_slot_patch_nodes_129_times() {
+fn ten_rotations_with_one_slot_patch_nodes_127_times() {
     let window = json!({"timezone": "UTC", "days": ["Mon-Sun"], "start": "02:00", "end": "07:00"});
     let night = Night::new(10, &json!({"maintenanceWindows": [window], "surge": {"cooldownAfter": "10m"}}), |_| ());
     night.until("07:00");
     assert_eq!(night.at_rest(), Outcomes::of_successes(10));
-    assert_eq!(night.node_patches.get(), 129);
+    assert_eq!(night.node_patches.get(), 127);
 }
 
 #[test]

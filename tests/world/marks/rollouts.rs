@@ -204,11 +204,12 @@ fn rolled_pods_find_a_bad_ami_although_other_nodes_have_room() {
 }
 
 #[test]
-fn with_only_single_replicas_that_roll_the_canary_passes_and_each_pod_moves_once() {
+fn with_only_single_replicas_that_roll_the_canary_passes_and_few_pods_move_twice() {
     let night = parallel_night(|node| vec![(if node == 0 { 1500 } else { 100 }, keys::BY_ROLLOUT); 4], |_| ());
     let mut most_at_once = 0;
     night.each_minute("03:30", || most_at_once = most_at_once.max(Anchor::all(&night.pool().view.pools["web"].metadata).len()));
-    assert_eq!((night.settled(), most_at_once, night.told("RolloutStarted", "")), (Outcomes::of_successes(6), 3, 24));
+    // Two of the 24 Pods first move to a node that is spared the taint.
+    assert_eq!((night.settled(), most_at_once, night.told("RolloutStarted", "")), (Outcomes::of_successes(6), 3, 26));
 }
 
 #[test]

@@ -58,7 +58,7 @@ fn happens(kind: Option<BlockerKind>, act: Act) -> bool {
         Act::GoByMarks => {
             let is_tainted = |write: &Effect| matches!(write, Effect::Node(node, NodeWrite::Taint { is_due: true }) if node == "node-a");
             let draining = by_karpenter().claim("y", |claim| claim.state("draining").deleting(mins(1))).with_draining_anchor("y", mins(1));
-            writes(&step(kind, draining.anchored("y").hashed("a", |claim| claim)), is_tainted)
+            writes(&step(kind, draining.anchored("y").hashed("a", |claim| claim).with_free_nodes()), is_tainted)
         }
         Act::OpenDrift => {
             let young = hashed(due()).old_claim(|claim| claim.age(days(1)).drifted());

@@ -380,6 +380,12 @@ impl Fleet {
         self.add(Kind::NodeClaim, name, object, |claim| change(claim.age(mins(1)))).add(Kind::Node, &node, node_object, |node| node)
     }
 
+    /// Adds two young, empty nodes that count toward no limit, so that no due node is spared the taint.
+    pub fn with_free_nodes(self) -> Self {
+        let young = |claim: Object| claim.age(hours(1)).status("capacity", json!({"cpu": "0"}));
+        self.host("free", young).host("vacant", young)
+    }
+
     /// Adds a running Pod.
     pub fn pod(self, name: &str, node: &str, change: impl FnOnce(Object) -> Object) -> Self {
         let object = json!({"metadata": {"namespace": "shop"}, "spec": {"nodeName": node, "containers": []},

@@ -161,7 +161,11 @@ fn a_prelaunch_needs_room_of_its_own() {
 
 #[test]
 fn a_pool_at_its_limits_gets_one_mark_at_a_time_and_no_taint() {
-    let fleet = by_karpenter().with("a b c").with_passed_canary().change(Kind::Node, "node-b", |node| node.label(keys::DUE, "true"));
+    let fleet = by_karpenter()
+        .with("a b c")
+        .with_passed_canary()
+        .with_free_nodes()
+        .change(Kind::Node, "node-b", |node| node.label(keys::DUE, "true"));
     let limited = |cpu: &str| fleet.clone().limits(json!({"cpu": cpu}), json!({"cpu": "12"}));
     let seen = ["8", "12", "16"].map(|cpu| (starts(&limited(cpu)), taints(&limited(cpu))));
     assert_eq!(seen, [("a".into(), [0, 1]), ("a".into(), [0, 1]), ("a".into(), [2, 0])]);
@@ -169,7 +173,10 @@ fn a_pool_at_its_limits_gets_one_mark_at_a_time_and_no_taint() {
 
 #[test]
 fn a_node_that_has_lost_its_claim_loses_the_taint() {
-    let fleet = by_karpenter().with("a").change(Kind::Node, "node-a", |node| node.label(keys::DUE, "true").label(keys::MARKED, "due"));
+    let fleet = by_karpenter()
+        .with("a")
+        .with_free_nodes()
+        .change(Kind::Node, "node-a", |node| node.label(keys::DUE, "true").label(keys::MARKED, "due"));
     let without_claim = fleet.clone().without(Kind::NodeClaim, "a");
     assert_eq!([&fleet, &without_claim, &without_claim.clone().ungoverned()].map(taints), [[0, 0], [0, 1], [0, 1]]);
     assert_eq!(taints(&without_claim.change(Kind::Node, "node-a", |node| node.deleting(mins(1)))), [0, 0]);
@@ -185,7 +192,7 @@ fn no_placeholder_starts_in_the_pass_that_takes_a_lost_mark_back() {
 
 #[test]
 fn the_room_of_a_node_that_still_drains_brings_no_taint() {
-    let limited = |cpu: &str| draining(mins(1)).with("b c").limits(json!({"cpu": cpu}), json!({"cpu": "8"}));
+    let limited = |cpu: &str| draining(mins(1)).with("b c").with_free_nodes().limits(json!({"cpu": cpu}), json!({"cpu": "8"}));
     assert_eq!(["12", "16"].map(|cpu| taints(&limited(cpu))), [[0, 0], [2, 0]]);
 }
 

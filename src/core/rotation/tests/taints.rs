@@ -13,31 +13,59 @@ pub fn taints(fleet: &Fleet) -> String {
     Vec::from_iter(changes).join(" ")
 }
 
+/// Returns the changes of taints beside two free nodes.
+fn taints_beside_free_nodes(fleet: &Fleet) -> String {
+    taints(&fleet.clone().with_free_nodes())
+}
+
+#[test]
+fn the_nodes_that_are_replaced_last_are_spared_until_two_are_free() {
+    let four = ["a", "b", "c", "d"].into_iter().fold(fleet(), |fleet, name| fleet.claim(name, |claim| claim));
+    assert_eq!(taints(&four), "+node-a +node-b");
+    assert_eq!(taints(&four.clone().change(Kind::NodeClaim, "d", |claim| claim.age(days(7)))), "+node-d +node-a");
+    assert_eq!(taints(&tainted(four.clone(), "node-d")), "+node-a +node-b -node-d");
+    assert_eq!(taints(&four.clone().host("young", |claim| claim)), "+node-a +node-b +node-c");
+    assert_eq!(taints(&four.host("young", |claim| claim.condition("Initialized", "False"))), "+node-a +node-b");
+}
+
+#[test]
+fn a_node_in_flight_is_not_free() {
+    let replacing = surged(mins(5)).claim("c", |claim| claim).claim("d", |claim| claim);
+    assert_eq!(taints(&replacing), "+node-c");
+}
+
 #[test]
 fn with_one_slot_due_nodes_are_tainted_unless_only_one_is_due() {
-    assert_eq!(taints(&guards::two().host("young", |claim| claim)), "+node-a +node-b");
-    assert_eq!(taints(&due()), "");
+    assert_eq!(taints_beside_free_nodes(&guards::two()), "+node-a +node-b");
+    assert_eq!(taints_beside_free_nodes(&due()), "");
 }
 
 #[test]
 fn no_node_is_tainted_outside_the_window_or_at_the_limits() {
     let sized = |claim: Object| claim.status("capacity", json!({"cpu": "4"}));
     let full = due().old_claim(sized).claim("b", sized).limits(json!({"cpu": "8"}), json!({"cpu": "8"}));
-    assert_eq!(taints(&full), "");
-    assert_eq!(taints(&guards::two().when(at("2026-12-02T07:00:00Z"))), "");
+    assert_eq!(taints_beside_free_nodes(&full), "");
+    assert_eq!(taints_beside_free_nodes(&guards::two().when(at("2026-12-02T07:00:00Z"))), "");
 }
 
 #[test]
 fn the_last_due_node_keeps_its_taint_while_the_other_drains() {
     let draining = guards::two().with_draining_anchor("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
     let draining = tainted(draining, "node-b");
-    assert_eq!(taints(&draining), "");
-    assert_eq!(taints(&draining.note(keys::FREEZE, ago(-hours(1)))), "-node-b");
+    assert_eq!(taints_beside_free_nodes(&draining), "");
+    assert_eq!(taints_beside_free_nodes(&draining.note(keys::FREEZE, ago(-hours(1)))), "-node-b");
 }
 
 #[test]
 fn a_replacement_is_not_tainted_although_it_is_due() {
-    let with_b = |age| fleet().awaiting(mins(5)).setting("ageThreshold", json!("1s")).claim("b", |claim| claim.age(age));
+    let with_b = |age| {
+        fleet()
+            .awaiting(mins(5))
+            .setting("ageThreshold", json!("1s"))
+            .claim("b", |claim| claim.age(age))
+            .host("c", |claim| claim)
+            .host("d", |claim| claim)
+    };
     assert_eq!(taints(&with_b(mins(6))), "+node-b");
     assert_eq!(taints(&with_b(mins(4))), "");
 }
@@ -46,12 +74,12 @@ fn a_replacement_is_not_tainted_although_it_is_due() {
 fn a_due_node_loses_its_taint_while_it_is_the_replacement() {
     let due = surged(mins(5)).host("b", |claim| claim.age(days(7)));
     let whole = due.change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"));
-    assert_eq!(taints(&tainted(whole, "node-b")), "-node-b");
+    assert_eq!(taints_beside_free_nodes(&tainted(whole, "node-b")), "-node-b");
 
     let draining = guards::two().with_draining_anchor("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)));
     let draining = draining.claim("c", |claim| claim.age(days(7)));
     let reserved = draining.change(Kind::Node, "node-b", |node| node.note(keys::SURGE_FOR, "a").label(keys::MARKED, "true"));
-    assert_eq!(taints(&reserved), "+node-c");
+    assert_eq!(taints_beside_free_nodes(&reserved), "+node-c");
 }
 
 fn tainted(fleet: Fleet, node: &str) -> Fleet {
@@ -69,14 +97,14 @@ fn a_cooldown_a_hold_a_wait_for_jobs_and_a_stuck_drain_leave_no_taint() {
         ("wait for Jobs", with_jobs(three()).cordoned(mins(5))),
         ("stuck", stuck),
     ] {
-        assert_eq!(taints(&tainted(fleet, "node-b")), "-node-b", "{case}");
+        assert_eq!(taints_beside_free_nodes(&tainted(fleet, "node-b")), "-node-b", "{case}");
     }
 }
 
 #[test]
 fn the_taints_are_written_before_the_placeholder_a_mark_and_a_deletion() {
     let is_taint_first = |fleet: &Fleet, is_move: fn(&Effect) -> bool| {
-        let writes = Vec::from_iter(only_step(fleet).writes().map(|planned| planned.effect.clone()));
+        let writes = Vec::from_iter(only_step(&fleet.clone().with_free_nodes()).writes().map(|planned| planned.effect.clone()));
         let last_taint = writes.iter().rposition(|effect| matches!(effect, Effect::Node(_, NodeWrite::Taint { is_due: true })));
         last_taint.unwrap() < writes.iter().position(is_move).unwrap()
     };
@@ -91,8 +119,8 @@ fn the_taints_are_written_before_the_placeholder_a_mark_and_a_deletion() {
 fn drifted_nodes_are_tainted_only_while_the_budget_is_open() {
     let drifted = |name: &'static str| move |fleet: Fleet| fleet.host(name, |claim| claim.age(days(1)).drifted());
     let drifting = drifted("y")(drifted("x")(marks::by_karpenter().setting("driftInWindows", json!(true))));
-    assert_eq!(taints(&drifting), "+node-x +node-y");
-    assert_eq!(taints(&tainted(drifting, "node-x").note(keys::LAST_FAILURE_AT, ago(mins(1)))), "-node-x");
+    assert_eq!(taints_beside_free_nodes(&drifting), "+node-x +node-y");
+    assert_eq!(taints_beside_free_nodes(&tainted(drifting, "node-x").note(keys::LAST_FAILURE_AT, ago(mins(1)))), "-node-x");
 }
 
 /// `a` drains, and `b` and `c` are due. Each has 4 cpu.
@@ -103,14 +131,14 @@ fn one_of_three_draining() -> Fleet {
 
 #[test]
 fn a_freeze_during_a_drain_prevents_new_taints() {
-    assert_eq!(taints(&one_of_three_draining()), "+node-b +node-c");
-    assert_eq!(taints(&one_of_three_draining().note(keys::FREEZE, ago(-hours(1)))), "");
+    assert_eq!(taints_beside_free_nodes(&one_of_three_draining()), "+node-b +node-c");
+    assert_eq!(taints_beside_free_nodes(&one_of_three_draining().note(keys::FREEZE, ago(-hours(1)))), "");
 }
 
 #[test]
 fn the_taints_stay_while_a_rotation_fills_the_limits() {
     let full = one_of_three_draining().limits(json!({"cpu": "12"}), json!({"cpu": "12"}));
-    assert_eq!(taints(&tainted(tainted(full, "node-b"), "node-c")), "");
+    assert_eq!(taints_beside_free_nodes(&tainted(tainted(full, "node-b"), "node-c")), "");
 }
 
 #[test]

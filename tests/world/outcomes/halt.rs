@@ -55,9 +55,10 @@ fn takes_freed_place(history: &History, drains: &[Drain<'_>], retries: &[&Drain<
     let is_beside = |other: &Drain<'_>| other.decided == drain.decided && other.pool.name() == drain.pool.name();
     let Some(pool) = history.moments[drain.begun].cluster.pool(drain.pool.name()) else { return false };
     let deleting = drain.pool.claims().filter(|claim| claim.metadata.is_deleting()).map(|claim| &claim.metadata.name);
-    let freed = deleting.filter(|name| pool.claim(name).is_none() || pool.terminating.contains(*name)).count();
-    let earlier = drains.iter().take_while(|other| other.name() != drain.name()).filter(|other| is_beside(other)).count();
-    drain.by == By::Drift && retries.iter().any(|retry| is_beside(retry)) && earlier <= freed
+    let earlier = Vec::from_iter(drains.iter().take_while(|other| other.name() != drain.name()).filter(|other| is_beside(other)));
+    let others = deleting.chain(earlier.iter().map(|other| &other.claim.metadata.name));
+    let freed = others.filter(|name| pool.claim(name).is_none() || pool.terminating.contains(*name)).count();
+    drain.by == By::Drift && retries.iter().any(|retry| is_beside(retry)) && earlier.len() <= freed
 }
 
 /// Returns the workloads that were healthy before their move in this NodePool, and are broken at the same time. One that

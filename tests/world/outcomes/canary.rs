@@ -8,10 +8,16 @@ use super::{
     drains::{By, Drain},
     warnings::{exception, is_in_same_window},
 };
-use crate::judges::{history::History, snapshot::Service};
+use crate::judges::{
+    history::History,
+    snapshot::{Replica, Service, Snapshot},
+};
 
 /// A moved Pod comes to its new node within this time.
 const SLACK: TimeDelta = TimeDelta::minutes(15);
+
+/// A Pod outlives its node by at most this time.
+const ORPHANED: TimeDelta = TimeDelta::minutes(1);
 
 /// A drain whose moved Pod never becomes Ready because of the AMI.
 struct Loss<'a> {
@@ -35,10 +41,14 @@ pub fn a_bad_ami_meets_one_node_at_a_time(history: &History, drains: &[Drain<'_>
 fn loss<'a>(history: &History, drain: &'a Drain<'a>) -> Option<Loss<'a>> {
     let is_moved = |(_, service): &(usize, &Service)| drain.takes_ready_pod_of(service) && service.serving().count() >= service.wanted;
     let begun = history.moments[drain.begun].cluster.now;
+    let has_claim = |cluster: &&Snapshot| cluster.pool(drain.pool.name()).is_some_and(|pool| pool.claim(drain.name()).is_some());
+    let gone = history.moments[drain.begun..].iter().map(|moment| &moment.cluster).find(|cluster| !has_claim(cluster));
+    let end = gone.map_or(later(begun, SLACK), |gone| later(gone.now, ORPHANED));
     drain.cluster.services.iter().enumerate().filter(is_moved).find_map(|(service, before)| {
         let mut soon = history.moments[drain.begun..].iter().map(|moment| &moment.cluster).take_while(|later| later.now - begun < SLACK);
-        let is_new = |id: u32| before.pods.iter().all(|pod| pod.id != id);
-        let found = soon.find(|later| later.services[service].pods.iter().any(|pod| pod.is_on_bad_image && is_new(pod.id)))?;
+        let is_successor =
+            |pod: &Replica| before.pods.iter().all(|old| old.id != pod.id) && pod.object.metadata.creation_timestamp <= Some(end);
+        let found = soon.find(|later| later.services[service].pods.iter().any(|pod| pod.is_on_bad_image && is_successor(pod)))?;
         Some(Loss { drain, service, at: found.now })
     })
 }

@@ -7,7 +7,14 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
 use super::{World, host::Host, merge, pod_template::pod_status};
 use crate::{
-    api::{events::Reason, meta::Meta, pod::Pod, query::QueryResult, shared::Shared},
+    api::{
+        events::Reason,
+        meta::Meta,
+        pod::{Pod, PodStatus},
+        query::QueryResult,
+        shared::Shared,
+        time::to_api,
+    },
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},
     pods::budgets::Budgets,
     rotation::notice::Notice,
@@ -176,14 +183,15 @@ impl World {
 
     /// Returns the Pods of a host that are never rescheduled, such as those of DaemonSets.
     fn residents(&self, host: &Host) -> Vec<Pod> {
-        let is_bad = self.has_failing_daemon_sets(&host.claim);
+        let created = self.view.claims.get(&host.claim).and_then(|claim| claim.metadata.creation_timestamp);
+        let failing_since = created.filter(|_| self.has_failing_daemon_sets(&host.claim));
         let copy = |daemon: &Shared<Pod>| {
             let mut pod = Pod::clone(daemon);
             let owner = pod.metadata.owner_references.first().map_or("", |owner| &owner.name);
             pod.metadata.name = format!("{owner}-{}", host.node);
             pod.spec.get_or_insert_default().node_name = Some(host.node.clone());
-            if is_bad {
-                pod.status = Some(pod_status("Running", false, self.now));
+            if let Some(since) = failing_since {
+                pod.status = Some(PodStatus { start_time: Some(to_api(since)), ..pod_status("Running", false, since) });
             }
             pod
         };

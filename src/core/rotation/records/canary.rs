@@ -24,6 +24,18 @@ pub struct Canary {
     /// The canary that is running now.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub run: Option<Run>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) lapse: Option<Lapse>,
+}
+
+/// A DaemonSet that every pass since some time has found unready on a new node. Pods that are recreated again and again
+/// never get old enough to show that.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Lapse {
+    /// Its `namespace/name`.
+    pub daemon_set: String,
+    pub since: Time,
 }
 
 /// What is known about the health of a NodePool's new nodes.
@@ -121,6 +133,8 @@ pub enum Event {
     Inconclusive { at: Time },
     /// The canary's rotation ended before its drain.
     Abandoned,
+    /// A DaemonSet is not Ready on a new node, but may only be updating.
+    Lapsed(Lapse),
     /// New nodes break a DaemonSet or workloads.
     Failed(Halt),
     /// The workloads or the DaemonSet that caused the halt are healthy or gone.
@@ -136,6 +150,7 @@ impl Canary {
     pub fn after(self, event: Event) -> Self {
         use Verdict::{Halted, Passed, Retrying, Untested};
         let (verdict, run) = match (event, self.verdict, self.run) {
+            (Event::Lapsed(lapse), verdict, run) => return Self { verdict, run, lapse: Some(lapse) },
             (Event::Started(run), verdict, None) if verdict.is_tested_by(&run) => (verdict, Some(run)),
             (Event::Passed { at, scope }, verdict, Some(run)) if verdict.is_settled_by(scope) => {
                 (Passed(Pass { at, scope, nodes: run.nodes }), None)
@@ -147,7 +162,7 @@ impl Canary {
             (Event::RetryDue, Halted(halt), run) => (Retrying(halt), run),
             (Event::Started(_) | Event::Recovered | Event::Doubted | Event::RetryDue, verdict, run) => (verdict, run),
         };
-        Self { verdict, run }
+        Self { verdict, run, ..self }
     }
 
     /// Whether this is the initial state: no result, and no canary running.

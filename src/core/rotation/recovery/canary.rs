@@ -27,7 +27,7 @@ use crate::{
         context::PoolContext,
         drain,
         records::{
-            canary::{Canary, Cause, Event, Halt, NewNodes, Pass, Run, Scope, Verdict},
+            canary::{Canary, Cause, Event, Halt, Lapse, NewNodes, Pass, Run, Scope, Verdict},
             moved::Moved,
             watch::Watch,
         },
@@ -42,6 +42,9 @@ const VALID_FOR: TimeDelta = TimeDelta::hours(6);
 
 /// The number of broken workloads that halts the NodePool.
 const BROKEN_TO_HALT: usize = 2;
+
+/// How long a DaemonSet's Pod gets to terminate in an update.
+const TERMINATION: TimeDelta = TimeDelta::minutes(2);
 
 type Found = Result<Option<Event>, Missing>;
 
@@ -60,7 +63,8 @@ struct Observation<'a> {
 /// DaemonSet; their unrecovered workloads halt the NodePool again.
 pub fn stored(context: &PoolContext<'_>) -> Canary {
     let moved = &context.stored.moved;
-    let mut canary = moved.canary.clone();
+    // Each pass must find a lapse again.
+    let mut canary = Canary { lapse: None, ..moved.canary.clone() };
     if let Some(legacy) = &moved.trial
         && let Some(why) = legacy.failure.clone()
     {
@@ -85,7 +89,7 @@ pub fn without_checks(context: &PoolContext<'_>, transitions: &[Transition]) -> 
         past_timestamp(context, keys::LAST_ROTATION_AT) > past_timestamp(context, keys::LAST_FAILURE_AT).max(Some(valid_since(context)));
     let nodes = NewNodes { since: context.now, daemon_sets: [].into() };
     let passed = Verdict::Passed(Pass { at: context.now, scope: Scope::Workloads, nodes });
-    Canary { verdict: if has_just_succeeded || has_succeeded { passed } else { Verdict::Untested }, run: None }
+    Canary { verdict: if has_just_succeeded || has_succeeded { passed } else { Verdict::Untested }, ..Canary::default() }
 }
 
 /// Advances the canary's state machine in `recovery` by what this pass observes. The drains in `recovery` must be up to
@@ -220,14 +224,32 @@ fn run_ended(observation: &Observation<'_>) -> Found {
         return Ok((!is_in_flight).then_some(Event::Abandoned));
     }
     Ok(match (progress(observation, &run.claim), health) {
+        (_, DaemonSetHealth::Restarting(daemon_set, halt)) => Some(lapsed_or_failed(context, &daemon_set, halt)),
         (CanaryProgress::Recovering, _) | (_, DaemonSetHealth::Starting) => None,
         (CanaryProgress::Recovered, DaemonSetHealth::Healthy(scope)) => Some(Event::Passed { at, scope }),
         (CanaryProgress::Recovered | CanaryProgress::Unknown, _) => match health_since_halt(context, &recovery.canary.verdict)? {
             // Each further canary could move Pods onto that node.
-            Some(DaemonSetHealth::Failed(halt)) => Some(Event::Failed(halt)),
+            Some(DaemonSetHealth::Failed(halt) | DaemonSetHealth::Restarting(_, halt)) => Some(Event::Failed(halt)),
             Some(_) | None => Some(Event::Inconclusive { at }),
         },
     })
+}
+
+/// Returns `Lapsed` for a DaemonSet whose Pod is being replaced, or `Failed` if that has taken longer than an update may.
+fn lapsed_or_failed(context: &PoolContext<'_>, daemon_set: &str, halt: Halt) -> Event {
+    let lapse = lapse_of(context, daemon_set);
+    if outlasts_update(context, &lapse, context.settings().settle_timeout) { Event::Failed(halt) } else { Event::Lapsed(lapse) }
+}
+
+/// Returns the lapse of a DaemonSet that isn't Ready now. It continues the one of the last pass, if that found it.
+fn lapse_of(context: &PoolContext<'_>, daemon_set: &str) -> Lapse {
+    let earlier = context.stored.moved.canary.lapse.clone().filter(|lapse| lapse.daemon_set == daemon_set && lapse.since <= context.now);
+    earlier.unwrap_or_else(|| Lapse { daemon_set: daemon_set.into(), since: context.now.trunc_subsecs(0) })
+}
+
+/// Whether a lapse is longer than one Pod may take to terminate, and the next to start.
+fn outlasts_update(context: &PoolContext<'_>, lapse: &Lapse, time_to_start: TimeDelta) -> bool {
+    context.now - lapse.since >= TERMINATION + time_to_start
 }
 
 /// Returns the health of the DaemonSet that has halted the NodePool, or `None` if none has.
@@ -269,7 +291,7 @@ fn recovered(&Observation { context, recovery, .. }: &Observation<'_>) -> Found 
         }
         Some(Halt { cause: Cause::DaemonSet(nodes), .. }) => match new_nodes::health(context, nodes, Scope::DaemonSets)? {
             DaemonSetHealth::Healthy(_) => true,
-            DaemonSetHealth::Starting | DaemonSetHealth::Failed(_) => false,
+            DaemonSetHealth::Starting | DaemonSetHealth::Restarting(..) | DaemonSetHealth::Failed(_) => false,
             // A rollback deletes the node on which it failed.
             DaemonSetHealth::NoNewNode => !new_nodes::run_on_due_nodes(context, nodes)?,
         },
@@ -277,21 +299,33 @@ fn recovered(&Observation { context, recovery, .. }: &Observation<'_>) -> Found 
     Ok(has_recovered.then_some(Event::Recovered))
 }
 
-/// Returns `Failed` if a rotation has reached `readyTimeout` with a DaemonSet not Ready on its placeholder's node. The
-/// rollback deletes that node, so the failure must be recorded now.
+/// Returns `Failed` if a rotation has reached `readyTimeout` while a DaemonSet fails on its placeholder's node. The
+/// rollback deletes that node, so the failure must be recorded now. Until then, it returns `Lapsed`.
 fn attempt_failed(&Observation { context, .. }: &Observation<'_>) -> Found {
-    let timeout = context.settings().ready_timeout;
-    let timed_out = context.anchored().filter(|old| State::of(&old.metadata) == State::Pending).find_map(|old| {
-        let started = old.metadata.stamp(keys::STARTED_AT).time().filter(|started| context.now - *started > timeout)?;
-        let node = node_of(placeholder_of(context.view, &old.metadata.name)?)?;
-        let new = context.claim_on(node).filter(|new| new.metadata.creation_timestamp >= Some(started))?;
-        // A node that was launched late has not had enough time to count as failed.
-        new_nodes::has_had_time_in_attempt(context, node).then_some((old, new, node))
-    });
-    let Some((old, new, node)) = timed_out else { return Ok(None) };
-    let nodes = new_nodes::expectations_for(context, old, context.now)?;
-    Ok(new_nodes::unready_daemon_set(context, &nodes, node)?
-        .map(|daemon_set| Event::Failed(new_nodes::daemon_set_halt(context, &nodes, daemon_set, new))))
+    let time_to_start = new_nodes::time_in_attempt(context);
+    let mut lapsed = None;
+    for old in context.anchored().filter(|old| State::of(&old.metadata) == State::Pending) {
+        let Some(started) = old.metadata.stamp(keys::STARTED_AT).time() else { continue };
+        let Some((new, node)) = settled_replacement(context, old, started) else { continue };
+        let nodes = new_nodes::expectations_for(context, old, context.now)?;
+        let Some(daemon_set) = new_nodes::unready_daemon_set(context, &nodes, node)? else { continue };
+        let lapse = lapse_of(context, daemon_set);
+        let has_failed =
+            outlasts_update(context, &lapse, time_to_start) || new_nodes::has_failed(context, daemon_set, node, time_to_start)?;
+        if has_failed && context.now - started > context.settings().ready_timeout {
+            return Ok(Some(Event::Failed(new_nodes::daemon_set_halt(context, &nodes, daemon_set, new))));
+        }
+        lapsed.get_or_insert(Event::Lapsed(lapse));
+    }
+    Ok(lapsed)
+}
+
+/// Returns the NodeClaim and the Node that were launched for the attempt that began at `started`, once its DaemonSets have
+/// had their time. A node that was launched late can't count as failed.
+fn settled_replacement<'a>(context: &PoolContext<'a>, old: &NodeClaim, started: Time) -> Option<(&'a NodeClaim, &'a str)> {
+    let node = node_of(placeholder_of(context.view, &old.metadata.name)?)?;
+    let new = context.claim_on(node).filter(|new| new.metadata.creation_timestamp >= Some(started))?;
+    new_nodes::has_had_time_in_attempt(context, node).then_some((new, node))
 }
 
 /// Returns `Failed` if a DaemonSet fails on a new node after the canary has passed, because the AMI can change during a
@@ -304,7 +338,11 @@ fn later_node_failed(&Observation { context, recovery, .. }: &Observation<'_>) -
     if !replaces_several || !has_work || is_outdated(context, pass) {
         return Ok(None);
     }
-    Ok(new_nodes::later_failure(context, &pass.nodes)?.map(Event::Failed))
+    Ok(match new_nodes::later_health(context, &pass.nodes)? {
+        Some(DaemonSetHealth::Failed(halt)) => Some(Event::Failed(halt)),
+        Some(DaemonSetHealth::Restarting(daemon_set, halt)) => Some(lapsed_or_failed(context, &daemon_set, halt)),
+        Some(_) | None => None,
+    })
 }
 
 /// Returns `Failed` if a workload has broken while another is broken. In a halted NodePool, it must be from a rotation

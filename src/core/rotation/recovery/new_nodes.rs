@@ -5,9 +5,13 @@ use std::{cmp::Reverse, collections::BTreeSet};
 
 use chrono::{SubsecRound, TimeDelta};
 
+use super::verdict;
 use crate::{
     api::{karpenter::NodeClaim, keys, safe_text::one_line, time::Time},
-    pods::{daemons, workload::is_serving},
+    pods::{
+        daemons,
+        workload::{Replicas, is_serving},
+    },
     rotation::{
         context::PoolContext,
         records::canary::{Cause, Halt, NewNodes, Scope},
@@ -30,6 +34,9 @@ pub enum DaemonSetHealth {
     NoNewNode,
     /// DaemonSet Pods are not Ready yet, but still have time.
     Starting,
+    /// This DaemonSet's Pod is being replaced on a node that has had its time, as in an update. The halt applies if that
+    /// doesn't end.
+    Restarting(String, Halt),
     /// Everything in this scope is Ready on a new node.
     Healthy(Scope),
     Failed(Halt),
@@ -60,6 +67,15 @@ pub fn unready_daemon_set<'a>(context: &PoolContext<'_>, nodes: &'a NewNodes, no
     Ok(nodes.daemon_sets.iter().find(|name| there.get(*name).map_or(may_still_come, |pod| !is_serving(pod))))
 }
 
+/// Whether this DaemonSet's Pod on the Node has had `time_to_start`, and isn't Ready. One that is terminating hasn't failed.
+pub fn has_failed(context: &PoolContext<'_>, daemon_set: &str, node: &str, time_to_start: TimeDelta) -> Result<bool, Missing> {
+    let mut replicas = Replicas::default();
+    if let Some(pod) = daemons::by_name(context.view.pods_on(node)?).get(daemon_set) {
+        replicas.add(pod);
+    }
+    Ok(replicas.unready.iter().any(|pod| verdict::has_failed_after(time_to_start, context, pod)))
+}
+
 /// Whether Karpenter initialized this Node at least `span` ago.
 pub fn is_ready_for(context: &PoolContext<'_>, node: &str, span: TimeDelta) -> bool {
     let mut claims = context.claim_on(node).into_iter().chain(context.view.claims.values().map(|claim| &**claim));
@@ -68,7 +84,12 @@ pub fn is_ready_for(context: &PoolContext<'_>, node: &str, span: TimeDelta) -> b
 
 /// Whether this Node has been Ready for so long that an attempt need not wait for its DaemonSets any longer.
 pub fn has_had_time_in_attempt(context: &PoolContext<'_>, node: &str) -> bool {
-    is_ready_for(context, node, context.settings().settle_timeout.min(context.settings().ready_timeout / 3))
+    is_ready_for(context, node, time_in_attempt(context))
+}
+
+/// Returns how long an attempt gives a DaemonSet's Pod to start.
+pub fn time_in_attempt(context: &PoolContext<'_>) -> TimeDelta {
+    context.settings().settle_timeout.min(context.settings().ready_timeout / 3)
 }
 
 /// Whether Karpenter initialized this NodeClaim at least `span` ago.
@@ -111,7 +132,7 @@ pub fn run_on_due_nodes(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<b
 }
 
 /// Returns whether the expected DaemonSets are Ready on new nodes. It checks the newest first, until one is healthy in
-/// the `wanted` scope or has a failed DaemonSet. A node whose Pods exceed a size limit shows nothing.
+/// the `wanted` scope or has had its time. A node whose Pods exceed a size limit shows nothing.
 pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Result<DaemonSetHealth, Missing> {
     let new = created_since(context, nodes.since);
     let settled = new.iter().copied().find(|claim| is_past_settle_timeout(context, claim));
@@ -127,24 +148,25 @@ pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Res
             None if health == DaemonSetHealth::Starting => {}
             None => health = DaemonSetHealth::Healthy(shown),
             Some(_) if !is_past_settle_timeout(context, claim) => health = DaemonSetHealth::Starting,
-            Some(daemon_set) => return Ok(DaemonSetHealth::Failed(daemon_set_halt(context, nodes, daemon_set, claim))),
+            Some(daemon_set) => {
+                let halt = daemon_set_halt(context, nodes, daemon_set, claim);
+                let has_failed = has_failed(context, daemon_set, claim.node().unwrap_or_default(), context.settings().settle_timeout)?;
+                return Ok(if has_failed { DaemonSetHealth::Failed(halt) } else { DaemonSetHealth::Restarting(daemon_set.clone(), halt) });
+            }
         }
     }
     Ok(health)
 }
 
-/// Returns a halt if a DaemonSet has failed on a node that was launched after the canary. While all is well, this reads
-/// only one node.
-pub fn later_failure(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<Option<Halt>, Missing> {
+/// Returns the health of the nodes that were launched after the canary, or `None` if the newest one that has had its time
+/// is healthy. While all is well, this reads only one node.
+pub fn later_health(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<Option<DaemonSetHealth>, Missing> {
     let settled = created_since(context, nodes.since).into_iter().find(|claim| is_past_settle_timeout(context, claim));
     let Some(node) = settled.and_then(NodeClaim::node) else { return Ok(None) };
     if context.view.within_limits(unready_daemon_set(context, nodes, node))?.flatten().is_none() {
         return Ok(None);
     }
-    Ok(match health(context, nodes, Scope::DaemonSets)? {
-        DaemonSetHealth::Failed(halt) => Some(halt),
-        DaemonSetHealth::NoNewNode | DaemonSetHealth::Starting | DaemonSetHealth::Healthy(_) => None,
-    })
+    health(context, nodes, Scope::DaemonSets).map(Some)
 }
 
 /// Returns the initialized nodes created from `since` on, newest first. Nodes that are being disrupted are left out,

@@ -270,9 +270,13 @@ impl Move<'_> {
 /// Whether an unready Pod has had its time to start, and its lapse is no short one. That says nothing on a node that is
 /// being deleted, as in a spot interruption.
 fn has_failed(context: &PoolContext<'_>, pod: &Unready) -> bool {
-    let settle_timeout = context.settings().settle_timeout;
+    has_failed_after(context.settings().settle_timeout, context, pod)
+}
+
+/// The same with another time to start than `settleTimeout`.
+pub(super) fn has_failed_after(time_to_start: TimeDelta, context: &PoolContext<'_>, pod: &Unready) -> bool {
     let flight = pod.node.as_ref().and_then(|node| *context.records.nodes.get(node)?);
     let is_on_deleted_node = matches!(flight, Some(Flight { stage: flights::Stage::Deleted(_), .. }));
-    let is_short_lapse = pod.lost_at.is_some_and(|lost_at| context.now - lost_at < settle_timeout / 5);
-    context.now - pod.started >= settle_timeout && !is_short_lapse && !is_on_deleted_node
+    let is_short_lapse = pod.lost_at.is_some_and(|lost_at| context.now - lost_at < time_to_start / 5);
+    context.now - pod.started >= time_to_start && !is_short_lapse && !is_on_deleted_node
 }

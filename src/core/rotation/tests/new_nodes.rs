@@ -224,6 +224,41 @@ fn a_later_bad_node_only_halts_a_pool_that_has_several_slots_and_due_nodes() {
     assert!(!halts(due(), 2, Object::drifted), "the next node gets another AMI");
 }
 
+/// Clusters in which the DaemonSet isn't Ready on the new node `b`, which has had its time. Each is at another check: of
+/// the canary, of a later node, and of an attempt that times out.
+fn at_each_check() -> [Fleet; 3] {
+    let with_node = |fleet: Fleet| fleet.host("b", |claim| claim.age(mins(30))).agent("node-b", "False");
+    let pass = json!({"at": ago(mins(30)), "scope": "workloads", "nodes": agents_since(mins(40))});
+    let passed = due().surge("maxSurge", json!(2)).canary(json!({"verdict": {"passed": pass}}));
+    [with_node(running(due())), with_node(passed), failing(mins(16))]
+}
+
+fn halts(fleet: &Fleet) -> bool {
+    stored(fleet).verdict.halt().is_some()
+}
+
+#[test]
+fn a_daemon_set_that_is_being_updated_halts_nothing() {
+    for fleet in at_each_check() {
+        let with_pod = |change: fn(Object) -> Object| fleet.clone().change(Kind::Pod, "agent-node-b", change);
+        assert!(halts(&with_pod(|pod| pod.age(mins(10)))));
+        assert!(!halts(&with_pod(|pod| pod.age(mins(1)))), "its successor starts");
+        assert!(!halts(&with_pod(|pod| pod.deleting(secs(5)))), "it terminates");
+    }
+}
+
+#[test]
+fn a_pod_that_is_recreated_again_and_again_halts_once_passes_have_seen_that_for_longer_than_an_update() {
+    for (fleet, longest) in at_each_check().into_iter().zip([mins(12), mins(12), mins(7)]) {
+        let young = fleet.change(Kind::Pod, "agent-node-b", |pod| pod.age(secs(20)));
+        let canary = json!(stored(&young));
+        assert_eq!(canary["lapse"], json!({"daemonSet": "shop/agent", "since": ago(mins(0))}));
+        let seen_for = |span| young.clone().canary(merged(canary.clone(), &json!({"lapse": {"since": ago(span)}})));
+        assert_eq!([longest - secs(1), longest].map(|span| halts(&seen_for(span))), [false, true]);
+        assert_eq!(stored(&seen_for(longest).agent("node-b", "True")).lapse, None, "a Ready Pod ends the lapse");
+    }
+}
+
 #[test]
 fn a_canary_whose_workloads_moved_to_old_nodes_passes_for_daemon_sets_once_all_new_nodes_run_them() {
     let finished =

@@ -68,6 +68,8 @@ struct State {
     victim: Mutex<Option<Pid>>,
     /// Parts of the paths of objects whose deletes are late.
     late: Mutex<&'static [&'static str]>,
+    /// The revision of the cluster that lists of NodeClaims show, if it isn't the present one.
+    revision_of_claims: Mutex<Option<u64>>,
 }
 
 impl FaultyProxy {
@@ -84,6 +86,7 @@ impl FaultyProxy {
             calm: AtomicBool::new(false),
             victim: Mutex::default(),
             late: Mutex::default(),
+            revision_of_claims: Mutex::default(),
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = Self { port: listener.local_addr().unwrap().port(), state: Arc::new(state) };
@@ -122,6 +125,11 @@ impl FaultyProxy {
     /// these texts.
     pub fn delay_deletes(&self, paths: &'static [&'static str]) {
         *self.state.late.lock().unwrap() = paths;
+    }
+
+    /// From now on, lists of NodeClaims show this revision of the cluster, or the present one for `None`.
+    pub fn list_claims_at(&self, revision: Option<u64>) {
+        *self.state.revision_of_claims.lock().unwrap() = revision;
     }
 
     /// Runs a pass that dies after its first write of a rotation, if it makes one. Returns its process id, too.
@@ -166,6 +174,10 @@ impl FaultyProxy {
             // Lists have small pages. There are many Events, so their pages are larger.
             let page = if request.path.contains("/events") { "limit=100" } else { "limit=2" };
             request.path = request.path.replace("limit=500", page);
+            let revision = *self.state.revision_of_claims.lock().unwrap();
+            if let Some(revision) = revision.filter(|_| request.path.contains("/nodeclaims?") && !request.path.contains("continue=")) {
+                request.path = request.path.replace("limit=", &format!("resourceVersion={revision}&resourceVersionMatch=Exact&limit="));
+            }
             let own = |code: u16, reason: &str| {
                 let status = json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code, "reason": reason, "message": "a fault"});
                 (code, format!("retry-after: {}\r\n", u8::from(code == 429)), status.to_string().into_bytes())

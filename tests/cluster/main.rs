@@ -18,6 +18,7 @@ mod basics;
 mod chronicle;
 mod churn;
 mod commands;
+mod daemon_sets;
 mod delivery;
 mod deploy_tools;
 mod doomed;
@@ -41,6 +42,7 @@ mod matrix;
 mod metrics;
 mod missed_passes;
 mod mixed;
+mod new_nodes;
 mod no_harm;
 mod noise;
 #[allow(dead_code, reason = "shared with the embedded world's own tests")]

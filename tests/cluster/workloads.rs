@@ -41,7 +41,7 @@ async fn launch_pair(passes: &Passes) {
     assert_eq!(passes.claims("west").await.len(), 1);
 }
 
-fn agent(pool: &str) -> Value {
+pub fn agent(pool: &str) -> Value {
     let labels = json!({"app": "agent", "pool": pool});
     let pod = json!({"nodeSelector": {"karpenter.sh/nodepool": pool}, "containers": [{"name": "main", "image": "none"}]});
     json!({

@@ -1,4 +1,4 @@
-//! The workloads that are compared: each way in which a Pod states where it wants to run, and two cases from the field.
+//! The workloads that are compared: each way in which a Pod states where it wants to run, and cases from the field.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,14 @@ pub enum Row {
     LateDaemonSet,
     /// The zone of a database's volume leaves its NodePool. A second NodePool allows it, but can't launch.
     RemovedZone,
+    /// Three members have a StatefulSet each, and a soft anti-affinity to all three.
+    Members,
+    /// Two replicas with a soft anti-affinity are deployed during the first drain.
+    DeployInDrain,
+    /// A small DaemonSet only runs on spot nodes. The NodePool allows them but has none, and may allow a larger size.
+    SpotDaemonSet { has_larger_size: bool },
+    /// New nodes have fewer Pod slots than the old one has Pods.
+    FewerPodSlots,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,8 +62,28 @@ impl Row {
                 }
             }
         }
-        rows.extend([Self::LateDaemonSet, Self::RemovedZone]);
+        rows.extend([Self::LateDaemonSet, Self::RemovedZone, Self::Members, Self::DeployInDrain, Self::FewerPodSlots]);
+        rows.extend([false, true].map(|has_larger_size| Self::SpotDaemonSet { has_larger_size }));
         rows
+    }
+
+    /// Returns where its Pods want to run, if they say that.
+    pub fn wish(self) -> Option<Wish> {
+        match self {
+            Self::Placement(wish) => Some(wish),
+            Self::Members | Self::DeployInDrain | Self::SpotDaemonSet { .. } => Some(Wish::RATHER_APART),
+            Self::LateDaemonSet | Self::RemovedZone | Self::FewerPodSlots => None,
+        }
+    }
+
+    /// Returns the number of Pods of its workload.
+    pub fn replicas(self) -> u32 {
+        match self {
+            Self::RemovedZone => 1,
+            Self::LateDaemonSet | Self::DeployInDrain => 2,
+            Self::Placement(_) | Self::Members | Self::SpotDaemonSet { .. } => 3,
+            Self::FewerPodSlots => 4,
+        }
     }
 
     pub fn name(self) -> String {
@@ -66,11 +94,17 @@ impl Row {
             }
             Self::LateDaemonSet => "late-daemonset".into(),
             Self::RemovedZone => "removed-zone".into(),
+            Self::Members => "members".into(),
+            Self::DeployInDrain => "deploy-in-drain".into(),
+            Self::SpotDaemonSet { has_larger_size } => format!("spot-daemonset-{}", if has_larger_size { "two-sizes" } else { "one-size" }),
+            Self::FewerPodSlots => "fewer-pod-slots".into(),
         }
     }
 }
 
 impl Wish {
+    const RATHER_APART: Self = Self { way: Way::AntiAffinity, strength: Strength::Preferred, topology: Topology::Hostname, has_pdb: false };
+
     /// Returns the node label that the wish is about.
     pub fn key(self) -> &'static str {
         match self.topology {

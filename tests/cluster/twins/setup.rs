@@ -1,17 +1,18 @@
 //! Creates the NodePool, the Namespace and the workload of each twin.
 
-use control_plane::{Pool, Workload, has_condition};
+use control_plane::{DELAY_ANNOTATION, Pool, Workload, has_condition};
 use futures::future::join_all;
 use noderotation::api::{keys, time::parse_annotation};
 use serde_json::{Value, json};
 
 use super::rows::Row;
 use crate::{
+    admission::mutate,
     delivery::{blocks, root},
     passes::Passes,
     placement::volume,
     policy::{With, now, policy},
-    pools::{name, pool},
+    pools::{is_deleting, name, pool},
 };
 
 pub const APP: &str = "app";
@@ -39,6 +40,10 @@ pub async fn create(passes: &Passes, twins: &[Twin]) {
         join_all(batch.iter().map(|twin| twin.create(passes))).await;
     }
     passes.apply(&[readme_policy()]).await;
+    // The Nodes of KWOK get their Pod slots when they are created.
+    let has_fewer_slots = format!("object.metadata.?labels[?'{TEAM_LABEL}'].orValue('').endsWith('{}')", Row::FewerPodSlots.name());
+    let fewer = format!("[JSONPatch{{op: 'add', path: '/status/allocatable/pods', value: '{}'}}]", Row::FewerPodSlots.replicas() - 1);
+    passes.apply(&mutate("max-pods", "nodes", &has_fewer_slots, &fewer)).await;
 }
 
 /// Returns the README's policy with its own selector, an open window and short waits.
@@ -64,6 +69,23 @@ pub async fn label_nodes(passes: &Passes) {
     }
 }
 
+/// Returns a DaemonSet that runs on the nodes of this NodePool that have this label.
+fn daemon_set(pool: &str, cpu: &str, (key, value): (&str, &str)) -> Value {
+    let agent = Workload::new("agent", pool).cpu(cpu).without_budget();
+    let mut agent = agent.pod_spec("nodeSelector", json!({keys::NODEPOOL_LABEL: pool, key: value})).objects().remove(0);
+    agent["kind"] = json!("DaemonSet");
+    agent["spec"].as_object_mut().unwrap().remove("replicas");
+    agent
+}
+
+/// Returns a StatefulSet for one of the replicas of this one.
+fn member(all: &Value, index: u32) -> Value {
+    let (mut member, label) = (all.clone(), json!({"member": index.to_string()}));
+    let spec = json!({"replicas": 1, "selector": {"matchLabels": label}, "template": {"metadata": {"labels": label}}});
+    json_patch::merge(&mut member, &json!({"metadata": {"name": format!("{APP}-{index}")}, "spec": spec}));
+    member
+}
+
 fn is_in(key: &str, values: &[&str]) -> Value {
     json!({"key": key, "operator": "In", "values": values})
 }
@@ -78,7 +100,8 @@ impl Twin {
     fn pool(&self, pool: Pool, cpus: &[&str], zones: &[&str], ami: &str) -> Vec<Value> {
         let types = Vec::from_iter(cpus.iter().map(|cpus| format!("c-{cpus}x-amd64-linux")));
         let types = json!({"key": keys::INSTANCE_TYPE_LABEL, "operator": "In", "values": types});
-        let requirements = json!([types, is_in(keys::CAPACITY_TYPE_LABEL, &["on-demand"]), is_in(keys::ZONE_LABEL, zones)]);
+        let capacity_types: &[&str] = if matches!(self.row, Row::SpotDaemonSet { .. }) { &["on-demand", "spot"] } else { &["on-demand"] };
+        let requirements = json!([types, is_in(keys::CAPACITY_TYPE_LABEL, capacity_types), is_in(keys::ZONE_LABEL, zones)]);
         let mut objects = pool.node_spec("requirements", requirements).objects();
         let template = &mut objects[1]["spec"]["template"]["metadata"];
         template["annotations"] = json!({"example.com/ami": ami});
@@ -95,67 +118,100 @@ impl Twin {
     pub async fn get_ami(&self, passes: &Passes, ami: &str) {
         let own = pool(&self.name());
         let objects = match self.row {
-            Row::Placement(_) => self.pool(own, &["8"], &ZONES, ami),
-            Row::LateDaemonSet => self.pool(own, &["4", "8"], &ZONES, ami),
+            Row::Placement(_) | Row::Members | Row::DeployInDrain | Row::FewerPodSlots => self.pool(own, &["8"], &ZONES, ami),
+            Row::LateDaemonSet | Row::SpotDaemonSet { has_larger_size: true } => self.pool(own, &["4", "8"], &ZONES, ami),
+            Row::SpotDaemonSet { has_larger_size: false } => self.pool(own, &["4"], &ZONES, ami),
             Row::RemovedZone => self.pool(own, &["8"], &ZONES[1..], ami),
         };
         passes.apply(&objects).await;
     }
 
+    /// Deploys the workload of [`Row::DeployInDrain`] once a node is being drained.
+    pub async fn deploy_if_draining(&self, passes: &Passes) {
+        if self.row == Row::DeployInDrain && passes.claims(&self.name()).await.iter().any(is_deleting) {
+            self.apply(passes, self.app("").objects()).await;
+        }
+    }
+
+    /// Returns the workload with its wish. A node affinity names the place `first`.
+    fn app(&self, first: &str) -> Workload {
+        let app = Workload::new(APP, &self.name()).replicas(self.row.replicas()).without_budget();
+        let Some(wish) = self.row.wish() else { return app };
+        let (field, value) = wish.constraint(APP, first);
+        let app = app.pod_spec(field, value);
+        if wish.has_pdb { app.max_unavailable(1) } else { app }
+    }
+
     async fn create(&self, passes: &Passes) {
         let own = self.name();
-        let app = Workload::new(APP, &own).without_budget();
         passes.apply(&[json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": own}})]).await;
         let app = match self.row {
             Row::Placement(wish) => {
-                let first = self.launch_empty_nodes(passes, &ZONES).await;
-                let (field, value) = wish.constraint(APP, first["metadata"]["labels"][wish.key()].as_str().unwrap());
-                let app = app.replicas(3).pod_spec(field, value);
-                if wish.has_pdb { app.max_unavailable(1) } else { app }
+                let first = self.launch_empty_nodes(passes, "8", &ZONES).await;
+                self.app(first["metadata"]["labels"][wish.key()].as_str().unwrap())
             }
             Row::LateDaemonSet => {
-                self.launch_empty_nodes(passes, &ZONES[..2]).await;
+                self.launch_empty_nodes(passes, "8", &ZONES[..2]).await;
                 passes.kubectl(&format!("label nodes --selector={}={own} {AGENT_LABEL}=ready", keys::NODEPOOL_LABEL)).await;
-                let agent = Workload::new("agent", &own).without_budget();
-                let mut agent =
-                    agent.pod_spec("nodeSelector", json!({keys::NODEPOOL_LABEL: own, AGENT_LABEL: "ready"})).objects().remove(0);
-                agent["kind"] = json!("DaemonSet");
-                agent["spec"].as_object_mut().unwrap().remove("replicas");
-                self.apply(passes, vec![agent]).await;
-                app.replicas(2).cpu("3500m")
+                self.apply(passes, vec![daemon_set(&own, "1", (AGENT_LABEL, "ready"))]).await;
+                self.app("").cpu("3500m")
             }
             Row::RemovedZone => {
-                self.launch_empty_nodes(passes, &ZONES[..1]).await;
+                self.launch_empty_nodes(passes, "8", &ZONES[..1]).await;
                 // Without its NodeClass, it is not Ready.
                 passes.apply(&self.pool(pool(&format!("{own}-second")), &["8"], &ZONES, "old")[1..]).await;
                 self.apply(passes, volume(&own, &json!({"matchExpressions": [is_in(keys::ZONE_LABEL, &ZONES[..1])]})).into()).await;
                 let volumes = json!([{"name": "data", "persistentVolumeClaim": {"claimName": own}}]);
-                app.pod_spec("volumes", volumes).pod_spec("nodeSelector", json!({TEAM_LABEL: own}))
+                self.app("").pod_spec("volumes", volumes).pod_spec("nodeSelector", json!({TEAM_LABEL: own}))
+            }
+            Row::Members => {
+                self.launch_empty_nodes(passes, "8", &[ZONES[0]; 3]).await;
+                self.app("")
+            }
+            Row::DeployInDrain => {
+                self.launch_empty_nodes(passes, "8", &ZONES).await;
+                // Its Pods keep the three nodes in use, and make each drain last.
+                let base = Workload::new("base", &own).cpu("5").replicas(3).without_budget().pod_annotation(DELAY_ANNOTATION, "15s");
+                self.apply(passes, base.objects()).await;
+                return self.wait_for_ready_pods(passes, "base", 3).await;
+            }
+            Row::SpotDaemonSet { .. } => {
+                self.launch_empty_nodes(passes, "4", &[ZONES[0]; 3]).await;
+                self.apply(passes, vec![daemon_set(&own, "50m", (keys::CAPACITY_TYPE_LABEL, "spot"))]).await;
+                self.app("").pod_spec("nodeSelector", json!({keys::NODEPOOL_LABEL: own, keys::CAPACITY_TYPE_LABEL: "on-demand"}))
+            }
+            Row::FewerPodSlots => {
+                self.launch_empty_nodes(passes, "8", &ZONES[..1]).await;
+                self.app("").max_unavailable(1)
             }
         };
         let mut objects = app.objects();
         objects.last_mut().unwrap()["kind"] = json!("StatefulSet");
+        if self.row == Row::Members {
+            objects = (0..app.replica_count()).map(|index| member(&objects[0], index)).collect();
+        }
         self.apply(passes, objects).await;
         self.wait_for_ready_pods(passes, APP, app.replica_count() as usize).await;
     }
 
-    /// Creates the NodePool with a node of 8 CPUs in each of these zones, and returns the first Node.
-    async fn launch_empty_nodes(&self, passes: &Passes, zones: &[&str]) -> Value {
+    /// Creates the NodePool with an on-demand node of so many CPUs for each of these zones, and returns the first Node.
+    async fn launch_empty_nodes(&self, passes: &Passes, cpus: &str, zones: &[&str]) -> Value {
         let own = self.name();
-        let objects = self.pool(pool(&own), &["8"], &ZONES, "old");
+        let objects = self.pool(pool(&own), &[cpus], &ZONES, "old");
         // Karpenter overlooks a NodePool that it sees before its NodeClass, which `install` handles.
         passes.install(&pool(&own)).await;
         passes.apply(&objects).await;
-        let filler = |zone: &&str| {
-            let selector = json!({keys::NODEPOOL_LABEL: own, keys::ZONE_LABEL: zone});
-            let spec =
-                Workload::new("filler", &own).without_budget().pod_spec("nodeSelector", selector).objects()[0]["spec"]["template"]["spec"]
-                    .take();
-            json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": zone, "namespace": own, "labels": {"app": "filler"}}, "spec": spec})
+        let filler = |(index, zone): (usize, &&str)| {
+            let selector = json!({keys::NODEPOOL_LABEL: own, keys::ZONE_LABEL: zone, keys::CAPACITY_TYPE_LABEL: "on-demand"});
+            let filler = Workload::new("filler", &own).without_budget().pod_spec("nodeSelector", selector);
+            // No two Pods with one host port share a node.
+            let filler = filler.container("ports", json!([{"containerPort": 80, "hostPort": 80}]));
+            let metadata = json!({"name": format!("filler-{index}"), "namespace": own, "labels": {"app": "filler"}});
+            json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": filler.objects()[0]["spec"]["template"]["spec"]})
         };
         let account = format!("/api/v1/namespaces/{own}/serviceaccounts");
         passes.wait_for("the Namespace has its ServiceAccount", async || !passes.items(&account).await.is_empty()).await;
-        passes.apply(&Vec::from_iter(zones.iter().map(filler))).await;
+        passes.apply(&Vec::from_iter(zones.iter().enumerate().map(filler))).await;
         self.wait_for_ready_pods(passes, "filler", zones.len()).await;
         let pods = control_plane::api(passes.plane.client(), "v1", "Pod", Some(&own));
         pods.delete_collection(&kube::api::DeleteParams::default().grace_period(0), &Default::default()).await.unwrap();

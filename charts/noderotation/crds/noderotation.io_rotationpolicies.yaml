@@ -362,7 +362,7 @@ spec:
                     - message: must be longer than 0, such as 15m
                       rule: self.matches('[1-9]')
                   retryBackoff:
-                    description: 'The delay before a node is retried after a failed attempt. It doubles with each further failure, up to 8 times this value, and ends when the next window opens. Must be longer than 0. Default: 30m.'
+                    description: 'The delay before a node is retried after a failed attempt. It doubles with each further failure, up to 8 times this value, and ends when the next window opens. It isn''t doubled in a node''s last window. Must be longer than 0. Default: 30m.'
                     maxLength: 32
                     pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string

@@ -35,7 +35,7 @@ fn annotation(server: &Server, pool: &str, key: &str) -> Value {
 fn a_due_node_that_cannot_be_tainted_stops_no_start() {
     for status in ["500", "429"] {
         let server = Server::start(move |head, _| head.contains("/nodes/ip-web-1").then(|| Reply::Text(status, "{}".into())));
-        let server = all_due(server, &["web"], 3);
+        let server = all_due(server, &["web"], 5);
         server.run("run").exits(1).logs("ip-web-1");
         assert_eq!(annotation(&server, "web", keys::ACTIVE_ROTATION), "web-0");
     }

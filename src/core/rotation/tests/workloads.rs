@@ -167,6 +167,16 @@ fn two_replicas_are_not_put_on_one_node_unless_no_other_is_to_be_had() {
     }
 }
 
+#[test]
+fn a_replica_within_the_margin_of_a_whole_node_has_its_node_cordoned_unless_that_is_larger() {
+    let whole = surged(mins(5)).change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, keys::WHOLE_NODE));
+    let older = whole.change(Kind::NodeClaim, "b", |claim| claim.age(days(1)));
+    let beside = older.clone().serving("node-a").serving("node-b");
+    assert_step_contains(&beside, &["cordon node-b", "would have all Ready Pods of StatefulSet shop/db"]);
+    let larger = beside.patch(Kind::NodeClaim, "b", json!({"status": {"allocatable": {"cpu": "64"}}}));
+    assert!([&older, &larger].iter().all(|fleet| check(fleet).contains("delete claim a")));
+}
+
 /// Returns a term that selects the Pods with this label.
 fn selecting(topology: &str, (key, value): (&str, &str)) -> Value {
     json!({"topologyKey": topology, "labelSelector": {"matchLabels": {key: value}}})

@@ -136,6 +136,12 @@ fn await_replacement(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Ro
         }
         Replacement::Awaited(why) => return Ok(next.waiting(why).into()),
     };
+    if rotation.asks_for_whole_node()
+        && let Some(why) = placement::objection_despite_whole_node(context, claim, &node)?
+        && let Some(again) = reject_host(context, rotation, &why, &next)?
+    {
+        return Ok(again.into());
+    }
     if is_disrupted(context, claim)? {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into());
     }

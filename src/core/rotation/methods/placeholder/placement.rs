@@ -6,7 +6,7 @@
 
 use super::launches;
 use crate::{
-    api::karpenter::NodeClaim,
+    api::{karpenter::NodeClaim, quantity::Resources},
     pods::fit,
     rotation::{
         blocker_table::Urgency,
@@ -41,6 +41,16 @@ pub fn objection_of_spread(context: &PoolContext<'_>, claim: &NodeClaim, host: &
     let Some(colocation) = colocation::find(context, claim, host)? else { return Ok(None) };
     Ok((launches::is_possible(context, claim) && overrides::reason_for(context, claim, colocation.kind)?.is_none())
         .then_some(colocation.detail))
+}
+
+/// The same for a whole-node placeholder on a node that is no larger than the old one. The room that it leaves for
+/// DaemonSets can be enough for a small replica.
+pub fn objection_despite_whole_node(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
+    let cpu = |claim: &NodeClaim| Resources::from_raw(&claim.status.allocatable).unwrap_or_default().get("cpu");
+    if context.claim_on(host).is_none_or(|host| cpu(host) > cpu(claim)) {
+        return Ok(None);
+    }
+    objection_of_spread(context, claim, host)
 }
 
 /// Returns the Event that a drain goes ahead although `host` will then run Pods that should stay apart.

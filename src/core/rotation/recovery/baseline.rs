@@ -52,7 +52,11 @@ pub fn record_counts<'a>(
     claims: impl IntoIterator<Item = &'a NodeClaim>,
     is_canary: bool,
 ) -> Result<Vec<Workload>, Missing> {
-    let since = context.now.trunc_subsecs(0);
+    let (claims, now) = (Vec::from_iter(claims), context.now.trunc_subsecs(0));
+    // Karpenter can begin a drain while the pass reads. The new Pods are then older than the pass's last look at the clock.
+    let first_counted = claims.iter().filter(|claim| !moved.drains.contains_key(&claim.metadata.name));
+    let disrupted = first_counted.filter_map(|claim| claim.condition("DisruptionReason")?.last_transition_time).min();
+    let since = disrupted.map_or(now, |at| at.max(earliest_unseen(context)).min(now));
     let counted = claims.into_iter().map(|claim| {
         let pods = context.view.pods_of_claim(claim)?;
         // Karpenter can begin its drain after the NodeClaims were listed, and no later pass would count this node.
@@ -60,7 +64,7 @@ pub fn record_counts<'a>(
         let mut workloads = pods.ready_workloads().clone();
         workloads.extend(evicted.iter().copied().filter_map(Workload::of));
         let serving = Vec::from_iter(pods.iter().filter(|pod| is_serving(pod)).chain(evicted));
-        Ok((claim.metadata.name.as_str(), count_ready_pods(context, &workloads, &serving, since)?))
+        Ok((claim.metadata.name.as_str(), count_ready_pods(context, &workloads, &serving, now)?))
     });
     Ok(store_counts(moved, Missing::all(counted)?, since, is_canary))
 }

@@ -50,6 +50,14 @@ fn a_pod_that_is_evicted_before_the_first_count_is_counted_too() {
     assert_ne!(writes(&scaled_down), writes(&before));
 }
 
+/// Or after all lists, but before the pass decides.
+#[test]
+fn pods_that_are_created_while_the_pass_reads_count_as_moved() {
+    let since = |fleet: Fleet| super::canary::record(&fleet.serving("node-a")).drains["a"].since;
+    assert_eq!(since(launching(secs(40))), now() - secs(40));
+    assert_eq!(since(launching(mins(9))), now() - mins(3));
+}
+
 #[test]
 fn a_recount_after_an_eviction_keeps_the_workload_and_its_count() {
     let drained = json!({"since": ago(mins(2)), "first": true, "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});

@@ -20,7 +20,7 @@ const CAUSES: [&str; 7] = [
 ];
 
 /// The most fixed seeds that have such a loss.
-pub const MOST_SEEDS: usize = 9007;
+pub const MOST_SEEDS: usize = 30;
 
 /// Removes the known losses from the objections to a seed, and prints them. Returns whether it has any.
 pub fn take_from(told: &mut Told, seed: u64) -> bool {

@@ -39,7 +39,7 @@ const MOST_EXPIRATIONS: [(Theme, usize); 7] = [
     (Theme::FailingPods, 102),
     (Theme::Jobs, 170),
     (Theme::Mixed, 0),
-    (Theme::Losses, 400),
+    (Theme::Losses, 220),
 ];
 
 /// Returns the most cases of an exception in all worlds.
@@ -57,13 +57,11 @@ fn most_cases(exception: Exception) -> usize {
         Exception::MoveEvict | Exception::EmptyDir | Exception::EphemeralVolume => 500,
         Exception::JobBesideProtectedService | Exception::KarpentersOwnDrain => 80,
         Exception::LossRequested | Exception::PinnedPod | Exception::OwnerlessPod => 50,
-        Exception::ExpiresWithLocalVolume => 9001,
-        Exception::ExpiresWithJob => 9002,
-        Exception::ExpiresInHalt => 9003,
-        Exception::ExpiresForMajority => 9004,
-        Exception::PodAfterLastRead => 9005,
-        Exception::PodWaitsForLateNode => 9006,
-        Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
+        Exception::ExpiresWithLocalVolume | Exception::ExpiresWithJob => 320,
+        Exception::ExpiresInHalt => 600,
+        Exception::ExpiresForMajority => 200,
+        Exception::PodAfterLastRead => 30,
+        Exception::PodWaitsForLateNode | Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }
 

@@ -50,6 +50,8 @@ pub enum Exception {
     LastChance,
     /// Slow Pods were replaced again before they were Ready, so a workload was really down for a quarter of an hour.
     ReallyDown,
+    /// Its owner deployed a slow Deployment again and again, so its rollout had no Ready Pod within `readyTimeout`.
+    RolloutOvertaken,
     /// It is the one node that a halted NodePool tries.
     Retry,
     /// A user has requested the node, with its local volumes and Jobs.

@@ -3,7 +3,7 @@
 
 use chrono::TimeDelta;
 
-use super::{Case, Exception, drains::Drain};
+use super::{Case, Exception, drains::Drain, first};
 use crate::judges::{
     history::{Gauges, History},
     snapshot::Service,
@@ -39,7 +39,11 @@ fn harms(history: &History, pool: &str) -> Vec<Case> {
             add("raises the critical alert", if gauges.is_halted { excuses_halt } else { excuses_alert });
         }
         if held_since.take_if(|since| now - *since >= longest_hold(history)).is_some() {
-            add("has held nodes for too long", |down| !down.is_empty());
+            let exception = first([
+                (Exception::ReallyDown, !really_down(history, pass.read).is_empty()),
+                (Exception::RolloutOvertaken, was_rollout_overtaken(history, pass.read)),
+            ]);
+            cases.push(Case { words: format!("{now}: NodePool {pool} has held nodes for too long"), exception });
         }
         held_since = if gauges.has_held_nodes { held_since.or(Some(now)) } else { None };
         before = gauges;
@@ -75,4 +79,15 @@ fn really_down(history: &History, moment: usize) -> Vec<&Service> {
     };
     let down = (0..recent[0].cluster.services.len()).filter(|index| (0..recent.len()).any(|first| is_down_from(first, *index)));
     down.map(|index| &history.moments[moment].cluster.services[index]).collect()
+}
+
+/// Whether a Deployment that a pass has rolled out had a new Pod starting for 20 minutes on end, in the last six hours.
+fn was_rollout_overtaken(history: &History, moment: usize) -> bool {
+    let now = history.moments[moment].cluster.now;
+    let recent = &history.moments[history.moments.partition_point(|other| now - other.cluster.now > TimeDelta::hours(6))..=moment];
+    (0..recent[0].cluster.services.len()).any(|index| {
+        let is_rolling = |service: &Service| service.moved_at.is_some() && service.pods.iter().any(|pod| !pod.is_serving && !pod.is_ending);
+        let mut spans = recent.split(|moment| !is_rolling(&moment.cluster.services[index]));
+        spans.any(|span| matches!(span, [first, .., last] if last.cluster.now - first.cluster.now >= TimeDelta::minutes(20)))
+    })
 }

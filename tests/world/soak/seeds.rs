@@ -61,7 +61,7 @@ fn most_cases(exception: Exception) -> usize {
         Exception::ExpiresInHalt => 600,
         Exception::ExpiresForMajority => 200,
         Exception::PodAfterLastRead => 30,
-        Exception::PodWaitsForLateNode | Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
+        Exception::PodWaitsForLateNode | Exception::RolloutOvertaken | Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }
 

@@ -42,7 +42,8 @@ const MOST_EXPIRATIONS: [(Theme, usize); 7] = [
     (Theme::Losses, 220),
 ];
 
-/// Returns the most cases of an exception in all worlds.
+/// Returns the most cases of an exception. Worlds with the theme `Losses` are counted apart, so that they hide no rise in
+/// the others.
 fn most_cases(exception: Exception) -> usize {
     match exception {
         Exception::OneNode => 35_000,
@@ -73,8 +74,8 @@ struct Sums {
     with_known_losses: usize,
     /// The command that repeats each objection.
     failing: Vec<String>,
-    /// The command that repeats each excused case.
-    exceptions: BTreeMap<Exception, Vec<String>>,
+    /// The command that repeats each excused case, by its exception and by whether its world has the theme `Losses`.
+    exceptions: BTreeMap<(Exception, bool), Vec<String>>,
     /// Of the worlds with a theme, by seed.
     prices: BTreeMap<Theme, BTreeMap<u64, Price>>,
 }
@@ -95,7 +96,7 @@ impl Sums {
         self.writes += told.attempted.len();
         let command = |words: &String| format!("make soak SEED={}    # {words}", scenario.seed);
         for (exception, words) in &told.exceptions {
-            self.exceptions.entry(*exception).or_default().push(command(words));
+            self.exceptions.entry((*exception, Theme::of(scenario) == Some(Theme::Losses))).or_default().push(command(words));
         }
         if let Some(theme) = Theme::of(scenario) {
             let chosen = told.exceptions.iter().filter(|(_, words)| words.starts_with(outcomes::expirations::NAME)).count();
@@ -116,7 +117,7 @@ impl Sums {
                 exceeded.push(format!("{theme:?} has {expired} expirations"));
             }
         }
-        for (exception, cases) in &self.exceptions {
+        for ((exception, _), cases) in &self.exceptions {
             if cases.len() > most_cases(*exception) {
                 let listed = cases[..cases.len().min(LISTED_CASES)].join("\n");
                 exceeded.push(format!("{exception:?} excuses {} cases, such as:\n{listed}", cases.len()));
@@ -140,8 +141,8 @@ impl Sums {
                 sum(|price| price.expired)
             );
         }
-        for (exception, cases) in &self.exceptions {
-            println!("Exception {exception:?}: {}", cases.len());
+        for ((exception, is_of_losses), cases) in &self.exceptions {
+            println!("Exception {exception:?}{}: {}", if *is_of_losses { " in Losses" } else { "" }, cases.len());
         }
     }
 }

@@ -60,7 +60,6 @@ mod value_parsers;
 pub use exit::ExitCode;
 use exit::print;
 #[cfg(feature = "cluster")]
-#[doc(hidden)]
 pub use {
     nodes::default_nodes_screen,
     plan::default_plan_screen,
@@ -222,9 +221,6 @@ impl OnCluster {
         }
     }
 }
-
-#[cfg(feature = "cluster")]
-pub use crate::compat::cli::*;
 
 #[cfg(test)]
 mod tests {

@@ -24,7 +24,6 @@ pub trait Cluster {
     async fn read(&self, view: &mut View, needs: &BTreeSet<Need>);
 
     /// Returns how much of its limits the pass has left for such reads.
-    #[doc(hidden)]
     fn allowance(&self) -> Allowance {
         Allowance::Plenty
     }
@@ -47,7 +46,6 @@ pub enum Failure {
     #[error("{attempted}: {why}")]
     Call { attempted: String, why: String },
     /// The API server denied one request (HTTP 403). The pass can continue.
-    #[doc(hidden)]
     #[error("{attempted}: {why}")]
     Forbidden { attempted: String, why: String },
     /// A list of tenants' objects, such as Pods, exceeds a size limit.
@@ -70,7 +68,6 @@ pub enum Failure {
     #[error("{0}: interrupted by a signal")]
     Interrupted(String),
     /// The pass has read as many of tenants' objects as it may.
-    #[doc(hidden)]
     #[error("{0}")]
     LimitOfPass(String),
 }

@@ -38,7 +38,6 @@ pub use list::PAGE;
 #[cfg(test)]
 #[path = "../tests/fuzz/cases.rs"]
 mod fuzz;
-pub use crate::compat::kube::*;
 
 #[cfg(test)]
 mod tests;

@@ -23,7 +23,6 @@ pub mod cli;
 pub mod clock;
 pub mod cluster;
 mod compact;
-mod compat;
 #[cfg(test)]
 mod fixture;
 #[cfg(test)]

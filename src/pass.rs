@@ -332,5 +332,3 @@ impl PassReport {
         }
     }
 }
-
-pub use crate::compat::pass::*;

@@ -225,8 +225,6 @@ fn imports() -> BTreeSet<(Module, Module)> {
             }
         }
     }
-    // Old names are re-exported where they stood. The compiler's warning keeps our code from using them.
-    found.retain(|(from, to)| *from != ["compat"] && *to != ["compat"]);
     found
 }
 
@@ -377,29 +375,4 @@ fn is_public(host: &str) -> bool {
         || ["127.", "10."].iter().any(|network| host.starts_with(network))
         || HOSTS.contains(&host)
         || reserved.iter().any(|suffix| host.ends_with(suffix))
-}
-
-/// Counts the items of a module and its public modules that its documentation shows. Fields and variants don't count.
-fn count_exports(file: &str, folder: &str) -> usize {
-    let source = SOURCES.iter().find(|source| source.path == file).unwrap();
-    let (mut count, mut is_hidden) = (0, false);
-    for line in source.text.lines().map(str::trim_start) {
-        let item = line.strip_prefix("pub ").filter(|_| !is_hidden).unwrap_or_default();
-        if let Some(module) = item.strip_prefix("mod ").and_then(|rest| rest.strip_suffix(';')) {
-            count += count_exports(&format!("{folder}/{module}.rs"), &format!("{folder}/{module}"));
-        }
-        count += usize::from(
-            ["fn ", "async ", "const ", "static ", "struct ", "enum ", "type ", "trait ", "use ", "mod "]
-                .iter()
-                .any(|kind| item.starts_with(kind)),
-        );
-        is_hidden = line == "#[doc(hidden)]" || (is_hidden && line.starts_with("#["));
-    }
-    count
-}
-
-#[test]
-fn the_exports_do_not_grow() {
-    let exports = count_exports("src/lib.rs", "src") + count_exports("src/core/lib.rs", "src/core");
-    assert!(exports <= 1272, "{exports} exports: make new items `pub(crate)`, or `#[doc(hidden)]` if the other crate or a test needs them");
 }

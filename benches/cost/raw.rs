@@ -14,7 +14,7 @@ const TAIL: usize = 4096;
 #[tokio::main(flavor = "current_thread")]
 pub async fn list(kubeconfig: &Path) {
     // The same kind of connection as in a pass.
-    let client = connect(&Target { kubeconfig: Some(kubeconfig.into()), ..Target::default() }).await.unwrap();
+    let (client, ..) = connect(&Target { kubeconfig: Some(kubeconfig.into()), ..Target::default() }).await.unwrap();
     for plural in ["nodepools", "nodeclaims"] {
         let mut next = None;
         loop {

@@ -26,7 +26,7 @@ use crate::{
     kube::{
         call::chain,
         clock::{Clock, TRUSTED},
-        connect::{ConnectError, Target, reach, reach_with_context},
+        connect::{ConnectError, Target, connect},
         lease::Record,
         session::{Session, SessionSettings},
         stop::{Signal, Stop},
@@ -104,7 +104,7 @@ pub type Lease = Result<Option<Record>, Failure>;
 impl ClusterAccessArgs {
     /// Builds a client from the kubeconfig, and returns it with the API server's URL.
     pub async fn connect(&self) -> Result<(kube::Client, Uri), ConnectError> {
-        reach(&self.target()).await
+        connect(&self.target()).await.map(|(client, server, _)| (client, server))
     }
 
     /// Returns the kubeconfig, context and impersonated user that the flags select.
@@ -133,8 +133,7 @@ impl ClusterAccessArgs {
 
     /// Builds the client for the selected cluster, without sending a request. A failure has exit code 3.
     pub async fn reach(&self, stop: &Stop) -> Result<Connection, CommandError> {
-        let (client, server, context) =
-            reach_with_context(&self.target()).await.map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
+        let (client, server, context) = connect(&self.target()).await.map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
         Ok(Connection {
             client,
             server,
@@ -259,5 +258,3 @@ impl From<Signal> for ExitCode {
         }
     }
 }
-
-pub use crate::compat::cli_connection::*;

@@ -172,7 +172,6 @@ impl NodeFilter {
 }
 
 /// Renders the default screen in a pipe, for tests on simulated clusters.
-#[doc(hidden)]
 pub fn default_nodes_screen(look: &Look, config: &Config) -> String {
     let forecasts = forecast::from_complete_view(look, config);
     render(&NodeList::new(look, forecasts, &NodeFilter::default(), None), Format::Table, Screen::PIPE)

@@ -136,7 +136,6 @@ pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, formatter
 }
 
 /// Renders the default screen in a pipe, for tests on simulated clusters.
-#[doc(hidden)]
 pub fn default_plan_screen(look: &Look, config: &Config) -> String {
     render(&Plan::new(look, from_complete_view(look, config)), false, Format::Table, Screen::PIPE, TimeFormatter::at(look.now))
 }

@@ -194,13 +194,11 @@ pub fn render(status: &Status, format: Format, screen: Screen, formatter: TimeFo
 }
 
 /// Renders the default screen in a pipe, right after a pass, for tests on simulated clusters.
-#[doc(hidden)]
 pub fn default_status_screen(look: &Look, config: &Config) -> String {
     summary::render(&after_pass(look, config), Screen::PIPE)
 }
 
 /// The same for `-o wide`.
-#[doc(hidden)]
 pub fn wide_status_screen(look: &Look, config: &Config) -> String {
     render(&after_pass(look, config), Format::Wide, Screen::PIPE, TimeFormatter { now: look.now, zone: None })
 }

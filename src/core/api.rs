@@ -29,5 +29,3 @@ pub mod time;
 pub mod totals;
 pub mod volume;
 pub mod zone;
-
-pub use crate::compat::api::*;

@@ -215,5 +215,3 @@ impl fmt::Display for Effect {
         formatter.write_str(&self.describe().0)
     }
 }
-
-pub use crate::compat::effect::*;

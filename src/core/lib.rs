@@ -3,7 +3,6 @@
 
 pub mod api;
 pub mod candidates;
-mod compat;
 pub mod effect;
 pub mod headroom;
 pub mod pods;

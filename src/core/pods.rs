@@ -94,7 +94,6 @@ pub fn required_terms(pod: &Pod) -> &[NodeSelectorTerm] {
 }
 
 /// Returns the Node that the Pod's required affinity names by `matchFields`, as that of a DaemonSet's Pod does.
-#[doc(hidden)]
 pub fn pinned_node(pod: &Pod) -> Option<&str> {
     let name = required_terms(pod).first()?.match_fields.as_ref()?.first()?;
     name.values.as_ref()?.first().map(String::as_str)
@@ -135,5 +134,3 @@ pub(crate) fn never_completes(pod: &Pod, now: Time) -> bool {
     let has_run_long = start_time(pod).is_some_and(|started| now - started >= TimeDelta::hours(6));
     runs_to_completion(pod) && has_run_long && controller.is_some_and(|owner| owner.kind != "Job")
 }
-
-pub use crate::compat::pods::*;

@@ -224,5 +224,3 @@ impl Policy {
         self.problems.is_empty()
     }
 }
-
-pub use crate::compat::policy::*;

@@ -11,7 +11,6 @@ pub mod decide;
 mod drain;
 pub mod methods;
 pub mod notice;
-#[doc(hidden)]
 pub mod postponement;
 pub mod records;
 mod recovery;
@@ -24,7 +23,6 @@ pub mod step;
 pub mod surge;
 mod taints;
 
-#[doc(hidden)]
 pub use recovery::advice::without_advice;
 
 #[cfg(test)]

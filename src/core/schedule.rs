@@ -7,5 +7,3 @@ pub mod findings;
 pub mod missed_windows;
 pub mod one_off_window;
 pub mod window;
-
-pub use crate::compat::schedule::*;

@@ -52,12 +52,10 @@ pub enum Unread {
     #[error("{0}")]
     Failed(String),
     /// A pass that took `--rollouts` from the Lease lacks a permission for it. This doesn't fail the pass.
-    #[doc(hidden)]
     #[error("{0}. Scheduled passes use --rollouts, so run this pass with their permissions")]
     Forbidden(String),
     /// The pass has used up its own bytes or time, which says nothing about the objects. For the rules, the data stays
     /// [`Missing`], so none of them can replace it with a default.
-    #[doc(hidden)]
     #[error("{0}")]
     Postponed(String),
 }
@@ -440,5 +438,3 @@ impl Missing {
         if missing.0.is_empty() { Ok(known) } else { Err(missing) }
     }
 }
-
-pub use crate::compat::view::*;

@@ -107,7 +107,6 @@ pub enum CallError {
     #[error("{0}")]
     NoLease(&'static str),
     /// The lists of the pass together exceed one of [`super::limits`].
-    #[doc(hidden)]
     #[error("{0}")]
     LimitOfPass(String),
 }
@@ -373,5 +372,3 @@ fn status_error(code: u16, headers: &HeaderMap, body: &[u8]) -> CallError {
     let seconds = headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.trim().parse().ok());
     CallError::Status { code, words: one_line(&text).into_owned(), retry_after: seconds.map(Duration::from_secs) }
 }
-
-pub use crate::compat::kube_call::*;

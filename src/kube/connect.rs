@@ -84,19 +84,11 @@ impl From<KubeconfigError> for ConnectError {
     }
 }
 
-/// Creates a client for the cluster. Sends no request yet, but may run the user's exec plugin. Needs a Tokio runtime.
-pub async fn connect(target: &Target) -> Result<Client, ConnectError> {
-    reach(target).await.map(|(client, _)| client)
-}
-
-/// Creates a client, and returns it with the URL of its server, for use in messages.
-pub async fn reach(target: &Target) -> Result<(Client, Uri), ConnectError> {
-    reach_with_context(target).await.map(|(client, server, _)| (client, server))
-}
-
 /// Creates a client, and returns it with the URL of its server and the name of the kubeconfig context that it uses.
 /// There is no context if the client uses the Pod's ServiceAccount.
-pub async fn reach_with_context(target: &Target) -> Result<(Client, Uri, Option<String>), ConnectError> {
+///
+/// Sends no request yet, but may run the user's exec plugin. Needs a Tokio runtime.
+pub async fn connect(target: &Target) -> Result<(Client, Uri, Option<String>), ConnectError> {
     tls::choose_provider();
     let (mut config, context) = configure(target).await?;
     plugin::resolve(&mut config.auth_info).await?;
@@ -141,14 +133,6 @@ fn client_with_nodelay(config: Config) -> kube::Result<Client> {
 pub fn of_own_pod(target: &Target) -> Option<Config> {
     let is_chosen = std::env::var_os("KUBECONFIG").is_some_and(|paths| !paths.is_empty());
     Config::incluster().ok().filter(|_| !is_chosen && target.kubeconfig.is_none() && target.context.is_none())
-}
-
-/// Returns the name of the selected kubeconfig context, for messages, or "of this Pod" if there is none.
-#[deprecated = "reads the kubeconfig again, which fails for a pipe"]
-pub fn cluster_name(target: &Target) -> String {
-    let current = || read_kubeconfig(target.kubeconfig.as_deref()).ok()?.current_context;
-    let context = target.context.clone().or_else(current).filter(|_| of_own_pod(target).is_none());
-    context.unwrap_or_else(|| "of this Pod".into())
 }
 
 /// Loads the client configuration, including its proxy. Also returns the name of the kubeconfig context, or `None` for

@@ -188,7 +188,5 @@ fn truncate_at_char_boundary(text: &str, bytes: usize) -> &str {
     &text[..text.floor_char_boundary(bytes)]
 }
 
-pub use crate::compat::kube_events::*;
-
 #[cfg(test)]
 mod tests;

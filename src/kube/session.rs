@@ -215,5 +215,3 @@ impl Cluster for Session {
         }
     }
 }
-
-pub use crate::compat::kube_session::*;

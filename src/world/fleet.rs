@@ -230,10 +230,8 @@ pub struct WorkloadSpec {
     /// The value of `noderotation.io/move`. With `rollout` it is a Deployment, and with `drain` its Pods are protected.
     pub moves_by: Option<&'static str>,
     /// Whether its Pods have `do-not-disrupt`.
-    #[doc(hidden)]
     pub is_protected: bool,
     /// Whether its Pods prefer different Nodes: a spread constraint by hostname with `ScheduleAnyway`.
-    #[doc(hidden)]
     pub spreads: bool,
 }
 
@@ -389,5 +387,3 @@ impl Model {
 pub(super) fn seconds(count: i64) -> TimeDelta {
     TimeDelta::seconds(count)
 }
-
-pub use crate::compat::world_fleet::*;

@@ -153,5 +153,3 @@ impl fmt::Display for Event {
         self.serialize(formatter)
     }
 }
-
-pub use crate::compat::world_history::*;

@@ -39,7 +39,6 @@ mod karpenter;
 mod merge;
 mod outages;
 mod placeholders;
-#[doc(hidden)]
 pub mod pod_fault;
 pub mod pod_template;
 pub mod pods;
@@ -298,8 +297,6 @@ impl World {
         self.note_change();
     }
 }
-
-pub use crate::compat::world_models::*;
 
 #[cfg(test)]
 mod tests;

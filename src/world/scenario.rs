@@ -300,7 +300,6 @@ impl Scenario {
 
 #[cfg(test)]
 mod odd_pods;
-pub use crate::compat::world_scenario::*;
 
 #[cfg(test)]
 mod tests;

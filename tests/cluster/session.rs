@@ -35,7 +35,7 @@ async fn lease(passes: &Passes) -> Value {
 
 pub async fn edge_cases(passes: &Passes) {
     let kubeconfig = passes.plane.kubeconfig_for(NAMESPACE, keys::PROGRAM).await.unwrap();
-    let client = connect(&Target { kubeconfig: Some(kubeconfig), ..Target::default() }).await.unwrap();
+    let (client, ..) = connect(&Target { kubeconfig: Some(kubeconfig), ..Target::default() }).await.unwrap();
     // A new Lease, because one without a time counts from its creation.
     passes.delete_lease().await;
     leases(passes, &client).await;

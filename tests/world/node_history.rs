@@ -119,7 +119,7 @@ fn a_full_history_drops_its_oldest_nodes_and_no_window() {
     let window = Window { opens_at: minute(0), closes_at: minute(1), once: false, tally: Default::default(), held: 0 };
     let mut history = History { windows: vec![window; 7], nodes_since: Some(minute(0)), ..History::default() };
     (1..=1000).for_each(|number| history.record_replacement(&format!("web-{number}"), minute(number)));
-    let text = history.into_annotation();
+    let text = history.into_annotation(&Default::default());
     let stored: History = serde_json::from_str(&text).unwrap();
     assert!((MOST_BYTES - 100..=MOST_BYTES).contains(&text.len()));
     assert_eq!(stored.windows.len(), 7);

@@ -15,7 +15,6 @@ use crate::api::{
 mod ours;
 mod owner;
 
-#[doc(hidden)]
 pub use ours::closing_time;
 pub use ours::{closing_at, for_drift, has_ours, lookalikes, of_others, ours};
 pub use owner::{Obstacle, PutBack, obstacle};
@@ -84,7 +83,6 @@ fn is_default(entries: &[Value]) -> bool {
 }
 
 /// Whether an entry limits every kind of disruption. The CRD of Karpenter 1.16 fills in `reasons` if they are omitted.
-#[doc(hidden)]
 pub fn has_all_reasons(entry: &Value) -> bool {
     entry["reasons"]
         .as_array()

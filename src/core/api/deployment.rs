@@ -62,13 +62,11 @@ impl From<Object> for Deployment {
 
 impl Deployment {
     /// Returns `spec.selector`.
-    #[doc(hidden)]
     pub fn selector(&self) -> Option<LabelSelector> {
         serde_json::from_str(self.metadata.annotation(SELECTOR)?).ok()?
     }
 
     /// Sets `spec.selector`.
-    #[doc(hidden)]
     pub fn with_selector(mut self, selector: Option<&LabelSelector>) -> Self {
         self.metadata.annotations.insert(SELECTOR.into(), serde_json::to_string(&selector).unwrap_or_default());
         self
@@ -315,5 +313,3 @@ impl Deployment {
         }
     }
 }
-
-pub use crate::compat::api_deployment::*;

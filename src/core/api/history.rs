@@ -135,11 +135,9 @@ pub struct Tally {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub yielded: Vec<Yield>,
     /// Whether the NodePool was halted.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub halted: bool,
     /// The first few workloads that were broken after their move.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub broken: Vec<String>,
 }
@@ -182,7 +180,6 @@ pub struct Rollout {
     /// How many nodes were left at its end, because the request was withdrawn or repeated.
     pub left: u32,
     /// How many nodes from before a drift have not drifted. If there are more later, the change was withdrawn.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unaffected: Option<u32>,
 }
@@ -273,13 +270,9 @@ impl History {
         self.nodes_since = self.nodes_since.map(|since| since.max(time));
     }
 
-    /// Serializes the history for its annotation, dropping the oldest windows until it fits the size limit.
-    pub fn into_annotation(self) -> String {
-        self.into_annotation_with(&Unsolved::default())
-    }
-
-    /// The same, with the other fields of the annotation.
-    pub(crate) fn into_annotation_with(mut self, unsolved: &Unsolved) -> String {
+    /// Serializes the history and the unsolved problems for their annotation, dropping the oldest windows until it fits
+    /// the size limit.
+    pub fn into_annotation(mut self, unsolved: &Unsolved) -> String {
         #[derive(Serialize)]
         struct Annotation<'a> {
             #[serde(flatten)]

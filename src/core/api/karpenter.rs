@@ -140,7 +140,6 @@ pub struct NodePoolStatus {
     pub resources: RawResources,
     pub conditions: Vec<Condition>,
     /// The `metadata.generation` of the NodeClass. Early versions of Karpenter don't report it.
-    #[doc(hidden)]
     #[serde(rename = "nodeClassObservedGeneration", skip_serializing_if = "Option::is_none")]
     pub node_class_generation: Option<i64>,
 }
@@ -272,7 +271,6 @@ impl NodePool {
 
     /// Returns when the NodePool should be Ready again, if Karpenter has only just begun to reconcile an edit of it or of
     /// its NodeClass.
-    #[doc(hidden)]
     pub fn reconciling_until(&self, now: Time) -> Option<Time> {
         let ready =
             self.status.conditions.iter().find(|condition| condition.kind == "Ready" && condition.reason == "ReconcilingDependents")?;
@@ -346,7 +344,6 @@ impl NodeClaim {
     }
 
     /// Returns when Karpenter forces the drain of a deleted NodeClaim to end, or `None` without a grace period.
-    #[doc(hidden)]
     pub fn forced_at(&self) -> Option<Time> {
         Some(later(self.metadata.deletion_timestamp?, self.spec.grace()?))
     }
@@ -382,8 +379,6 @@ impl NodeClaimSpec {
         self.node_class_ref.group == "eks.amazonaws.com"
     }
 }
-
-pub use crate::compat::api_karpenter::*;
 
 #[cfg(test)]
 mod tests {

@@ -39,9 +39,7 @@ keys! {
     LAST_SHORTAGE_AT = "noderotation.io/last-shortage-at", "NodePool", "RFC 3339", "With `maxSurge`: when an attempt last failed for lack of capacity. This doesn't pause the NodePool.";
     LAST_FAILURE = "noderotation.io/last-failure", "NodePool", "JSON", "Why the last attempt by placeholder failed, for `status`.";
     REJECTIONS = "noderotation.io/rejections", "NodePool", "JSON", "Due NodeClaims for which the API server rejects a dry run, with the first errors, for `status`, `plan` and `nodes`. At most 16 KiB.";
-    #[doc(hidden)]
     ALERTED_AT = "noderotation.io/alerted-at", "NodePool", "RFC 3339", "When a previously healthy workload first went down in this window. The gate `time-to-act` counts from here.";
-    #[doc(hidden)]
     POSTPONED_SINCE = "noderotation.io/postponed-since", "NodePool", "RFC 3339", "Since when every pass has reached one of its limits before it was done with this NodePool.";
     NO_NODE_AT = "noderotation.io/no-node-at", "NodePool", "RFC 3339", "When an attempt last failed without any new node. The next success removes it.";
     LAST_ROTATION_AT = "noderotation.io/last-rotation-at", "NodePool", "RFC 3339", "When the last rotation succeeded. `cooldownAfter` counts from here.";
@@ -50,7 +48,6 @@ keys! {
     WINDOW_SETTLED_AT = "noderotation.io/window-settled-at", "NodePool", "RFC 3339, policy UID/generation", "The time up to which missed windows have been counted, and under which policy.";
     HISTORY = "noderotation.io/history", "NodePool", "JSON", "Recent windows, replaced nodes, restarts, drift replacements and missed passes, the next expiration times, and unsolved problems. At most 32 KiB.";
     FREEZE = "noderotation.io/freeze", "NodePool, Lease", "RFC 3339", "Set by a user: no rotation starts before this time. On the Lease, it pauses all NodePools.";
-    #[doc(hidden)]
     FREEZE_REASON = "noderotation.io/freeze-reason", "NodePool, Lease", "RFC 3339, a space, text", "Set by `freeze --reason`: why the freeze that ends at this time was set. Only `status` reads it.";
     OPEN = "noderotation.io/open", "NodePool", "RFC 3339/RFC 3339", "Set by a user: a one-off window of at most 24 hours. A pass removes it after it ends.";
     ABORT = "noderotation.io/abort", "NodePool", "NodeClaim name, …", "Set by a user: the rotations of these NodeClaims are rolled back, unless their drains have started.";
@@ -64,13 +61,10 @@ keys! {
     HASH_WAS = "noderotation.io/hash-was", "NodeClaim", "version/hash", "The value of `karpenter.sh/nodepool-hash` before the NodeClaim was marked.";
     STATE = "noderotation.io/state", "NodeClaim", "`pending`, `draining`, `failed`, `expired`", "The state of the rotation. `expired` means that something other than noderotation deleted the NodeClaim.";
     STARTED_AT = "noderotation.io/started-at", "NodeClaim", "RFC 3339", "`readyTimeout` counts from here.";
-    #[doc(hidden)]
     AWAITING_JOBS = "noderotation.io/awaiting-jobs", "NodeClaim", "RFC 3339", "While this equals `started-at`, the node is cordoned until its Jobs have finished, and `readyTimeout` doesn't apply.";
     FAILED_AT = "noderotation.io/failed-at", "NodeClaim", "RFC 3339", "`retryBackoff` counts from here.";
-    #[doc(hidden)]
     BACKED_OFF_AT = "noderotation.io/backed-off-at", "NodeClaim", "RFC 3339", "While this equals `failed-at`, the last rotation was canceled, and doesn't count as a failure.";
     RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "The number of failed attempts.";
-    #[doc(hidden)]
     DRIFTED_REPLACEMENT = "noderotation.io/drifted-replacement", "NodeClaim", "NodeClaim name", "The replacement whose drift canceled an attempt. That happens only once.";
     FAILED_ATTEMPT = "noderotation.io/failed-attempt", "NodeClaim", "JSON", "After a failed rollout, and from the second failed attempt on: why the last attempt failed. Or that a timeout was excused, so that the next one fails.";
     SURGE_CLAIM = "noderotation.io/surge-claim", "NodeClaim", "NodeClaim name", "The replacement NodeClaim.";

@@ -112,9 +112,7 @@ pub struct ContainerStatus {
     pub image: String,
     pub resources: Option<ResourceRequirements>,
     pub state: Option<ContainerState>,
-    #[doc(hidden)]
     pub last_state: Option<ContainerState>,
-    #[doc(hidden)]
     pub restart_count: i32,
 }
 
@@ -122,11 +120,9 @@ pub struct ContainerStatus {
 #[serde(default)]
 pub struct ContainerState {
     pub waiting: Option<ContainerStateWaiting>,
-    #[doc(hidden)]
     pub terminated: Option<ContainerStateTerminated>,
 }
 
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ContainerStateTerminated {
@@ -144,7 +140,6 @@ pub struct ContainerStateWaiting {
 
 impl Pod {
     /// Returns why a Pod with `do-not-disrupt` can't start, such as `ImagePullBackOff`. It then never completes.
-    #[doc(hidden)]
     pub fn start_error(&self) -> Option<&str> {
         let status = self.status.as_ref()?;
         if status.phase.as_deref() != Some("Pending") || self.metadata.annotation(keys::DO_NOT_DISRUPT).is_none() {

@@ -63,7 +63,6 @@ fn is_unprintable(letter: char) -> bool {
 }
 
 /// Lists the first `most` items and counts the rest: `a, b, and 3 more`.
-#[doc(hidden)]
 pub fn list_first(items: impl IntoIterator<Item: Display, IntoIter: ExactSizeIterator>, most: usize) -> String {
     first_of(items, most, [", "; 2])
 }

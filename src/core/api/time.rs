@@ -152,8 +152,6 @@ pub fn later(instant: Time, span: TimeDelta) -> Time {
     instant.checked_add_signed(span).unwrap_or(if span < TimeDelta::zero() { Time::MIN_UTC } else { Time::MAX_UTC })
 }
 
-pub use crate::compat::api_time::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -438,7 +438,7 @@ fn add_outcomes_to_history<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIte
             Ended::Expired => {}
         }
     }
-    patch.note(meta, keys::HISTORY, Some(history.into_annotation_with(&Unsolved::of(meta))))
+    patch.note(meta, keys::HISTORY, Some(history.into_annotation(&Unsolved::of(meta))))
 }
 
 /// Builds the patch that replaces the history with `to`, and adds the expired nodes and forced drains to the totals.

@@ -132,5 +132,3 @@ pub(crate) fn exhausted_at(budget: &PodDisruptionBudget) -> Option<Time> {
     let used_up = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.status == "False");
     used_up.map(|condition| from_api(&condition.last_transition_time))
 }
-
-pub use crate::compat::pods_budgets::*;

@@ -181,7 +181,6 @@ pub fn describe(held: &[HeldPod<'_>]) -> String {
 }
 
 /// Returns the first Pod, as `namespace/name`, in a message that quotes [`describe`]. A forecast keeps only that message.
-#[doc(hidden)]
 pub fn first_described(message: &str) -> Option<&str> {
     let mut after_pod = message.split(" Pod ").skip(1).filter_map(|rest| rest.split([' ', ':']).next());
     after_pod.find(|word| word.contains('/'))

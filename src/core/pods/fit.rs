@@ -21,13 +21,6 @@ use crate::api::{
     quantity::{Quantity, Resources},
 };
 
-/// Returns the first reason why `host` can't take all `moving` Pods, or `None` if it can. `there` are its current Pods,
-/// and `namespace` is noderotation's.
-pub fn misfit(moving: &[&Pod], host: &Node, there: &[Pod], namespace: &str) -> Option<String> {
-    let there = staying(there, namespace);
-    lack_of_slots(moving.len(), host, &there).or_else(|| first_refusal(moving, host, &there))
-}
-
 /// Returns the first of the `moving` Pods that can't run on `host` beside the Pods `there`, with the reason.
 pub(crate) fn first_refusal(moving: &[&Pod], host: &Node, there: &[&Pod]) -> Option<String> {
     moving.iter().find_map(|pod| {
@@ -184,7 +177,6 @@ fn spreads_against_sharing(pod: &Pod) -> impl Iterator<Item = &TopologySpreadCon
 }
 
 /// Whether a preferred affinity of `pod` draws `other` to its node.
-#[doc(hidden)]
 pub fn attracts(pod: &Pod, other: &Pod) -> bool {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_affinity.as_ref());
     let preferred =
@@ -225,7 +217,6 @@ pub fn spreads_over_zones(pod: &Pod) -> bool {
 }
 
 /// Returns the topology keys of a Pod's spread constraints and anti-affinity, required or preferred.
-#[doc(hidden)]
 pub fn spread_keys(pod: &Pod) -> impl Iterator<Item = &str> {
     let constraints = pod.spec.iter().flat_map(|spec| spec.topology_spread_constraints.iter().flatten());
     let spread = constraints.map(|constraint| constraint.topology_key.as_str());
@@ -276,5 +267,3 @@ pub fn holds(requirement: &NodeSelectorRequirement, labels: &StringMap) -> bool 
 pub fn admits(operator: &str, values: &[String], value: Option<&String>) -> bool {
     labels::admits(operator, values, value).unwrap_or(true)
 }
-
-pub use crate::compat::pods_fit::*;

@@ -92,5 +92,3 @@ fn entries(pod: &Pod) -> usize {
     let lists = [terms(pod), tolerations, spec.containers.len(), length(&spec.init_containers), host_ports(pod).count()];
     values.chain(apart).chain(spread).chain(lists).sum()
 }
-
-pub use crate::compat::pods_limits::*;

@@ -151,7 +151,5 @@ pub fn pins_to_nodes(terms: &[NodeSelectorTerm], node: Option<&str>) -> bool {
     terms.peek().is_some() && terms.all(|term| term.match_fields.iter().chain(&term.match_expressions).flatten().any(names))
 }
 
-pub use crate::compat::pods_requests::*;
-
 #[cfg(test)]
 mod tests;

@@ -121,5 +121,3 @@ impl std::fmt::Display for Rules<'_> {
         write!(formatter, "{}", requirements.chain(label).collect::<Vec<_>>().join(" and "))
     }
 }
-
-pub use crate::compat::pods_template::*;

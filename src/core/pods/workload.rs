@@ -152,10 +152,8 @@ pub struct Replicas {
     /// The terminating Pods. Here `created` is the end of the grace period.
     pub terminating: Vec<Unready>,
     /// When each Ready Pod was created, and when it last became Ready.
-    #[doc(hidden)]
     pub ready_times: Vec<(Time, Time)>,
     /// The Pods with a container that has restarted at least twice. They may be Ready now.
-    #[doc(hidden)]
     pub restarted: Vec<Unready>,
 }
 
@@ -178,10 +176,8 @@ pub struct Unready {
     /// Why the Pod isn't Ready, from its status.
     pub reason: String,
     /// When its kubelet accepted it, or else when it was created.
-    #[doc(hidden)]
     pub started: Time,
     /// When it last lost its readiness; `None` if it has never been Ready.
-    #[doc(hidden)]
     pub lost_at: Option<Time>,
 }
 

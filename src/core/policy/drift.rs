@@ -133,5 +133,3 @@ fn advise_setting(field: &str, settings: &Settings) -> String {
 fn describe_other_budgets(pool: &NodePool) -> &'static str {
     if budget::obstacle(pool).is_some() { "its other entries" } else { "the default {nodes: 10%}" }
 }
-
-pub use crate::compat::policy_drift::*;

@@ -21,10 +21,8 @@ pub struct Numbers {
     pub drifted: usize,
     pub held: usize,
     /// The number of frozen NodePools.
-    #[doc(hidden)]
     pub frozen: usize,
     /// The number of halted NodePools.
-    #[doc(hidden)]
     pub halted: usize,
 }
 

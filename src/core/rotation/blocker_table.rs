@@ -36,13 +36,9 @@ pub enum Urgency {
     LastAttempt,
     /// It has no deadline, and has been due for two windows.
     TwoWindows,
-    #[deprecated = "no blocker is overridden for this reason"]
-    OnlyUnreadyPods,
     /// A user has requested the node since the NodePool's last failure.
-    #[doc(hidden)]
     RequestedSinceFailure,
     /// A user has requested the node, and it runs unready Pods of a late or broken workload.
-    #[doc(hidden)]
     RequestedForRepair,
 }
 
@@ -164,8 +160,6 @@ macro_rules! blockers {
         $($kind:ident as $code:ident, $name:literal, $shown:ident, [$($act:ident),*], $yields:expr, $ends:ident, $check:expr, $remedy:expr;)*
     ) => {
         /// The kind of a blocker, as the rules know it. Each has its own row.
-        #[doc(hidden)]
-        #[non_exhaustive]
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum BlockerKind { $(#[doc = $name] $kind,)* }
 
@@ -375,14 +369,11 @@ impl BlockerKind {
 
 impl BlockerCode {
     /// A command has no step for the NodePool.
-    #[doc(hidden)]
     pub const NOT_EVALUATED: Self = Self::Refused;
     /// Broken workloads have their Pods again, and only have to stay Ready.
-    #[doc(hidden)]
     pub const REPAIRED: Self = Self::Settling;
 
     /// Returns what to show for a stored name. Earlier versions stored the name of a shared code for each of its kinds.
-    #[doc(hidden)]
     pub fn label(self) -> &'static str {
         match self {
             Self::CanaryPending => "the wait for the outcome of earlier drains",

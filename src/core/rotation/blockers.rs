@@ -29,5 +29,3 @@ pub(super) mod unrecovered_workloads;
 pub(super) mod urgency;
 pub(super) mod volumes;
 mod waiver;
-
-pub use crate::compat::rotation_blockers::*;

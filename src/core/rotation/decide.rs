@@ -39,7 +39,6 @@ use crate::{
 
 mod queue;
 
-#[doc(hidden)]
 pub use queue::Allowance;
 use queue::{Place, Queue};
 
@@ -67,18 +66,13 @@ pub const ROUNDS: usize = 24;
 /// Decides the next step of every NodePool. One whose rotations need data which the View lacks gets an error instead, and
 /// one whose search does starts only nodes that it has checked.
 pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
-    decide_with(&records::read(view), view, now, config, schedules)
-}
-
-/// Decides the next step of every NodePool like [`decide`], but reuses the stored state already parsed into `records`.
-pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
-    let mut draft = Draft::new(records, view, config, schedules, &|_| true);
+    let records = records::read(view);
+    let mut draft = Draft::new(&records, view, config, schedules, &|_| true);
     draft.update(view, now);
     draft.finish(view, now)
 }
 
 /// A decision whose facts are still being read, for a few NodePools at a time.
-#[doc(hidden)]
 pub struct Draft<'a> {
     records: &'a Records,
     config: &'a Config,
@@ -94,7 +88,6 @@ pub struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    #[doc(hidden)]
     pub fn new(
         records: &'a Records,
         view: &View,
@@ -108,7 +101,6 @@ impl<'a> Draft<'a> {
     }
 
     /// Decides the NodePools whose facts have just been read, or at first all of them.
-    #[doc(hidden)]
     pub fn update(&mut self, view: &View, now: Time) {
         let claims = claims_by_pool(view);
         for name in std::mem::take(&mut self.outdated) {
@@ -120,7 +112,6 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns the facts to read before the next update, or `None` if the decision can be finished.
-    #[doc(hidden)]
     pub fn next_needs(&mut self, allowance: Allowance, now: Time) -> Option<BTreeSet<Need>> {
         let (pools, needs) = self.queue.next_round(allowance, postponement::pass_number(now, self.config.cadence))?;
         self.outdated = pools;
@@ -128,7 +119,6 @@ impl<'a> Draft<'a> {
     }
 
     /// Applies the limits of the whole cluster to the plans, and adds the sweep.
-    #[doc(hidden)]
     pub fn finish(self, view: &View, now: Time) -> Decision {
         let mut decision = Decision { needs: self.queue.needs(), ..Decision::default() };
         let mut steps = BTreeMap::new();

@@ -64,13 +64,10 @@ pub struct Notice {
     /// The blocker whose detail the message includes, so that a screen can show just one of the two.
     pub explains: Option<BlockerCode>,
     /// The NodeClaim that it is about, if the subject has more than that name.
-    #[doc(hidden)]
     pub about_claim: Option<String>,
     /// Whether a rotation in flight shows this message as what it waits for.
-    #[doc(hidden)]
     pub is_awaited: bool,
     /// The sentences of `NodeHeld` before and after its outlook, between which commands put their estimate.
-    #[doc(hidden)]
     pub around_outlook: Option<Box<(String, String)>>,
 }
 
@@ -122,7 +119,6 @@ impl Notice {
     }
 
     /// Whether it is about repaired workloads, which only have to stay Ready.
-    #[doc(hidden)]
     pub fn is_settling(&self) -> bool {
         self.explains == Some(BlockerCode::REPAIRED)
     }

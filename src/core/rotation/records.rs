@@ -4,7 +4,6 @@
 pub mod canary;
 pub mod flights;
 pub mod moved;
-#[doc(hidden)]
 pub mod watch;
 
 use std::{
@@ -78,11 +77,6 @@ pub struct Baseline {
     pub since: Time,
     /// When a pass first found the NodeClaim gone.
     pub ended: Option<Time>,
-    /// Whether no canary with a workload has passed yet for this drain.
-    #[deprecated = "no rule reads it from a baseline"]
-    pub is_canary: bool,
-    #[deprecated = "a broken workload leaves its drain's entry"]
-    pub is_overdue: bool,
 }
 
 /// Parses and indexes the annotations of all NodePools.
@@ -157,7 +151,6 @@ impl OfPool {
 
 impl Baseline {
     /// Returns one baseline (the Ready Pod count before the drain) for each workload of this drain.
-    #[expect(deprecated, reason = "the fields need a value")]
     pub fn all_of<'a>(claim: &str, drained: &'a Drained) -> impl Iterator<Item = Self> + use<'a> {
         let claim = Arc::from(claim);
         drained.workloads.iter().map(move |(workload, ready)| Self {
@@ -166,8 +159,6 @@ impl Baseline {
             ready: *ready,
             since: drained.since,
             ended: drained.ended,
-            is_canary: drained.is_canary,
-            is_overdue: drained.overdue.is_some(),
         })
     }
 }

@@ -4,18 +4,15 @@ pub(super) mod assessment;
 pub(super) mod drain_warnings;
 pub mod estimate;
 pub(super) mod events;
-#[doc(hidden)]
 pub mod failed_rollouts;
 pub mod force;
 pub mod history;
-#[doc(hidden)]
 pub mod incident;
 pub(super) mod missed_windows;
 pub(super) mod next_start;
 pub(super) mod one_off_window;
 pub(super) mod pace;
 pub(super) mod preview;
-#[doc(hidden)]
 pub mod problems;
 mod repairs;
 pub(super) mod restart;

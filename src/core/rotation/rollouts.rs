@@ -65,7 +65,6 @@ impl Record {
     }
 
     /// The same for a record that began no later than `latest`.
-    #[doc(hidden)]
     pub fn read(claim: &NodeClaim, latest: Time) -> Option<Self> {
         let text = claim.metadata.annotation(keys::ROLLOUTS).filter(|_| State::of(&claim.metadata) == State::Pending)?;
         // Anyone who may annotate the NodeClaim can write it, so it is validated.
@@ -375,11 +374,6 @@ fn is_rejected(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> bool {
     matches!(context.view.dry_run(opted.roll_out(context.now)), Ok(Answer::Refused { .. }))
 }
 
-/// Returns why a Deployment on this node can't move by a rollout now, but may later; `None` if there is none.
-pub fn passing_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
-    Ok(find_hold(context, claim)?.map(|hold| hold.detail))
-}
-
 /// Returns the first Deployment on the node whose rollout has failed recently, and that has not opted out since.
 fn first_failed<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Option<OptedIn<'a>>, Missing> {
     let failed = recently_failed(context, claim);
@@ -476,5 +470,3 @@ fn exposed_pods(context: &PoolContext<'_>, workload: &Workload, pod: &Pod) -> Re
 
 /// The advice for a Deployment that has not opted in. Its strategy is unknown, because that needs further permissions.
 const ROLLOUTS: &str = "A Deployment with the strategy RollingUpdate can also move by a rollout (docs/workloads.md)";
-
-pub use crate::compat::rotation_rollouts::*;

@@ -128,7 +128,6 @@ impl Step {
     }
 
     /// Whether an Event says what this rotation waits for, as after [`Command::waiting_on`].
-    #[doc(hidden)]
     pub fn reports_wait_of(&self, flight: &InFlight) -> bool {
         self.events().any(|event| event.is_awaited && event.message == flight.waiting_for)
     }

@@ -171,7 +171,5 @@ impl<'a> PoolCheck<'a> {
     }
 }
 
-pub use crate::compat::schedule_findings::*;
-
 #[cfg(test)]
 mod tests;

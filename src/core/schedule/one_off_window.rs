@@ -24,5 +24,3 @@ pub fn read(pool: &Meta) -> Option<Occurrence> {
 pub fn annotation(window: Occurrence) -> String {
     format!("{}/{}", to_annotation(window.start), to_annotation(window.end))
 }
-
-pub use crate::compat::schedule_one_off_window::*;

@@ -51,7 +51,6 @@ pub struct Record {
     pub freeze: Option<String>,
     pub freezes_seen: Seen,
     /// The stored reason for the freeze of all NodePools.
-    #[doc(hidden)]
     pub freeze_reason: Option<String>,
 }
 

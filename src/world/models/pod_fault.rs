@@ -53,7 +53,6 @@ pub enum FaultyNodes {
 
 impl World {
     /// Injects this fault, or ends the present one.
-    #[doc(hidden)]
     pub fn set_pod_fault(&mut self, fault: Option<PodFault>) {
         self.pod_fault = fault;
     }
@@ -84,7 +83,6 @@ impl World {
     }
 
     /// Makes a Pod unready because its container has exited, and counts the restart.
-    #[doc(hidden)]
     pub fn exit_container(&mut self, id: u32) {
         self.set_ready(id, false);
         let Some(status) = self.pods.get_mut(&id).and_then(|pod| pod.object.status.as_mut()) else { return };

@@ -116,5 +116,3 @@ pub(super) fn pod_status(phase: &str, is_ready: bool, since: Time) -> PodStatus 
     };
     PodStatus { phase: Some(phase.into()), conditions: Some(vec![ready].into()), ..PodStatus::default() }
 }
-
-pub use crate::compat::world_models_pod_template::*;

@@ -70,7 +70,6 @@ pub struct Forecast {
     #[serde(skip)]
     pub label_without_effect: Option<String>,
     /// When the assumed new node image (AMI) makes all nodes drift.
-    #[doc(hidden)]
     #[serde(skip)]
     pub new_ami_at: Option<Time>,
 }

@@ -314,5 +314,3 @@ fn median_launch_time(claims: &[&Shared<NodeClaim>]) -> Option<TimeDelta> {
     starts.sort_unstable();
     starts.get(starts.len() / 2).map(|median| TimeDelta::seconds((median + 29) / 30 * 30))
 }
-
-pub use crate::compat::world_scenario_objects::*;

@@ -43,5 +43,3 @@ pub fn by_workload<'a>(pools: impl Iterator<Item = (&'a [Occurrence], [&'a [Work
     }
     all.into_values().collect()
 }
-
-pub use crate::compat::world_scenario_outages::*;

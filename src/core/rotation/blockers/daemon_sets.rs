@@ -70,12 +70,7 @@ pub fn override_reason(
     let is_ending = later(context.now, context.config.cadence * LAST_PASSES) >= end;
     for &urgency in BlockerKind::DaemonSetNotReady.overridden_by() {
         let has_waited = match urgency {
-            #[expect(deprecated, reason = "the match is exhaustive")]
-            Urgency::Requested
-            | Urgency::RequestedSinceFailure
-            | Urgency::RequestedForRepair
-            | Urgency::TwoWindows
-            | Urgency::OnlyUnreadyPods => true,
+            Urgency::Requested | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair | Urgency::TwoWindows => true,
             // The canary tests the AMI for all other nodes.
             Urgency::Backlog => !verdict.needs_canary() && context.now - started >= context.derivation.provisioning_estimate(),
             Urgency::LastChance | Urgency::LastAttempt => is_ending || new_nodes::is_ready_for(context, new, settings.settle_timeout),
@@ -86,5 +81,3 @@ pub fn override_reason(
     }
     Ok(None)
 }
-
-pub use crate::compat::rotation_blockers_daemon_sets::*;

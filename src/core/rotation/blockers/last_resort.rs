@@ -22,10 +22,8 @@ pub enum LastResort {
     /// It is not drained.
     None,
     /// It is cordoned earlier, and replaced when its Jobs have finished.
-    #[doc(hidden)]
     AfterJobs,
     /// It is drained before it expires, and a request doesn't make that sooner.
-    #[doc(hidden)]
     OnlyBeforeExpiration,
 }
 

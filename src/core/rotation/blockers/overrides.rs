@@ -29,8 +29,6 @@ pub fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgenc
         Urgency::Requested => context.rules().is_asked_for(claim),
         Urgency::RequestedSinceFailure => is_requested_since_failure(context, claim),
         Urgency::RequestedForRepair => is_requested_for_repair(context, claim),
-        #[expect(deprecated, reason = "the match is exhaustive")]
-        Urgency::OnlyUnreadyPods => false,
         _ if is_in_one_off_window(context) && !started_in_regular_window(context, claim) => false,
         Urgency::LastChance => urgency::is_last_chance(context, claim),
         Urgency::Backlog => last_moment::has_come(context, claim)?,
@@ -72,8 +70,6 @@ pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &
         Urgency::Requested | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair => "a user requested it",
         Urgency::LastChance | Urgency::Backlog => "it would otherwise risk expiring",
         Urgency::TwoWindows => "it never expires and has been due for two windows",
-        #[expect(deprecated, reason = "the match is exhaustive")]
-        Urgency::OnlyUnreadyPods => "it runs only unready Pods of the affected workloads",
         Urgency::LastAttempt => "a retry would be too late for its expiration",
     };
     override_event_because(context, claim, safeguard, why)

@@ -245,5 +245,3 @@ impl ExamplePod<'_> {
         }
     }
 }
-
-pub use crate::compat::rotation_blockers_ready_replicas::*;

@@ -99,15 +99,12 @@ pub struct Halt {
     pub why: String,
     pub cause: Cause,
     /// Identifies the NodePool's template and NodeClass at the time of the failure.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<String>,
     /// Whether a broken workload has only recovered because its Pods were moved back to old nodes.
-    #[doc(hidden)]
     #[serde(rename = "movedBack", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_moved_back: bool,
     /// Whether a broken workload has become too large to watch. Only a retry ends the halt then.
-    #[doc(hidden)]
     #[serde(rename = "unwatched", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unwatched: bool,
 }

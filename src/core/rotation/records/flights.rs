@@ -1,7 +1,5 @@
 //! Lists Karpenter's Nodes in all NodePools, and which of them are being replaced or deleted.
 
-use std::collections::BTreeMap;
-
 use rustc_hash::FxHashMap;
 
 use crate::{
@@ -10,9 +8,6 @@ use crate::{
 };
 
 /// The replacement state of each Node, by name. It is `None` for a Node that is not being replaced.
-pub type Nodes = BTreeMap<String, Option<Flight>>;
-
-/// The replacement state of each Node, in a form that is faster to search than [`Nodes`].
 ///
 /// Rules look up the node of each Pod of each moved workload. It is never iterated, so its order can't affect them.
 #[derive(Debug, Clone, Default)]
@@ -28,12 +23,6 @@ impl Index {
     /// Whether a NodeClaim has this Node.
     pub fn contains_key(&self, node: &str) -> bool {
         self.get(node).is_some()
-    }
-}
-
-impl FromIterator<(String, Option<Flight>)> for Index {
-    fn from_iter<I: IntoIterator<Item = (String, Option<Flight>)>>(flights: I) -> Self {
-        Self(flights.into_iter().collect())
     }
 }
 
@@ -65,19 +54,9 @@ pub enum By {
 
 /// Returns the replacement state of each Node. `records` returns a NodePool's rotations by placeholder and its marks,
 /// by NodePool name.
-pub fn of<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>) -> Nodes {
-    collect(view, records)
-}
-
-/// Collects the replacement state of each Node into [`Nodes`] or an [`Index`].
-pub fn collect<'a, T: FromIterator<(String, Option<Flight>)>>(
-    view: &View,
-    records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>,
-) -> T {
-    view.claims
-        .values()
-        .filter_map(|claim| Some((claim.node()?.to_owned(), flight(view, claim, claim.pool().and_then(&records)))))
-        .collect()
+pub fn collect<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>) -> Index {
+    let of_claim = |claim: &NodeClaim| Some((claim.node()?.to_owned(), flight(view, claim, claim.pool().and_then(&records))));
+    Index(view.claims.values().filter_map(|claim| of_claim(claim)).collect())
 }
 
 /// Returns how far this NodeClaim's replacement has progressed and who started it, or `None` if it isn't being

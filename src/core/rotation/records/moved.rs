@@ -36,11 +36,9 @@ pub struct Moved {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub protected: BTreeSet<String>,
     /// The NodeClaims that only wait for their Jobs. One may be gone before the next pass, which must count no outcome.
-    #[doc(hidden)]
     #[serde(rename = "awaitingJobs", skip_serializing_if = "BTreeSet::is_empty")]
     pub awaiting_jobs: BTreeSet<String>,
     /// The workloads that have left `drains`, and have not recovered yet, oldest first.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub watches: Vec<Watch>,
     /// The moved workloads of the last day that have an unknown scale or `minReadySeconds`, oldest first.
@@ -95,7 +93,6 @@ pub struct Drained {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub ill: BTreeSet<Workload>,
     /// See [`Watch::unsteady`].
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unsteady: BTreeSet<Workload>,
     /// Whether no canary with a workload has passed yet.
@@ -234,5 +231,3 @@ impl Drained {
         self.workloads.iter().map(|(workload, _)| workload).chain(&self.ill).chain(&self.unsteady).map(Workload::bytes).sum()
     }
 }
-
-pub use crate::compat::rotation_records_moved::*;

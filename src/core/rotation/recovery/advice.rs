@@ -22,7 +22,6 @@ const ON_NODE: &str = " not Ready on Node ";
 const PULL_ERRORS: [&str; 4] = ["ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "InvalidImageName"];
 
 /// Returns the message of a wait or a failure without the sentences that ask for an action.
-#[doc(hidden)]
 pub fn without_advice(message: &str) -> String {
     let facts = message.split(". ").filter(|sentence| !ADVICE.iter().any(|start| sentence.starts_with(start)));
     let facts = Vec::from_iter(facts).join(". ");

@@ -146,7 +146,6 @@ impl Fate {
 
 impl Forecast {
     /// Returns the node whose rotation starts next and its time, apart from those that wait for their last chance.
-    #[doc(hidden)]
     pub fn next_start(&self) -> Option<(&Node, Time)> {
         self.nodes.iter().find_map(|node| if let Fate::Replaced(at) = node.fate { Some((node, at)) } else { None })
     }
@@ -162,7 +161,6 @@ impl Node {
     }
 
     /// Returns how long its drain waits for the Pods that hold it, until Karpenter deletes them.
-    #[doc(hidden)]
     pub fn grace_wait(&self) -> TimeDelta {
         match self.obstacle {
             Some(Obstacle::Held(Held { last_resort: LastResort::Forced(grace), .. })) => grace,
@@ -171,19 +169,16 @@ impl Node {
     }
 
     /// Whether it is the node that a halted NodePool tries next.
-    #[doc(hidden)]
     pub fn is_canary_of_halt(&self) -> bool {
         matches!((self.fate, &self.obstacle), (Fate::Replaced(_), Some(Obstacle::Gate(gate))) if gate.code == BlockerCode::NewNodesBad)
     }
 
     /// Whether it starts as soon as moved workloads are Ready, so that its time is only an upper bound.
-    #[doc(hidden)]
     pub fn awaits_settling(&self) -> bool {
         matches!((self.fate, &self.obstacle), (Fate::Replaced(_), Some(Obstacle::Gate(gate))) if gate.code == BlockerCode::Settling)
     }
 
     /// Whether it waits because two rollouts have failed.
-    #[doc(hidden)]
     pub fn awaits_end_of_stop(&self) -> bool {
         matches!(&self.obstacle, Some(Obstacle::Gate(gate)) if gate.code == BlockerKind::TwoFailedRollouts.code())
     }
@@ -219,7 +214,6 @@ impl Basis<'_> {
     }
 
     /// Returns the rollouts of this NodePool that need attention, as far as their Pods have been read.
-    #[doc(hidden)]
     pub fn failed_rollouts(self, pool: &str) -> FailedRollouts {
         self.in_pool(pool, failed_rollouts::find).and_then(Result::ok).unwrap_or_default()
     }

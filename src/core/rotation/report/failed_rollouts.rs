@@ -18,7 +18,6 @@ use crate::{
 
 /// The rollouts of one NodePool that need attention.
 #[derive(Default)]
-#[non_exhaustive]
 pub struct FailedRollouts {
     /// Each NodeClaim with a rollout that has failed or is failing, in that order, with a message.
     pub failures: Vec<(String, String)>,

@@ -167,7 +167,7 @@ fn keep_last<T>(entries: &mut Vec<T>) {
 /// Returns the write of the annotation, unless all that is new in the history exceeds the size limit.
 fn write(context: &PoolContext<'_>, history: &History, unsolved: &Unsolved, expired: u32, forced: u32) -> Option<Planned> {
     let from = context.pool.metadata.annotation(keys::HISTORY).map(str::to_owned);
-    let to = Some(history.clone().into_annotation_with(unsolved)).filter(|to| from.as_ref() != Some(to))?;
+    let to = Some(history.clone().into_annotation(unsolved)).filter(|to| from.as_ref() != Some(to))?;
     let write = PoolWrite::History { from, to, expired, forced };
     Some(context.dispensable(Effect::Pool(context.name().into(), write)).gone_is_fine())
 }
@@ -177,5 +177,3 @@ fn unreadable_event(context: &PoolContext<'_>) -> Notice {
     let message = format!("{}: {} can't be parsed, so the history is reset", context.name(), keys::HISTORY);
     context.notice(Reason::StateUnreadable, message).on(format!("{}/{}", context.name(), keys::HISTORY))
 }
-
-pub use crate::compat::rotation_report_history::*;

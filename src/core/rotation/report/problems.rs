@@ -29,12 +29,6 @@ mod table;
 
 pub use table::Kind;
 
-pub const DRAIN_HANGS: &str = Kind::DrainHangs.name();
-pub const EXPIRING: &str = Kind::Expiring.name();
-pub const FROZEN: &str = Kind::Frozen.name();
-pub const UNGOVERNED: &str = Kind::Ungoverned.name();
-pub const UNJUDGED: &str = Kind::Unjudged.name();
-
 /// The reasons of all problems, the most serious first. Most are those of Events.
 pub const REASONS: [&str; 25] = {
     let mut names = [""; 25];

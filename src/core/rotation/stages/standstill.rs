@@ -92,7 +92,6 @@ fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postp
 
 impl Step {
     /// Whether its error only says that the NodePool was not checked. [`stand_still`] uses the step's description for that.
-    #[doc(hidden)]
     pub fn is_standstill(&self) -> bool {
         self.error.as_ref() == Some(&self.detail)
     }

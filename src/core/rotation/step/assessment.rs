@@ -64,29 +64,22 @@ pub struct Assessment {
     /// The number of broken workloads.
     pub not_back: usize,
     /// How many of those lack at least half of their Pods.
-    #[doc(hidden)]
     pub down: usize,
     /// Messages about workloads that are still within `settleTimeout`, but have had no Ready Pod since a forced drain.
     pub down_by_force: Vec<String>,
     /// The same for the workloads of the other drains.
-    #[doc(hidden)]
     pub down_for_now: Vec<String>,
     /// Whether the NodePool is halted because workloads don't recover on its new nodes.
     pub are_nodes_bad: bool,
     /// From when the halted NodePool can try a canary; `None` while it is trying one.
-    #[doc(hidden)]
     pub retry_from: Option<Time>,
     /// The Nodes that run only unready Pods of broken workloads. They are replaced first.
-    #[doc(hidden)]
     pub broken_nodes: Vec<String>,
     /// The limit that has kept the pass or command from reading all that it wanted about this NodePool.
-    #[doc(hidden)]
     pub limit_reached: Option<String>,
     /// For how long such limits have postponed the NodePool; `None` if this pass doesn't postpone it.
-    #[doc(hidden)]
     pub postponed_for: Option<TimeDelta>,
     /// The reasons of its lasting problems. They are only complete in the report of a pass.
-    #[doc(hidden)]
     pub problems: BTreeSet<&'static str>,
     pub drift: Drift,
     /// The number of drifted NodeClaims that have outlasted two windows in which no other one was replaced.
@@ -122,7 +115,6 @@ pub struct InFlight {
     #[serde(skip)]
     pub drain: Drain,
     /// The gate that keeps the drain from beginning, such as a freeze.
-    #[doc(hidden)]
     #[serde(skip)]
     pub gate: Option<Blocker>,
 }

@@ -143,7 +143,7 @@ fn it_is_bounded_however_many_nodes_end_and_however_long_their_names_are() {
         (0..5000).for_each(|number| tally.add_broken(&format!("{number}\"{}", name(0))));
         let window = Window { opens_at: now(), closes_at: now(), once: true, tally: tally.clone(), held: 5000 };
         full.windows = vec![window; 7];
-        let text = full.into_annotation();
+        let text = full.into_annotation(&Default::default());
         assert!(text.len() <= MOST_BYTES && history(&fleet.note(keys::HISTORY, text)).deadlines.len() > 40);
     }
 }

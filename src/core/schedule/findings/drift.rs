@@ -115,7 +115,6 @@ const BECAUSE: &str = ", because";
 
 impl Finding {
     /// Returns the part of a `DriftSpansWindows` message that says how many windows a new AMI takes.
-    #[doc(hidden)]
     pub fn windows_for_drift(&self) -> &str {
         self.message.split_once(BECAUSE).map_or(&self.message, |(how_many, _)| how_many)
     }

@@ -38,7 +38,6 @@ use crate::{
 const STOPPED_DRAIN: &str = "the drain of ";
 
 /// Whether a rotation that waits for this is stopped by a blocker of its NodePool.
-#[doc(hidden)]
 pub fn is_about_stopped_drain(waiting_for: &str) -> bool {
     waiting_for.starts_with(STOPPED_DRAIN)
 }

@@ -11,23 +11,13 @@ use crate::{
     rotation::surge::pod::{PlaceholderState, claim_of},
 };
 
-/// Returns the name of the replacement node if the placeholder is running on another Ready node of the same NodePool.
+/// Returns the replacement Node if the placeholder is running on another Ready node of the same NodePool.
 /// `host` is the placeholder's Node ([`PlaceholderState::node`]).
 ///
 /// The old node's Pods must be schedulable there, so a host is not ready while it is being deleted, disrupted by
 /// Karpenter or cordoned, or has a taint that the placeholder doesn't tolerate. The error says why the old node must
 /// wait.
-pub fn ready(placeholder: Option<&Pod>, host: Option<&Node>, candidate_node: &str, pool: &str) -> Result<String, String> {
-    ready_host(placeholder, host, candidate_node, pool).map(|host| host.metadata.name.clone())
-}
-
-/// The same, with the Node itself.
-pub(super) fn ready_host<'a>(
-    placeholder: Option<&Pod>,
-    host: Option<&'a Node>,
-    candidate_node: &str,
-    pool: &str,
-) -> Result<&'a Node, String> {
+pub(super) fn ready<'a>(placeholder: Option<&Pod>, host: Option<&'a Node>, candidate_node: &str, pool: &str) -> Result<&'a Node, String> {
     let node = match PlaceholderState::of(placeholder) {
         PlaceholderState::Running { node } => node,
         state => return Err(state.to_string()),

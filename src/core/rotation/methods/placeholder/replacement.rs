@@ -53,7 +53,7 @@ fn read_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacemen
         PlaceholderState::Running { node } => context.view.node(&node)?,
         _ => None,
     };
-    let host = match ready::ready_host(placeholder, host, claim.node().unwrap_or_default(), context.name()) {
+    let host = match ready::ready(placeholder, host, claim.node().unwrap_or_default(), context.name()) {
         Ok(host) => host,
         Err(message) => return Ok(Replacement::Awaited(message)),
     };

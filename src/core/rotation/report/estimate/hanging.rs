@@ -54,7 +54,6 @@ impl Basis<'_> {
     }
 
     /// Returns when Karpenter forces the drain of each held NodeClaim in flight, as far as its Pods have been read.
-    #[doc(hidden)]
     pub fn forced_ends(self, pool: &str) -> BTreeMap<String, Time> {
         let of_flights = |context: &PoolContext<'_>| {
             context.anchored().filter_map(|claim| Some((claim.metadata.name.clone(), forced_end(context, claim)?))).collect()
@@ -63,7 +62,6 @@ impl Basis<'_> {
     }
 
     /// Returns advice on how to unblock the drain of this NodeClaim.
-    #[doc(hidden)]
     pub fn drain_remedy(self, claim: &NodeClaim) -> Option<String> {
         self.in_pool(claim.pool()?, |context| remedy::for_drain(context, claim))?
     }

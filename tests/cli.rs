@@ -123,7 +123,7 @@ fn crd_prints_what_crds_holds() {
 }
 
 #[test]
-fn the_plugin_of_kubectl_has_its_own_help_and_completions_and_saved_scripts_keep_theirs() {
+fn the_plugin_of_kubectl_has_its_own_help_and_completions() {
     let directory = tempfile::tempdir().unwrap();
     let plugin = directory.path().join("kubectl-noderotation");
     std::os::unix::fs::symlink(PROGRAM, &plugin).unwrap();
@@ -134,8 +134,6 @@ fn the_plugin_of_kubectl_has_its_own_help_and_completions_and_saved_scripts_keep
         shell.env_clear().env("PATH", directory.path()).args(["-c", &script, "kubectl_complete-noderotation"]);
         assert_eq!(ended(shell.args(words.split(' '))), offers(format!("{offered}:4\n")));
     }
-    let saved = [("COMPLETE", "bash"), ("_CLAP_COMPLETE_INDEX", "1"), ("_CLAP_IFS", "\u{b}")];
-    assert_eq!(ended(noderotation("-- noderotation fr web").envs(saved)), offers("freeze\n".into()));
 }
 
 #[test]

@@ -184,7 +184,6 @@ fn every_link_that_was_printed_leads_to_its_answer() {
         "docs/guides/new-image.md",
         "docs/install.md",
         "docs/json.md",
-        "docs/one-replica.md",
         "docs/runbook.md#noderotationrotationfailed",
         "docs/runbook.md#refused-writes",
         "docs/uninstall.md#with-flux-or-argo-cd",

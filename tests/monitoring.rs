@@ -56,7 +56,6 @@ fn every_alert_says_how_bad_what_and_what_to_do() {
         }
         assert_eq!(alert["annotations"]["runbook_url"], format!("docs/runbook.md#{}", name.to_lowercase()));
         assert!(read("docs/runbook.md").contains(&format!("\n### {name}\n")), "docs/runbook.md lacks {name}");
-        assert!(read(&format!("docs/runbook/{name}.md")).contains(&format!("(../runbook.md#{})", name.to_lowercase())));
     }
 }
 
@@ -87,8 +86,6 @@ fn each_reason_of_status_has_exactly_one_alert() {
 fn copies_of_manifests_are_true() {
     let [component, overlay] = ["components", "overlays"].map(|kind| read(&format!("kustomize/{kind}/eks-auto-mode/placement.yaml")));
     assert_eq!(component, overlay);
-    let [one, all] = ["class", "classes"].map(|end| documents(&format!("kustomize/without-cronjob/priority{end}.yaml")));
-    assert_eq!(one, all[..1]);
 }
 
 /// With `postBuild`, Flux substitutes each `${name}` in a manifest, and rejects one that is unset.

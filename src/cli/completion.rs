@@ -41,8 +41,7 @@ pub fn run(args: CompletionArgs) -> ExitCode {
 
 /// A completion request: the words after the program's name, up to the one being completed.
 ///
-/// The kubectl script sends it as `COMPLETE=SHELL noderotation -- noderotation WORD…`, and so do scripts saved from
-/// earlier versions.
+/// The kubectl script sends it as `COMPLETE=SHELL noderotation -- noderotation WORD…`.
 #[derive(Debug)]
 pub struct CompletionRequest(Vec<String>);
 
@@ -50,8 +49,7 @@ impl CompletionRequest {
     /// Returns the completion request in the process's arguments, or `None` for an ordinary invocation.
     pub fn from_arguments(arguments: &[OsString]) -> Option<Self> {
         let is_asked = std::env::var_os("COMPLETE").is_some() && arguments.get(1)? == "--";
-        let cursor = std::env::var("_CLAP_COMPLETE_INDEX").ok().and_then(|index| index.parse().ok()).unwrap_or(usize::MAX);
-        is_asked.then(|| Self(arguments.iter().skip(3).take(cursor).map(|word| word.to_string_lossy().into()).collect()))
+        is_asked.then(|| Self(arguments.iter().skip(3).map(|word| word.to_string_lossy().into()).collect()))
     }
 
     /// Prints the commands or long flags that complete the last word, one per line.
@@ -69,11 +67,6 @@ impl CompletionRequest {
             }
         };
         words.retain(|word| self.0.last().is_none_or(|begun| word.starts_with(begun)));
-        // The bash script expects a control character between words, which is never printed, so it only gets a unique
-        // match.
-        if words.len() > 1 && std::env::var("_CLAP_IFS").is_ok_and(|between| between != "\n") {
-            words.clear();
-        }
         super::exit::print(&words.into_iter().map(|word| word + "\n").collect::<String>())
     }
 }

@@ -11,7 +11,7 @@ use crate::{
     cluster::{Cluster, Failure},
     policy::status,
     rotation::{
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         context::Config,
         decide::{Decision, Draft, Schedules, schedules},
         methods::placeholder::flight,
@@ -267,7 +267,7 @@ async fn write_status(cluster: &impl Cluster, view: &View, now: Time, report: &m
             due: governed.iter().flat_map(|seen| seen.due.values()).sum(),
             drifted: governed.iter().map(|seen| seen.drifted).sum(),
             held: governed.iter().map(|seen| seen.held).sum(),
-            frozen: governed.iter().filter(|seen| seen.gates.iter().any(|gate| gate.code == BlockerCode::Frozen)).count(),
+            frozen: governed.iter().filter(|seen| seen.gates.iter().any(|gate| gate.kind == BlockerKind::Frozen)).count(),
             halted: governed.iter().filter(|seen| seen.are_nodes_bad).count(),
         };
         let tied = report.pools.values().filter(|outcome| outcome.assessment.conflict.contains(&policy.name));

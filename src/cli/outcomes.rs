@@ -8,7 +8,7 @@ use crate::{
         safe_text::list_first,
     },
     cli::screen::counted,
-    rotation::blocker_table::BlockerCode,
+    rotation::blocker_table::BlockerKind,
 };
 
 /// The maximum number of names in one part of the summary.
@@ -73,7 +73,7 @@ fn list_overrides(pools: &[PoolOutcomes<'_>]) -> Option<String> {
 
 /// Returns the label of the blocker with this stored name.
 fn label(name: &str) -> &str {
-    BlockerCode::ALL.iter().find(|code| code.row().name == name).map_or(name, |code| code.label())
+    BlockerKind::ALL.iter().find(|code| code.row().name == name).map_or(name, |code| code.label())
 }
 
 /// Returns the tallies of expired nodes: those that a pass saw expire, and those that probably expired during missed

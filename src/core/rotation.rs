@@ -5,7 +5,6 @@
 pub mod blocker;
 pub mod blocker_table;
 pub mod blockers;
-pub(crate) mod cause;
 pub mod context;
 pub mod decide;
 mod drain;

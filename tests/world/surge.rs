@@ -139,7 +139,7 @@ fn each_slot_has_its_own_cooldown() {
     let night = night(&json!({"surge": {"maxSurge": 3, "cooldownAfter": "1h"}}), |_| ());
     night.until("03:05");
     assert_eq!(night.outcomes(), Outcomes::of_successes(3));
-    assert_eq!(night.pass().gates[0].code.to_string(), "cooldown");
+    assert_eq!(night.pass().gates[0].kind.to_string(), "cooldown");
     night.until("03:50");
     assert_eq!(night.outcomes(), Outcomes::of_successes(6));
 }

@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     cli::open::outlook::Outlook,
     fleet::{days, hours},
-    rotation::blocker_table::BlockerCode,
+    rotation::blocker_table::BlockerKind,
 };
 
 #[test]
@@ -41,7 +41,7 @@ fn a_window_that_only_an_idle_nodepool_has_recorded_is_not_that_of_the_others() 
 
 #[test]
 fn a_stored_name_that_several_safeguards_have_shared_names_none_of_them() {
-    let yielded = [BlockerCode::CanaryPending, BlockerCode::DaemonSetNotReady].map(|code| json!({"claim": "old", "safeguard": code}));
+    let yielded = [BlockerKind::CanaryPending, BlockerKind::DaemonSetNotReady].map(|code| json!({"claim": "old", "safeguard": code}));
     let status = screen(&with_history(due(), "web", json!([]), json!({"yielded": yielded})), "status");
     assert!(status.contains("a safeguard was overridden") && !status.contains("canary") && !status.contains("DaemonSet"), "{status}");
 }

@@ -15,7 +15,7 @@ use crate::{
     pass::Look,
     rotation::{
         blocker::Blocker,
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         report::{
             estimate::{Fate, Forecast, Held, LastResort, Node, Obstacle},
             incident::unfreeze_command,
@@ -75,9 +75,9 @@ pub fn outlook_with(node: &Node, now: Time, format_time: impl Fn(Time) -> String
 
 /// Returns the rest of a sentence about a requested node that only a freeze keeps from being replaced.
 pub fn after_freeze(look: &Look, pool: &str, node: &Node) -> Option<String> {
-    let is_frozen = look.decision.steps.get(pool)?.assessment.gates.iter().any(|gate| gate.code == BlockerCode::Frozen);
+    let is_frozen = look.decision.steps.get(pool)?.assessment.gates.iter().any(|gate| gate.kind == BlockerKind::Frozen);
     let could_start = match &node.obstacle {
-        Some(Obstacle::Gate(gate)) => gate.code == BlockerCode::Frozen,
+        Some(Obstacle::Gate(gate)) => gate.kind == BlockerKind::Frozen,
         Some(Obstacle::Held(held)) => !matches!(held.last_resort, LastResort::None | LastResort::OnlyBeforeExpiration),
         Some(_) | None => false,
     };
@@ -119,6 +119,9 @@ fn describe_obstacle(obstacle: &Obstacle, calendar: Calendar) -> String {
         Obstacle::Held(held) => format!("held: {}", calendar.localize_timestamps(held.why.trim_end_matches('.'))),
         Obstacle::Gate(Blocker { finding: Some(code), .. }) => format!("the fatal finding {} blocks all rotations", code.name()),
         Obstacle::Gate(gate) => calendar.localize_timestamps(gate.detail.trim_end_matches('.')),
+        Obstacle::NotEvaluated(error) => {
+            format!("its NodePool can't be evaluated: {}", calendar.localize_timestamps(error.trim_end_matches('.')))
+        }
         Obstacle::NeedsRepair(why) => calendar.localize_timestamps(why.trim_end_matches('.')),
         Obstacle::NotReady => "not Ready".into(),
         Obstacle::NoWindow => "no window opens in time".into(),

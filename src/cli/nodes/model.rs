@@ -17,11 +17,7 @@ use crate::{
         forecast::{self, Forecasts, describe},
     },
     pass::Look,
-    rotation::{
-        blocker::Blocker,
-        blocker_table::BlockerCode,
-        report::estimate::{Fate, Node, Obstacle},
-    },
+    rotation::report::estimate::{Fate, Node, Obstacle},
 };
 
 #[derive(Serialize)]
@@ -100,7 +96,6 @@ impl NodeList {
 /// Returns the estimate for a NodeClaim whose NodePool is missing or can't be evaluated, so that its age is still
 /// shown.
 fn estimate_without_pool(claim: &NodeClaim, error: Option<&String>, now: Time) -> Node {
-    let gate = |error| Obstacle::Gate(Blocker::new(BlockerCode::NOT_EVALUATED, format!("its NodePool can't be evaluated: {error}")));
     Node {
         claim: claim.metadata.name.clone(),
         node: claim.node().map(str::to_owned),
@@ -108,7 +103,7 @@ fn estimate_without_pool(claim: &NodeClaim, error: Option<&String>, now: Time) -
         deadline: claim.deadline(),
         due: None,
         fate: if error.is_some() { Fate::Waits } else { claim.deadline().map_or(Fate::Stays, Fate::Expires) },
-        obstacle: Some(error.map_or(Obstacle::NoPolicy, gate)),
+        obstacle: Some(error.cloned().map_or(Obstacle::NoPolicy, Obstacle::NotEvaluated)),
         is_checked: false,
     }
 }
@@ -149,7 +144,7 @@ impl NodeRow {
                 Obstacle::NoPolicy => "no-policy",
                 Obstacle::Protected => "protected",
                 Obstacle::Held(_) => "held",
-                Obstacle::Gate(_) => "gate",
+                Obstacle::Gate(_) | Obstacle::NotEvaluated(_) => "gate",
                 Obstacle::NeedsRepair(_) => "needs-repair",
                 Obstacle::NotReady => "not-ready",
                 Obstacle::NoWindow => "no-window",

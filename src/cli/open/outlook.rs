@@ -19,7 +19,7 @@ use crate::{
     pass::{Look, decide_with_facts},
     policy::ReplacementMethod,
     rotation::{
-        blocker_table::{BlockerCode, Ends},
+        blocker_table::{BlockerKind, Ends},
         context::{Config, LookAhead},
         decide::schedules,
         report::estimate::{Fate, Forecast, Node},
@@ -102,8 +102,8 @@ impl Outlook {
         if let Some((policy, changes)) = faster_settings(look, seen, &Vec::from_iter(free)) {
             self.faster.entry(policy).or_default().extend(changes);
         }
-        let is_usual = |code: BlockerCode| matches!(code.row().ends, Ends::Routinely | Ends::Soon);
-        let gates = Vec::from_iter(seen.gates.iter().filter(|gate| !is_usual(gate.code)));
+        let is_usual = |code: BlockerKind| matches!(code.row().ends, Ends::Routinely | Ends::Soon);
+        let gates = Vec::from_iter(seen.gates.iter().filter(|gate| !is_usual(gate.kind)));
         self.obstacles.extend(
             gates.iter().map(|gate| format!("NodePool {pool} is blocked for now: {}.", calendar.localize_timestamps(&gate.detail))),
         );
@@ -136,7 +136,7 @@ fn faster_settings(look: &Look, seen: &Assessment, nodes: &[&Node]) -> Option<(S
     let (field, slots) = if is_by_karpenter { ("atOnce", settings.at_once) } else { ("maxSurge", settings.max_surge) };
     // The canary is always replaced alone.
     let lacks_slots = nodes.len() > slots.count_in(look.view.claims_of(&seen.pool).count()) + 1;
-    let meets_cooldown = nodes.len() + usize::from(seen.gates.iter().any(|gate| gate.code == BlockerCode::Cooldown)) > 1;
+    let meets_cooldown = nodes.len() + usize::from(seen.gates.iter().any(|gate| gate.kind == BlockerKind::Cooldown)) > 1;
     let mut changes = Vec::new();
     if lacks_slots && !derivation.is_pace_limited {
         changes.push(format!("raise surge.{field} (now {slots})"));

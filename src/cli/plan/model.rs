@@ -290,7 +290,7 @@ fn other_events(step: &Step) -> Vec<PlanEvent> {
     let seen = &step.assessment;
     let is_shown = |notice: &Notice| {
         seen.findings.iter().any(|finding| finding.code.name() == notice.reason)
-            || seen.gates.iter().any(|gate| notice.explains == Some(gate.code))
+            || seen.gates.iter().any(|gate| notice.explains_gate(gate.kind))
             || notice.is_awaited
     };
     let others = step.events().filter(|notice| !is_shown(notice));

@@ -70,7 +70,7 @@ fn render_pool(pool: &PoolPlan, screen: Screen, formatter: TimeFormatter) -> Str
         field("Gates", &screen.paint("none: nothing blocks this NodePool", Tone::Good));
     }
     for gate in &pool.gates {
-        field("Gate", &format!("{}: {}", screen.paint(&gate.code.to_string(), Tone::Warning), gate.detail));
+        field("Gate", &format!("{}: {}", screen.paint(&gate.kind.to_string(), Tone::Warning), gate.detail));
     }
     if let Some(result) = &pool.pause_while {
         field("Last pass", &format!("pauseWhile {result}"));

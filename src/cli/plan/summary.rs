@@ -16,7 +16,7 @@ use crate::{
         screen::{Screen, Styled, Tone, counted, or_dash},
     },
     rotation::{
-        blocker_table::{BlockerCode, Ends},
+        blocker_table::{BlockerKind, Ends},
         report::estimate::{Fate, Node},
         step::Action,
     },
@@ -53,7 +53,7 @@ pub fn headline(plan: &Plan, screen: Screen) -> String {
 fn freeze_lines(plan: &Plan) -> Vec<String> {
     let mut frozen: BTreeMap<(bool, Option<Time>), Vec<&str>> = BTreeMap::new();
     for pool in &plan.pools {
-        if let Some(gate) = pool.gates.iter().find(|gate| gate.code == BlockerCode::Frozen) {
+        if let Some(gate) = pool.gates.iter().find(|gate| gate.kind == BlockerKind::Frozen) {
             frozen.entry((pool.is_frozen_with_all, gate.until)).or_default().push(&pool.name);
         }
     }
@@ -125,7 +125,7 @@ fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
     for flight in pool.in_flight.iter().chain(&pool.further_in_flight).take(NAMED) {
         let Some(gate) = &flight.gate else { continue };
         let node = flight.node.as_ref().unwrap_or(&flight.claim);
-        next.push(Styled(format!("the drain of {node} is blocked ({})", gate.code), Tone::Warning));
+        next.push(Styled(format!("the drain of {node} is blocked ({})", gate.kind), Tone::Warning));
     }
     let mut days = nodes
         .iter()
@@ -182,11 +182,11 @@ fn describe_pool(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
     let life = lifetime::describe(&derived.derivation, pool.window.as_ref().is_some_and(|window| window.is_always_open));
     let mut lines = vec![Styled::plain(format!("NodePool {} uses RotationPolicy {policy}. {life}", pool.name))];
     let message = |tone, lead: &str, text: &str| Styled(format!("{lead}: {}", calendar.localize_timestamps(text)), tone);
-    for gate in pool.gates.iter().filter(|gate| gate.code != BlockerCode::Finding) {
-        let lead = match gate.code.row().ends {
-            _ if gate.code == BlockerCode::WindowClosed => "Waiting for the window".into(),
-            Ends::Routinely | Ends::Soon => format!("Waiting ({})", gate.code),
-            Ends::AtItsTime | Ends::ByItself | Ends::ByChoice | Ends::ByRepair => format!("Blocked ({})", gate.code),
+    for gate in pool.gates.iter().filter(|gate| gate.kind != BlockerKind::Finding) {
+        let lead = match gate.kind.row().ends {
+            _ if gate.kind == BlockerKind::WindowClosed => "Waiting for the window".into(),
+            Ends::Routinely | Ends::Soon => format!("Waiting ({})", gate.kind),
+            Ends::AtItsTime | Ends::ByItself | Ends::ByChoice | Ends::ByRepair => format!("Blocked ({})", gate.kind),
         };
         lines.push(message(if gate.is_lasting() { Tone::Bad } else { Tone::Plain }, &lead, &gate.detail));
     }

@@ -88,7 +88,7 @@ fn row(pool: &PoolPlan, narrow: bool, formatter: TimeFormatter) -> Vec<Styled> {
         or_dash(derived.and_then(|derived| derived.period).map(format_duration)),
         or_dash(derived.and_then(|derived| derived.lead_time).map(format_duration)),
         or_dash(derived.map(|derived| format_duration(derived.t_rot))),
-        or_dash((!pool.gates.is_empty()).then(|| pool.gates.iter().map(|gate| gate.code.to_string()).collect::<Vec<_>>().join(", "))),
+        or_dash((!pool.gates.is_empty()).then(|| pool.gates.iter().map(|gate| gate.kind.to_string()).collect::<Vec<_>>().join(", "))),
         Styled::plain(pool.step.action),
     ]
 }

@@ -18,7 +18,7 @@ use crate::{
     effect::Kind,
     pass::{Look, decide_with_facts},
     rotation::{
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         decide::schedules,
         report::estimate::{Fate, Node, Obstacle},
         step::Assessment,
@@ -100,8 +100,8 @@ fn describe_restart(look: &Look, forecasts: &Forecasts, name: &str) -> Result<St
 
 /// Returns a sentence for each condition (gate) that keeps rotations from starting in the NodePool now.
 pub fn describe_gates(seen: &Assessment, calendar: Calendar) -> impl Iterator<Item = String> {
-    seen.gates.iter().map(move |gate| match gate.code {
-        BlockerCode::WindowClosed => {
+    seen.gates.iter().map(move |gate| match gate.kind {
+        BlockerKind::WindowClosed => {
             format!("No maintenance window is open. To open one now, run `noderotation open {} --for 2h`.", seen.pool)
         }
         _ => format!("The NodePool is blocked for now: {}.", calendar.localize_timestamps(&gate.detail)),

@@ -6,7 +6,7 @@ use crate::{
     cli::{forecast::Forecasts, screen::counted},
     pass::Look,
     rotation::{
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         report::{estimate::Basis, incident::Incident, problems::Kind},
     },
 };
@@ -30,7 +30,7 @@ pub enum Level {
 pub fn summarize(look: &Look, basis: Basis<'_>, forecasts: &Forecasts, problems: &mut [Note], repaired: &[Note]) -> Vec<Summary> {
     // A forced drain keeps its own entry.
     let is_forced_soon = |held: &Note| problems.iter().any(|note| note.reason == Kind::ForcedSoon && note.claim == held.claim);
-    let mut waiting = Vec::from_iter(problems.iter().filter(|note| note.cause == Some(BlockerCode::WorkloadNotBack)).cloned());
+    let mut waiting = Vec::from_iter(problems.iter().filter(|note| note.cause == Some(BlockerKind::WorkloadNotBack.into())).cloned());
     waiting.retain(|note| !is_forced_soon(note));
     let mut summaries = Vec::new();
     for (pool, _) in basis.view.pools.iter().filter(|(_, pool)| pool.metadata.annotation(keys::MOVED).is_some()) {

@@ -36,10 +36,10 @@ use crate::{
     pods::node_of,
     policy::{Policy, ReplacementMethod},
     rotation::{
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         context::Config,
         decide::schedules,
-        notice::NODE_OF_CLAIM,
+        notice::{Explains, NODE_OF_CLAIM},
         report::{estimate::Basis, problems::Kind},
         rollouts,
         step::{Action, Assessment, Drain, InFlight, Step},
@@ -147,7 +147,7 @@ pub struct RotationStatus {
     pub is_rolling_out: bool,
     /// The gate that keeps its drain from beginning.
     #[serde(skip)]
-    pub gate: Option<BlockerCode>,
+    pub gate: Option<BlockerKind>,
     pub by: ReplacementMethod,
     /// Why the node is due.
     pub reason: Option<Due>,
@@ -234,7 +234,7 @@ impl Status {
         let entries = [problems.clone(), notes.clone(), entries_in_progress(&in_flight, &rollouts)].concat();
         problems.retain(|note| !note.is_replaced(&entries));
         notes.retain(|note| !note.is_replaced(&entries));
-        let repaired = Vec::from_iter(events.into_iter().filter(|note| note.cause == Some(BlockerCode::REPAIRED)));
+        let repaired = Vec::from_iter(events.into_iter().filter(|note| note.cause == Some(Explains::Repaired)));
         let mut incidents = incidents::summarize(look, basis, forecasts, &mut problems, &repaired);
         incidents.extend(failed_rollouts::summarize(&problems));
         let (warnings, needs_you): (Vec<_>, Vec<_>) = problems.into_iter().partition(|note| note.reason.is_warning());
@@ -400,7 +400,7 @@ impl RotationStatus {
             blocked: flight.drain >= Drain::Blocked,
             stuck: flight.drain == Drain::Stuck,
             is_deleting: claim.is_some_and(|claim| claim.metadata.is_deleting()),
-            gate: flight.gate.map(|gate| gate.code),
+            gate: flight.gate.map(|gate| gate.kind),
             by: flight.by,
             reason: flight.due,
             replaced: claim.is_none() && anchor.is_some_and(|anchor| anchor.is_draining()),

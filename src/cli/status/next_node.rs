@@ -9,7 +9,7 @@ use crate::{
     },
     pass::Look,
     rotation::{
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         report::{
             estimate::{Fate, Node},
             problems::Kind,
@@ -23,7 +23,7 @@ pub fn notes(look: &Look, forecasts: &Forecasts, problems: &[Note]) -> Vec<Note>
     let mut notes = Vec::new();
     for (pool, step) in &look.decision.steps {
         let seen = &step.assessment;
-        let is_frozen = seen.gates.iter().any(|gate| gate.code == BlockerCode::Frozen);
+        let is_frozen = seen.gates.iter().any(|gate| gate.kind == BlockerKind::Frozen);
         let may_be_bad = problems.iter().any(|note| note.pool == *pool && [Kind::RolloutFailed, Kind::NoReadyPod].contains(&note.reason));
         if (seen.window.is_none() && !may_be_bad) || seen.are_nodes_bad || is_frozen {
             continue;
@@ -54,8 +54,8 @@ fn describe_wait(look: &Look, step: &Step, waiting: &[&Node]) -> Option<String> 
     let (flights, slots) = (seen.flights().count(), usize::try_from(seen.derivation?.at_once).ok()?);
     let (preposition, why) = match last_gate {
         _ if describe::shown_obstacle(first).is_some() => ("by", describe::explain(first, forecast::calendar(look))),
-        Some(gate) if gate.code == BlockerCode::Cooldown => ("at", format!("cooldownAfter {cooldown}")),
-        Some(gate) if gate.code == BlockerCode::Settling => ("by", "moved Pods are starting".into()),
+        Some(gate) if gate.kind == BlockerKind::Cooldown => ("at", format!("cooldownAfter {cooldown}")),
+        Some(gate) if gate.kind == BlockerKind::Settling => ("by", "moved Pods are starting".into()),
         Some(gate) => ("around", gate.detail.clone()),
         None if flights > 0 && flights >= slots => ("around", "no free slot".into()),
         None if flights > 0 => ("around", "waiting for earlier rotations".into()),

@@ -6,8 +6,7 @@ use crate::{
     api::{state::Due, time::Time},
     cli::forecast::{Forecasts, describe},
     rotation::{
-        blocker_table::BlockerCode,
-        notice::Notice,
+        notice::{Explains, Notice},
         report::{incident::describe_nodes_at_risk, problems::Kind},
     },
 };
@@ -26,7 +25,7 @@ pub struct Note {
     pub is_awaited: bool,
     /// The blocker behind it.
     #[serde(skip)]
-    pub cause: Option<BlockerCode>,
+    pub cause: Option<Explains>,
 }
 
 impl Note {
@@ -45,7 +44,7 @@ impl Note {
         note.is_awaited = notice.is_awaited;
         note.cause = notice.explains;
         let mut nodes = forecasts.get(&notice.pool).into_iter().flat_map(|forecast| &forecast.nodes);
-        if note.reason == Kind::NewNodesBad && note.cause != Some(BlockerCode::REPAIRED) {
+        if note.reason == Kind::NewNodesBad && note.cause != Some(Explains::Repaired) {
             note.message += &describe_nodes_at_risk(nodes.clone(), now);
         }
         if let Some((why, advice)) = notice.around_outlook.as_deref()

@@ -19,7 +19,7 @@ use crate::{
     pass::Look,
     policy::resolve::governing,
     rotation::{
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         report::{
             estimate::{Fate, Node, Obstacle},
             problems::{self, Kind, Problem},
@@ -57,7 +57,7 @@ pub fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> V
 
 /// Returns notes on the nodes that expire soon, or at any time under a suspended policy.
 fn expirations(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
-    let is_suspended = seen.gates.iter().any(|gate| gate.code == BlockerCode::Suspended);
+    let is_suspended = seen.gates.iter().any(|gate| gate.kind == BlockerKind::Suspended);
     let expires_soon = |node: &&Node| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
     let expiring = forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
     let sentences = describe::summarize_problems(expiring, forecast::calendar(look));
@@ -69,7 +69,7 @@ fn expirations(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Not
 fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     let mut notes = Vec::from_iter(preview::describe_unchecked(look).map(|message| Note::new("", Kind::NotChecked, message)));
     for (pool, Step { assessment, .. }) in &look.decision.steps {
-        let is_frozen = assessment.gates.iter().any(|gate| gate.code == BlockerCode::Frozen);
+        let is_frozen = assessment.gates.iter().any(|gate| gate.kind == BlockerKind::Frozen);
         let advice = if is_frozen { String::new() } else { format!(". To stop further rotations: `noderotation freeze {pool}`") };
         notes.extend(assessment.down_for_now.iter().map(|message| Note::new(pool, Kind::NoReadyPod, format!("{message}{advice}"))));
         let horizon = later(assessment.next_window.unwrap_or(look.now), SOON);

@@ -26,7 +26,7 @@ use crate::{
         outcomes::{self, Names, PoolOutcomes},
         screen::{Screen, Styled, Tone, counted},
     },
-    rotation::{blocker_table::BlockerCode, methods::placeholder::is_about_stopped_drain, report::problems::Kind, without_advice},
+    rotation::{blocker_table::BlockerKind, methods::placeholder::is_about_stopped_drain, report::problems::Kind, without_advice},
 };
 
 /// How long finished restarts, finished drift replacements and missed passes are shown.
@@ -292,7 +292,7 @@ fn present_rows(status: &Status, omitted: Omitted) -> Vec<(&str, Styled)> {
 /// Whether something other than a freeze, which the first lines show, keeps the drain from beginning.
 fn is_stopped(flight: &RotationStatus) -> bool {
     match flight.gate {
-        Some(gate) => gate != BlockerCode::Frozen,
+        Some(gate) => gate != BlockerKind::Frozen,
         None => is_about_stopped_drain(&flight.waiting_for),
     }
 }

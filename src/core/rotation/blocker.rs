@@ -1,16 +1,17 @@
-//! Defines a blocker as reports show it, with a code that several kinds may share. What a blocker means is defined in
-//! `cause.rs`.
+//! Defines a blocker, and the list of blockers of a NodePool.
 
 use std::fmt;
 
 use serde::{Serialize, Serializer};
 
 use crate::{
-    api::time::Time,
+    api::{
+        events::Reason,
+        time::{Time, to_annotation},
+    },
     candidates::Bucket,
     rotation::{
-        blocker_table::{Act, BlockerCode, BlockerKind},
-        cause,
+        blocker_table::{Act, BlockerKind, Ends, Shown, Urgency},
         notice::Notice,
     },
     schedule::findings,
@@ -19,7 +20,8 @@ use crate::{
 /// One reason why a node, or any node of a NodePool, can't be replaced now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Blocker {
-    pub code: BlockerCode,
+    #[serde(rename = "code")]
+    pub kind: BlockerKind,
     /// The explanation for users.
     pub detail: String,
     /// When the blocker ends by itself, if that is known.
@@ -30,7 +32,7 @@ pub struct Blocker {
     /// Advice that is specific to this hold.
     #[serde(skip)]
     pub remedy: Option<String>,
-    /// The fatal finding behind a blocker with the code [`BlockerCode::Finding`].
+    /// The fatal finding behind a blocker of the kind [`BlockerKind::Finding`].
     #[serde(skip)]
     pub finding: Option<findings::Code>,
 }
@@ -39,77 +41,73 @@ pub struct Blocker {
 #[derive(Debug, Default)]
 pub struct Blockers(pub Vec<Blocker>);
 
-impl From<cause::Blocker> for Blocker {
-    fn from(cause::Blocker { kind, detail, until, event, remedy, finding }: cause::Blocker) -> Self {
-        Self { code: kind.code(), detail, until, event, remedy, finding }
-    }
-}
-
 impl Blocker {
-    pub fn new(code: BlockerCode, detail: impl Into<String>) -> Self {
-        cause::Blocker::new(code.into(), detail).into()
+    pub fn new(kind: BlockerKind, detail: impl Into<String>) -> Self {
+        Self { kind, detail: detail.into(), until: None, event: None, remedy: None, finding: None }
     }
 
     /// Creates a blocker that ends at a known time, and appends that time to its detail.
-    pub fn until(code: BlockerCode, why: &str, until: Time) -> Self {
-        cause::Blocker::until(code.into(), why, until).into()
+    pub fn until(kind: BlockerKind, why: &str, until: Time) -> Self {
+        Self { until: Some(until), ..Self::new(kind, format!("{why}, until {}", to_annotation(until))) }
     }
 
     /// Creates a blocker with an Event, whose message is also the blocker's detail.
-    pub fn of_event(code: BlockerCode, event: Notice) -> Self {
-        cause::Blocker::of_event(code.into(), event).into()
+    pub fn of_event(kind: BlockerKind, event: Notice) -> Self {
+        Self::new(kind, &event.message).with_event(event.explaining(kind))
     }
 
     pub fn with_event(self, event: Notice) -> Self {
-        self.to_cause().with_event(event).into()
+        Self { event: Some(event.into()), ..self }
     }
 
     /// Returns a copy of the Event that reports this blocker, if it has one.
     pub fn event(&self) -> Option<Notice> {
-        self.to_cause().event()
+        self.event.as_deref().cloned()
     }
 
     /// Whether this blocker prevents the action.
     pub fn stops(&self, act: Act) -> bool {
-        self.code.stops(act)
+        self.kind.stops(act)
     }
 
     /// Whether the blocker applies to every node of the NodePool, even to one that a user requested by name.
     pub fn closes_pool(&self) -> bool {
-        self.to_cause().closes_pool()
+        !self.kind.overridden_by().contains(&Urgency::Requested)
     }
 
-    /// Whether it is unknown when the blocker ends.
+    /// Whether it is unknown when the blocker ends: it has no end time, and doesn't end when a rotation in flight
+    /// progresses.
     pub fn is_open_ended(&self) -> bool {
-        self.to_cause().is_open_ended()
+        self.until.is_none() && self.kind.row().ends != Ends::Soon
     }
 
-    /// Whether the blocker remains until a user acts.
+    /// Whether the blocker remains until a user acts. Estimates don't rely on windows that it blocks, and those don't
+    /// count as missed.
     pub fn is_lasting(&self) -> bool {
-        self.to_cause().is_lasting()
+        self.is_open_ended() && self.kind.row().ends != Ends::ByItself
     }
 
     /// Whether the blocker remains until a user fixes something, as opposed to one that a user has chosen.
     pub fn needs_repair(&self) -> bool {
-        self.to_cause().needs_repair()
+        self.is_lasting() && self.kind.row().ends != Ends::ByChoice
     }
 
     /// Whether this blocker makes the NodePool count as failed in this pass.
     pub fn fails_pass(&self) -> bool {
-        self.to_cause().fails_pass()
+        matches!(self.kind.row().shown, Shown::Error | Shown::Unread)
     }
 
     /// Returns the name of the blocked NodeClaim and the census bucket to which it moves, or `None` if it stays
     /// eligible.
     pub fn bucket(&self) -> Option<(&str, Bucket)> {
-        let (_, bucket) = self.to_cause().bucket()?;
-        Some((&self.event.as_ref()?.subject, bucket))
-    }
-
-    /// Returns this blocker with the kind that its code is named after.
-    pub(crate) fn to_cause(&self) -> cause::Blocker {
-        let Self { code, detail, until, event, remedy, finding } = self.clone();
-        cause::Blocker { kind: code.into(), detail, until, event, remedy, finding }
+        let event = self.event.as_ref()?;
+        let bucket = match self.kind.row().shown {
+            _ if event.is(Reason::AwaitingJobs) => return None,
+            Shown::Unread | Shown::Held => Bucket::Held,
+            Shown::Gate if self.kind == BlockerKind::Refused => Bucket::Unwritable,
+            Shown::Error | Shown::Gate | Shown::Karpenter | Shown::Quiet => return None,
+        };
+        Some((&event.subject, bucket))
     }
 }
 
@@ -142,13 +140,7 @@ impl fmt::Display for BlockerKind {
     }
 }
 
-impl fmt::Display for BlockerCode {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.row().name)
-    }
-}
-
-impl Serialize for BlockerCode {
+impl Serialize for BlockerKind {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }

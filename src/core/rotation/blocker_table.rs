@@ -132,46 +132,13 @@ pub struct Row {
 }
 
 macro_rules! blockers {
-    (
-        $($code:ident, $name:literal, $shown:ident, $stops:tt, $yields:expr, $ends:ident, $check:expr, $remedy:expr;)*
-        @without_code $($more:tt)*
-    ) => {
-        /// The kind of a blocker, as reports name it. If different gates block the candidates of a NodePool, the earliest
-        /// variant is reported.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum BlockerCode { $(#[doc = $name] $code,)* }
-
-        impl BlockerCode {
-            pub const ALL: &[Self] = &[$(Self::$code),*];
-        }
-
-        impl From<BlockerCode> for BlockerKind {
-            fn from(code: BlockerCode) -> Self {
-                match code {
-                    $(BlockerCode::$code => Self::$code,)*
-                }
-            }
-        }
-
-        blockers!(@kinds $($code as $code, $name, $shown, $stops, $yields, $ends, $check, $remedy;)* $($more)*);
-    };
-    (
-        @kinds
-        $($kind:ident as $code:ident, $name:literal, $shown:ident, [$($act:ident),*], $yields:expr, $ends:ident, $check:expr, $remedy:expr;)*
-    ) => {
-        /// The kind of a blocker, as the rules know it. Each has its own row.
+    ($($kind:ident, $name:literal, $shown:ident, [$($act:ident),*], $yields:expr, $ends:ident, $check:expr, $remedy:expr;)*) => {
+        /// The kind of a blocker. If different gates block the candidates of a NodePool, the earliest variant is reported.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum BlockerKind { $(#[doc = $name] $kind,)* }
 
         impl BlockerKind {
             pub const ALL: &[Self] = &[$(Self::$kind),*];
-
-            /// Returns the code under which reports show this kind.
-            pub fn code(self) -> BlockerCode {
-                match self {
-                    $(Self::$kind => BlockerCode::$code,)*
-                }
-            }
 
             /// Returns the properties of this kind of blocker.
             pub fn row(self) -> &'static Row {
@@ -309,37 +276,33 @@ blockers! {
     WindowCloses, "The window closes soon", Quiet, [KeepMark], Never, Routinely, None, NOTHING;
     PolicyUnreadable, "A policy or its selector can't be read", Quiet, [OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
 
-    // The order of the rows up to this one is exported.
     TimeToAct, "time-to-act", Gate, [Start, Retry, KeepMark, OpenDrift], To(&[Backlog, RequestedForRepair], Lifted), AtItsTime, None,
         "[Check the AMI](#noderotationworkloadnotback) before rotations resume";
-
-    // The exported `BlockerCode` can't grow, so each further kind names the code that reports show for it.
-    @without_code
     // The stop takes the rest of the window and wakes nobody, so a node in its last window would only lose time by it.
-    TwoFailedRollouts as CanaryPending, "Two rollouts in a row have failed", Quiet, [Start, OpenDrift, Drain],
+    TwoFailedRollouts, "Two rollouts in a row have failed", Quiet, [Start, OpenDrift, Drain],
         To(&[Requested, Backlog, LastChance], Lifted), Soon, None, NOTHING;
-    TwoOutages as CanaryPending, "Two drains have left workloads without a Ready Pod", Quiet, [Start, OpenDrift, Drain],
+    TwoOutages, "Two drains have left workloads without a Ready Pod", Quiet, [Start, OpenDrift, Drain],
         To(&[Requested, Backlog], Lifted), Soon, None, NOTHING;
-    NewNodesUnchecked as CanaryPending, "The new nodes or moved workloads can't be checked", Quiet, [Start, OpenDrift, Drain],
+    NewNodesUnchecked, "The new nodes or moved workloads can't be checked", Quiet, [Start, OpenDrift, Drain],
         To(&[Requested, Backlog], Lifted), Soon, None, NOTHING;
-    NewNodeUnhealthy as DaemonSetNotReady, "EKS reports a fault on the new node", Quiet, [Drain],
+    NewNodeUnhealthy, "EKS reports a fault on the new node", Quiet, [Drain],
         To(&[Requested, Backlog, LastAttempt], Lifted), ByItself, None, READ_EVENT;
-    PodPinned as WorkloadDown, "A Pod selects its node by name", Held, [Start, Retry, KeepMark, Drain],
+    PodPinned, "A Pod selects its node by name", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested, LastChance, Backlog], GoesLast), ByItself, Some(Services), "Contact the owner of the Pod in the `NodeHeld` Event";
     // No deadline overrides this. A last chance can be a week before the deadline, and one window would then destroy the
     // data of several replicas.
-    LocalVolume as Protection, "A local volume", Held, [Start, Retry, KeepMark, Drain],
+    LocalVolume, "A local volume", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested], NeedsGrace), ByChoice, Some(Pods), SEE_HELD;
 }
 
 impl BlockerKind {
     /// Whether this kind of blocker prevents the action.
-    pub(crate) fn stops(self, act: Act) -> bool {
+    pub fn stops(self, act: Act) -> bool {
         self.row().stops.contains(&act)
     }
 
     /// Returns the urgencies that override this kind of blocker. The first one that applies is given as the reason.
-    pub(crate) fn overridden_by(self) -> &'static [Urgency] {
+    pub fn overridden_by(self) -> &'static [Urgency] {
         match self.row().yields {
             Yields::Never => &[],
             Yields::To(urgencies, _) => urgencies,
@@ -349,7 +312,7 @@ impl BlockerKind {
     /// Whether this blocker is a safeguard against outages, whose override is reported. A row that lists the last moment
     /// always is. Others are if they can be overridden, but not merely because a node's last window has opened, or a user
     /// asks for another attempt or a repair.
-    pub(crate) fn is_safeguard(self) -> bool {
+    pub fn is_safeguard(self) -> bool {
         let urgencies = self.overridden_by();
         if urgencies.contains(&Urgency::Backlog) {
             return true;
@@ -359,21 +322,14 @@ impl BlockerKind {
     }
 
     /// Returns what happens when this blocker is overridden, or `None` if it never is.
-    pub(crate) fn override_effect(self) -> Option<Then> {
+    pub fn override_effect(self) -> Option<Then> {
         match self.row().yields {
             Yields::Never => None,
             Yields::To(_, then) => Some(then),
         }
     }
-}
 
-impl BlockerCode {
-    /// A command has no step for the NodePool.
-    pub const NOT_EVALUATED: Self = Self::Refused;
-    /// Broken workloads have their Pods again, and only have to stay Ready.
-    pub const REPAIRED: Self = Self::Settling;
-
-    /// Returns what to show for a stored name. Earlier versions stored the name of a shared code for each of its kinds.
+    /// Returns what to show for a stored name. Earlier versions stored three of them for several kinds each.
     pub fn label(self) -> &'static str {
         match self {
             Self::CanaryPending => "the wait for the outcome of earlier drains",
@@ -381,31 +337,6 @@ impl BlockerCode {
             Self::WorkloadDown => "the check for workloads that a drain would take down",
             _ => self.row().name,
         }
-    }
-
-    /// Returns the properties of the kind that this code is named after.
-    pub fn row(self) -> &'static Row {
-        BlockerKind::from(self).row()
-    }
-
-    /// Whether that kind prevents the action.
-    pub fn stops(self, act: Act) -> bool {
-        BlockerKind::from(self).stops(act)
-    }
-
-    /// Returns the urgencies that override that kind.
-    pub fn overridden_by(self) -> &'static [Urgency] {
-        BlockerKind::from(self).overridden_by()
-    }
-
-    /// Whether that kind is a safeguard against outages.
-    pub fn is_safeguard(self) -> bool {
-        BlockerKind::from(self).is_safeguard()
-    }
-
-    /// Returns what happens when that kind is overridden, or `None` if it never is.
-    pub fn override_effect(self) -> Option<Then> {
-        BlockerKind::from(self).override_effect()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Finds the reasons why a node can't be replaced now. Each module finds one kind of [`super::cause::Blocker`], and
+//! Finds the reasons why a node can't be replaced now. Each module finds one kind of [`super::blocker::Blocker`], and
 //! [`super::blocker_table`] defines what that stops and when it is overridden.
 
 pub(super) mod availability;

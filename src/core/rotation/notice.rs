@@ -5,7 +5,7 @@ use crate::{
         events::{About, Kind, Lasting, Reason},
         meta::Meta,
     },
-    rotation::blocker_table::BlockerCode,
+    rotation::blocker_table::BlockerKind,
     schedule::findings::Finding,
 };
 
@@ -46,6 +46,21 @@ impl Regarding {
     }
 }
 
+/// What the message of an Event explains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Explains {
+    /// It includes the detail of this blocker.
+    Blocker(BlockerKind),
+    /// Broken workloads have their Pods again, and only have to stay Ready.
+    Repaired,
+}
+
+impl From<BlockerKind> for Explains {
+    fn from(kind: BlockerKind) -> Self {
+        Self::Blocker(kind)
+    }
+}
+
 /// An Event that a pass records and logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notice {
@@ -61,8 +76,8 @@ pub struct Notice {
     pub subject: String,
     /// What is wrong, with the numbers, and what to do.
     pub message: String,
-    /// The blocker whose detail the message includes, so that a screen can show just one of the two.
-    pub explains: Option<BlockerCode>,
+    /// Lets a screen show either the Event or what it explains.
+    pub explains: Option<Explains>,
     /// The NodeClaim that it is about, if the subject has more than that name.
     pub about_claim: Option<String>,
     /// Whether a rotation in flight shows this message as what it waits for.
@@ -113,14 +128,18 @@ impl Notice {
         if self.regarding.kind == "NodeClaim" { &self.regarding.name } else { self.about_claim.as_ref().unwrap_or(&self.subject) }
     }
 
-    /// Records that the message includes the detail of this blocker.
-    pub fn explaining(self, code: BlockerCode) -> Self {
-        Self { explains: Some(code), ..self }
+    pub fn explaining(self, explains: impl Into<Explains>) -> Self {
+        Self { explains: Some(explains.into()), ..self }
+    }
+
+    /// Whether it says the same as this gate. The gate `settling` covers repaired workloads.
+    pub fn explains_gate(&self, gate: BlockerKind) -> bool {
+        self.explains == Some(gate.into()) || (gate == BlockerKind::Settling && self.is_settling())
     }
 
     /// Whether it is about repaired workloads, which only have to stay Ready.
     pub fn is_settling(&self) -> bool {
-        self.explains == Some(BlockerCode::REPAIRED)
+        self.explains == Some(Explains::Repaired)
     }
 
     /// Sets a subject that distinguishes several Events about one NodeClaim.

@@ -28,7 +28,7 @@ use crate::{
         workload::{Workload, is_serving},
     },
     rotation::{
-        blocker_table::BlockerKind, blockers::urgency, cause::Blocker, context::PoolContext, notice::Notice,
+        blocker::Blocker, blocker_table::BlockerKind, blockers::urgency, context::PoolContext, notice::Notice,
         recovery::workload_status::WorkloadStatus, state::Obstacle, step::Planned,
     },
     schedule::window::Occurrence,

@@ -13,8 +13,8 @@ use crate::{
     effect::Ended,
     pods::workload::Workload,
     rotation::{
+        blocker::{Blocker, Blockers},
         blocker_table::{Act, BlockerKind},
-        cause::{Blocker, Blockers},
         notice::Notice,
         records::{canary::Canary, moved::Moved, watch::Watch},
         step::{Awaited, Bookkeeping, InFlight, Wait},

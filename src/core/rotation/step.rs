@@ -166,7 +166,7 @@ impl Command {
 
     /// Creates the command of a NodePool in which `gate` blocks all starts.
     pub fn gated(gate: &Blocker) -> Self {
-        Self::new(Action::Gated, format!("no rotation can start ({}): {}", gate.code, gate.detail))
+        Self::new(Action::Gated, format!("no rotation can start ({}): {}", gate.kind, gate.detail))
     }
 
     /// Sets `detail` as both the description of the command and what it is waiting for.

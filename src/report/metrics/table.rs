@@ -8,7 +8,7 @@ use crate::{
     candidates::Bucket,
     rotation::{
         blocker::Blocker,
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         step::{Drain, Drift},
     },
     schedule::{derive::Derivation, findings::Level},
@@ -92,7 +92,7 @@ pub const METRICS: &[Metric] = &[
         seconds(pool.postponed_for)
     }),
     gauge("noderotation_suspended", "1 while the NodePool's policy is suspended, so no rotation starts.", |pool| {
-        flag(pool.gates.iter().any(|gate| gate.code == BlockerCode::Suspended))
+        flag(pool.gates.iter().any(|gate| gate.kind == BlockerKind::Suspended))
     }),
     gauge(
         "noderotation_freeze_until_timestamp",

@@ -17,7 +17,7 @@ use noderotation::{
     effect::Kind,
     pass::Look,
     pods::node_of,
-    rotation::{blocker_table::BlockerCode, context::Config, report::estimate::Basis, step::Assessment},
+    rotation::{blocker_table::BlockerKind, context::Config, report::estimate::Basis, step::Assessment},
     view::Need,
 };
 use rand::{Rng, SeedableRng};
@@ -180,7 +180,7 @@ fn record(night: &Night, trouble: &Trouble, seen: &Assessment) -> Minute {
     let pool = &world.view.pools["web"].metadata;
     let last_request = claims().filter_map(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED)).max();
     let user_input = [pool.annotation(keys::FREEZE), last_request, trouble.pinned_at.map(|_| "pinned")];
-    let is_settling = seen.gates.iter().any(|gate| gate.code == BlockerCode::Settling);
+    let is_settling = seen.gates.iter().any(|gate| gate.kind == BlockerKind::Settling);
     let failed_at = pool.annotation(keys::LAST_FAILURE_AT);
     let has_succeeded_since = failed_at.is_some() && pool.annotation(keys::LAST_ROTATION_AT) > failed_at;
     Minute {

@@ -8,7 +8,7 @@ use crate::{
     api::time::{later, to_annotation},
     pods::workload::Workload,
     rotation::{
-        blocker_table::BlockerKind, cause::Blocker, context::PoolContext, drain, records::Baseline,
+        blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, drain, records::Baseline,
         recovery::workload_status::WorkloadStatus,
     },
     view::Missing,

@@ -3,8 +3,8 @@
 use crate::{
     api::{karpenter::NodeClaim, keys},
     rotation::{
+        blocker::Blocker,
         blocker_table::BlockerKind,
-        cause::Blocker,
         context::PoolContext,
         drain,
         records::canary::{Cause, Scope, Verdict},

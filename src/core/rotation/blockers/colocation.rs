@@ -8,7 +8,7 @@ use crate::{
         workload::{Workload, is_serving},
     },
     rotation::{
-        blocker_table::BlockerKind, cause::Blocker, context::PoolContext, recovery::workload_status::majority_of, rollouts::Record,
+        blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, recovery::workload_status::majority_of, rollouts::Record,
     },
     view::Missing,
 };

@@ -9,8 +9,8 @@ use crate::{
         time::{Time, later},
     },
     rotation::{
+        blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
-        cause::Blocker,
         context::PoolContext,
         records::canary::Verdict,
         recovery::new_nodes,

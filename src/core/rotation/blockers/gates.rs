@@ -12,8 +12,8 @@ use crate::{
     },
     policy::{Policy, ReplacementMethod},
     rotation::{
+        blocker::Blocker,
         blocker_table::BlockerKind,
-        cause::Blocker,
         context::PoolContext,
         drain,
         slots::surge,

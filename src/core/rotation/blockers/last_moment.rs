@@ -13,8 +13,8 @@ use crate::{
     },
     candidates::{Excess, beyond_time_left},
     rotation::{
+        blocker::Blocker,
         blocker_table::{Shown, Then, Urgency},
-        cause::Blocker,
         context::PoolContext,
     },
     view::Missing,

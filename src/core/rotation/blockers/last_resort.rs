@@ -5,8 +5,8 @@ use chrono::TimeDelta;
 use crate::{
     api::{karpenter::NodeClaim, time::Time},
     rotation::{
+        blocker::Blocker,
         blocker_table::{BlockerKind, Then, Urgency},
-        cause::Blocker,
     },
 };
 

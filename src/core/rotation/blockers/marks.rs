@@ -10,7 +10,7 @@ use crate::{
         safe_text::{NAMED, list_first},
         time::{Time, later},
     },
-    rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext, drain, slots::nodepool_budget},
+    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, drain, slots::nodepool_budget},
     view::Missing,
 };
 

@@ -17,10 +17,10 @@ use crate::{
     },
     policy::ReplacementMethod,
     rotation::{
-        blocker_table::{Act, BlockerCode, BlockerKind, Check, Shown, Then, Urgency},
-        cause::Blocker,
+        blocker::Blocker,
+        blocker_table::{Act, BlockerKind, Check, Shown, Then, Urgency},
         context::{LookAhead, PoolContext},
-        notice::{NODE_OF_CLAIM, Notice},
+        notice::{Explains, NODE_OF_CLAIM, Notice},
         recovery::repair,
         rollouts,
     },
@@ -272,9 +272,9 @@ fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
     Notice { around_outlook: Some((why, advice).into()), ..event.on(name).explaining(root_cause(context, claim, hold)) }
 }
 
-/// Returns the code of a hold, or `WorkloadNotBack` if all holds of the node follow from moved workloads that lack Pods.
-/// Once those have been repaired, it is `REPAIRED`.
-pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
+/// Returns the kind of a hold, or `WorkloadNotBack` if all holds of the node follow from moved workloads that lack Pods.
+/// Once those have been repaired, it is `Repaired`.
+pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Explains {
     let absent = unrecovered_workloads::served_by(context, claim).unwrap_or_default();
     let follows = |hold: &Blocker| match hold.kind {
         BlockerKind::WorkloadNotBack => true,
@@ -284,9 +284,9 @@ pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) 
         _ => pods::is_held_only_by_recovering_pdbs(context, claim, hold),
     };
     if absent.is_empty() || !all_holds(context, claim, Act::Start).is_ok_and(|holds| holds.iter().all(follows)) {
-        return hold.kind.code();
+        return hold.kind.into();
     }
-    if absent.iter().all(|absence| repair::is_done(context, absence)) { BlockerCode::REPAIRED } else { BlockerCode::WorkloadNotBack }
+    if absent.iter().all(|absence| repair::is_done(context, absence)) { Explains::Repaired } else { BlockerKind::WorkloadNotBack.into() }
 }
 
 /// Returns what happens to a node if its hold remains, as the rest of a sentence about the other nodes.

@@ -8,7 +8,8 @@ use crate::{
     api::safe_text::{NAMED, list_first},
     pods::workload::Workload,
     rotation::{
-        blocker_table::BlockerKind, cause::Blocker, context::PoolContext, drain, recovery::workload_status::WorkloadStatus, state::Recovery,
+        blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, drain, recovery::workload_status::WorkloadStatus,
+        state::Recovery,
     },
     view::Missing,
 };

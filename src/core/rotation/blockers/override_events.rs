@@ -3,7 +3,7 @@
 use super::{canary, node, overrides};
 use crate::{
     api::karpenter::NodeClaim,
-    rotation::{blocker_table::Act, cause::Blocker, context::PoolContext, notice::Notice, state::PoolState},
+    rotation::{blocker::Blocker, blocker_table::Act, context::PoolContext, notice::Notice, state::PoolState},
     view::Missing,
 };
 

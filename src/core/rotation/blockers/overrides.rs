@@ -4,8 +4,8 @@ use super::{last_moment, urgency};
 use crate::{
     api::{events::Reason, history::Yield, karpenter::NodeClaim, keys},
     rotation::{
+        blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
-        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         state::Stage,
@@ -82,7 +82,7 @@ pub fn override_event_because(context: &PoolContext<'_>, claim: &NodeClaim, safe
     let reason = if is_pause { Reason::PauseOverridden } else { Reason::SafeguardYielded };
     let name = &claim.metadata.name;
     let message = format!("NodeClaim {name} is replaced although a safeguard ({kind}) applies, because {why}. Overridden: {detail}.");
-    context.notice(reason, message).on_part_of(name, kind).explaining(kind.code())
+    context.notice(reason, message).on_part_of(name, kind).explaining(*kind)
 }
 
 /// Extracts the NodeClaim and the safeguard from an Event about an override. Returns `None` for other Events.

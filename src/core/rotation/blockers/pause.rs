@@ -10,8 +10,8 @@ use crate::{
     },
     policy::ReplacementMethod,
     rotation::{
+        blocker::{Blocker, Blockers},
         blocker_table::{Act, BlockerKind},
-        cause::{Blocker, Blockers},
         context::PoolContext,
     },
     view::Missing,
@@ -31,7 +31,7 @@ pub fn find_blocker(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) 
     };
     let detail = format!("pauseWhile {result}");
     let event = context.notice(reason, format!("Rotations are paused, except for nodes about to expire: {detail}. {advice}"));
-    Ok(Some(Blocker::new(kind, detail).with_event(event.explaining(kind.code()))))
+    Ok(Some(Blocker::new(kind, detail).with_event(event.explaining(kind))))
 }
 
 /// Whether a start, a retry, a drain or a replacement for drift could happen now, if `pauseWhile` allowed it.

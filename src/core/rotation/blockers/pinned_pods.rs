@@ -5,7 +5,7 @@
 use crate::{
     api::{karpenter::NodeClaim, keys},
     pods::{eviction::allows_eviction, pod_name, workload::is_pinned_replica},
-    rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext},
+    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext},
     view::Missing,
 };
 

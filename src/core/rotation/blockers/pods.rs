@@ -17,7 +17,7 @@ use crate::{
         fit, is_pass, is_placeholder, limits, never_completes, pod_name, template,
         workload::{Unready, Workload, is_serving},
     },
-    rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
+    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
     view::{Missing, Unread},
 };
 
@@ -58,7 +58,7 @@ pub fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -
     let detail = format!("Pod {pod} can't be scheduled on any new node of the NodePool: {why}");
     let outlook = claim.deadline().map(|at| format!(" Unless that changes, the node will expire on {}.", to_annotation(at)));
     let message = format!("NodeClaim {name} is skipped, because {detail}.{}", outlook.unwrap_or_default());
-    let event = context.notice(Reason::PodFitsNoNewNode, message).on(name).explaining(BlockerKind::FitsNoNewNode.code());
+    let event = context.notice(Reason::PodFitsNoNewNode, message).on(name).explaining(BlockerKind::FitsNoNewNode);
     Ok(Some(Blocker::new(BlockerKind::FitsNoNewNode, detail).with_event(event)))
 }
 

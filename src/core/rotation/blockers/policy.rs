@@ -1,7 +1,7 @@
 //! Detects that it is unclear which policy applies to a NodePool. noderotation then neither opens nor removes its
 //! NodePool disruption budget.
 
-use crate::rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext};
+use crate::rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext};
 
 /// Returns a blocker if several policies tie for the NodePool, its policy is invalid, or any policy or selector is
 /// unreadable.

@@ -5,8 +5,8 @@ use crate::{
     api::{budget, karpenter::NodeClaim, keys},
     policy::ReplacementMethod,
     rotation::{
+        blocker::{Blocker, Blockers},
         blocker_table::{Act, BlockerKind, Urgency},
-        cause::{Blocker, Blockers},
         context::PoolContext,
         recovery,
         slots::surge,

@@ -11,8 +11,8 @@ use crate::{
     },
     pods::workload::{Unready, Workload},
     rotation::{
+        blocker::Blocker,
         blocker_table::BlockerKind,
-        cause::Blocker,
         context::PoolContext,
         drain,
         records::flights::{By, Flight, Stage},

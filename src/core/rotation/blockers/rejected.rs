@@ -6,7 +6,7 @@ use crate::{
         karpenter::NodeClaim,
         rejections::{Rejection, RejectionKind},
     },
-    rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext, rollouts},
+    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, rollouts},
 };
 
 /// The message for a node whose rejection was stored without one.
@@ -36,7 +36,7 @@ pub fn stored_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Block
 pub fn stored_refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     let refusal = stored(context, claim).filter(|blocker| blocker.kind == BlockerKind::Refused)?;
     let event = context.notice(Reason::SurgeRefused, refusal.detail.clone()).on(&claim.metadata.name);
-    Some(refusal.with_event(event.explaining(BlockerKind::Refused.code())))
+    Some(refusal.with_event(event.explaining(BlockerKind::Refused)))
 }
 
 /// Returns the blocker for the rejected dry run that an earlier pass stored for this node. Returns `None` if the node

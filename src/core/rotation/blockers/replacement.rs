@@ -5,8 +5,8 @@ use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     headroom,
     rotation::{
+        blocker::Blocker,
         blocker_table::BlockerKind,
-        cause::Blocker,
         context::PoolContext,
         surge::size::{self, Sizing, Surge},
     },
@@ -29,7 +29,7 @@ pub fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result
         Sizing::Done(Surge { shortfall: Some(shortfall), .. }) => {
             let detail = format!("the replacement node for {name} would exceed spec.limits: {shortfall}");
             let message = format!("Rotations are blocked: {detail}. {}.", headroom::remedy(context.pool, &context.view.all_pools()));
-            let event = context.notice(Reason::InsufficientHeadroom, message).explaining(BlockerKind::Headroom.code());
+            let event = context.notice(Reason::InsufficientHeadroom, message).explaining(BlockerKind::Headroom);
             Err(Blocker::new(BlockerKind::Headroom, detail).with_event(event))
         }
         Sizing::Done(surge) => Ok(surge),

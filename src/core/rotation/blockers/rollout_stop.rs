@@ -14,8 +14,8 @@ use crate::{
         time::{Time, later, to_annotation},
     },
     rotation::{
+        blocker::Blocker,
         blocker_table::BlockerKind,
-        cause::Blocker,
         context::PoolContext,
         recovery::advice,
         rollouts::{self, TRIED_AGAIN},

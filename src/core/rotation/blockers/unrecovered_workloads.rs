@@ -6,8 +6,8 @@ use super::availability;
 use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     rotation::{
+        blocker::Blocker,
         blocker_table::BlockerKind,
-        cause::Blocker,
         context::PoolContext,
         recovery::{progress, time_to_act, workload_status::WorkloadStatus},
         state::{Absence, Recovery, Stage},

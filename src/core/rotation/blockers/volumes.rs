@@ -18,7 +18,7 @@ use crate::{
         template::{self, NewNodes},
         volume_claims,
     },
-    rotation::{blocker_table::BlockerKind, cause::Blocker, context::PoolContext},
+    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext},
     view::{Missing, NO_NODE, Volume},
 };
 

@@ -18,9 +18,9 @@ use crate::{
     effect::{Effect, PoolWrite},
     policy::ReplacementMethod,
     rotation::{
+        blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::policy::unclear_policy_blocker,
-        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         slots::cluster::DriftBudget,

@@ -52,9 +52,9 @@ use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, state::State},
     effect::Effect,
     rotation::{
+        blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{canary, pool},
-        cause::Blocker,
         context::PoolContext,
         rollouts::Record,
         state::PoolState,

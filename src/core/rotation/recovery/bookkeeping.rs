@@ -8,9 +8,8 @@ use crate::{
     effect::PoolWrite,
     pods::workload::Workload,
     rotation::{
-        blocker_table::BlockerCode,
         context::PoolContext,
-        notice::Notice,
+        notice::{Explains, Notice},
         records::{
             canary::{Cause, Halt, Scope, Verdict},
             moved::Moved,
@@ -43,7 +42,7 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
     for absence in broken.into_iter().take(MAX_REPORTED) {
         let message = describe_broken(context, recovery, absence);
         let event = context.notice(Reason::WorkloadNotBack, message).on(absence.workload.to_string());
-        bookkeeping.events.push(if repair::is_done(context, absence) { event.explaining(BlockerCode::REPAIRED) } else { event });
+        bookkeeping.events.push(if repair::is_done(context, absence) { event.explaining(Explains::Repaired) } else { event });
     }
     bookkeeping.events.extend(recovery.canary.verdict.halt().map(|halt| halt_event(context, recovery, halt)));
     bookkeeping.events.extend(unwatched_event(context, &recovery.unwatched));
@@ -75,7 +74,7 @@ fn describe_repair(context: &PoolContext<'_>, absence: &Absence) -> String {
 fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> Notice {
     if let Some(end) = repair::end(context, recovery) {
         let message = format!("The workloads are recovering, and the halt ends by {} if they stay Ready.", to_annotation(end));
-        return context.notice(Reason::NewNodesBad, message).explaining(BlockerCode::REPAIRED);
+        return context.notice(Reason::NewNodesBad, message).explaining(Explains::Repaired);
     }
     if canary::may_ami_have_changed(context, halt) {
         let when = if context.freeze() == Stamp::Absent { "" } else { " after the freeze" };

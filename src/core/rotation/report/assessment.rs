@@ -7,9 +7,9 @@ use crate::{
     candidates::{Bucket, Census},
     policy::ReplacementMethod,
     rotation::{
+        blocker::Blocker,
         blocker_table::{Act, Shown},
         blockers::{canary::halt_gate, pool},
-        cause::Blocker,
         context::PoolContext,
         records::canary::Verdict,
         recovery::canary::next_retry,
@@ -28,7 +28,7 @@ pub fn build(
     marked: Vec<InFlight>,
     drift: Drift,
 ) -> Assessment {
-    let with_gate = |flight: &InFlight| InFlight { gate: gate_of(context, state, flight).map(Into::into), ..flight.clone() };
+    let with_gate = |flight: &InFlight| InFlight { gate: gate_of(context, state, flight), ..flight.clone() };
     let (anchored, marked) = (Vec::from_iter(state.anchored.iter().map(with_gate)), Vec::from_iter(marked.iter().map(with_gate)));
     let problems = super::problems::undescribed(context, &state.unsolved);
     let mut census = context.census.clone().unwrap_or_default();
@@ -52,7 +52,7 @@ pub fn build(
         candidates: census.candidates,
         derivation: context.policy.map(|_| state.pace_limit.map_or(context.derivation, limited)),
         findings: state.findings.clone(),
-        gates: state.blockers.gates().cloned().map(Into::into).collect(),
+        gates: state.blockers.gates().cloned().collect(),
         window: state.window,
         next_window: state.next_window,
         freeze_until: context.pool.metadata.stamp(keys::FREEZE).time(),

@@ -25,9 +25,8 @@ use crate::{
     },
     rotation::{
         blocker::Blocker,
-        blocker_table::{BlockerCode, BlockerKind, Urgency},
+        blocker_table::{BlockerKind, Urgency},
         blockers::{overrides, rollout_stop, urgency::last_chance},
-        cause,
         context::{Config, PoolContext, Schedules},
         records::{self, canary::Verdict},
         recovery::{progress, repair},
@@ -85,6 +84,8 @@ pub enum Obstacle {
     Protected,
     Held(Held),
     Gate(Blocker),
+    /// Its NodePool can't be evaluated, because of this error.
+    NotEvaluated(String),
     /// The API server rejects its rotation, or its attempts keep failing.
     NeedsRepair(String),
     NotReady,
@@ -170,17 +171,17 @@ impl Node {
 
     /// Whether it is the node that a halted NodePool tries next.
     pub fn is_canary_of_halt(&self) -> bool {
-        matches!((self.fate, &self.obstacle), (Fate::Replaced(_), Some(Obstacle::Gate(gate))) if gate.code == BlockerCode::NewNodesBad)
+        matches!((self.fate, &self.obstacle), (Fate::Replaced(_), Some(Obstacle::Gate(gate))) if gate.kind == BlockerKind::NewNodesBad)
     }
 
     /// Whether it starts as soon as moved workloads are Ready, so that its time is only an upper bound.
     pub fn awaits_settling(&self) -> bool {
-        matches!((self.fate, &self.obstacle), (Fate::Replaced(_), Some(Obstacle::Gate(gate))) if gate.code == BlockerCode::Settling)
+        matches!((self.fate, &self.obstacle), (Fate::Replaced(_), Some(Obstacle::Gate(gate))) if gate.kind == BlockerKind::Settling)
     }
 
     /// Whether it waits because two rollouts have failed.
     pub fn awaits_end_of_stop(&self) -> bool {
-        matches!(&self.obstacle, Some(Obstacle::Gate(gate)) if gate.code == BlockerKind::TwoFailedRollouts.code())
+        matches!(&self.obstacle, Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::TwoFailedRollouts)
     }
 
     /// Returns a sort key: nodes that are being replaced come first, then the others by time, and those without a time
@@ -241,7 +242,7 @@ pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds
     let has_drift = upcoming.values().any(|candidate| candidate.due == Due::Drift);
     let halt_end = if assessment.are_nodes_bad { repair::end(context, &progress::observe_again(context)) } else { None };
     let gate = open_ended_gate(context, assessment, halt_end);
-    let is_stuck = assessment.gates.iter().any(|gate| gate.code == BlockerCode::StuckDrains);
+    let is_stuck = assessment.gates.iter().any(|gate| gate.kind == BlockerKind::StuckDrains);
     let slot_is_free = if is_stuck { hanging::first_release(context) } else { Some(context.now) };
 
     let stop = rollout_stop::blocker(context);
@@ -252,7 +253,7 @@ pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds
     for (index, claim) in context.claims.iter().enumerate() {
         let candidate = upcoming.remove(&claim.metadata.name);
         let is_left_to_karpenter = settings.drift_in_windows && claim.drifted_at().is_some();
-        let stops_only_placeholders = |gate: &Blocker| matches!(gate.code, BlockerCode::StaticPool | BlockerCode::StuckDrains);
+        let stops_only_placeholders = |gate: &Blocker| matches!(gate.kind, BlockerKind::StaticPool | BlockerKind::StuckDrains);
         let gate = gate.as_ref().filter(|gate| !(is_left_to_karpenter && stops_only_placeholders(gate)));
         let gate = gate.filter(|gate| gate.closes_pool() || !rules.is_asked_for(claim));
         let node = estimate_without_rotation(context, assessment, claim, candidate.as_ref(), holds, gate);
@@ -289,10 +290,10 @@ pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds
 }
 
 /// Sets the obstacle of each due node that waits for the end of a stop after failed rollouts.
-fn name_stop<'a>(context: &PoolContext<'_>, stop_of: impl Fn(&NodeClaim) -> Option<&'a cause::Blocker>, nodes: &mut [Node]) {
+fn name_stop<'a>(context: &PoolContext<'_>, stop_of: impl Fn(&NodeClaim) -> Option<&'a Blocker>, nodes: &mut [Node]) {
     for node in nodes.iter_mut().filter(|node| matches!(node.fate, Fate::Replaced(_)) && context.is_due(&node.claim)) {
         if let Some(stop) = context.claim(&node.claim).and_then(&stop_of) {
-            node.obstacle.get_or_insert_with(|| Obstacle::Gate(stop.clone().into()));
+            node.obstacle.get_or_insert_with(|| Obstacle::Gate(stop.clone()));
         }
     }
 }
@@ -300,8 +301,8 @@ fn name_stop<'a>(context: &PoolContext<'_>, stop_of: impl Fn(&NodeClaim) -> Opti
 /// Sets the obstacle of each due node that waits for the workloads of the last drain, in an open window. That includes
 /// a halt that ends by their recovery, because a retry can start before its end.
 fn name_settling(context: &PoolContext<'_>, assessment: &Assessment, halt_end: Option<Time>, nodes: &mut [Node]) {
-    let of_halt = halt_end.map(|_| Blocker::new(BlockerCode::Settling, "the workloads of the halt are recovering"));
-    let gate = assessment.gates.iter().find(|gate| gate.code == BlockerCode::Settling).or(of_halt.as_ref());
+    let of_halt = halt_end.map(|_| Blocker::new(BlockerKind::Settling, "the workloads of the halt are recovering"));
+    let gate = assessment.gates.iter().find(|gate| gate.kind == BlockerKind::Settling).or(of_halt.as_ref());
     let Some((gate, window)) = gate.zip(context.window()) else { return };
     for node in nodes {
         if matches!(node.fate, Fate::Replaced(_)) && node.due.is_some_and(|(_, from)| from < window.end) {
@@ -325,13 +326,13 @@ fn name_gates_of_flights(assessment: &Assessment, nodes: &mut [Node]) {
 fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment, halt_end: Option<Time>) -> Option<Blocker> {
     // Passes list a halt as a gate only when it stops a start.
     let halt =
-        assessment.are_nodes_bad.then(|| Blocker::new(BlockerCode::NewNodesBad, "the NodePool is halted, because its new nodes are bad"));
+        assessment.are_nodes_bad.then(|| Blocker::new(BlockerKind::NewNodesBad, "the NodePool is halted, because its new nodes are bad"));
     let closed = assessment
         .gates
         .iter()
         .chain(&halt)
         .filter(|gate| gate.is_open_ended())
-        .filter(|gate| gate.code != BlockerCode::NewNodesBad || halt_end.is_none())
+        .filter(|gate| gate.kind != BlockerKind::NewNodesBad || halt_end.is_none())
         .min_by_key(|gate| (!gate.is_lasting(), is_overridden_before_expiration(gate)))
         .cloned();
     if context.settings().by == ReplacementMethod::Karpenter {
@@ -340,13 +341,13 @@ fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment, halt_end:
     // Passes find this gate only while a window is open.
     let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| assessment.in_flight.is_empty());
     closed.or_else(|| {
-        Some(Blocker::new(BlockerCode::Headroom, format!("spec.limits has no headroom for a replacement node ({})", is_full()?)))
+        Some(Blocker::new(BlockerKind::Headroom, format!("spec.limits has no headroom for a replacement node ({})", is_full()?)))
     })
 }
 
 /// Whether a gate that doesn't open by itself is overridden before the nodes expire.
 fn is_overridden_before_expiration(gate: &Blocker) -> bool {
-    gate.code == BlockerCode::StuckDrains || (gate.is_lasting() && gate.code.overridden_by().contains(&Urgency::Backlog))
+    gate.kind == BlockerKind::StuckDrains || (gate.is_lasting() && gate.kind.overridden_by().contains(&Urgency::Backlog))
 }
 
 /// Estimates what happens to a node if no new rotation replaces it, and finds any obstacle to a rotation.
@@ -413,7 +414,7 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
     let held = match &node.obstacle {
         None => return Some(from),
         Some(Obstacle::Held(held)) => held,
-        Some(Obstacle::Gate(gate)) if gate.code == BlockerCode::StuckDrains => return Some(from),
+        Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::StuckDrains => return Some(from),
         Some(Obstacle::Gate(gate)) if is_overridden_before_expiration(gate) => return Some(from.max(last_chance(context, claim)?)),
         Some(_) => return None,
     };
@@ -450,10 +451,10 @@ fn why_too_late(context: &PoolContext<'_>, assessment: &Assessment, queued: &Que
     let deadline = queued.candidate.deadline.unwrap_or(Time::MAX_UTC);
     let opens_in_time = |from: Time| context.open_from(from.max(queued.from)).next().is_some_and(|open| open.start < deadline);
     let last_gate =
-        assessment.gates.iter().filter(|gate| gate.until.is_some() && gate.code != BlockerCode::WindowClosed).max_by_key(|gate| gate.until);
+        assessment.gates.iter().filter(|gate| gate.until.is_some() && gate.kind != BlockerKind::WindowClosed).max_by_key(|gate| gate.until);
     match last_gate {
         _ if !opens_in_time(context.now) => Obstacle::NoWindow,
-        Some(gate) if gate.code == BlockerCode::Frozen || !opens_in_time(from) => Obstacle::Gate(gate.clone()),
+        Some(gate) if gate.kind == BlockerKind::Frozen || !opens_in_time(from) => Obstacle::Gate(gate.clone()),
         Some(_) | None => Obstacle::NoPlace,
     }
 }

@@ -27,7 +27,7 @@ pub fn pool_events(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> 
             BlockerKind::InvalidPolicy => Reason::PolicyInvalid,
             _ => continue,
         };
-        events.push(context.notice(reason, format!("Rotations are blocked: {}", gate.detail)).explaining(gate.kind.code()));
+        events.push(context.notice(reason, format!("Rotations are blocked: {}", gate.detail)).explaining(gate.kind));
     }
     if context.policy.is_some() && pool.stamp(keys::FREEZE) == Stamp::Unreadable {
         let value = pool.annotation(keys::FREEZE).unwrap_or_default();

@@ -15,8 +15,8 @@ use crate::{
     candidates::Bucket,
     effect::{Effect, PoolWrite},
     rotation::{
+        blocker::Blocker,
         blockers::overrides,
-        cause::Blocker,
         context::{PoolContext, Recording},
         notice::Notice,
         report::{force, unsolved},

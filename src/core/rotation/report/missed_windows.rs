@@ -8,7 +8,7 @@ use crate::{
         time::{Time, to_annotation},
     },
     effect::PoolWrite,
-    rotation::{cause::Blocker, context::PoolContext, notice::Notice, report::preview, state::PoolState, step::Planned},
+    rotation::{blocker::Blocker, context::PoolContext, notice::Notice, report::preview, state::PoolState, step::Planned},
     schedule::{
         missed_windows::{Pool, settle},
         window::Occurrence,

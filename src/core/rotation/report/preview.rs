@@ -5,11 +5,11 @@ use crate::{
     api::karpenter::NodeClaim,
     candidates::Census,
     rotation::{
+        blocker::Blocker,
         blockers::{
             node::{self, BATCH_SIZE},
             pinned_pods, pods,
         },
-        cause::Blocker,
         context::{LookAhead, PoolContext},
         notice::Notice,
         rollouts,

@@ -140,6 +140,6 @@ fn is_problem(event: &Notice) -> bool {
 
 /// Whether an Event already reports this gate as a problem.
 fn has_own_problem(step: &Step, gate: &Blocker) -> bool {
-    let about_gate = step.events().filter(|event| event.explains == Some(gate.code));
+    let about_gate = step.events().filter(|event| event.explains_gate(gate.kind));
     about_gate.filter_map(Kind::of).any(|kind| Kind::Gate.is_replaced_by(kind))
 }

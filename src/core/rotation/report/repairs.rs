@@ -15,12 +15,12 @@ use crate::{
     headroom,
     policy::ReplacementMethod,
     rotation::{
+        blocker::Blocker,
         blocker_table::BlockerKind,
         blockers::{
             node::{self, BATCH_SIZE},
             rejected, replacement,
         },
-        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         rollouts,
@@ -123,7 +123,7 @@ fn event(context: &PoolContext<'_>, nodes: &[(&str, Repair)]) -> Option<Notice> 
         let names = list_first(others.iter().map(|(name, _)| format!("NodeClaim {name}")), NAMED);
         sentences.push(format!("The same applies to {names}."));
     }
-    Some(Notice { explains: blocker.map(BlockerKind::code), ..context.notice(Reason::NodeNeedsRepair, sentences.join(" ")).on(*name) })
+    Some(Notice { explains: blocker.map(Into::into), ..context.notice(Reason::NodeNeedsRepair, sentences.join(" ")).on(*name) })
 }
 
 /// Returns the `NodeHeld` Events for nodes that are in backoff after a failed rollout. The preview misses these,

@@ -19,9 +19,9 @@ use crate::{
     headroom::headroom,
     policy::drift::{is_forbidden, keeps_node, remedy},
     rotation::{
-        blocker_table::{Act, BlockerCode, Ends},
+        blocker::Blocker,
+        blocker_table::{Act, BlockerKind, Ends},
         blockers::{node, pods, policy::unclear_policy_blocker},
-        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         state::PoolState,
@@ -89,7 +89,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState, deferred: &mut Missin
             to_annotation(*since),
             stalled.len()
         );
-        next.bookkeeping.events.push(Notice { explains: gate, ..context.notice(Reason::DriftStalled, message).on(name) });
+        next.bookkeeping.events.push(Notice { explains: gate.map(Into::into), ..context.notice(Reason::DriftStalled, message).on(name) });
     }
     next
 }
@@ -133,7 +133,7 @@ fn is_on_its_way(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
 struct StallCause {
     detail: String,
     /// The gate from which the detail comes, if any.
-    gate: Option<BlockerCode>,
+    gate: Option<BlockerKind>,
 }
 
 /// Explains why this drifted node is not replaced. Causes in the NodePool and its gates come before those on the node.
@@ -142,7 +142,7 @@ fn explain_stall(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim
         return Ok(StallCause { detail, gate: None });
     }
     match gate_against_drift(context, state) {
-        Some(gate) => Ok(StallCause { detail: gate.detail.clone(), gate: Some(gate.kind.code()) }),
+        Some(gate) => Ok(StallCause { detail: gate.detail.clone(), gate: Some(gate.kind) }),
         None => Ok(StallCause { detail: cause_on_node(context, claim)?, gate: None }),
     }
 }

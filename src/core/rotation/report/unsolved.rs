@@ -8,7 +8,7 @@ use crate::{
         karpenter::NodeClaim,
     },
     rotation::{
-        blocker_table::BlockerKind, blockers::unrecovered_workloads, cause::Blocker, context::PoolContext, notice::Notice,
+        blocker::Blocker, blocker_table::BlockerKind, blockers::unrecovered_workloads, context::PoolContext, notice::Notice,
         recovery::repair, state::Recovery,
     },
     view::Missing,
@@ -68,7 +68,7 @@ fn check(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Obstacle
 fn obstacle_in(event: &Notice) -> Option<Obstacle> {
     match Kind::of(event)? {
         _ if event.is_settling() => None,
-        Kind::NodeHeld if event.explains == Some(BlockerKind::WorkloadNotBack.code()) => Some(Obstacle::MovedWorkload),
+        Kind::NodeHeld if event.explains == Some(BlockerKind::WorkloadNotBack.into()) => Some(Obstacle::MovedWorkload),
         Kind::NodeHeld => Some(Obstacle::Held),
         Kind::NodeUnjudged => Some(Obstacle::Unjudged),
         Kind::PodFitsNoNewNode => Some(Obstacle::FitsNoNewNode),

@@ -12,9 +12,9 @@ use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     headroom::Spare,
     rotation::{
+        blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{self, overrides, ready_replicas},
-        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         recovery::baseline,

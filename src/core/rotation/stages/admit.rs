@@ -8,7 +8,7 @@ use crate::{
     candidates::urgency,
     rotation::{
         blocker::Blocker,
-        blocker_table::BlockerCode,
+        blocker_table::BlockerKind,
         blockers::{gates::describe_max_in_flight, launches},
         context::Config,
         notice::{Notice, Regarding},
@@ -41,7 +41,7 @@ fn enforce_max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_fligh
             let claim = &candidate.claim;
             let detail =
                 format!("{}: more urgent nodes in other NodePools take the remaining slots before {claim}", describe_max_in_flight(max));
-            drop_start(step, Blocker::new(BlockerCode::MaxInFlight, detail));
+            drop_start(step, Blocker::new(BlockerKind::MaxInFlight, detail));
         }
     }
     // NodePools take turns. One whose drifted nodes can't be replaced would otherwise keep the slot from all others.
@@ -65,7 +65,7 @@ fn enforce_shared_pdbs(steps: &mut Steps) {
             continue;
         };
         let detail = format!("NodeClaim {} shares {budget} with a more urgent node in another NodePool", candidate.claim);
-        drop_start(step, Blocker::new(BlockerCode::SharedBudget, detail));
+        drop_start(step, Blocker::new(BlockerKind::SharedBudget, detail));
     }
 }
 
@@ -88,7 +88,7 @@ fn circuit_breaker(steps: &mut Steps, view: &View, now: Time) {
     let Some(trying) = launches::pool_that_waits_for_a_node(view).or(starts.first().map(|(name, _)| *name)) else { return };
     let detail = format!("launches failed in {failed} NodePools, so only NodePool {trying} keeps retrying until a launch succeeds");
     for (name, (step, _)) in starts.into_iter().filter(|(name, _)| *name != trying) {
-        drop_start(step, Blocker::new(BlockerCode::NoLaunches, detail.clone()));
+        drop_start(step, Blocker::new(BlockerKind::NoLaunches, detail.clone()));
         let Some(pool) = view.pools.get(name) else { continue };
         let message = format!("No rotation can start: {detail}. Check Karpenter's log and your cloud provider's quotas.");
         step.events.push(Notice::new(Reason::NoLaunches, Regarding::pool(&pool.metadata), name, message));

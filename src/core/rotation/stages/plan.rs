@@ -116,7 +116,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
     let history = history::next_entry(&context, &state, &planning.skipped, &intents, events.iter().chain(of_start))?;
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
     let mut assessment = assessment::build(&context, &state, &planning.skipped, &running, flights, budget.state);
-    assessment.gates.extend(planning.gate.map(Into::into));
+    assessment.gates.extend(planning.gate);
     assessment.findings.extend(planning.finding);
     next_start::add_to_events(&context, &state.recovery, &assessment, &mut events);
     let step = Step {

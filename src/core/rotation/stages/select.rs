@@ -36,12 +36,12 @@ use crate::{
     pods::{fit, template},
     policy::ReplacementMethod,
     rotation::{
+        blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{
             node::{self, BATCH_SIZE},
             overrides, pinned_pods, pods, pool, replacement, urgency,
         },
-        cause::Blocker,
         context::PoolContext,
         methods::placeholder,
         postponement, rollouts,

@@ -4,7 +4,7 @@ use super::mutation;
 use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     effect::{ClaimWrite, Effect, Fresh, PlaceholderWrite},
-    rotation::{blocker_table::BlockerKind, blockers::rejected, cause::Blocker, context::PoolContext, notice::Notice},
+    rotation::{blocker::Blocker, blocker_table::BlockerKind, blockers::rejected, context::PoolContext, notice::Notice},
     view::{Answer, Missing},
 };
 

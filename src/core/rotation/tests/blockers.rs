@@ -91,7 +91,6 @@ fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
         Urgency::Backlog => fleet.old_claim(|claim| claim.age(LAST_MOMENT)),
         Urgency::TwoWindows => without_deadline(fleet, days(8)),
         Urgency::LastAttempt => fleet.old_claim(|claim| claim.age(days(13))).surge("failurePause", json!("5h")),
-        other => panic!("{other:?} overrides nothing"),
     }
 }
 
@@ -130,7 +129,7 @@ fn shown(kind: BlockerKind) -> Shown {
         // A failed read fails the pass even if its blocker only waits.
         (true, false) if step.action == Action::Undecided => Shown::Error,
         (false, true) => Shown::Held,
-        (_, false) if step.assessment.gates.iter().any(|gate| gate.code == kind.code()) => Shown::Gate,
+        (_, false) if step.assessment.gates.iter().any(|gate| gate.kind == kind) => Shown::Gate,
         (_, false) if step.detail.contains("without a mark") => Shown::Karpenter,
         (_, false) => Shown::Quiet,
     }

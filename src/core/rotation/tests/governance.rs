@@ -100,6 +100,6 @@ fn when_it_comes_back_nothing_starts_beside_a_drain_that_was_left_to_its_end() {
     assert_snapshot!(action(&back(true)), @"gated: no rotation can start (still-draining): NodeClaim a is still draining, from a rotation that the NodePool no longer tracks");
     assert!(action(&back(false)).starts_with("start:"));
     let others = back(true).note(keys::FREEZE, "soon").patch(Kind::NodePool, "web", json!({"spec": {"replicas": 2}}));
-    let gates: Vec<String> = only_step(&others).assessment.gates.iter().map(|gate| gate.code.to_string()).collect();
+    let gates: Vec<String> = only_step(&others).assessment.gates.iter().map(|gate| gate.kind.to_string()).collect();
     assert_eq!(gates, ["static-pool", "still-draining", "frozen"]);
 }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite},
-    rotation::{blocker_table::BlockerCode, context::Config, records, slots::cluster, step::Step},
+    rotation::{blocker_table::BlockerKind, context::Config, records, slots::cluster, step::Step},
 };
 
 impl Object {
@@ -276,7 +276,7 @@ fn a_start_without_a_place_leaves_the_rotation_in_flight_alone() {
     let fleet = running.other_pool("api", days(8));
     let step = &decided(&fleet, &Config { max_in_flight: Some(2), ..config() }).steps["web"];
     assert_eq!((step.action, &step.start, step.running.len()), (Action::AwaitDrain, &None, 1));
-    assert_eq!(step.assessment.gates.last().map(|gate| gate.code), Some(BlockerCode::MaxInFlight));
+    assert_eq!(step.assessment.gates.last().map(|gate| gate.kind), Some(BlockerKind::MaxInFlight));
 }
 
 fn without_record(fleet: Fleet) -> Fleet {

@@ -229,5 +229,5 @@ fn it_also_holds_its_node_if_it_names_another_one_so_that_other_nodes_are_replac
 fn a_workload_that_has_not_recovered_is_not_blamed_for_a_pinned_pod() {
     let fleet = [BlockerKind::WorkloadLate, BlockerKind::PodPinned].into_iter().fold(due(), troubles::add);
     let step = decided(&fleet, &config()).steps.remove("web").unwrap();
-    assert_eq!(step.events().find(|event| event.reason == "NodeHeld").unwrap().explains, Some(BlockerKind::PodPinned.code()));
+    assert_eq!(step.events().find(|event| event.reason == "NodeHeld").unwrap().explains, Some(BlockerKind::PodPinned.into()));
 }

@@ -19,12 +19,12 @@ use crate::{
     effect::{Ended, PoolWrite, Record},
     policy::ReplacementMethod,
     rotation::{
+        blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{
             marks::{PLACEHOLDER_FALLBACK_PERIOD, latest_mark_time},
             node, pods, pool,
         },
-        cause::Blocker,
         context::PoolContext,
         drain,
         notice::{Notice, Regarding},

@@ -17,9 +17,9 @@ use super::{
 use crate::{
     api::keys,
     rotation::{
+        blocker::Blocker,
         blocker_table::{Act, Check},
         blockers::node,
-        cause::Blocker,
         context::PoolContext,
         rollouts::{
             OptedIn, Record,

@@ -17,12 +17,12 @@ use crate::{
         time::{later, to_annotation},
     },
     rotation::{
+        blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{
             jobs::{self, LONGEST_WAIT},
             node, pool,
         },
-        cause::Blocker,
         context::PoolContext,
         notice::NODE_OF_CLAIM,
         state::PoolState,

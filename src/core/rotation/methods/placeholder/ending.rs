@@ -50,7 +50,7 @@ use crate::{
     api::{events::Reason, karpenter::NodeClaim, state::State},
     effect::{ClaimWrite, Effect, End, NodeWrite, Owner, PoolWrite},
     rotation::{
-        cause::Blocker,
+        blocker::Blocker,
         context::PoolContext,
         notice::Notice,
         rollouts::{OptedIn, Record},

@@ -17,9 +17,9 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite, SurgePath},
     rotation::{
+        blocker::Blocker,
         blocker_table::Act,
         blockers::node,
-        cause::Blocker,
         context::PoolContext,
         drain,
         notice::NODE_OF_CLAIM,

@@ -17,9 +17,9 @@ use crate::{
     api::{karpenter::NodeClaim, pod::Pod, state::State, time::to_annotation},
     effect::{ClaimWrite, Effect, NodeWrite},
     rotation::{
+        blocker::Blocker,
         blocker_table::Act,
         blockers::{daemon_sets, node, overrides},
-        cause::Blocker,
         context::PoolContext,
         records::canary::Verdict,
         recovery::new_nodes,
@@ -71,7 +71,7 @@ pub fn pending(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation
             next.wait = Wait::until(context.horizon());
             "is waiting".into()
         } else {
-            format!("is blocked ({})", gate.kind.code())
+            format!("is blocked ({})", gate.kind)
         };
         return Ok(next.waiting(format!("{STOPPED_DRAIN}{name} {state}: {}; the attempt times out at {times_out}", gate.detail)).into());
     }

@@ -11,8 +11,8 @@ use crate::{
     },
     pods::fit,
     rotation::{
+        blocker::Blocker,
         blockers::daemon_sets,
-        cause::Blocker,
         context::PoolContext,
         rollouts::Record,
         surge::{

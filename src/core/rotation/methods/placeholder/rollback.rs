@@ -23,9 +23,9 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, End, PoolWrite},
     rotation::{
+        blocker::Blocker,
         blocker_table::{Act, BlockerKind, Check},
         blockers::{daemon_sets, node},
-        cause::Blocker,
         context::PoolContext,
         recovery::advice::{ALLOW_ON_DEMAND, CHECK_CRONJOB},
         step::{Action, Command, Planned},

@@ -22,7 +22,7 @@ use crate::{
     },
     pods::required_terms,
     rotation::{
-        blocker_table::BlockerKind, blockers::overrides, cause::Blocker, context::PoolContext, notice::Notice, state::Shortage,
+        blocker::Blocker, blocker_table::BlockerKind, blockers::overrides, context::PoolContext, notice::Notice, state::Shortage,
         step::Planned, surge::pod::unbound_placeholder,
     },
     view::Missing,

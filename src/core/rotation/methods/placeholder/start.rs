@@ -12,9 +12,9 @@ use crate::{
     candidates::Candidate,
     effect::PoolWrite,
     rotation::{
+        blocker::Blocker,
         blocker_table::Act,
         blockers::{node, pods, replacement},
-        cause::Blocker,
         context::PoolContext,
         step::{Action, Command, Intent, Next, Planned},
         surge::{dry_run, size::Surge},

@@ -20,9 +20,9 @@ use crate::{
         time::{Time, format_duration},
     },
     rotation::{
+        blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{node, pool},
-        cause::Blocker,
         context::PoolContext,
         rollouts::Record,
         state::PoolState,

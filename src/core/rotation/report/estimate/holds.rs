@@ -5,10 +5,11 @@ use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     headroom,
     rotation::{
-        blocker_table::{Act, BlockerCode, BlockerKind},
+        blocker::Blocker,
+        blocker_table::{Act, BlockerKind},
         blockers::{jobs, node, pods, remedy},
-        cause::Blocker,
         context::PoolContext,
+        notice::Explains,
         report::repairs,
         rollouts,
     },
@@ -67,8 +68,7 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
 /// Returns the hold that keeps the node's rotation from starting or, if it is in flight, from draining. Brief holds
 /// don't count.
 fn lasting_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let is_lasting =
-        |hold: &Blocker| !node::is_brief(context, claim, hold) && node::root_cause(context, claim, hold) != BlockerCode::REPAIRED;
+    let is_lasting = |hold: &Blocker| !node::is_brief(context, claim, hold) && node::root_cause(context, claim, hold) != Explains::Repaired;
     if claim.node().is_none() {
         return Ok(None);
     }

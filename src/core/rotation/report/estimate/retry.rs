@@ -3,7 +3,7 @@
 use super::{Fate, Node, Obstacle};
 use crate::{
     api::time::Time,
-    rotation::{blocker::Blocker, blocker_table::BlockerCode, context::PoolContext, step::Assessment},
+    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, step::Assessment},
 };
 
 /// Gives the canary its start, which is not before `from`. No other node that waits only for the halt gets one.
@@ -13,7 +13,7 @@ pub(super) fn name_canary(context: &PoolContext<'_>, assessment: &Assessment, fr
     if nodes.iter().any(|node| matches!(node.fate, Fate::Replaced(_))) {
         return;
     }
-    let is_only_halted = |node: &&mut Node| matches!(&node.obstacle, Some(Obstacle::Gate(gate)) if gate.code == BlockerCode::NewNodesBad);
+    let is_only_halted = |node: &&mut Node| matches!(&node.obstacle, Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::NewNodesBad);
     let starts = nodes.iter_mut().filter(is_only_halted).filter_map(|node| {
         let backoff = context.rules().backoff_until(context.claim(&node.claim)?);
         let earliest = backoff.into_iter().chain([from, retry_from]).fold(node.due?.1, Time::max);
@@ -24,6 +24,6 @@ pub(super) fn name_canary(context: &PoolContext<'_>, assessment: &Assessment, fr
     let rank = |node: &Node| assessment.candidates.iter().position(|candidate| candidate.claim == node.claim).unwrap_or(usize::MAX);
     if let Some((start, canary)) = starts.min_by_key(|(start, node)| (*start, can_wait(node), rank(node), node.deadline)) {
         canary.fate = Fate::Replaced(start);
-        canary.obstacle = Some(Obstacle::Gate(Blocker::new(BlockerCode::NewNodesBad, "the halted NodePool tries it as a canary")));
+        canary.obstacle = Some(Obstacle::Gate(Blocker::new(BlockerKind::NewNodesBad, "the halted NodePool tries it as a canary")));
     }
 }

@@ -11,13 +11,13 @@ use crate::{
     },
     policy::ReplacementMethod,
     rotation::{
+        blocker::Blocker,
         blocker_table::{BlockerKind, Shown, Then, Urgency},
         blockers::{
             last_moment, node, overrides,
             pods::{self, Drainer},
             urgency, volumes,
         },
-        cause::Blocker,
         context::PoolContext,
         methods::{karpenter, placeholder},
         notice::Notice,

@@ -4,8 +4,8 @@ use super::Planning;
 use crate::{
     api::state::Due,
     rotation::{
+        blocker::Blocker,
         blocker_table::{Act, Check, Shown, Urgency},
-        cause::Blocker,
         context::PoolContext,
         notice::Notice,
         stages::select,

@@ -5,13 +5,14 @@ use serde_json::json;
 
 pub use crate::fleet::at;
 use crate::{
-    api::keys,
+    api::{keys, time::Time},
     effect::Kind,
     fleet::{Fleet, Object, now},
     pass::Look,
     rotation::{
         context::{Config, LookAhead},
         decide::{decide, schedules},
+        records,
     },
     view::{NO_NODE, Need, View},
 };
@@ -28,8 +29,13 @@ pub fn config() -> Config {
 pub fn look() -> Look {
     let (view, now) = (view(), at(NOW));
     let config = Config { look_ahead: LookAhead::Everywhere, ..config() };
-    let decision = decide(&view, now, &config, &schedules(&view, now));
-    Look { view, decision, now }
+    look_at(view, now, &config)
+}
+
+/// What a pass decides on this View, without reading more.
+pub fn look_at(view: View, now: Time, config: &Config) -> Look {
+    let schedules = schedules(&view, now);
+    Look { decision: decide(&view, now, config, &schedules), records: records::read(&view), schedules, view, now }
 }
 
 fn pools() -> Fleet {

@@ -16,7 +16,9 @@ use crate::{
         decide::{Decision, Draft, Schedules, schedules},
         methods::placeholder::flight,
         records,
+        records::Records,
         report::{
+            estimate::Basis,
             history::digest::{Closed, Digest, digests},
             problems,
         },
@@ -96,10 +98,20 @@ impl Stage {
 
 /// The state of the cluster as it was read, and the decision that is based on it.
 pub struct Look {
+    /// Facts can be added to it. A change to its objects needs a new `Look`.
     pub view: View,
+    pub records: Records,
+    pub schedules: Schedules,
     pub decision: Decision,
     /// The server's time at the decision.
     pub now: Time,
+}
+
+impl Look {
+    /// Returns the inputs of estimates.
+    pub fn basis<'a>(&'a self, config: &'a Config) -> Basis<'a> {
+        Basis { view: &self.view, now: self.now, config, schedules: &self.schedules, records: &self.records }
+    }
 }
 
 /// Reads the cluster and decides what a pass would do now, without changing anything.
@@ -130,7 +142,7 @@ pub(crate) async fn decide_for(
         draft.update(&view, now);
         match draft.next_needs(cluster.allowance(), now) {
             Some(needs) => cluster.read(&mut view, &needs).await,
-            None => return Look { decision: draft.finish(&view, now), view, now },
+            None => return Look { decision: draft.finish(&view, now), view, records, schedules: schedules.clone(), now },
         }
     }
 }
@@ -157,7 +169,7 @@ pub async fn pass_over(cluster: &impl Cluster, concurrency: usize, look: Result<
 
 /// Applies a decision: cleans up leftovers (the sweep), takes each NodePool's step, and updates the policies' status.
 pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -> PassReport {
-    let Look { view, mut decision, now } = look;
+    let Look { view, mut decision, now, .. } = look;
     for (name, pool) in &view.pools {
         if let Some(step) = decision.steps.get_mut(name) {
             step.assessment.problems = problems::reasons(pool, step, now);
@@ -225,7 +237,7 @@ async fn apply_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, conc
         let mut assessment = *step.assessment;
         if performed.conditions.iter().any(|refusal| refusal.is(Reason::DriftNotHeld)) {
             assessment.drift = Drift::NotHeld;
-            assessment.problems.insert(problems::Kind::DriftNotHeld.name());
+            assessment.problems.insert(problems::Kind::DriftNotHeld);
         }
         if let Some(anchors) = &performed.anchors {
             let seen = |anchor: &Anchor| assessment.in_flight.iter().find(|seen| seen.claim == anchor.claim).cloned();

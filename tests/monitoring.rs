@@ -71,15 +71,15 @@ fn each_reason_of_status_has_exactly_one_alert() {
             assert_eq!(documented.insert(reason, cells[2].to_owned()), None, "{reason} is in two rows");
         }
     }
-    for reason in problems::REASONS {
+    let reasons = Vec::from_iter(problems::Kind::ALL.iter().filter(|kind| kind.needs_action()).map(|kind| kind.name()));
+    for reason in &reasons {
         documented.entry(reason).or_insert(format!("Noderotation{reason}"));
     }
     for (reason, alert) in &documented {
         assert_eq!(for_the_rest["expr"].to_string().contains(reason), rule(alert) == for_the_rest, "{reason}");
         assert_eq!(problems::Kind::named(reason).unwrap().alert().unwrap(), *alert);
     }
-    assert_eq!(documented.len(), problems::REASONS.len());
-    assert_eq!(documented.len(), problems::Kind::ALL.iter().filter(|kind| kind.needs_action()).count());
+    assert_eq!(documented.len(), reasons.len());
 }
 
 #[test]

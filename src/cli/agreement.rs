@@ -19,6 +19,7 @@ use crate::{
         blocker_table::BlockerKind,
         context::{Config, LookAhead, Recording},
         decide::{decide, schedules},
+        records,
         report::estimate::{Basis, Holds},
         step::Action,
     },
@@ -115,7 +116,7 @@ fn look(fleet: &Fleet, config: &Config) -> Look {
     loop {
         let decision = decide(&view, now, config, &schedules);
         if decision.needs.is_empty() {
-            return Look { view, decision, now };
+            return Look { records: records::read(&view), view, schedules, decision, now };
         }
         fleet.answer(&mut view, &decision.needs);
     }
@@ -127,9 +128,8 @@ fn look_closely(fleet: &Fleet, config: &Config) -> (Look, Forecasts) {
     look.decision.steps.retain(|pool, _| pool == "web");
     let claims = Vec::from_iter(look.view.claims_of("web").map(|claim| claim.metadata.name.clone()));
     fleet.answer(&mut look.view, &[Need::NodesOfPool("web".into())].into());
-    let schedules = schedules(&look.view, now());
     loop {
-        let needs = Basis { view: &look.view, now: now(), config, schedules: &schedules }.add_holds("web", &claims, &mut Holds::new());
+        let needs = Basis { now: now(), ..look.basis(config) }.add_holds("web", &claims, &mut Holds::new());
         if needs.is_empty() {
             break;
         }

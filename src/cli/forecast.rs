@@ -13,7 +13,7 @@ use crate::{
     pods::workload::{Replicas, Workload},
     rotation::{
         context::Config,
-        decide::{Decision, ROUNDS, schedules},
+        decide::{Decision, ROUNDS},
         report::estimate::{Basis, Forecast, Holds},
     },
     view::{Need, View},
@@ -43,8 +43,7 @@ pub enum Depth<'a> {
 /// Returns each NodePool's forecast of when its nodes are replaced. It first reads the Nodes and Pods that `depth`
 /// selects, to find the nodes that can't be drained (held nodes).
 pub async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Forecasts {
-    let Look { view, decision, now } = look;
-    let schedules = schedules(view, *now);
+    let Look { view, decision, .. } = look;
     let governed = decision.steps.iter().filter(|(_, step)| step.assessment.governed).map(|(pool, _)| pool);
     let pools: Vec<&String> = governed.filter(|pool| !matches!(depth(pool), Depth::None)).collect();
     let unknown = pools.iter().filter(|pool| view.nodes_of_pool(pool).is_err());
@@ -55,29 +54,29 @@ pub async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config,
         selected_claims(view.claims_of(pool), depth(pool)).into_iter().map(|claim| ((*pool).clone(), claim)).collect::<Vec<_>>()
     };
     let wanted: Vec<(String, String)> = pools.iter().flat_map(wanted).collect();
-    let mut holds = known_holds(Basis { view, now: *now, config, schedules: &schedules });
+    let mut holds = known_holds(look.basis(config));
     for group in wanted.chunks(IN_MEMORY) {
-        let mut counted = if wanted.len() > BATCH { count_replicas(connection, view, group).await } else { BTreeMap::new() };
+        let mut counted = if wanted.len() > BATCH { count_replicas(connection, &mut look.view, group).await } else { BTreeMap::new() };
         for batch in group.chunks(BATCH) {
             let session = connection.unchecked_session();
             for _ in 0..ROUNDS {
-                let needs = add_batch_holds(Basis { view, now: *now, config, schedules: &schedules }, batch, &mut holds);
+                let needs = add_batch_holds(look.basis(config), batch, &mut holds);
                 if needs.is_empty() {
                     break;
                 }
-                read_unless_counted(&session, view, needs, &mut counted).await;
+                read_unless_counted(&session, &mut look.view, needs, &mut counted).await;
             }
             // The next batch's limit on volumes starts at zero.
             if wanted.len() > BATCH {
-                view.facts.volumes.clear();
+                look.view.facts.volumes.clear();
             }
         }
         if wanted.len() > IN_MEMORY {
-            view.facts.pods_on.clear();
-            view.facts.nodes.clear();
+            look.view.facts.pods_on.clear();
+            look.view.facts.nodes.clear();
         }
     }
-    compute(Basis { view, now: *now, config, schedules: &schedules }, decision, &holds)
+    compute(look.basis(config), &look.decision, &holds)
 }
 
 /// Adds the holds of these NodeClaims, each given with its NodePool, and returns what is still to be read for them.
@@ -161,13 +160,13 @@ fn compute(basis: Basis<'_>, decision: &Decision, holds: &Holds) -> Forecasts {
 }
 
 /// Returns a date formatter for the time zone of the first NodePool that has a policy, or for UTC if none has.
-pub fn calendar(Look { view, decision, now }: &Look) -> Calendar {
+pub fn calendar(Look { view, decision, now, .. }: &Look) -> Calendar {
     let policy = decision.steps.values().find_map(|step| view.policies.get(step.assessment.policy.as_ref()?));
     Calendar { now: *now, zone: policy.map(|policy| policy.settings.zone()).unwrap_or_default() }
 }
 
 /// Returns the forecasts from the Nodes and Pods that the View already contains.
 pub fn from_complete_view(look: &Look, config: &Config) -> Forecasts {
-    let basis = Basis { view: &look.view, now: look.now, config, schedules: &schedules(&look.view, look.now) };
+    let basis = look.basis(config);
     compute(basis, &look.decision, &known_holds(basis))
 }

@@ -19,7 +19,7 @@ pub async fn decide(cluster: &impl Cluster, view: View, config: &Config, is_sele
     look.view.facts.failed.retain(|_, why| !matches!(why, Unread::Postponed(_)));
     let postponed = look.decision.steps.values_mut().filter(|step| step.assessment.postponed_for.is_some());
     for step in postponed {
-        if step.is_standstill() {
+        if step.is_standstill {
             step.error = None;
         }
         step.action = Action::Undecided;

@@ -27,7 +27,7 @@ use crate::{
     rotation::{
         context::Config,
         decide::schedules,
-        report::estimate::{Basis, Fate, LastResort, Loss, Node, Obstacle},
+        report::estimate::{Fate, LastResort, Loss, Node, Obstacle},
     },
     view::View,
 };
@@ -155,8 +155,7 @@ pub(super) fn describe_request(look: &Look, config: &Config, forecasts: &Forecas
         lines.extend(loses_data.then(|| "That destroys the data on the node's local volumes.".into()));
     }
     if describe::is_forced(node) {
-        let basis = Basis { view: &look.view, now: look.now, config, schedules: &schedules(&look.view, look.now) };
-        let remedy = basis.drain_remedy(claim).unwrap_or_else(|| "Delete the Pod once the drain has begun".into());
+        let remedy = look.basis(config).drain_remedy(claim).unwrap_or_else(|| "Delete the Pod once the drain has begun".into());
         lines.push(format!("You can shorten that wait. {remedy}."));
     }
     lines.extend((!node.is_checked).then(|| "Its Pods can't be read. If they hold the node, this request overrides the hold.".into()));

@@ -6,11 +6,7 @@ use super::{connection::Connection, forecast::Forecasts};
 use crate::{
     cluster::Cluster,
     pass::Look,
-    rotation::{
-        context::Config,
-        decide::{ROUNDS, schedules},
-        report::estimate::Basis,
-    },
+    rotation::{context::Config, decide::ROUNDS},
     view::Need,
 };
 
@@ -27,7 +23,7 @@ pub async fn read_blocking_pods(connection: &Connection, look: &mut Look, config
 }
 
 /// Records the stuck drains in `forecasts` without a request. Returns what must be read to name their Pods.
-pub fn add_known(Look { view, now, .. }: &Look, config: &Config, forecasts: &mut Forecasts) -> BTreeSet<Need> {
-    let basis = Basis { view, now: *now, config, schedules: &schedules(view, *now) };
+pub fn add_known(look: &Look, config: &Config, forecasts: &mut Forecasts) -> BTreeSet<Need> {
+    let basis = look.basis(config);
     forecasts.iter_mut().flat_map(|(pool, forecast)| basis.add_hanging(pool, forecast)).collect()
 }

@@ -11,6 +11,7 @@ mod drain;
 pub mod methods;
 pub mod notice;
 pub mod postponement;
+mod problem_table;
 pub mod records;
 mod recovery;
 pub mod report;

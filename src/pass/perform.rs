@@ -4,8 +4,7 @@
 use crate::{
     api::{anchors::Anchor, keys, totals::Totals},
     cluster::{Cluster, Failure},
-    effect::{ClaimWrite, Effect, Fresh, NodeWrite, Outcome, PlaceholderWrite},
-    pods::pinned_node,
+    effect::{ClaimWrite, Effect, Fresh, NodeWrite, Outcome},
     rotation::{
         notice::Notice,
         step::{OnLanded, OnRefused, Planned, Step},
@@ -223,11 +222,10 @@ impl Performed {
         }
     }
 
-    /// Returns how to continue after a write that was neither stored nor rejected. Only the smaller placeholder is skipped
-    /// then, with its Event: the rollouts after it have a limited number of tries.
+    /// Returns how to continue after a write that was neither stored nor rejected.
     fn record_miss(&mut self, planned: &Planned, why: &str) -> Continuation {
         match (&planned.effect, &planned.on_refused) {
-            (Effect::Placeholder(PlaceholderWrite::Create { pod, .. }), OnRefused::GoOn(event)) if pinned_node(pod).is_some() => {
+            (_, OnRefused::GoOn(event)) if planned.is_skippable => {
                 self.conditions.push(Notice { message: format!("{}: {why}", event.message), ..event.clone() });
                 Continuation::Next
             }

@@ -4,7 +4,7 @@
 //! [`METRICS`] declares each metric together with the function that reads it, and `docs/metrics.md` is checked against
 //! that table. Samples have no timestamps, because a Pushgateway rejects them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 use prometheus::{
@@ -39,8 +39,10 @@ pub struct Metric {
 /// The function that reads a metric's values. It also decides the type.
 #[derive(Debug, Clone, Copy)]
 pub enum Source {
-    /// A gauge per NodePool or, with the label `reason`, per problem of a NodePool.
+    /// A gauge per NodePool.
     PoolGauge(fn(&Assessment) -> f64),
+    /// A gauge of 1 per problem of a NodePool.
+    Problems,
     /// Counters per NodePool, by the values of the second label, if there is one.
     PoolCounters(fn(&Totals) -> Vec<(&'static str, u64)>),
     /// Histograms per NodePool over [`BUCKETS`], by the values of the second label.
@@ -87,7 +89,7 @@ impl Metric {
     pub fn kind(&self) -> Kind {
         match self.source {
             Source::PoolGauge(_) if self.name.ends_with("_count") => Kind::Untyped,
-            Source::PoolGauge(_) | Source::PassGauges(_) => Kind::Gauge,
+            Source::PoolGauge(_) | Source::Problems | Source::PassGauges(_) => Kind::Gauge,
             Source::PoolCounters(_) => Kind::Counter,
             Source::PoolHistograms(_) => Kind::Histogram,
         }
@@ -103,11 +105,12 @@ impl Metric {
             family.set_field_type(kind);
             family.mut_metric().push(series);
         };
-        if let (Source::PoolGauge(read), [POOL_LABEL, REASON_LABEL]) = (self.source, self.labels) {
+        if let Source::Problems = self.source {
             // A failed pass only replaces the metrics that it pushes, so without this series the last problem would stay.
             add(&[], gauge(0.0));
             for seen in pools.iter().map(|pool| &pool.assessment) {
-                seen.problems.iter().for_each(|reason| add(&[&seen.pool, reason], gauge(read(seen))));
+                let reasons = BTreeSet::from_iter(seen.problems.iter().map(|kind| kind.name()));
+                reasons.into_iter().for_each(|reason| add(&[&seen.pool, reason], gauge(1.0)));
             }
             return family;
         }

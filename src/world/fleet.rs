@@ -96,6 +96,8 @@ pub struct Given {
     /// The namespaces whose label opts their Deployments in to rollouts.
     pub rollout_namespaces: BTreeSet<String>,
     pub left_out: Vec<LeftOut>,
+    /// Whether the input has no Pods, so that all are generated.
+    pub lacks_pods: bool,
 }
 
 /// Objects of the cluster that a forecast doesn't include.

@@ -11,10 +11,10 @@ use noderotation::{
     api::{keys, time::to_annotation},
     cluster::Cluster,
     effect::Kind,
-    pass::{Look, look},
+    pass::look,
     rotation::{
-        decide::{ROUNDS, schedules},
-        report::estimate::{Basis, Fate, Holds, Node},
+        decide::ROUNDS,
+        report::estimate::{Fate, Holds, Node},
     },
     view::Need,
     world::{
@@ -49,16 +49,15 @@ fn fleet() -> PoolSpec {
 }
 
 async fn forecast(cluster: &FaultyCluster, scenario: &Scenario) -> Vec<Node> {
-    let Look { mut view, decision, now } = look(cluster, &scenario.config).await.unwrap();
-    let claims: Vec<String> = view.claims.keys().cloned().collect();
-    let schedules = schedules(&view, now);
+    let mut look = look(cluster, &scenario.config).await.unwrap();
+    let claims: Vec<String> = look.view.claims.keys().cloned().collect();
     let mut holds = Holds::new();
-    cluster.read(&mut view, &[Need::NodesOfPool("web".into())].into()).await;
+    cluster.read(&mut look.view, &[Need::NodesOfPool("web".into())].into()).await;
     for _ in 0..ROUNDS {
-        let needs = Basis { view: &view, now, config: &scenario.config, schedules: &schedules }.add_holds("web", &claims, &mut holds);
-        cluster.read(&mut view, &needs).await;
+        let needs = look.basis(&scenario.config).add_holds("web", &claims, &mut holds);
+        cluster.read(&mut look.view, &needs).await;
     }
-    Basis { view: &view, now, config: &scenario.config, schedules: &schedules }.forecast(&decision.steps["web"].assessment, &holds).nodes
+    look.basis(&scenario.config).forecast(&look.decision.steps["web"].assessment, &holds).nodes
 }
 
 /// Asserts that each node is replaced or expires on the day that was predicted, and returns the estimate. `prepare` has the

@@ -35,7 +35,7 @@ fn with_held_nodes(by: &str) -> Night {
     })
 }
 
-fn listed_by_status(night: &Night) -> BTreeSet<&'static str> {
+fn listed_by_status(night: &Night) -> BTreeSet<problems::Kind> {
     let config = Config { look_ahead: LookAhead::Everywhere, history: None, ..night.config.clone() };
     let view = night.pool().view.clone();
     let look = decide_with_facts(night, view, &config, &night.schedules).now_or_never().unwrap();
@@ -55,7 +55,7 @@ fn play(night: &mut Night, hours: i64) -> Vec<&'static str> {
         exported = night.pass().problems;
         assert!(unsolved.is_subset(&exported), "at {next}, a pass exports {exported:?} of {unsolved:?}");
     }
-    exported.into_iter().collect()
+    exported.into_iter().map(problems::Kind::name).collect()
 }
 
 #[test]

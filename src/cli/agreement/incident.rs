@@ -26,7 +26,7 @@ fn reasons_in(list: &str, fleet: &Fleet) -> Vec<String> {
 
 fn exported_reasons(fleet: &Fleet) -> Vec<&'static str> {
     let pass = look(fleet, &Config { history: Some(Recording { last_look: None }), ..config() });
-    problems::reasons(&pass.view.pools["web"], &pass.decision.steps["web"], pass.now).into_iter().collect()
+    problems::reasons(&pass.view.pools["web"], &pass.decision.steps["web"], pass.now).into_iter().map(problems::Kind::name).collect()
 }
 
 /// Nodes were replaced in the last window, and in this one.

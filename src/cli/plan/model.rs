@@ -185,7 +185,7 @@ pub struct PlannedWrite {
 impl Plan {
     /// Builds the plan from a pass's view and decision, and the forecasts. The caller fills in what comes from the
     /// Lease.
-    pub fn new(look @ Look { view, decision, now }: &Look, mut forecasts: Forecasts) -> Self {
+    pub fn new(look @ Look { view, decision, now, .. }: &Look, mut forecasts: Forecasts) -> Self {
         let now = now.trunc_subsecs(0);
         let unreadable = view.unreadable.iter().filter(|broken| broken.kind != "NodePool");
         let unreadable = unreadable.map(|broken| (format!("{} {}", broken.kind, broken.name), broken.why.clone()));

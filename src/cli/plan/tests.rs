@@ -7,7 +7,6 @@ use crate::{
     cli::{forecast::from_complete_view, relative_time::TimeFormatter},
     fixture,
     pass::Look,
-    rotation::decide::{decide, schedules},
     schedule::findings::{Code, Finding},
 };
 
@@ -76,7 +75,7 @@ fn no_window_promises_a_start_that_a_gate_forbids() {
     let promised = |change: &dyn Fn(&mut NodePool)| {
         let (mut view, now, config) = (fixture::view(), fixture::at(fixture::NOW), fixture::config());
         change(view.pools.get_mut("web").unwrap());
-        let look = Look { decision: decide(&view, now, &config, &schedules(&view, now)), view, now };
+        let look = fixture::look_at(view, now, &config);
         let plan = Plan::new(&look, from_complete_view(&look, &config));
         plan.pools.last().unwrap().forecast.iter().map(|window| window.claims.len()).collect::<Vec<_>>()
     };

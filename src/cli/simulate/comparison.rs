@@ -44,7 +44,7 @@ pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: 
     let sum = |name, figure: fn(&Fate) -> usize| row(name, &|fates| fates.iter().map(figure).sum());
     let most = |name, figure: fn(&Fate) -> u32| row(name, &|fates| fates.iter().map(figure).max().unwrap_or_default() as usize);
     let forced = Some(sum("Drains ended by force", |fate| fate.forced)).filter(|row| row.figures.iter().any(|drains| *drains > 0));
-    let has_pods = !forecast.lacks_pods();
+    let has_pods = !forecast.lacks_pods;
     let rows = [
         Some(sum("Expirations", |fate| fate.expired)),
         Some(sum("Drains", |fate| fate.ended)),

@@ -254,7 +254,7 @@ impl<'a> Plot<'a> {
     fn marker(&self, x: f64, y: f64, drains: &[&DrainBar<'_>]) -> Marker {
         let line = |drain: &&DrainBar<'_>| {
             let workloads = counted(drain.outages, "workload", "workloads");
-            let down = if self.forecast.lacks_pods() { String::new() } else { format!(": {workloads} down") };
+            let down = if self.forecast.lacks_pods { String::new() } else { format!(": {workloads} down") };
             format!("{}, {}{down}", drain.claim, calendar(self.forecast).date_time(drain.at))
         };
         Marker {
@@ -301,7 +301,7 @@ fn summary(forecast: &Forecast, drains: &[DrainBar<'_>], most_at_once: usize) ->
     let Some(worst) = drains.iter().map(|drain| drain.outages).max() else { return "No drains.".into() };
     let outside = drains.iter().filter(|drain| !drain.is_in_window).count();
     let outages = match drains.iter().map(|drain| drain.outages).sum() {
-        _ if forecast.lacks_pods() => "Outages are unknown".to_owned(),
+        _ if forecast.lacks_pods => "Outages are unknown".to_owned(),
         0 => "No outages".to_owned(),
         all => format!("{}, up to {worst} per drain", counted(all, "outage", "outages")),
     };

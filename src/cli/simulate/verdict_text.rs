@@ -19,7 +19,7 @@ use crate::{
 /// Returns the answer to the report's question, and the number of outages that remain.
 pub fn verdict(forecast: &Forecast) -> Styled {
     let Styled(answer, tone) = about_nodes(forecast);
-    if forecast.lacks_pods() {
+    if forecast.lacks_pods {
         return Styled(format!("{answer} Your workloads and PDBs were not used, because the input has no Pods."), tone.max(Tone::Warning));
     }
     match forecast.sum(|pool| pool.with.gaps.all()) {
@@ -72,7 +72,7 @@ fn describe_held_nodes(forecast: &Forecast) -> String {
     }
     let mut warnings = forecast.pools.iter().filter_map(|pool| pool.verdict.exceptions.get(&Exception::HeldNodes));
     match warnings.find_map(|warning| eviction::first_described(warning)) {
-        Some(pod) if !forecast.lacks_pods() => format!("{phrase}, such as the node of Pod {pod}"),
+        Some(pod) if !forecast.lacks_pods => format!("{phrase}, such as the node of Pod {pod}"),
         Some(_) | None => phrase,
     }
 }

@@ -38,18 +38,14 @@ use crate::{
     rotation::{
         blocker_table::BlockerKind,
         context::Config,
-        decide::schedules,
         notice::{Explains, NODE_OF_CLAIM},
         report::{estimate::Basis, problems::Kind},
         rollouts,
-        step::{Action, Assessment, Drain, InFlight, Step},
+        step::{Action, Assessment, Drain, InFlight, Step, WaitKind},
         surge::pod::placeholder_of,
     },
     view::View,
 };
-
-/// What precedes the step of the next pass, if a rotation waits for nothing else.
-pub const NEXT_PASS: &str = "the next pass: ";
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -129,6 +125,11 @@ pub struct RotationStatus {
     /// The action of the next pass: `await-surge`, `drain`, `await-drain`, `rollback`, …
     pub next: Action,
     pub waiting_for: String,
+    #[serde(skip)]
+    pub wait_kind: WaitKind,
+    /// The step of the next pass, if the rotation waits for nothing else.
+    #[serde(skip)]
+    pub next_step: Option<String>,
     /// When a pending attempt is rolled back, or when Karpenter forces the drain.
     pub until: Option<Time>,
     /// When Karpenter expires the NodeClaim.
@@ -199,12 +200,12 @@ pub struct PoolTotals {
 impl Status {
     /// Builds the status from a pass's view and decision, the forecasts, and the result of reading the Lease.
     pub fn new(
-        look @ Look { view, decision, now }: &Look,
+        look @ Look { view, decision, now, .. }: &Look,
         forecasts: &Forecasts,
         lease: Result<Option<Record>, String>,
         config: &Config,
     ) -> Self {
-        let basis = Basis { view, now: *now, config, schedules: &schedules(view, *now) };
+        let basis = look.basis(config);
         let now = now.trunc_subsecs(0);
         let steps = &decision.steps;
         let in_flight: Vec<_> = steps
@@ -377,7 +378,7 @@ impl RotationStatus {
         let next = || match host {
             Some(host) if is_about_to_drain => format!("its replacement {host} is Ready. The next pass starts the drain"),
             None if is_about_to_drain => "its replacement is Ready. The next pass starts the drain".into(),
-            Some(_) | None => format!("{NEXT_PASS}{}", step.detail),
+            Some(_) | None => format!("the next pass: {}", step.detail),
         };
         let is_on_schedule = is_on_schedule(step, &flight, now);
         Self {
@@ -394,6 +395,8 @@ impl RotationStatus {
                 ReplacementMethod::Placeholder => Action::AwaitDrain,
                 ReplacementMethod::Karpenter => step.action,
             },
+            wait_kind: flight.wait_kind,
+            next_step: flight.waiting_for.is_empty().then(|| step.detail.clone()),
             waiting_for: Some(flight.waiting_for).filter(|waits| !waits.is_empty()).unwrap_or_else(next),
             until,
             deadline: claim.and_then(|claim| claim.deadline()),
@@ -412,7 +415,7 @@ impl RotationStatus {
 fn is_on_schedule(step: &Step, flight: &InFlight, now: Time) -> bool {
     let expected = flight.begun.zip(step.assessment.derivation).map(|(begun, derivation)| later(begun, derivation.provisioning_estimate()));
     let is_surging = flight.by == ReplacementMethod::Placeholder && flight.next == Action::AwaitSurge;
-    is_surging && flight.gate.is_none() && !step.reports_wait_of(flight) && Some(now) < expected
+    is_surging && flight.gate.is_none() && flight.wait_kind != WaitKind::Reported && Some(now) < expected
 }
 
 impl FailedClaim {

@@ -43,7 +43,7 @@ pub fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> V
     for (pool, step) in &look.decision.steps {
         found.extend(problems::of_step(&look.view.pools[pool], step, look.now).into_iter().filter_map(|problem| match problem {
             Problem::Event(notice) => Note::of_event(notice, forecasts, look.now),
-            Problem::Other(reason, message) => Some(Note::new(pool, Kind::named(reason)?, message)),
+            Problem::Other(kind, message) => Some(Note::new(pool, kind, message)),
         }));
         found.extend(stuck_drains(look, &step.assessment, forecasts));
         if step.assessment.governed {
@@ -118,7 +118,7 @@ fn stuck_drains(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<No
 
 /// Returns notes for governed NodePools that are frozen for more than a year. `freeze --all` gets a single note.
 fn long_freezes(look: &Look, freezes: &[FrozenPool]) -> Vec<Note> {
-    let is_problem = |step: &Step| step.assessment.problems.contains(Kind::Frozen.name());
+    let is_problem = |step: &Step| step.assessment.problems.contains(&Kind::Frozen);
     let long = freezes.iter().filter(|frozen| look.decision.steps.get(&frozen.pool).is_some_and(is_problem));
     let (of_all, single): (Vec<_>, Vec<_>) = long.partition(|frozen| frozen.freeze.all);
     let note = |frozen: &FrozenPool| {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{
     history::Progress,
-    model::{NEXT_PASS, RotationStatus, Status},
+    model::{RotationStatus, Status},
 };
 use crate::{
     api::{history::RolloutKind, state::State},
@@ -86,7 +86,7 @@ pub fn describe_rotation(flight: &RotationStatus, status: &Status, detail: Detai
     if flight.state == State::Pending && flight.next == Action::Rollback {
         return Styled::plain(format!(
             "{name} is rolled back in the next pass: {}",
-            status.localize_message(flight.waiting_for.trim_start_matches(NEXT_PASS))
+            status.localize_message(flight.next_step.as_ref().unwrap_or(&flight.waiting_for))
         ));
     }
     Styled::plain(format!("{name} {state}{since}: {}", status.localize_message(&flight.waiting_for)))

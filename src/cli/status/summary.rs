@@ -26,7 +26,7 @@ use crate::{
         outcomes::{self, Names, PoolOutcomes},
         screen::{Screen, Styled, Tone, counted},
     },
-    rotation::{blocker_table::BlockerKind, methods::placeholder::is_about_stopped_drain, report::problems::Kind, without_advice},
+    rotation::{blocker_table::BlockerKind, report::problems::Kind, step::WaitKind, without_advice},
 };
 
 /// How long finished restarts, finished drift replacements and missed passes are shown.
@@ -293,7 +293,7 @@ fn present_rows(status: &Status, omitted: Omitted) -> Vec<(&str, Styled)> {
 fn is_stopped(flight: &RotationStatus) -> bool {
     match flight.gate {
         Some(gate) => gate != BlockerKind::Frozen,
-        None => is_about_stopped_drain(&flight.waiting_for),
+        None => flight.wait_kind == WaitKind::Stopped,
     }
 }
 

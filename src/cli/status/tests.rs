@@ -6,7 +6,6 @@ use crate::{
     fixture::{self, at},
     kube::lease::{LastPass, Record},
     pass::Look,
-    rotation::decide::{decide, schedules},
 };
 
 const SCREEN: Screen = Screen { width: Some(120), ..Screen::PIPE };
@@ -82,7 +81,7 @@ fn a_freeze_is_shown_either_as_indefinite_or_with_its_date() {
     let frozen_until = |until: &str| {
         let (mut view, now, config) = (fixture::view(), at(fixture::NOW), fixture::config());
         view.pools.get_mut("web").unwrap().metadata.annotations.insert(keys::FREEZE.into(), until.into());
-        let look = Look { decision: decide(&view, now, &config, &schedules(&view, now)), view, now };
+        let look = fixture::look_at(view, now, &config);
         let status = Status::new(&look, &forecast::from_complete_view(&look, &config), lease("", "01:59:20", None), &config);
         rendered(&status, Format::Table, Screen { width: None, ..SCREEN })
     };

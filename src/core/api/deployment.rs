@@ -18,59 +18,15 @@ use super::{
 const SHAREABLE: [&str; 10] =
     ["configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "hostPath", "image", "nfs", "projected", "secret"];
 
-/// The annotation that holds a Deployment's selector in memory, because [`Spec`] is exported and can gain no field. No real
-/// annotation can have this key, and no write sends it.
-const SELECTOR: &str = "(spec.selector)";
-
 /// Deployments by namespace and name.
 pub type Deployments = BTreeMap<(String, String), Deployment>;
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-#[serde(from = "Object")]
+#[serde(default)]
 pub struct Deployment {
     pub metadata: Meta,
     pub spec: Spec,
     pub status: Status,
-}
-
-/// A Deployment as the API server sends it.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Object {
-    metadata: Meta,
-    spec: ObjectSpec,
-    status: Status,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct ObjectSpec {
-    min_ready_seconds: u32,
-    replicas: Option<u32>,
-    paused: bool,
-    selector: Option<LabelSelector>,
-    strategy: Strategy,
-    template: Template,
-}
-
-impl From<Object> for Deployment {
-    fn from(Object { metadata, spec, status }: Object) -> Self {
-        let ObjectSpec { min_ready_seconds, replicas, paused, selector, strategy, template } = spec;
-        Self { metadata, spec: Spec { min_ready_seconds, replicas, paused, strategy, template }, status }.with_selector(selector.as_ref())
-    }
-}
-
-impl Deployment {
-    /// Returns `spec.selector`.
-    pub fn selector(&self) -> Option<LabelSelector> {
-        serde_json::from_str(self.metadata.annotation(SELECTOR)?).ok()?
-    }
-
-    /// Sets `spec.selector`.
-    pub fn with_selector(mut self, selector: Option<&LabelSelector>) -> Self {
-        self.metadata.annotations.insert(SELECTOR.into(), serde_json::to_string(&selector).unwrap_or_default());
-        self
-    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -79,6 +35,7 @@ pub struct Spec {
     pub min_ready_seconds: u32,
     pub replicas: Option<u32>,
     pub paused: bool,
+    pub selector: Option<LabelSelector>,
     pub strategy: Strategy,
     pub template: Template,
 }

@@ -39,18 +39,9 @@ macro_rules! reasons {
             kind: Kind::$kind,
             lasting: Lasting::$lasting,
             meaning: $meaning,
-        },)* SURGE_UNRESERVED];
+        },)*];
     };
 }
-
-/// A reason without a variant, because [`Reason`] is exported and can gain none.
-pub(crate) const SURGE_UNRESERVED: About = About {
-    name: "SurgeUnreserved",
-    on: "NodePool",
-    kind: Kind::Warning,
-    lasting: Lasting::Condition,
-    meaning: "During rollouts, the smaller placeholder can't be created or scheduled, so other Pods may fill the replacement node. The rotation continues.",
-};
 
 reasons! {
     RotationStarted, "NodePool", Normal, Transition, "A rotation started.";
@@ -124,6 +115,7 @@ reasons! {
     SurgeClamped, "NodeClaim", Normal, Condition, "The placeholder's requests were lowered to the allocatable resources that Karpenter expects of such a node.";
     SurgeClampBandExceeded, "NodeClaim", Warning, Condition, "The placeholder's requests were lowered so far that the replacement node may be too small.";
     SurgeClampRefused, "NodeClaim", Warning, Condition, "DaemonSets leave no room to fit the placeholder's requests. They are not lowered, and the attempt will time out.";
+    SurgeUnreserved, "NodePool", Warning, Condition, "During rollouts, the smaller placeholder can't be created or scheduled, so other Pods may fill the replacement node. The rotation continues.";
 }
 
 impl Reason {

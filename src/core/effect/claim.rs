@@ -30,12 +30,13 @@ pub enum ClaimWrite {
     NoteOriginal {
         capacity_type: String,
     },
-    /// Records the rollouts of the attempt. An empty record removes the annotation.
+    /// Records the rollouts of the attempt.
     NoteRollouts {
         record: String,
         /// Whether the attempt must still have no record. The first one's time is in the Pod templates that it has changed.
         is_first: bool,
     },
+    ClearRollouts,
     NoteFailedRollouts {
         deployments: String,
     },
@@ -92,7 +93,7 @@ impl ClaimWrite {
             Self::NoteSurgeClaim { induced } => &format!("record {induced} as its replacement"),
             Self::NoteShortage => "record the capacity shortage",
             Self::NoteOriginal { capacity_type } => &format!("record that its replacement should be {capacity_type}"),
-            Self::NoteRollouts { record, .. } if record.is_empty() => "remove the record of its rollouts",
+            Self::ClearRollouts => "remove the record of its rollouts",
             Self::NoteRollouts { .. } => "record the Deployments that move by a rollout",
             Self::NoteFailedRollouts { deployments } => &format!("record that the rollouts of {deployments} failed"),
             Self::Note { key, .. } => &format!("write {key}"),
@@ -125,7 +126,9 @@ impl ClaimWrite {
             Self::NoteRollouts { is_first: true, .. } => {
                 vec![Guard::In(&[State::Pending]), Guard::NotDeleting, Guard::Unchanged(keys::ROLLOUTS, None)]
             }
-            Self::NoteRollouts { .. } | Self::NoteFailedRollouts { .. } => vec![Guard::In(&[State::Pending]), Guard::NotDeleting],
+            Self::NoteRollouts { .. } | Self::ClearRollouts | Self::NoteFailedRollouts { .. } => {
+                vec![Guard::In(&[State::Pending]), Guard::NotDeleting]
+            }
             Self::SetDraining { from } => vec![Guard::In(from)],
             Self::SetExpired { from } => vec![Guard::In(from), Guard::Deleting],
             Self::Clear => vec![Guard::Reversible],
@@ -144,7 +147,8 @@ impl ClaimWrite {
         match self {
             Self::SetDraining { .. } => State::of(claim) == State::Draining,
             Self::SetFailed { .. } | Self::BackOff { .. } => State::of(claim) == State::Failed && claim.is_signed(pass),
-            Self::NoteRollouts { record, .. } => claim.annotation(keys::ROLLOUTS).unwrap_or_default() == record,
+            Self::NoteRollouts { record, .. } => claim.annotation(keys::ROLLOUTS) == Some(record),
+            Self::ClearRollouts => claim.annotation(keys::ROLLOUTS).is_none_or(str::is_empty),
             Self::NoteFailedRollouts { deployments } => claim.annotation(keys::ROLLOUTS_FAILED) == Some(deployments),
             Self::Note { key, value } => claim.annotation(key) == Some(value),
             Self::SetExpired { .. } => State::of(claim) == State::Expired,
@@ -176,7 +180,7 @@ impl ClaimWrite {
             Self::NoteSurgeClaim { induced } => patch.set(keys::SURGE_CLAIM, induced),
             Self::NoteShortage => patch.set(keys::SHORTAGE, "true"),
             Self::NoteOriginal { capacity_type } => Patch::of(claim).set(keys::ORIGINAL_CAPACITY_TYPE, capacity_type),
-            Self::NoteRollouts { record, .. } if record.is_empty() => patch.clear(keys::ROLLOUTS),
+            Self::ClearRollouts => patch.clear(keys::ROLLOUTS),
             Self::NoteRollouts { record, .. } => patch.set(keys::ROLLOUTS, record),
             Self::NoteFailedRollouts { deployments } => patch.set(keys::ROLLOUTS_FAILED, deployments),
             Self::Note { key, value } => patch.set(*key, value),

@@ -175,6 +175,8 @@ pub struct Unready {
     pub node: Option<String>,
     /// Why the Pod isn't Ready, from its status.
     pub reason: String,
+    /// The first part of the reason, such as `CrashLoopBackOff`.
+    pub symptom: String,
     /// When its kubelet accepted it, or else when it was created.
     pub started: Time,
     /// When it last lost its readiness; `None` if it has never been Ready.
@@ -188,20 +190,22 @@ impl Replicas {
             return;
         }
         let (meta, node) = (&pod.metadata, node_of(pod));
-        let unready = |created, reason| Unready {
+        let shortened = |text: &str| one_line(text).chars().take(REASON).collect();
+        let unready = |created, parts: &[&str]| Unready {
             created,
             pod: meta.name.clone(),
             node: node.map(str::to_owned),
-            reason,
+            reason: shortened(&with_colons(parts)),
+            symptom: shortened(parts[0]),
             started: started(pod),
             lost_at: lost_readiness_at(pod),
         };
         if let Some(exit) = last_repeated_exit(pod) {
-            let restarted = unready(meta.creation_timestamp.unwrap_or_default(), "a container keeps restarting".into());
+            let restarted = unready(meta.creation_timestamp.unwrap_or_default(), &["a container keeps restarting"]);
             self.restarted.push(Unready { lost_at: Some(exit), ..restarted });
         }
         match meta.deletion_timestamp {
-            Some(end) => self.terminating.push(unready(end, "terminating".into())),
+            Some(end) => self.terminating.push(unready(end, &["terminating"])),
             None if is_serving(pod) => {
                 let since = last_transition_to("True", pod);
                 let first = || Ready { pods: 0, pod: meta.name.clone(), since: None };
@@ -211,8 +215,8 @@ impl Replicas {
                 self.ready_times.extend(meta.creation_timestamp.zip(since));
             }
             None => {
-                let reason = one_line(&reason(pod)).chars().take(REASON).collect();
-                self.unready.push(unready(meta.creation_timestamp.unwrap_or_default(), reason));
+                let unexplained = format!("{}, and not Ready", phase(pod));
+                self.unready.push(unready(meta.creation_timestamp.unwrap_or_default(), &reason(pod).unwrap_or(vec![&unexplained])));
             }
         }
     }
@@ -282,17 +286,11 @@ fn last_transition_to(status: &str, pod: &Pod) -> Option<Time> {
     ready.last_transition_time.as_ref().map(from_api)
 }
 
-impl Unready {
-    /// Returns the short reason, such as `CrashLoopBackOff`, without the message that [`reason`] has appended.
-    pub(crate) fn symptom(&self) -> &str {
-        self.reason.split_once(": ").map_or(&self.reason, |(symptom, _)| symptom)
-    }
-}
-
-/// Returns why a Pod isn't Ready: the reason of a waiting container, else that of `PodScheduled` or `Ready`.
-fn reason(pod: &Pod) -> String {
-    let text = |reason: &Option<String>, message: &Option<String>| {
-        with_colons(&[reason.as_deref().unwrap_or_default(), message.as_deref().unwrap_or_default()])
+/// Returns why a Pod isn't Ready: the reason and message of a waiting container, else those of `PodScheduled` or `Ready`.
+/// Empty ones are left out.
+fn reason<'a>(pod: &'a Pod) -> Option<Vec<&'a str>> {
+    let text = |reason: &'a Option<String>, message: &'a Option<String>| {
+        Vec::from_iter([reason, message].into_iter().filter_map(Option::as_deref).filter(|part| !part.is_empty()))
     };
     let status = pod.status.as_ref();
     let waiting = container_statuses(pod).filter_map(|container| container.state.as_ref()?.waiting.as_ref());
@@ -302,8 +300,7 @@ fn reason(pod: &Pod) -> String {
         let failed = conditions.find(|condition| condition.type_ == kind && condition.status != "True")?;
         Some(text(&failed.reason, &failed.message))
     });
-    let first_reason = of_containers.chain(of_conditions).find(|text| !text.is_empty());
-    first_reason.unwrap_or_else(|| format!("{}, and not Ready", phase(pod)))
+    of_containers.chain(of_conditions).find(|parts| !parts.is_empty())
 }
 
 #[cfg(test)]
@@ -336,7 +333,7 @@ mod tests {
             let container = json!({"name": "app", "state": {"waiting": {"reason": "ErrImagePull", "message": message}}});
             let mut replicas = Replicas::default();
             replicas.add(&pod("StatefulSet", "db", json!({"status": {"containerStatuses": [container]}})));
-            assert_eq!(replicas.unready[0].symptom(), "ErrImagePull");
+            assert_eq!(replicas.unready[0].symptom, "ErrImagePull");
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::{
     api::{
-        events::{About, Kind, Lasting, Reason},
+        events::{Kind, Lasting, Reason},
         meta::Meta,
     },
     rotation::blocker_table::BlockerKind,
@@ -88,11 +88,7 @@ pub struct Notice {
 
 impl Notice {
     pub fn new(reason: Reason, regarding: Regarding, pool: &str, message: String) -> Self {
-        Self::from_table(reason.about(), regarding, pool, message)
-    }
-
-    /// Builds an Event with a reason from [`crate::api::events::REASONS`].
-    pub(crate) fn from_table(about: &About, regarding: Regarding, pool: &str, message: String) -> Self {
+        let about = reason.about();
         Self::from_parts(about.name, about.kind, about.lasting, regarding, pool, message)
     }
 
@@ -145,11 +141,6 @@ impl Notice {
     /// Sets a subject that distinguishes several Events about one NodeClaim.
     pub(crate) fn on_part_of(self, claim: &str, part: impl std::fmt::Display) -> Self {
         Self { about_claim: Some(claim.into()), ..self.on(format!("{claim}: {part}")) }
-    }
-
-    /// Returns the part that [`Self::on_part_of`] has set.
-    pub(crate) fn part(&self) -> Option<&str> {
-        self.subject.strip_prefix(self.about_claim.as_deref()?)?.strip_prefix(": ")
     }
 
     /// Sets the subject, which distinguishes this Event from others with the same reason on the same object.

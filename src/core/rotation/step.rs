@@ -15,7 +15,7 @@ mod shares;
 mod wait;
 
 pub use action::Action;
-pub use assessment::{Assessment, Drain, Drift, InFlight};
+pub use assessment::{Assessment, Drain, Drift, InFlight, WaitKind};
 pub(crate) use intent::{Intent, Next};
 pub use planned::{OnLanded, OnRefused, Planned};
 pub use shares::{Share, Shares};
@@ -47,6 +47,8 @@ pub struct Step {
     pub wait: Wait,
     /// The reason why the NodePool counts as failed in this pass, even if its writes succeed.
     pub error: Option<String>,
+    /// Whether the error only says that the NodePool was not checked.
+    pub is_standstill: bool,
 }
 
 /// What a pass adds to the history of a NodePool.
@@ -93,6 +95,7 @@ pub struct Command {
     pub error: Option<String>,
     /// What the rotation is waiting for, as a message; empty if it isn't waiting.
     pub waiting_for: String,
+    pub wait_kind: WaitKind,
     pub drain: Drain,
 }
 
@@ -125,11 +128,6 @@ impl Step {
     pub fn events(&self) -> impl Iterator<Item = &Notice> {
         let start = self.start.iter().flat_map(|start| &start.command.events);
         start.chain(&self.events)
-    }
-
-    /// Whether an Event says what this rotation waits for, as after [`Command::waiting_on`].
-    pub fn reports_wait_of(&self, flight: &InFlight) -> bool {
-        self.events().any(|event| event.is_awaited && event.message == flight.waiting_for)
     }
 
     /// Returns the part of this step that is safe to perform when the clock can't be trusted; `None` if no part is.
@@ -173,6 +171,7 @@ impl Command {
     pub fn waiting(mut self, detail: String) -> Self {
         self.waiting_for.clone_from(&detail);
         self.detail = detail;
+        self.wait_kind = WaitKind::Ordinary;
         self
     }
 
@@ -180,7 +179,7 @@ impl Command {
     pub fn waiting_on(mut self, notice: Notice) -> Self {
         let detail = notice.message.clone();
         self.events.push(Notice { is_awaited: true, ..notice });
-        self.waiting(detail)
+        Self { wait_kind: WaitKind::Reported, ..self.waiting(detail) }
     }
 }
 

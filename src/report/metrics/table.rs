@@ -22,7 +22,7 @@ pub const METRICS: &[Metric] = &[
         name: "noderotation_problem",
         labels: &[POOL_LABEL, REASON_LABEL],
         help: "1 for each reason why the NodePool needs action. One series without labels is always 0.",
-        source: Source::PoolGauge(|_| 1.0),
+        source: Source::Problems,
     },
     gauge("noderotation_candidates", "NodeClaims that are eligible for rotation now.", |pool| bucket(pool, Bucket::Eligible)),
     gauge("noderotation_in_backoff", "NodeClaims past their age threshold that are in backoff after a failed attempt.", |pool| {

@@ -34,10 +34,10 @@ impl World {
         let template = Template { moved_at: workload.moved_at.clone(), ..template.into() };
         let mut deployment =
             self.deployments.get(&(namespace.into(), name.into())).cloned().unwrap_or_else(|| synthetic_deployment(namespace, name));
-        if deployment.selector().is_none() {
+        deployment.spec.selector.get_or_insert_with(|| {
             let labels = pod.metadata.labels.iter().map(|(key, value)| (key.to_string(), value.clone()));
-            deployment = deployment.with_selector(Some(&LabelSelector { match_labels: Some(labels.collect()), match_expressions: None }));
-        }
+            LabelSelector { match_labels: Some(labels.collect()), match_expressions: None }
+        });
         // The status is derived from the simulated Pods.
         deployment.metadata.generation = None;
         deployment.spec.replicas = Some(workload.wanted);

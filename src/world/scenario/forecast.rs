@@ -39,6 +39,9 @@ pub struct Forecast {
     pub from: Time,
     pub to: Time,
     pub assumed: Vec<String>,
+    /// Whether the input has no Pods. The outages are then those of generated workloads, and say nothing about the user's.
+    #[serde(skip)]
+    pub lacks_pods: bool,
     pub left_out: Vec<LeftOut>,
     /// Whether the fleet is a synthetic example.
     #[serde(rename = "example")]
@@ -180,11 +183,6 @@ pub struct Fate {
 }
 
 impl Forecast {
-    /// Whether the input has no Pods. The outages are then those of generated workloads, and say nothing about the user's.
-    pub(crate) fn lacks_pods(&self) -> bool {
-        super::objects::are_pods_assumed(&self.assumed)
-    }
-
     /// Combines the NodePools' forecasts, each with its events with and without noderotation, into one forecast.
     pub fn of(scenario: &Scenario, pools: Vec<(PoolForecast, Vec<Entry>, Vec<Entry>)>) -> Self {
         let (mut forecasts, mut timeline, mut timeline_without) = (Vec::new(), Vec::new(), Vec::new());
@@ -201,6 +199,7 @@ impl Forecast {
             from: scenario.from,
             to: scenario.until,
             assumed: scenario.assumed.clone(),
+            lacks_pods: scenario.given.lacks_pods,
             left_out: scenario.given.left_out.clone(),
             is_example: false,
             gaps: outages::by_workload(forecasts.iter().map(|pool| (&pool.windows[..], [&pool.gaps[..], &pool.gaps_without]))),

@@ -36,14 +36,6 @@ mod workloads;
 use nodes::is_rotation_state;
 use workloads::assumption_about;
 
-/// The beginning of the assumption about an input without Pods.
-const NO_PODS: &str = "the input has no Pods";
-
-/// Whether these assumptions of [`Objects::fleet`] say that it has generated all Pods.
-pub(super) fn are_pods_assumed(assumed: &[String]) -> bool {
-    assumed.iter().any(|assumption| assumption.starts_with(NO_PODS))
-}
-
 /// The objects that were read from a cluster or from files.
 #[derive(Debug, Clone, Default)]
 pub struct Objects {
@@ -117,9 +109,9 @@ impl Objects {
         }
         let given = if self.pods.is_empty() {
             let count = numbers.pods_per_node;
-            assumed.push(format!("{NO_PODS}: assuming {count} per node (--pods-per-node)"));
+            assumed.push(format!("the input has no Pods: assuming {count} per node (--pods-per-node)"));
             pools.iter_mut().for_each(|pool| self.make_up_pods(pool, numbers));
-            Given::default()
+            Given { lacks_pods: true, ..Given::default() }
         } else {
             self.give_pods(&mut pools, numbers, from, &mut assumed)
         };

@@ -24,13 +24,9 @@ use crate::{
     cluster::{Cluster, Failure},
     effect::{Effect, Outcome},
     fleet::{merged, typed},
-    pass::{Look, look},
+    pass::look,
     pods::{budgets::selects, is_ready, node_of, workload::Workload},
-    rotation::{
-        decide::{ROUNDS, schedules},
-        notice::Notice,
-        report::estimate::{Basis, Holds},
-    },
+    rotation::{decide::ROUNDS, notice::Notice, report::estimate::Holds},
     view::{Need, View, Volume},
     world::{
         client::FakeClient,
@@ -203,15 +199,15 @@ impl Cluster for AsGiven {
 /// held.
 async fn decision(cluster: &impl Cluster) -> (String, Holds) {
     let config = scenario().config;
-    let Look { mut view, decision, now } = look(cluster, &config).await.unwrap();
-    let (claims, schedules) = (Vec::from_iter(view.claims.keys().cloned()), schedules(&view, now));
+    let mut look = look(cluster, &config).await.unwrap();
+    let claims = Vec::from_iter(look.view.claims.keys().cloned());
     let mut holds = Holds::new();
-    cluster.read(&mut view, &[Need::NodesOfPool("api".into())].into()).await;
+    cluster.read(&mut look.view, &[Need::NodesOfPool("api".into())].into()).await;
     for _ in 0..ROUNDS {
-        let needs = Basis { view: &view, now, config: &config, schedules: &schedules }.add_holds("api", &claims, &mut holds);
-        cluster.read(&mut view, &needs).await;
+        let needs = look.basis(&config).add_holds("api", &claims, &mut holds);
+        cluster.read(&mut look.view, &needs).await;
     }
-    let step = format!("{:#?}", decision.steps["api"]);
+    let step = format!("{:#?}", look.decision.steps["api"]);
     // The model gives the objects versions of its own.
     (step.lines().filter(|line| !line.contains("version")).collect::<Vec<_>>().join("\n"), holds)
 }

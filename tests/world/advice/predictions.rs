@@ -17,7 +17,7 @@ use noderotation::{
     effect::Kind,
     pass::Look,
     pods::node_of,
-    rotation::{blocker_table::BlockerKind, context::Config, report::estimate::Basis, step::Assessment},
+    rotation::{blocker_table::BlockerKind, context::Config, step::Assessment},
     view::Need,
 };
 use rand::{Rng, SeedableRng};
@@ -199,8 +199,7 @@ fn look_closely(night: &Night) -> (Look, Config) {
     let mut needs = BTreeSet::from([Need::NodesOfPool("web".into())]);
     while !needs.is_empty() {
         night.read(&mut look.view, &needs).now_or_never().unwrap();
-        let basis = Basis { view: &look.view, now: look.now, config: &config, schedules: &night.schedules };
-        needs = basis.add_holds("web", &claims, &mut BTreeMap::new());
+        needs = look.basis(&config).add_holds("web", &claims, &mut BTreeMap::new());
     }
     (look, config)
 }

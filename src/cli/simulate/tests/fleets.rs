@@ -265,6 +265,6 @@ fn a_node_whose_rotation_the_api_server_rejects_is_not_replaced_in_the_forecast(
 
 #[test]
 fn a_forecast_knows_whether_its_input_had_pods() {
-    assert!(forecast(&[pool("web", &life(), [10])], "1").lacks_pods());
-    assert!(!forecast(&[pool("web", &life(), [10]), pods("api", "web", [0], |_| ())], "1").lacks_pods());
+    assert!(forecast(&[pool("web", &life(), [10])], "1").lacks_pods);
+    assert!(!forecast(&[pool("web", &life(), [10]), pods("api", "web", [0], |_| ())], "1").lacks_pods);
 }

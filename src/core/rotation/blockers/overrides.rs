@@ -7,7 +7,7 @@ use crate::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
         context::PoolContext,
-        notice::Notice,
+        notice::{Explains, Notice},
         state::Stage,
     },
     view::Missing,
@@ -88,8 +88,8 @@ pub fn override_event_because(context: &PoolContext<'_>, claim: &NodeClaim, safe
 /// Extracts the NodeClaim and the safeguard from an Event about an override. Returns `None` for other Events.
 pub fn parse_override_event(event: &Notice) -> Option<Yield> {
     let is_override = event.is(Reason::PauseOverridden) || event.is(Reason::SafeguardYielded);
-    if !is_override {
-        return None;
+    match event.explains {
+        Some(Explains::Blocker(kind)) if is_override => Some(Yield { claim: event.claim().into(), safeguard: kind.to_string() }),
+        _ => None,
     }
-    Some(Yield { claim: event.claim().into(), safeguard: event.part()?.into() })
 }

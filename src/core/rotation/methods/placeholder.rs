@@ -96,7 +96,6 @@ mod ungoverned;
 mod unscheduled;
 
 pub(in crate::rotation) use other_rotations::must_queue;
-pub use pending::is_about_stopped_drain;
 use phase::{Phase, Rotation};
 pub(in crate::rotation) use rolling_out::revert_rollouts as restore_rollouts;
 pub(in crate::rotation) use start::{check_by_dry_run, start};

@@ -55,7 +55,7 @@ pub fn replace_node(context: &PoolContext<'_>, workloads: &[&Absence]) -> Option
 
 /// Whether a Pod does more than start slowly: it has crashed, or can't get its image.
 pub fn is_failing(pod: &Unready) -> bool {
-    pod.lost_at.is_some() || pod.symptom() == "CrashLoopBackOff" || check_image(&pod.reason).is_some()
+    pod.lost_at.is_some() || pod.symptom == "CrashLoopBackOff" || check_image(&pod.reason).is_some()
 }
 
 /// Says where and why the new Pod of a rollout isn't Ready, and what to do.
@@ -78,7 +78,7 @@ pub fn is_about_pod_on_node(message: &str) -> bool {
 
 fn describe_new_pod(new: &Unready, verb: &str) -> String {
     let Some(node) = &new.node else { return format!("its new {new}") };
-    let symptom = new.symptom();
+    let symptom = &new.symptom;
     let step = check_image(&new.reason).unwrap_or_else(|| PIN.into());
     format!("its new Pod {} {verb}{ON_NODE}{node}: {symptom}. {step}", new.pod)
 }

@@ -252,7 +252,7 @@ impl Move<'_> {
 
     fn describe(&self, workload: &Workload, stage: Stage, why: &str) -> Absence {
         let unready = self.status.replicas.unready_since(self.watch.since).min();
-        let symptom = unready.map_or(why, Unready::symptom).to_owned();
+        let symptom = unready.map_or(why, |pod| &pod.symptom).to_owned();
         let why = format!("{} of {} Pods are Ready. {why}", self.status.ready(), self.enough);
         Absence {
             failing_nodes: self.failing_pods().filter_map(|pod| pod.node.clone()).collect(),

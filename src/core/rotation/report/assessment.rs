@@ -35,6 +35,7 @@ pub fn build(
     reclassify_skipped(&mut census, skipped);
     let describe = |(flight, command): (InFlight, &Command)| InFlight {
         waiting_for: command.waiting_for.clone(),
+        wait_kind: command.wait_kind,
         next: command.action,
         drain: command.drain,
         ..flight

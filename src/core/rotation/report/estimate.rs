@@ -28,7 +28,7 @@ use crate::{
         blocker_table::{BlockerKind, Urgency},
         blockers::{overrides, rollout_stop, urgency::last_chance},
         context::{Config, PoolContext, Schedules},
-        records::{self, canary::Verdict},
+        records::{Records, canary::Verdict},
         recovery::{progress, repair},
         step::{Assessment, Drift, InFlight},
     },
@@ -128,6 +128,7 @@ pub struct Basis<'a> {
     pub now: Time,
     pub config: &'a Config,
     pub schedules: &'a Schedules,
+    pub records: &'a Records,
 }
 
 impl Fate {
@@ -223,8 +224,7 @@ impl Basis<'_> {
     pub(super) fn in_pool<T>(self, name: &str, answer: impl FnOnce(&PoolContext<'_>) -> T) -> Option<T> {
         let claims: Vec<&NodeClaim> = self.view.claims_of(name).collect();
         let pool = self.view.pools.get(name)?;
-        let records = records::read(self.view);
-        Some(answer(&PoolContext::new((self.view, self.now, self.config), (pool, &claims), &records, self.schedules, 0)))
+        Some(answer(&PoolContext::new((self.view, self.now, self.config), (pool, &claims), self.records, self.schedules, 0)))
     }
 }
 

@@ -25,25 +25,11 @@ use crate::{
     schedule::findings::Code,
 };
 
-mod table;
-
-pub use table::Kind;
-
-/// The reasons of all problems, the most serious first. Most are those of Events.
-pub const REASONS: [&str; 25] = {
-    let mut names = [""; 25];
-    let mut rank = 0;
-    while rank < names.len() {
-        names[rank] = Kind::ALL[rank].name();
-        rank += 1;
-    }
-    names
-};
+pub use crate::rotation::problem_table::Kind;
 
 pub enum Problem<'a> {
     Event(&'a Notice),
-    /// A reason, and a message.
-    Other(&'static str, String),
+    Other(Kind, String),
 }
 
 /// Whether a freeze with this end is a problem, because no user will wait for it.
@@ -55,7 +41,7 @@ pub fn is_long_freeze(until: Time, now: Time) -> bool {
 pub fn of_step<'a>(pool: &NodePool, step: &'a Step, now: Time) -> Vec<Problem<'a>> {
     let Assessment { governed, gates, findings, down_by_force, .. } = &*step.assessment;
     let mut problems = Vec::from_iter(step.events().filter(|event| is_problem(event)).map(Problem::Event));
-    let mut add = |kind: Kind, message| problems.push(Problem::Other(kind.name(), message));
+    let mut add = |kind: Kind, message| problems.push(Problem::Other(kind, message));
     if !governed {
         let was_governed = [keys::HISTORY, keys::TOTALS].iter().any(|key| pool.metadata.annotation(key).is_some());
         if was_governed && is_forbidden(pool) {
@@ -85,23 +71,23 @@ pub fn of_step<'a>(pool: &NodePool, step: &'a Step, now: Time) -> Vec<Problem<'a
 }
 
 /// Returns the reasons of all problems that a pass knows of a NodePool.
-pub fn reasons(pool: &NodePool, step: &Step, now: Time) -> BTreeSet<&'static str> {
+pub fn reasons(pool: &NodePool, step: &Step, now: Time) -> BTreeSet<Kind> {
     let mut reasons = step.assessment.problems.clone();
-    reasons.extend(of_step(pool, step, now).iter().map(|problem| match problem {
-        Problem::Event(event) => event.reason,
-        Problem::Other(reason, _) => reason,
+    reasons.extend(of_step(pool, step, now).iter().filter_map(|problem| match problem {
+        Problem::Event(event) => Kind::of(event),
+        Problem::Other(kind, _) => Some(*kind),
     }));
     reasons
 }
 
 /// Returns the reasons of the problems that a pass sees, but only `status` describes, because that takes further reads.
-pub(super) fn undescribed(context: &PoolContext<'_>, unsolved: &Unsolved) -> BTreeSet<&'static str> {
+pub(super) fn undescribed(context: &PoolContext<'_>, unsolved: &Unsolved) -> BTreeSet<Kind> {
     let mut found = BTreeSet::new();
     if context.policy.is_none() {
         return found;
     }
     if context.freeze().time().is_some_and(|until| is_long_freeze(until, context.now)) {
-        found.insert(Kind::Frozen.name());
+        found.insert(Kind::Frozen);
     }
     // Forecasts report no problems, and the others cost a look at each NodeClaim.
     if context.config.history.is_none() && !preview::is_requested(context) {
@@ -109,28 +95,28 @@ pub(super) fn undescribed(context: &PoolContext<'_>, unsolved: &Unsolved) -> BTr
     }
     let hangs = |claim: &&NodeClaim| drain::is_late(context, claim) && !context.is_in_flight(&claim.metadata.name);
     if context.claims.iter().any(hangs) {
-        found.insert(Kind::DrainHangs.name());
+        found.insert(Kind::DrainHangs);
     }
     if repairs::all_stored(context).next().is_some() {
-        found.insert(Kind::NodeNeedsRepair.name());
+        found.insert(Kind::NodeNeedsRepair);
     }
     found.extend(reasons_in(unsolved));
     found
 }
 
 /// Returns the reasons of a NodePool that a pass can't evaluate, which solves no problem.
-pub fn of_unjudged(pool: &Meta) -> BTreeSet<&'static str> {
-    reasons_in(&Unsolved::of(pool)).chain([Kind::Unjudged.name()]).collect()
+pub fn of_unjudged(pool: &Meta) -> BTreeSet<Kind> {
+    reasons_in(&Unsolved::of(pool)).chain([Kind::Unjudged]).collect()
 }
 
-fn reasons_in(unsolved: &Unsolved) -> impl Iterator<Item = &'static str> {
+fn reasons_in(unsolved: &Unsolved) -> impl Iterator<Item = Kind> {
     let kind = |obstacle: &Obstacle| match obstacle {
         Obstacle::Held | Obstacle::MovedWorkload => Kind::NodeHeld,
         Obstacle::Unjudged => Kind::NodeUnjudged,
         Obstacle::FitsNoNewNode => Kind::PodFitsNoNewNode,
         Obstacle::NoReplacement => Kind::Gate,
     };
-    unsolved.blocked.keys().map(kind).map(Kind::name)
+    unsolved.blocked.keys().map(kind)
 }
 
 /// Whether an Event is a problem by itself. That of a finding lacks the context for `status`.

@@ -132,6 +132,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
         events,
         wait: Wait::and(command.wait, bookkeeping.wait),
         error: command.error.or(error),
+        is_standstill: false,
     };
     Ok(Plan { step, intent: planning.intent, deferred })
 }

@@ -86,13 +86,7 @@ fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postp
         events: bookkeeping.events,
         wait,
         error: Some(detail),
+        is_standstill: true,
     };
     Plan { step, intent: Intent::Nothing, deferred: Missing::default() }
-}
-
-impl Step {
-    /// Whether its error only says that the NodePool was not checked. [`stand_still`] uses the step's description for that.
-    pub fn is_standstill(&self) -> bool {
-        self.error.as_ref() == Some(&self.detail)
-    }
 }

@@ -14,7 +14,7 @@ use crate::{
     },
     candidates::{Bucket, Candidate},
     policy::ReplacementMethod,
-    rotation::blocker::Blocker,
+    rotation::{blocker::Blocker, problem_table::Kind},
     schedule::{derive::Derivation, findings::Finding, window::Occurrence},
 };
 
@@ -80,7 +80,7 @@ pub struct Assessment {
     /// For how long such limits have postponed the NodePool; `None` if this pass doesn't postpone it.
     pub postponed_for: Option<TimeDelta>,
     /// The reasons of its lasting problems. They are only complete in the report of a pass.
-    pub problems: BTreeSet<&'static str>,
+    pub problems: BTreeSet<Kind>,
     pub drift: Drift,
     /// The number of drifted NodeClaims that have outlasted two windows in which no other one was replaced.
     pub drift_stalled: usize,
@@ -106,6 +106,8 @@ pub struct InFlight {
     #[serde(skip)]
     pub begun: Option<Time>,
     pub waiting_for: String,
+    #[serde(skip)]
+    pub wait_kind: WaitKind,
     pub by: ReplacementMethod,
     #[serde(rename = "reason")]
     pub due: Option<Due>,
@@ -117,6 +119,17 @@ pub struct InFlight {
     /// The gate that keeps the drain from beginning, such as a freeze.
     #[serde(skip)]
     pub gate: Option<Blocker>,
+}
+
+/// What screens need to know about the wait of a rotation.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum WaitKind {
+    #[default]
+    Ordinary,
+    /// An Event has the same message.
+    Reported,
+    /// A blocker of the NodePool keeps the drain from beginning.
+    Stopped,
 }
 
 /// The state of `driftInWindows` or `replaceDrifted`.

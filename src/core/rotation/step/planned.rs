@@ -14,6 +14,8 @@ pub struct Planned {
     pub on_landed: Option<OnLanded>,
     /// Whether the following writes are sent if the object is gone. Otherwise they are left to the next pass.
     pub gone_is_fine: bool,
+    /// Whether the following writes are also sent if this one is neither stored nor rejected.
+    pub is_skippable: bool,
     pub on_refused: OnRefused,
 }
 
@@ -46,7 +48,7 @@ impl From<Notice> for OnLanded {
 impl Planned {
     /// Plans a write that must succeed, or already be in effect, for the following writes to be sent.
     pub fn new(effect: Effect) -> Self {
-        Self { effect, on_landed: None, gone_is_fine: false, on_refused: OnRefused::Instead(None, Vec::new()) }
+        Self { effect, on_landed: None, gone_is_fine: false, is_skippable: false, on_refused: OnRefused::Instead(None, Vec::new()) }
     }
 
     /// Plans a write to the NodePool. A rejection is reported as blocking the whole NodePool, because no other rotation
@@ -72,6 +74,11 @@ impl Planned {
     /// Lets the following writes continue if the object no longer exists.
     pub fn gone_is_fine(self) -> Self {
         Self { gone_is_fine: true, ..self }
+    }
+
+    /// Lets the following writes continue after an error that is no rejection.
+    pub fn skippable(self) -> Self {
+        Self { is_skippable: true, ..self }
     }
 
     /// Sets the Event to record, and the writes to send instead of the following ones, if the write is rejected.

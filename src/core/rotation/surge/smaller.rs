@@ -65,8 +65,9 @@ fn only_on(node: &str) -> NodeAffinity {
 /// Returns a preferred affinity to the Pods of these Deployments. The scheduler also applies it in reverse
 /// (`processExistingPod` in Kubernetes' `pkg/scheduler/framework/plugins/interpodaffinity/scoring.go`).
 fn attraction(rolled: &[&Deployment]) -> Option<PodAffinity> {
-    let terms =
-        rolled.iter().filter_map(|deployment| Some(by_hostname(deployment.selector()?, vec![deployment.metadata.namespace.clone()])));
+    let terms = rolled
+        .iter()
+        .filter_map(|deployment| Some(by_hostname(deployment.spec.selector.clone()?, vec![deployment.metadata.namespace.clone()])));
     let weighted = limits::for_placeholder(terms).into_iter().map(|term| WeightedPodAffinityTerm { weight: 100, pod_affinity_term: term });
     let weighted = Vec::from_iter(weighted);
     if weighted.is_empty() {

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     api::last_failure::LastFailure,
     effect::{Effect, PoolWrite},
-    rotation::{blocker_table::BlockerKind::*, methods::placeholder::is_about_stopped_drain, without_advice},
+    rotation::{blocker_table::BlockerKind::*, step::WaitKind, without_advice},
 };
 
 #[track_caller]
@@ -104,7 +104,7 @@ fn status_can_tell_the_advice_of_a_failure_from_its_cause() {
 fn status_can_tell_a_stopped_drain_from_other_waits() {
     let is_stopped = |kind| {
         let step = decided(&troubles::add(surged(mins(5)), kind), &config()).steps.remove("web").unwrap();
-        is_about_stopped_drain(&step.assessment.in_flight[0].waiting_for)
+        step.assessment.in_flight[0].wait_kind == WaitKind::Stopped
     };
     assert_eq!([Paused, TwoFailedRollouts, TwoOutages, NewNodesUnchecked].map(is_stopped), [true; 4]);
     assert_eq!([DaemonSetNotReady, WorkloadStarting, Protection].map(is_stopped), [false; 3]);

@@ -197,21 +197,24 @@ fn a_pod_that_has_time_is_terminating_or_has_not_had_its_turn_is_no_forced_drain
 
 #[test]
 fn each_problem_that_a_search_finds_stays_by_day_without_a_request_and_ends_in_the_window_after_its_fix() {
-    use crate::rotation::{blocker_table::BlockerKind::*, report::problems::reasons};
+    use crate::rotation::{
+        blocker_table::BlockerKind::*,
+        report::problems::{self, reasons},
+    };
     let exported = |fleet: &Fleet| reasons(&fleet.load().pools["web"], &step(fleet), now() + fleet.delay);
     let requests = |fleet: &Fleet| read(fleet, &Config { history: Some(Recording { last_look: None }), ..config() }).1;
     for (code, reason) in [
-        (Protection, "NodeHeld"),
-        (WorkloadDown, "NodeHeld"),
-        (WorkloadNotBack, "NodeHeld"),
-        (OverLimit, "NodeUnjudged"),
-        (Unreadable, "NodeUnjudged"),
-        (FitsNoNewNode, "PodFitsNoNewNode"),
-        (Headroom, "Gate"),
-        (Unsatisfiable, "Gate"),
+        (Protection, problems::Kind::NodeHeld),
+        (WorkloadDown, problems::Kind::NodeHeld),
+        (WorkloadNotBack, problems::Kind::NodeHeld),
+        (OverLimit, problems::Kind::NodeUnjudged),
+        (Unreadable, problems::Kind::NodeUnjudged),
+        (FitsNoNewNode, problems::Kind::PodFitsNoNewNode),
+        (Headroom, problems::Kind::Gate),
+        (Unsatisfiable, problems::Kind::Gate),
     ] {
         let troubled = troubles::add(due(), code);
-        assert!(exported(&troubled).contains(reason), "{code:?}");
+        assert!(exported(&troubled).contains(&reason), "{code:?}");
         let found = after(troubled);
         assert_eq!(step(&found).history.unwrap().write, None, "{code:?}");
         let by_day = later(&found, hours(8));

@@ -1,6 +1,7 @@
 //! `pending`: every pass re-asserts, then looks at the placeholder.
 
 use super::*;
+use crate::rotation::step::WaitKind;
 
 /// The action on a surge that came in this way.
 fn drains(path: &str) -> String {
@@ -261,7 +262,7 @@ fn a_surge_whose_claim_does_not_name_its_node_yet_is_recognized_by_the_nodes_age
 fn a_step_knows_whether_an_event_reports_the_wait_of_its_rotation() {
     let is_reported_after = |wait| {
         let step = only_step(&placed(|pod| pod.age(wait)));
-        step.reports_wait_of(&step.assessment.in_flight[0])
+        step.assessment.in_flight[0].wait_kind == WaitKind::Reported
     };
     assert_eq!([secs(5), mins(5)].map(is_reported_after), [false, true]);
 }

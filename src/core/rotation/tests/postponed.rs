@@ -210,7 +210,7 @@ fn a_nodepool_whose_rotations_cannot_be_checked_stops_karpenter_and_fails_the_pa
 
 #[test]
 fn only_a_step_whose_rotations_were_not_checked_is_a_standstill() {
-    let is_standstill = |fleet: &Fleet, lists| with_lists(fleet, lists).steps["web"].is_standstill();
+    let is_standstill = |fleet: &Fleet, lists| with_lists(fleet, lists).steps["web"].is_standstill;
     assert!(is_standstill(&surged(mins(5)), 0));
     assert!(!is_standstill(&surged(mins(5)), 9));
     assert!(!is_standstill(&due(), 0), "only its search is postponed");

@@ -24,7 +24,7 @@ use crate::{
         records::canary::Verdict,
         recovery::new_nodes,
         state::PoolState,
-        step::{Action, Command, Next, Wait},
+        step::{Action, Command, Next, Wait, WaitKind},
         surge::{
             dry_run,
             pod::{PlaceholderState, placeholder_name},
@@ -33,14 +33,6 @@ use crate::{
     },
     view::Missing,
 };
-
-/// How the wait of a rotation begins whose drain a blocker of the NodePool stops. Not every such blocker is reported as a gate.
-const STOPPED_DRAIN: &str = "the drain of ";
-
-/// Whether a rotation that waits for this is stopped by a blocker of its NodePool.
-pub fn is_about_stopped_drain(waiting_for: &str) -> bool {
-    waiting_for.starts_with(STOPPED_DRAIN)
-}
 
 /// Returns the next command of a rotation that is waiting for its replacement node. `gate` is what blocks its drain, if
 /// anything.
@@ -73,7 +65,8 @@ pub fn pending(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation
         } else {
             format!("is blocked ({})", gate.kind)
         };
-        return Ok(next.waiting(format!("{STOPPED_DRAIN}{name} {state}: {}; the attempt times out at {times_out}", gate.detail)).into());
+        let next = next.waiting(format!("the drain of {name} {state}: {}; the attempt times out at {times_out}", gate.detail));
+        return Ok(Command { wait_kind: WaitKind::Stopped, ..next }.into());
     }
     if let Some(record) = rotation.rollouts() {
         return rolled_out::await_rollouts(context, verdict, rotation, record, next);

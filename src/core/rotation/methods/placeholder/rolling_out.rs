@@ -50,11 +50,7 @@ pub fn store_record(context: &PoolContext<'_>, claim: &NodeClaim, record: &Recor
 
 /// Returns the write that removes that record.
 pub fn remove_record(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
-    required_write(
-        context,
-        claim,
-        Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record: String::new(), is_first: false }),
-    )
+    required_write(context, claim, Effect::Claim(claim.metadata.name.clone(), ClaimWrite::ClearRollouts))
 }
 
 /// Makes `next` wait for the recorded rollouts. It shrinks the placeholder to make room, and starts the rollouts that have

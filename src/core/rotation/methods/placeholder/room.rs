@@ -3,12 +3,12 @@
 
 use super::phase::Rotation;
 use crate::{
-    api::{events::SURGE_UNRESERVED, karpenter::NodeClaim, pod::Pod},
+    api::{events::Reason, karpenter::NodeClaim, pod::Pod},
     effect::{Effect, NodeWrite, PlaceholderWrite},
     pods::fit,
     rotation::{
         context::PoolContext,
-        notice::{Notice, Regarding},
+        notice::Notice,
         rollouts::Record,
         step::{Command, Planned},
         surge::{
@@ -51,7 +51,8 @@ pub fn reserve(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Reco
     match build(context, claim, record).or_else(|missing| context.view.failure(missing).map(Err))? {
         Ok(pod) => {
             let create = Effect::Placeholder(PlaceholderWrite::Create { pod: pod.into(), claim: name.clone() });
-            next.effects.push(Planned::new(create).dispensable(unreserved("its placeholder can't be created")));
+            // The rollouts after it have a limited number of tries.
+            next.effects.push(Planned::new(create).dispensable(unreserved("its placeholder can't be created")).skippable());
         }
         Err(why) => next.events.push(unreserved(&why)),
     }
@@ -90,5 +91,5 @@ fn unreserved_event(context: &PoolContext<'_>, claim: &NodeClaim, record: &Recor
     let name = &claim.metadata.name;
     let message =
         format!("The rotation of NodeClaim {name} continues, but no room is reserved for its Pods on Node {}: {why}", record.node);
-    Notice::from_table(&SURGE_UNRESERVED, Regarding::pool(&context.pool.metadata), context.name(), message).on(name)
+    context.notice(Reason::SurgeUnreserved, message).on(name)
 }

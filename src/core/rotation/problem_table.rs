@@ -4,10 +4,6 @@ use serde::{Serialize, Serializer};
 
 use crate::rotation::notice::Notice;
 
-/// The kind of a problem or note. Kinds are ordered by their rank, the most serious first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Kind(Code);
-
 struct Row {
     /// The reason in JSON output and in the metric. It must not change.
     name: &'static str,
@@ -33,29 +29,28 @@ enum List {
 #[derive(PartialEq, Eq)]
 enum Cover {
     /// This kind of entry about the same node or gate takes its place, also in JSON.
-    Instead(Code),
+    Instead(Kind),
     /// The default screen only shows this kind of entry about the same node.
-    OfNode(Code),
+    OfNode(Kind),
     /// The default screen only shows this kind of entry about the same NodePool.
-    OfPool(Code),
+    OfPool(Kind),
 }
 
 macro_rules! problems {
-    ($($code:ident, [$($list:ident),*], $alert:expr, [$($cover:ident($by:ident)),*];)*) => {
+    ($($kind:ident, [$($list:ident),*], $alert:expr, [$($cover:ident($by:ident)),*];)*) => {
+        /// The kind of a problem or note. Kinds are ordered by their rank, the most serious first.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-        enum Code { $($code,)* }
+        pub enum Kind { $($kind,)* }
 
         const ROWS: &[Row] = &[$(Row {
-            name: stringify!($code),
+            name: stringify!($kind),
             lists: &[$(List::$list),*],
             alert: $alert,
-            hidden_by: &[$(Cover::$cover(Code::$by)),*],
+            hidden_by: &[$(Cover::$cover(Kind::$by)),*],
         },)*];
 
-        #[allow(non_upper_case_globals, reason = "they stand for variants, which an exported enum could never gain")]
         impl Kind {
-            $(pub const $code: Self = Self(Code::$code);)*
-            pub const ALL: &[Self] = &[$(Self::$code),*];
+            pub const ALL: &[Self] = &[$(Self::$kind),*];
         }
     };
 }
@@ -164,21 +159,21 @@ impl Kind {
 
     /// Whether an entry of the other kind about the same node or gate takes its place.
     pub fn is_replaced_by(self, other: Self) -> bool {
-        self.row().hidden_by.contains(&Cover::Instead(other.0))
+        self.row().hidden_by.contains(&Cover::Instead(other))
     }
 
     /// Whether an entry of the other kind about the same node hides it on the default screen.
     pub fn is_hidden_on_node_by(self, other: Self) -> bool {
-        self.row().hidden_by.contains(&Cover::OfNode(other.0))
+        self.row().hidden_by.contains(&Cover::OfNode(other))
     }
 
     /// Whether an entry of the other kind about the same NodePool hides it on the default screen.
     pub fn is_hidden_in_pool_by(self, other: Self) -> bool {
-        self.row().hidden_by.contains(&Cover::OfPool(other.0))
+        self.row().hidden_by.contains(&Cover::OfPool(other))
     }
 
     const fn row(self) -> &'static Row {
-        &ROWS[self.0 as usize]
+        &ROWS[self as usize]
     }
 }
 

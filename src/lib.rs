@@ -15,7 +15,7 @@
 #[cfg(test)]
 extern crate self as noderotation;
 
-pub use noderotation_core::{api, candidates, effect, headroom, pods, policy, rotation, schedule, view};
+pub use noderotation_core::{api, candidates, effect, headroom, pods, policy, rotation, schedule, stored, view};
 
 #[cfg(feature = "cluster")]
 mod address;

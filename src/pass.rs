@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use futures::{StreamExt, stream};
 
 use crate::{
-    api::{anchors::Anchor, events::Reason, keys, meta::Meta, time::Time, totals::Totals},
+    api::{events::Reason, keys, meta::Meta, time::Time},
     candidates::soonest,
     cluster::{Cluster, Failure},
     policy::status,
@@ -24,6 +24,7 @@ use crate::{
         },
         step::{Assessment, Drift, Step},
     },
+    stored::{anchors::Anchor, totals::Totals},
     view::View,
 };
 

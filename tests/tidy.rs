@@ -132,9 +132,11 @@ fn the_core_is_pure_and_exact() {
 }
 
 /// Modules from the lowest layer to the highest. ARCHITECTURE.md has the same table.
-const LAYERS: [&[&str]; 9] = [
+const LAYERS: [&[&str]; 11] = [
     &["api", "tls"],
-    &["address", "clock", "compact", "effect", "headroom", "pods", "policy"],
+    &["address", "clock", "compact", "headroom", "pods", "policy"],
+    &["stored"],
+    &["effect"],
     &["schedule", "view"],
     &["candidates"],
     &["rotation"],

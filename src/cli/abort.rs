@@ -7,12 +7,13 @@ use tracing::{instrument::WithSubscriber, subscriber::NoSubscriber};
 
 use super::{calendar::Calendar, confirmation::ConfirmArgs, connection::Connection, exit::CommandError, overdue_pass};
 use crate::{
-    api::{anchors::Anchor, karpenter::NodeClaim, keys, marks::Marks, meta::Meta, state::State},
+    api::{karpenter::NodeClaim, keys, meta::Meta, state::State},
     cluster::Cluster,
     effect::{ClaimWrite, Effect, Kind},
     kube::session::Session,
     pass::{decide_with_facts, take_step},
     rotation::{context::Config, decide::schedules, step::Step},
+    stored::{anchors::Anchor, marks::Marks},
     view::View,
 };
 

@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    api::{
-        history::{Nodes, Tally, Yield},
-        safe_text::list_first,
-    },
+    api::safe_text::list_first,
     cli::screen::counted,
     rotation::blocker_table::BlockerKind,
+    stored::history::{Nodes, Tally, Yield},
 };
 
 /// The maximum number of names in one part of the summary.

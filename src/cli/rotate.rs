@@ -12,14 +12,17 @@ use super::{
     confirmation::{ConfirmArgs, with_nothing_changed},
     connection::Connection,
     exit::CommandError,
-    forecast::{self, Depth, Forecasts, describe},
+    forecast::{
+        Depth, Forecasts, describe, {self},
+    },
 };
 use crate::{
     api::{
-        anchors::Anchor,
         karpenter::NodeClaim,
         keys,
-        time::{self, to_annotation},
+        time::{
+            to_annotation, {self},
+        },
     },
     cluster::Cluster,
     effect::Kind,
@@ -29,6 +32,7 @@ use crate::{
         decide::schedules,
         report::estimate::{Fate, LastResort, Loss, Node, Obstacle},
     },
+    stored::anchors::Anchor,
     view::View,
 };
 

@@ -9,4 +9,5 @@ pub mod pods;
 pub mod policy;
 pub mod rotation;
 pub mod schedule;
+pub mod stored;
 pub mod view;

@@ -4,7 +4,7 @@
 use chrono::{NaiveDate, TimeDelta, Weekday, WeekdaySet};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
-use crate::api::{budget::Nodes, keys, marks, zone::Zone};
+use crate::api::{budget::Nodes, karpenter::QUEUE, keys, zone::Zone};
 
 pub mod drift;
 pub mod read;
@@ -161,7 +161,7 @@ impl Settings {
     pub fn for_drift(&self, nodes: usize) -> Self {
         let mut settings = self.clone();
         if self.drift_in_windows {
-            let at_once = self.at_once.count_in(nodes).min(marks::QUEUE + 1);
+            let at_once = self.at_once.count_in(nodes).min(QUEUE + 1);
             settings.by_karpenter(Nodes::Count(u32::try_from(at_once).unwrap_or(1)));
         }
         settings

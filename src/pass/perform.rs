@@ -2,13 +2,14 @@
 //! the next pass has to read the cluster again.
 
 use crate::{
-    api::{anchors::Anchor, keys, totals::Totals},
+    api::keys,
     cluster::{Cluster, Failure},
     effect::{ClaimWrite, Effect, Fresh, NodeWrite, Outcome},
     rotation::{
         notice::Notice,
         step::{OnLanded, OnRefused, Planned, Step},
     },
+    stored::{anchors::Anchor, totals::Totals},
 };
 
 /// The combined result of several writes.

@@ -9,16 +9,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 use prometheus::{
     TextEncoder,
-    proto::{self, MetricFamily, MetricType},
+    proto::{
+        MetricFamily, MetricType, {self},
+    },
 };
 
 use crate::{
-    api::{
-        time::Time,
-        totals::{BUCKETS, Histogram, Totals},
-    },
+    api::time::Time,
     pass::{PoolOutcome, Stage},
     rotation::step::Assessment,
+    stored::totals::{BUCKETS, Histogram, Totals},
 };
 
 mod table;

@@ -19,7 +19,6 @@ use crate::{
     api::{
         budget,
         time::{Time, format_duration},
-        totals::Totals,
         zone::Zone,
     },
     policy::{Policy, resolve::governing},
@@ -29,6 +28,7 @@ use crate::{
         findings::Finding,
         window::{Occurrence, Schedule},
     },
+    stored::totals::Totals,
 };
 
 pub mod budgets;

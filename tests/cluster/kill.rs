@@ -7,14 +7,16 @@ use std::{
 };
 
 use control_plane::Request;
-use noderotation::api::anchors::Anchor;
+use noderotation::stored::anchors::Anchor;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::{
     chronicle::{Chronicle, History},
-    churn::{self, POOLS, SLOW, WIDE},
+    churn::{
+        POOLS, SLOW, WIDE, {self},
+    },
     passes::{NAMESPACE, OUR_PODS, Passes, annotation},
     policy::POLICIES,
     pools::{is_deleting, name},

@@ -7,8 +7,8 @@ use std::{
 
 use control_plane::{ControlPlane, Options};
 use noderotation::{
-    api::{keys, marks::Marks},
-    rotation::records::moved::Moved,
+    api::keys,
+    stored::{marks::Marks, moved::Moved},
 };
 use serde_json::{Value, json};
 use tokio::process::Command;

@@ -6,7 +6,9 @@
 
 use std::{
     cell::RefCell,
-    panic::{self, AssertUnwindSafe},
+    panic::{
+        AssertUnwindSafe, {self},
+    },
     sync::Mutex,
     time::Instant,
 };
@@ -23,12 +25,13 @@ use super::{
     tests::{server, terms},
 };
 use crate::{
-    api::{keys, marks, time::later},
+    api::{keys, time::later},
     effect::{Verdict, apply},
     fleet::{Fleet, Object, config, now},
     kube::execute::{Mode, parse_object, request},
     pass,
     rotation::{context::Config, step::Planned},
+    stored::marks,
 };
 
 mod broken;

@@ -6,10 +6,13 @@ use serde_json::{Value, json};
 
 use super::broken;
 use crate::{
-    api::{karpenter::DRIFTED, keys, marks},
+    api::{karpenter::DRIFTED, keys},
     effect::{Kind, Target},
     fleet::{Fleet, Object, ago, days, due, fleet, hours, merged, mins, surged},
-    kube::resource::{self, POLICIES},
+    kube::resource::{
+        POLICIES, {self},
+    },
+    stored::marks,
 };
 
 const HASH: &str = "1234567890";

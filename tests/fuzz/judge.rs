@@ -5,8 +5,9 @@ use control_plane::memory::{Store, Write};
 use serde_json::{Map, Value};
 
 use crate::{
-    api::{anchors::Anchor, keys, marks, meta::Meta, time::parse_annotation},
+    api::{keys, meta::Meta, time::parse_annotation},
     rotation::surge::pod::surge_for_label,
+    stored::{anchors::Anchor, marks},
 };
 
 const NAMESPACE: &str = "rotation";

@@ -22,9 +22,9 @@ use noderotation::{
         context::{Config, Recording},
         decide::Allowance,
         notice::Notice,
-        records::moved::Moved,
         step::Step,
     },
+    stored::moved::Moved,
     view::{Need, Unread, View},
     world::models::pod_fault::{FaultyNodes, Symptom},
 };

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use crate::{
     canary::with_single_workloads,
-    mixed::{self, Situation, minute},
+    mixed::{
+        Situation, minute, {self},
+    },
     operator::Operator,
     outcomes::Exception,
     scenario::{Meddling, Scenario, begin, pool},
@@ -18,12 +20,11 @@ use noderotation::{
         budget::Nodes,
         karpenter::DRIFTED,
         keys,
-        marks::Marks,
         time::{later, to_annotation},
-        totals::Totals,
     },
     effect::{ClaimWrite, Effect, Kind, NodeWrite, Outcome, PlaceholderWrite, PoolWrite},
     rotation::surge::pod::claim_of,
+    stored::{marks::Marks, totals::Totals},
     view::{TERMINATING, View, Volume},
     world::{
         fleet::{Placed, WorkloadSpec},

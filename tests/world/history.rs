@@ -10,14 +10,13 @@ use crate::{
 use chrono::TimeDelta;
 use control_plane::one_in;
 use noderotation::{
-    api::{
-        events::Reason,
-        history::{Gap, History, Nodes},
-        time::Time,
-        totals::Totals,
-    },
+    api::{events::Reason, time::Time},
     cluster::Cluster,
     rotation::{context::Recording, report::history::digest::Digest},
+    stored::{
+        history::{Gap, History, Nodes},
+        totals::Totals,
+    },
 };
 use serde_json::json;
 

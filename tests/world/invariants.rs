@@ -12,7 +12,7 @@ use crate::{
     served::{Server, fork, look},
 };
 use noderotation::{
-    api::{marks::Marks, totals::Totals},
+    stored::{marks::Marks, totals::Totals},
     world::{history::Event, models::World},
 };
 

@@ -5,14 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use noderotation::{
     api::{
-        anchors::Anchor,
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
-        marks::Marks,
         state::State,
         time::to_annotation,
-        totals::Totals,
     },
     effect::{ClaimWrite, Effect, End, Fresh, PlaceholderWrite, PoolWrite},
     pass::PassReport,
@@ -21,6 +18,7 @@ use noderotation::{
         notice::Notice,
         surge::pod::{PlaceholderState, claim_of, placeholder_name},
     },
+    stored::{anchors::Anchor, marks::Marks, totals::Totals},
     world::{history::Event, models::World},
 };
 

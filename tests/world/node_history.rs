@@ -2,13 +2,10 @@
 
 use chrono::TimeDelta;
 use noderotation::{
-    api::{
-        history::{DrainMethod, History, MOST_BYTES, NodeEntry, NodeOutcome, Window},
-        state::Due,
-        time::Time,
-    },
+    api::{state::Due, time::Time},
     cluster::Cluster,
     rotation::context::Recording,
+    stored::history::{DrainMethod, History, MOST_BYTES, NodeEntry, NodeOutcome, Window},
     world::history::Event,
 };
 use serde_json::json;

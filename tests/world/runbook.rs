@@ -8,7 +8,6 @@ use std::{
 use chrono::TimeDelta;
 use noderotation::{
     api::{
-        anchors::Anchor,
         karpenter::{DRIFTED, NodeClaim},
         keys,
         pod::Pod,
@@ -16,6 +15,7 @@ use noderotation::{
     },
     effect::Kind,
     pods::{is_ready, node_of},
+    stored::anchors::Anchor,
     world::models::World,
 };
 use serde_json::json;
@@ -23,7 +23,9 @@ use serde_json::json;
 use crate::{
     canary::with_single_workloads,
     marks::night::Night,
-    mixed::{self, Victims, minute},
+    mixed::{
+        Victims, minute, {self},
+    },
     operator::Operator,
 };
 

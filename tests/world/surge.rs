@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use chrono::TimeDelta;
 use control_plane::one_in;
 use noderotation::{
-    api::{anchors::Anchor, budget::Nodes, keys, time::later},
+    api::{budget::Nodes, keys, time::later},
     cluster::Cluster,
     effect::{ClaimWrite, Effect},
+    stored::anchors::Anchor,
     world::{
         fleet::{Placed, WorkloadSpec},
         history::Event,

@@ -7,7 +7,8 @@ use crate::{
 };
 use chrono::TimeDelta;
 use noderotation::{
-    api::{meta::StringMap, time::later, totals::Totals},
+    api::{meta::StringMap, time::later},
+    stored::totals::Totals,
     world::{
         history::{Entry, Event},
         models::World,

@@ -6,15 +6,13 @@ use serde_json::{Value, json};
 
 use super::validate::{CheckOptions, CheckResult, CheckedPolicy, PolicyOnPool};
 use crate::{
-    api::{
-        history::stored,
-        time::{Time, format_duration},
-    },
+    api::time::{Time, format_duration},
     cli::{
         objects::diagnostic::Severity,
         screen::{Screen, Tone, counted, format_minute},
     },
     schedule::window::{Closure, Occurrence},
+    stored::history::stored,
 };
 
 /// The number of upcoming windows and blackouts to show.

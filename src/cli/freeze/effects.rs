@@ -2,10 +2,10 @@
 
 use crate::{
     api::{
-        anchors::Anchor,
-        budget::{self, NO_DRIFT, Obstacle},
+        budget::{
+            NO_DRIFT, Obstacle, {self},
+        },
         karpenter::{NodeClaim, NodePool},
-        marks::Marks,
         safe_text::shell_word,
         time::Time,
     },
@@ -14,6 +14,7 @@ use crate::{
         screen::counted,
     },
     policy::drift::is_forbidden,
+    stored::{anchors::Anchor, marks::Marks},
     view::View,
 };
 

@@ -5,15 +5,18 @@ use serde_json::json;
 
 use super::{
     Format,
-    replaced::{self, ReplacedNode},
+    replaced::{
+        ReplacedNode, {self},
+    },
     show,
 };
 use crate::{
-    api::{history::NodeOutcome, time::Time},
+    api::time::Time,
     cli::{
         calendar::Calendar,
         screen::{Screen, Styled, Tone, counted, or_dash, to_json_or_yaml},
     },
+    stored::history::NodeOutcome,
     view::View,
 };
 

@@ -5,12 +5,9 @@ use std::{cmp::Reverse, collections::BTreeSet};
 use serde::Serialize;
 
 use crate::{
-    api::{
-        history::{DrainMethod, History, NodeEntry, NodeOutcome},
-        state::Due,
-        time::Time,
-    },
+    api::{state::Due, time::Time},
     cli::calendar::Calendar,
+    stored::history::{DrainMethod, History, NodeEntry, NodeOutcome},
     view::View,
 };
 

@@ -2,9 +2,10 @@
 
 use super::model::{FailedClaim, Status};
 use crate::{
-    api::{last_failure::LastFailure, safe_text::list_first, state::State},
+    api::{safe_text::list_first, state::State},
     cli::screen::{Styled, Tone, counted},
     rotation::report::problems::Kind,
+    stored::last_failure::LastFailure,
 };
 
 /// The maximum number of nodes that a line lists.

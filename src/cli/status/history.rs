@@ -7,7 +7,6 @@ use serde::Serialize;
 use super::note::Note;
 use crate::{
     api::{
-        history::{Gap, History, Rollout, RolloutKind, Tally, Window},
         karpenter::NodeClaim,
         state::Due,
         time::{Time, later},
@@ -19,6 +18,7 @@ use crate::{
         history::rollouts::is_left,
         problems::Kind,
     },
+    stored::history::{Gap, History, Rollout, RolloutKind, Tally, Window},
     view::View,
 };
 

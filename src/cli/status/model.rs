@@ -7,23 +7,25 @@ use serde::Serialize;
 
 use super::{
     failed_rollouts,
-    freezes::{self, FrozenPool},
-    history::{self, PoolHistory, Progress},
-    incidents::{self, Summary},
+    freezes::{
+        FrozenPool, {self},
+    },
+    history::{
+        PoolHistory, Progress, {self},
+    },
+    incidents::{
+        Summary, {self},
+    },
     next_node,
     note::Note,
     problems,
 };
 use crate::{
     api::{
-        anchors::Anchor,
-        history::RolloutKind,
         karpenter::{NodeClaim, NodePool},
         keys,
-        last_failure::{LastFailure, last_counted_at},
         state::{Due, State, retry_count},
         time::{Time, later},
-        totals::Outcomes,
     },
     candidates::Rules,
     cli::{
@@ -40,9 +42,15 @@ use crate::{
         context::Config,
         notice::{Explains, NODE_OF_CLAIM},
         report::{estimate::Basis, problems::Kind},
-        rollouts,
         step::{Action, Assessment, Drain, InFlight, Step, WaitKind},
         surge::pod::placeholder_of,
+    },
+    stored::{
+        anchors::Anchor,
+        history::RolloutKind,
+        last_failure::{LastFailure, last_counted_at},
+        rollouts,
+        totals::Outcomes,
     },
     view::View,
 };

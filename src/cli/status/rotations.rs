@@ -7,13 +7,14 @@ use super::{
     model::{RotationStatus, Status},
 };
 use crate::{
-    api::{history::RolloutKind, state::State},
+    api::state::State,
     cli::{
         calendar::Calendar,
         screen::{Styled, Tone, counted},
     },
     policy::ReplacementMethod,
     rotation::step::Action,
+    stored::history::RolloutKind,
 };
 
 /// Returns the last restart and the last drift replacement of each NodePool.

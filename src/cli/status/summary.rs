@@ -6,7 +6,9 @@ use chrono::TimeDelta;
 
 use super::{
     failed_attempts,
-    freezes::{self, FrozenPool},
+    freezes::{
+        FrozenPool, {self},
+    },
     history::{PoolHistory, Progress},
     incidents::Level,
     model::{RotationStatus, Status},
@@ -16,17 +18,19 @@ use super::{
 };
 use crate::{
     api::{
-        history::{Gap, Tally},
         safe_text::{first_of, list_first},
         time::Time,
     },
     cli::{
         calendar::Calendar,
         cluster_flags::ClusterFlags,
-        outcomes::{self, Names, PoolOutcomes},
+        outcomes::{
+            Names, PoolOutcomes, {self},
+        },
         screen::{Screen, Styled, Tone, counted},
     },
     rotation::{blocker_table::BlockerKind, report::problems::Kind, step::WaitKind, without_advice},
+    stored::history::{Gap, Tally},
 };
 
 /// How long finished restarts, finished drift replacements and missed passes are shown.

@@ -25,6 +25,8 @@ pub const DRIFTED: &str = "Drifted";
 /// How long Karpenter waits for a replacement node to initialize: `minRetryDuration` in its
 /// `pkg/controllers/disruption/queue.go`. No setting changes it, but a very long queue of disruptions extends it.
 pub const REPLACEMENT_TIMEOUT: TimeDelta = TimeDelta::minutes(10);
+/// How many marked NodeClaims may wait while Karpenter launches nodes one at a time. Further ones get placeholders.
+pub const QUEUE: usize = 3;
 
 /// The longest life of a node in EKS Auto Mode, including its drain.
 pub const AUTO_MODE_CAP: TimeDelta = TimeDelta::days(21);

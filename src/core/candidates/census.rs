@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 
 use super::{Bucket, Candidate, Rules, due::Life, soonest, urgency};
-use crate::api::{
-    anchors::Anchor,
-    karpenter::{Node, NodeClaim},
-    keys,
-    marks::Marks,
-    shared::Shared,
-    state::{Due, State, retry_count},
-    time::{Time, later},
+use crate::{
+    api::{
+        karpenter::{Node, NodeClaim},
+        keys,
+        shared::Shared,
+        state::{Due, State, retry_count},
+        time::{Time, later},
+    },
+    stored::{anchors::Anchor, marks::Marks},
 };
 
 const WEEK: TimeDelta = TimeDelta::days(7);

@@ -2,15 +2,15 @@
 
 use super::{Census, Rules};
 use crate::{
-    api::{
-        anchors::Anchor,
-        karpenter::{NodeClaim, NodePool},
-    },
+    api::karpenter::{NodeClaim, NodePool},
     policy::Policy,
     schedule::{
         derive::Derivation,
-        findings::{self, Finding},
+        findings::{
+            Finding, {self},
+        },
     },
+    stored::anchors::Anchor,
 };
 
 /// What is known about the nodes of a NodePool: only their number, or the NodeClaims.

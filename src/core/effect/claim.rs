@@ -2,14 +2,19 @@
 
 use super::{
     Patch, Verdict,
-    guard::{self, Guard},
+    guard::{
+        Guard, {self},
+    },
 };
-use crate::api::{
-    karpenter::NodeClaim,
-    keys, marks,
-    meta::{Meta, Stamp},
-    state::{State, next_retry_count},
-    time::{Time, to_annotation},
+use crate::{
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        meta::{Meta, Stamp},
+        state::{State, next_retry_count},
+        time::{Time, to_annotation},
+    },
+    stored::marks,
 };
 
 /// A write to a NodeClaim. `from` lists the rotation states in which the write is allowed.

@@ -1,14 +1,14 @@
 //! The preconditions of writes to NodePools and NodeClaims. One list of guards both describes and checks them.
 
 use super::Verdict;
-use crate::api::{
-    anchors::Anchor,
-    encoded::Encoded,
-    keys,
-    marks::Marks,
-    meta::{Meta, Stamp},
-    state::{State, anchor},
-    time::{Time, to_annotation},
+use crate::{
+    api::{
+        keys,
+        meta::{Meta, Stamp},
+        state::{State, anchor},
+        time::{Time, to_annotation},
+    },
+    stored::{anchors::Anchor, encoded::Encoded, marks::Marks},
 };
 
 /// One precondition of a write.

@@ -5,21 +5,27 @@ use serde_json::Value;
 
 use super::{
     Patch, Verdict, budgets,
-    guard::{self, Guard},
+    guard::{
+        Guard, {self},
+    },
 };
-use crate::api::{
-    anchors::{Anchor, aborted, cooldowns},
-    encoded::Encoded,
-    history::{History, Unsolved},
-    karpenter::NodePool,
-    keys,
-    last_failure::last_counted_at,
-    marks::{Mark, Marks, Phase},
-    meta::Meta,
-    shared::Shared,
-    state::{Due, State},
-    time::{Time, format_duration, parse_duration, to_annotation},
-    totals::Totals,
+use crate::{
+    api::{
+        karpenter::NodePool,
+        keys,
+        meta::Meta,
+        shared::Shared,
+        state::{Due, State},
+        time::{Time, format_duration, parse_duration, to_annotation},
+    },
+    stored::{
+        anchors::{Anchor, aborted, cooldowns},
+        encoded::Encoded,
+        history::{History, Unsolved},
+        last_failure::last_counted_at,
+        marks::{Mark, Marks, Phase},
+        totals::Totals,
+    },
 };
 
 #[derive(Debug, Clone, PartialEq)]

@@ -11,11 +11,9 @@ use chrono::TimeDelta;
 
 use crate::{
     api::{
-        anchors::{Anchor, aborted},
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
-        marks::Marks,
         meta::Stamp,
         state::State,
         time::{Time, later},
@@ -34,6 +32,10 @@ use crate::{
         derive::Derivation,
         one_off_window,
         window::{Occurrence, Schedule},
+    },
+    stored::{
+        anchors::{Anchor, aborted},
+        marks::Marks,
     },
     view::{Missing, View},
 };

@@ -1,10 +1,7 @@
 //! Parses the state that is stored in the annotations of all NodePools. Rules look across NodePools, so a pass does
 //! this once.
 
-pub mod canary;
 pub mod flights;
-pub mod moved;
-pub mod watch;
 
 use std::{
     collections::BTreeMap,
@@ -12,22 +9,17 @@ use std::{
 };
 
 use crate::{
-    api::{
+    api::{karpenter::NodePool, keys, meta::Meta, time::Time},
+    pods::workload::Workload,
+    rotation::records::flights::Index,
+    stored::{
         anchors::Anchor,
         encoded::Encoded,
         history::{History, Unsolved},
-        karpenter::NodePool,
-        keys,
         marks::Marks,
-        meta::Meta,
-        rejections::Rejections,
-        time::Time,
-        totals::Totals,
-    },
-    pods::workload::Workload,
-    rotation::records::{
-        flights::Index,
         moved::{Drained, Moved},
+        rejections::Rejections,
+        totals::Totals,
         watch::Watch,
     },
     view::View,
@@ -143,7 +135,7 @@ impl OfPool {
         Self {
             anchors: Anchor::all(pool),
             marks: Encoded::found(pool.annotation(keys::MARKS), Marks::of(pool)),
-            moved: Encoded::found(pool.annotation(keys::MOVED), Moved::of(pool).map(Moved::upgraded)),
+            moved: Moved::read(pool),
             totals: Totals::of(pool).ok(),
         }
     }

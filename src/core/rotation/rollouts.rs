@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 use k8s_openapi::api::{core::v1::Taint, policy::v1::PodDisruptionBudget};
-use serde::{Deserialize, Serialize};
 
 use crate::{
     api::{
@@ -32,43 +31,23 @@ use crate::{
         recovery::workload_status::WorkloadStatus, state::Obstacle, step::Planned,
     },
     schedule::window::Occurrence,
+    stored::rollouts::{Abandoned, Abandonment, Record},
     view::{Answer, Missing},
 };
 
 pub(super) mod best_effort;
 mod opted_in;
 
-use best_effort::{Abandoned, Abandonment, Deploy};
+use best_effort::Deploy;
 pub use opted_in::{OptedIn, label_without_effect};
 
 /// The time after which a failed rollout is retried if the window never closes.
 pub(super) const TRIED_AGAIN: TimeDelta = TimeDelta::hours(6);
 
-/// The rollouts of an attempt, as stored on its NodeClaim before the first one starts.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
-    /// When the replacement was Ready.
-    pub since: Time,
-    /// The name of the replacement node.
-    pub node: String,
-    /// The Deployments, as `namespace/name`.
-    pub deployments: BTreeSet<String>,
-    /// The number of passes that have tried to start these rollouts.
-    #[serde(default)]
-    pub tries: u8,
-}
-
 impl Record {
     /// Reads the rollouts of the present attempt from a `pending` NodeClaim; `None` if it has no valid record.
     pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Self> {
         Self::read(claim, context.horizon())
-    }
-
-    /// The same for a record that began no later than `latest`.
-    pub fn read(claim: &NodeClaim, latest: Time) -> Option<Self> {
-        let text = claim.metadata.annotation(keys::ROLLOUTS).filter(|_| State::of(&claim.metadata) == State::Pending)?;
-        // Anyone who may annotate the NodeClaim can write it, so it is validated.
-        serde_json::from_str(text).ok().filter(|record: &Self| record.since <= latest && one_line(&record.node) == record.node)
     }
 
     /// Returns the recorded Deployments that still have Ready Pods on the old node.
@@ -287,7 +266,7 @@ fn recently_failed<'a>(context: &PoolContext<'_>, claim: &'a NodeClaim) -> BTree
 
 /// Returns why an earlier attempt gave up this Deployment's rollout; `None` if none did, or it is time to try again.
 fn recently_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -> Option<Abandonment> {
-    let abandoned = Abandoned::read(context, claim).filter(|abandoned| !is_due_for_retry(context, abandoned.at))?;
+    let abandoned = Abandoned::read(claim, context.horizon()).filter(|abandoned| !is_due_for_retry(context, abandoned.at))?;
     abandoned.deployments.get(&opted.name()).copied().filter(|abandonment| *abandonment != Abandonment::OptedOut)
 }
 

@@ -4,22 +4,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    api::{
-        history::Unsolved,
-        karpenter::NodeClaim,
-        marks::{Mark, Marks},
-        time::Time,
-    },
+    api::{karpenter::NodeClaim, time::Time},
     effect::Ended,
     pods::workload::Workload,
     rotation::{
         blocker::{Blocker, Blockers},
         blocker_table::{Act, BlockerKind},
         notice::Notice,
-        records::{canary::Canary, moved::Moved, watch::Watch},
         step::{Awaited, Bookkeeping, InFlight, Wait},
     },
     schedule::{findings::Finding, window::Occurrence},
+    stored::{
+        canary::Canary,
+        history::Unsolved,
+        marks::{Mark, Marks},
+        moved::Moved,
+        watch::Watch,
+    },
     view::{Missing, Need},
 };
 

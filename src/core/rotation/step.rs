@@ -1,10 +1,11 @@
 //! Defines a step: the ordered writes of one pass for one NodePool, and the report about that NodePool.
 
 use crate::{
-    api::{history::History, state::State},
+    api::state::State,
     candidates::Candidate,
     rotation::{blocker::Blocker, notice::Notice},
     schedule::window::Occurrence,
+    stored::history::History,
 };
 
 mod action;

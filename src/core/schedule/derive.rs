@@ -6,8 +6,9 @@ use serde::Serialize;
 
 use super::{allowance::allowance, window::Schedule};
 use crate::{
-    api::{anchors, karpenter::NodePool, marks, time::duration},
+    api::{karpenter::NodePool, time::duration},
     policy::{AgeThreshold, ReplacementMethod, Settings},
+    stored::{anchors, marks},
 };
 
 mod throughput;

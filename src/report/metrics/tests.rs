@@ -1,6 +1,6 @@
 use super::*;
 use crate::{
-    api::{state::State, totals::Outcomes},
+    api::state::State,
     candidates::Bucket as Census,
     fixture::at,
     rotation::{
@@ -12,6 +12,7 @@ use crate::{
         findings::{Code, Finding},
         window::Occurrence,
     },
+    stored::totals::Outcomes,
 };
 
 /// Renders the metrics of a pass over one NodePool.

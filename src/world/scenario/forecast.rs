@@ -8,14 +8,17 @@ use serde::Serialize;
 
 use super::{
     Played, Rule, Scenario, budgets,
-    outages::{self, WorkloadOutages},
-    verdict::{self, Verdict},
+    outages::{
+        WorkloadOutages, {self},
+    },
+    verdict::{
+        Verdict, {self},
+    },
 };
 use crate::{
     api::{
         quantity::Quantity,
         time::{Time, duration},
-        totals::Outcomes,
         zone::Zone,
     },
     candidates::{Population, Rules},
@@ -25,6 +28,7 @@ use crate::{
         findings::Finding,
         window::{Closure, Occurrence},
     },
+    stored::totals::Outcomes,
     world::{
         fleet::LeftOut,
         history::{Condition, Entry, Event, MostDown, Moved, OutageCounts, WorkloadOutage, is_open},

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
-use noderotation::api::{
-    karpenter::NodeClaim,
-    keys,
-    marks::Marks,
-    totals::{Outcomes, Totals},
+use noderotation::{
+    api::{karpenter::NodeClaim, keys},
+    stored::{
+        marks::Marks,
+        totals::{Outcomes, Totals},
+    },
 };
 
 use super::{

@@ -13,8 +13,8 @@ use noderotation::{
         time::{Time, later},
     },
     pods::workload::Workload,
-    rotation::records::moved::Moved,
     schedule::one_off_window,
+    stored::moved::Moved,
 };
 
 pub fn nothing_starts_behind_a_closed_gate(history: &History) -> Ruling {

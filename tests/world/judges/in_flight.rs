@@ -1,7 +1,10 @@
 //! No more is in flight than `atOnce`, `maxSurge` and `--max-in-flight` allow, drift included, as far as a pass a minute can hold
 //! it.
 
-use noderotation::api::{anchors::cooldowns, karpenter::NodeClaim, time::Time};
+use noderotation::{
+    api::{karpenter::NodeClaim, time::Time},
+    stored::anchors::cooldowns,
+};
 
 use super::{
     Ruling,

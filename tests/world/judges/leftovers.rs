@@ -1,6 +1,9 @@
 //! When the policy goes, nothing of ours is left, also after the NodePool was replaced. Counters and times may stay.
 
-use noderotation::api::{budget, karpenter::DRIFTED, keys, marks};
+use noderotation::{
+    api::{budget, karpenter::DRIFTED, keys},
+    stored::marks,
+};
 use serde_json::json;
 
 use super::{

@@ -8,7 +8,6 @@ use std::{
 use chrono::TimeDelta;
 use noderotation::{
     api::{
-        anchors::Anchor,
         karpenter::{DRIFTED, Node, NodeClaim, NodePool},
         keys,
         pod::Pod,
@@ -17,6 +16,7 @@ use noderotation::{
     },
     pods::{node_of, volume_claims, workload::Workload},
     policy::{Policy, Settings, resolve::governing},
+    stored::anchors::Anchor,
     view::TERMINATING,
     world::{
         fleet::NAMESPACE,

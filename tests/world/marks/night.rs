@@ -15,9 +15,7 @@ use futures::FutureExt;
 use noderotation::{
     api::{
         budget, keys,
-        marks::Marks,
         time::{Time, later},
-        totals::Totals,
     },
     cluster::{Cluster, Failure},
     effect::{Effect, Kind, Outcome},
@@ -28,6 +26,7 @@ use noderotation::{
         notice::Notice,
         step::Assessment,
     },
+    stored::{marks::Marks, totals::Totals},
     view::{Need, View},
     world::{client::FakeClient, history::Event, models::World},
 };

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
 use noderotation::{
-    api::{anchors::Anchor, keys, time::later},
+    api::{keys, time::later},
     effect::{Effect, PlaceholderWrite},
     pods::pinned_node,
-    rotation::records::{canary::Scope, moved::Moved},
+    stored::{anchors::Anchor, canary::Scope, moved::Moved},
     world::{
         fleet::{NAMESPACE, Placed, WorkloadSpec},
         history::Event,

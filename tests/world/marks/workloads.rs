@@ -6,8 +6,9 @@ use crate::{
 };
 use chrono::TimeDelta;
 use noderotation::{
-    api::{time::later, totals::Totals},
+    api::time::later,
     rotation::context::Recording,
+    stored::totals::Totals,
     world::{
         fleet::{Placed, WorkloadSpec},
         history::Event,

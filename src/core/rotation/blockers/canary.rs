@@ -7,10 +7,10 @@ use crate::{
         blocker_table::BlockerKind,
         context::PoolContext,
         drain,
-        records::canary::{Cause, Scope, Verdict},
         recovery::{canary::is_undecided, new_nodes},
         state::Recovery,
     },
+    stored::canary::{Cause, Scope, Verdict},
     view::{Missing, Need},
 };
 

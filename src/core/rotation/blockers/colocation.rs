@@ -7,9 +7,8 @@ use crate::{
         fit, pod_name,
         workload::{Workload, is_serving},
     },
-    rotation::{
-        blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, recovery::workload_status::majority_of, rollouts::Record,
-    },
+    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, recovery::workload_status::majority_of},
+    stored::rollouts::Record,
     view::Missing,
 };
 

@@ -12,9 +12,9 @@ use crate::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
         context::PoolContext,
-        records::canary::Verdict,
         recovery::new_nodes,
     },
+    stored::canary::Verdict,
     view::Missing,
 };
 

@@ -4,11 +4,11 @@ use chrono::TimeDelta;
 
 use crate::{
     api::{
-        anchors::Anchor,
         keys,
         time::{Time, later},
     },
     rotation::surge::pod::unbound_placeholder,
+    stored::anchors::Anchor,
     view::View,
 };
 

@@ -6,11 +6,11 @@ use chrono::TimeDelta;
 use crate::{
     api::{
         events::Reason,
-        marks::{Mark, Marks, Phase},
         safe_text::{NAMED, list_first},
         time::{Time, later},
     },
     rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, drain, slots::nodepool_budget},
+    stored::marks::{Mark, Marks, Phase},
     view::Missing,
 };
 

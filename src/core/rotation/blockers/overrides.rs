@@ -2,7 +2,7 @@
 
 use super::{last_moment, urgency};
 use crate::{
-    api::{events::Reason, history::Yield, karpenter::NodeClaim, keys},
+    api::{events::Reason, karpenter::NodeClaim, keys},
     rotation::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
@@ -10,6 +10,7 @@ use crate::{
         notice::{Explains, Notice},
         state::Stage,
     },
+    stored::history::Yield,
     view::Missing,
 };
 

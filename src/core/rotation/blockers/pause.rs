@@ -4,7 +4,6 @@ use crate::{
     api::{
         events::Reason,
         karpenter::NodeClaim,
-        marks::{Marks, Phase},
         query::QueryResult,
         state::{Due, State},
     },
@@ -14,6 +13,7 @@ use crate::{
         blocker_table::{Act, BlockerKind},
         context::PoolContext,
     },
+    stored::marks::{Marks, Phase},
     view::Missing,
 };
 

@@ -1,12 +1,9 @@
 //! Converts between a blocker that a dry run has found and its stored form, so that commands see what a pass saw.
 
 use crate::{
-    api::{
-        events::Reason,
-        karpenter::NodeClaim,
-        rejections::{Rejection, RejectionKind},
-    },
+    api::{events::Reason, karpenter::NodeClaim},
     rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, rollouts},
+    stored::rejections::{Rejection, RejectionKind},
 };
 
 /// The message for a node whose rejection was stored without one.

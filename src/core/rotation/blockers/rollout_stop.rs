@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 use crate::{
     api::{
-        failed_attempt::{FailedAttempt, FailureKind},
         karpenter::NodeClaim,
         keys,
         safe_text::{NAMED, list_first, one_line},
@@ -18,8 +17,11 @@ use crate::{
         blocker_table::BlockerKind,
         context::PoolContext,
         recovery::advice,
-        rollouts::{self, TRIED_AGAIN},
+        rollouts::{
+            TRIED_AGAIN, {self},
+        },
     },
+    stored::failed_attempt::{FailedAttempt, FailureKind},
 };
 
 /// Returns the blocker of such a NodePool. It follows from the NodeClaims alone.

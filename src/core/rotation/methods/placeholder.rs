@@ -49,18 +49,18 @@
 //! Leftovers of interrupted passes have no anchor. The sweep removes them before anything else.
 
 use crate::{
-    api::{anchors::Anchor, karpenter::NodeClaim, state::State},
+    api::{karpenter::NodeClaim, state::State},
     effect::Effect,
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{canary, pool},
         context::PoolContext,
-        rollouts::Record,
         state::PoolState,
         step::{Action, Command, Next, Wait},
         surge::pod::placeholder_of,
     },
+    stored::{anchors::Anchor, rollouts::Record},
     view::Missing,
 };
 

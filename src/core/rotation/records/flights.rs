@@ -3,7 +3,8 @@
 use rustc_hash::FxHashMap;
 
 use crate::{
-    api::{anchors::Anchor, karpenter::NodeClaim, keys, marks::Marks, time::Time},
+    api::{karpenter::NodeClaim, keys, time::Time},
+    stored::{anchors::Anchor, marks::Marks},
     view::View,
 };
 

@@ -19,10 +19,8 @@ use crate::{
         is_ready, template,
         workload::{Unready, Workload, is_pinned_replica, is_serving},
     },
-    rotation::{
-        context::PoolContext,
-        records::moved::{DRAIN, Drained, Moved},
-    },
+    rotation::context::PoolContext,
+    stored::moved::{DRAIN, Drained, Moved},
     view::{Missing, NO_NODE},
 };
 

@@ -4,18 +4,19 @@ use std::collections::BTreeSet;
 
 use super::{advice, baseline, canary, repair, time_to_act};
 use crate::{
-    api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, meta::Stamp, safe_text::list_first, time::to_annotation},
+    api::{events::Reason, karpenter::NodeClaim, keys, meta::Stamp, safe_text::list_first, time::to_annotation},
     effect::PoolWrite,
     pods::workload::Workload,
     rotation::{
         context::PoolContext,
         notice::{Explains, Notice},
-        records::{
-            canary::{Cause, Halt, Scope, Verdict},
-            moved::Moved,
-        },
         state::{Absence, Recovery},
         step::{Bookkeeping, Command, Planned, Wait},
+    },
+    stored::{
+        canary::{Cause, Halt, Scope, Verdict},
+        encoded::Encoded,
+        moved::Moved,
     },
     view::Missing,
 };

@@ -7,14 +7,15 @@ use chrono::{SubsecRound, TimeDelta};
 
 use super::{
     baseline,
-    new_nodes::{self, DaemonSetHealth},
+    new_nodes::{
+        DaemonSetHealth, {self},
+    },
     verdict,
 };
 use crate::{
     api::{
         karpenter::{NodeClaim, REPLACEMENT_TIMEOUT},
         keys,
-        marks::Marks,
         safe_text::list_first,
         state::{Due, State},
         time::{Time, later},
@@ -26,13 +27,14 @@ use crate::{
     rotation::{
         context::PoolContext,
         drain,
-        records::{
-            canary::{Canary, Cause, Event, Halt, Lapse, NewNodes, Pass, Run, Scope, Verdict},
-            moved::Moved,
-            watch::Watch,
-        },
         state::{Change, Recovery, Transition},
         surge::pod::placeholder_of,
+    },
+    stored::{
+        canary::{Canary, Cause, Event, Halt, Lapse, NewNodes, Pass, Run, Scope, Verdict},
+        marks::Marks,
+        moved::Moved,
+        watch::Watch,
     },
     view::{Missing, Need, Unread},
 };
@@ -59,19 +61,10 @@ struct Observation<'a> {
     recovery: &'a Recovery,
 }
 
-/// Returns the stored state of the canary, converting the format of earlier versions. Those stored only a failed
-/// DaemonSet; their unrecovered workloads halt the NodePool again.
+/// Returns the stored state of the canary.
 pub fn stored(context: &PoolContext<'_>) -> Canary {
-    let moved = &context.stored.moved;
     // Each pass must find a lapse again.
-    let mut canary = Canary { lapse: None, ..moved.canary.clone() };
-    if let Some(legacy) = &moved.trial
-        && let Some(why) = legacy.failure.clone()
-    {
-        let at = past_timestamp(context, keys::LAST_ROTATION_AT).into_iter().fold(legacy.since, Time::max);
-        let cause = Cause::DaemonSet(NewNodes { since: legacy.since, daemon_sets: legacy.daemon_sets.clone() });
-        canary = canary.after(Event::Failed(Halt { at, why, cause, template: None, is_moved_back: false, is_unwatched: false }));
-    }
+    let mut canary = Canary { lapse: None, ..context.stored.moved.canary.clone() };
     // A time from a wrong clock would prevent every retry.
     if let Verdict::Halted(halt) | Verdict::Retrying(halt) = &mut canary.verdict
         && halt.at > context.horizon()
@@ -110,7 +103,6 @@ pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
         }
     }
     recovery.moved.canary = recovery.canary.clone();
-    recovery.moved.trial = None;
     Ok(())
 }
 

@@ -12,10 +12,8 @@ use crate::{
         daemons,
         workload::{Replicas, is_serving},
     },
-    rotation::{
-        context::PoolContext,
-        records::canary::{Cause, Halt, NewNodes, Scope},
-    },
+    rotation::context::PoolContext,
+    stored::canary::{Cause, Halt, NewNodes, Scope},
     view::Missing,
 };
 

@@ -7,13 +7,14 @@ use chrono::SubsecRound;
 
 use super::{
     baseline, canary,
-    verdict::{self, Verdict},
+    verdict::{
+        Verdict, {self},
+    },
     workload_status::REMEMBERED,
 };
 use crate::{
     api::{
         budget,
-        marks::{Marks, Phase},
         time::{Time, later},
     },
     candidates::soonest,
@@ -21,15 +22,16 @@ use crate::{
     rotation::{
         context::PoolContext,
         drain,
-        records::{
-            canary::{
-                Scope,
-                Verdict::{Halted, Retrying},
-            },
-            moved::{Drained, Earlier, Moved},
-            watch::{Health, Watch},
-        },
         state::{Absence, Change, Recovery, Stage, Transition},
+    },
+    stored::{
+        canary::{
+            Scope,
+            Verdict::{Halted, Retrying},
+        },
+        marks::{Marks, Phase},
+        moved::{Drained, Earlier, Moved},
+        watch::{Health, Watch},
     },
     view::Missing,
 };
@@ -260,7 +262,7 @@ fn remember_count(context: &PoolContext<'_>, moved: &mut Moved, workload: &Workl
     }
     let last = moved.earlier.extract_if(.., |earlier| earlier.workload == *workload).next();
     let pods = last.filter(|last| context.now - last.at < REMEMBERED).map_or(pods, |last| last.pods.max(pods));
-    moved.earlier.push(Earlier { workload: workload.clone(), pods, at: context.now.trunc_subsecs(0), in_doubt: false });
+    moved.earlier.push(Earlier { workload: workload.clone(), pods, at: context.now.trunc_subsecs(0) });
 }
 
 /// Removes the remembered workloads after a day.

@@ -8,11 +8,11 @@ use crate::{
     api::time::Time,
     rotation::{
         context::PoolContext,
-        records::{
-            canary::{Cause, Halt},
-            watch::Watch,
-        },
         state::{Absence, Recovery},
+    },
+    stored::{
+        canary::{Cause, Halt},
+        watch::Watch,
     },
 };
 

@@ -9,12 +9,12 @@ use crate::{
     pods::workload::{Unready, Workload},
     rotation::{
         context::PoolContext,
-        records::{
-            flights::{self, Flight},
-            watch::{Health, Watch},
+        records::flights::{
+            Flight, {self},
         },
         state::{Absence, Stage},
     },
+    stored::watch::{Health, Watch},
     view::Missing,
 };
 

@@ -11,11 +11,11 @@ use crate::{
         blocker_table::{Act, Shown},
         blockers::{canary::halt_gate, pool},
         context::PoolContext,
-        records::canary::Verdict,
         recovery::canary::next_retry,
         state::{Absence, PoolState, Recovery},
         step::{Assessment, Command, Drift, InFlight},
     },
+    stored::canary::Verdict,
 };
 
 /// Builds the NodePool's [`Assessment`], the report that commands and metrics show. The caller fills in the counts of

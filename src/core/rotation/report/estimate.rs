@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 
 use super::{
-    failed_rollouts::{self, FailedRollouts},
+    failed_rollouts::{
+        FailedRollouts, {self},
+    },
     repairs,
 };
 use crate::{
@@ -28,11 +30,12 @@ use crate::{
         blocker_table::{BlockerKind, Urgency},
         blockers::{overrides, rollout_stop, urgency::last_chance},
         context::{Config, PoolContext, Schedules},
-        records::{Records, canary::Verdict},
+        records::Records,
         recovery::{progress, repair},
         step::{Assessment, Drift, InFlight},
     },
     schedule::derive::Derivation,
+    stored::canary::Verdict,
     view::{Missing, Need, View},
 };
 

@@ -2,7 +2,6 @@
 
 use crate::{
     api::{
-        anchors::Anchor,
         events::Reason,
         karpenter::NodeClaim,
         keys,
@@ -11,6 +10,7 @@ use crate::{
         time::{duration_in_words, format_duration, parse_duration},
     },
     rotation::{blocker_table::BlockerKind, context::PoolContext, notice::Notice, state::PoolState},
+    stored::anchors::Anchor,
 };
 
 const POOL_STAMPS: [&str; 3] = [keys::DRAINING_AT, keys::LAST_FAILURE_AT, keys::LAST_ROTATION_AT];

@@ -2,16 +2,18 @@
 //! the only sign of a bad AMI.
 
 use crate::{
-    api::{
-        failed_attempt::{FailedAttempt, FailureKind},
-        karpenter::NodeClaim,
-        meta::Stamp,
-    },
+    api::{karpenter::NodeClaim, meta::Stamp},
     rotation::{
         blockers::node::BATCH_SIZE,
         context::PoolContext,
         recovery::advice,
-        rollouts::{self, Record, best_effort},
+        rollouts::{
+            best_effort, {self},
+        },
+    },
+    stored::{
+        failed_attempt::{FailedAttempt, FailureKind},
+        rollouts::Record,
     },
     view::Missing,
 };

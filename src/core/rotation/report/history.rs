@@ -8,7 +8,6 @@ use chrono::{Days, NaiveTime, SubsecRound};
 use crate::{
     api::{
         events::Reason,
-        history::{Gap, History, KEPT, Unsolved, Window, stored},
         keys,
         time::{Time, later},
     },
@@ -24,6 +23,7 @@ use crate::{
         step::{Entry, Intent, Planned},
     },
     schedule::window::Occurrence,
+    stored::history::{Gap, History, KEPT, Unsolved, Window, stored},
     view::Missing,
 };
 

@@ -19,11 +19,11 @@ use crate::{
     },
     rotation::{
         context::PoolContext,
-        records::canary::{Cause, Halt},
         recovery::{advice, canary, progress, repair},
         state::{Absence, Recovery, Stage},
         step::Assessment,
     },
+    stored::canary::{Cause, Halt},
 };
 
 /// The maximum number of workloads, and of nodes, in a summary.

@@ -7,7 +7,6 @@ use chrono::TimeDelta;
 use super::{preview, repairs};
 use crate::{
     api::{
-        history::{Obstacle, Unsolved},
         karpenter::{NodeClaim, NodePool},
         keys,
         meta::Meta,
@@ -23,6 +22,7 @@ use crate::{
         step::{Assessment, Step},
     },
     schedule::findings::Code,
+    stored::history::{Obstacle, Unsolved},
 };
 
 pub use crate::rotation::problem_table::Kind;

@@ -6,9 +6,7 @@ use std::collections::BTreeMap;
 use crate::{
     api::{
         events::Reason,
-        failed_attempt::{FailedAttempt, FailureKind, REPEATED},
         karpenter::NodeClaim,
-        last_failure::LastFailure,
         safe_text::{NAMED, list_first},
         state::{State, retry_count},
     },
@@ -18,12 +16,18 @@ use crate::{
         blocker::Blocker,
         blocker_table::BlockerKind,
         blockers::{
-            node::{self, BATCH_SIZE},
+            node::{
+                BATCH_SIZE, {self},
+            },
             rejected, replacement,
         },
         context::PoolContext,
         notice::Notice,
         rollouts,
+    },
+    stored::{
+        failed_attempt::{FailedAttempt, FailureKind, REPEATED},
+        last_failure::LastFailure,
     },
     view::Missing,
 };

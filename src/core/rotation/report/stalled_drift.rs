@@ -2,7 +2,6 @@
 //! needs many windows for a new AMI is not stalled.
 
 use chrono::{SubsecRound, TimeDelta};
-use serde::{Deserialize, Serialize};
 
 use crate::{
     api::{
@@ -28,20 +27,12 @@ use crate::{
         step::{Bookkeeping, Planned},
     },
     schedule::allowance::allowance,
+    stored::drift::DriftProgress,
     view::{BLOCKED, Missing},
 };
 
 /// The maximum number of nodes that get their own Event. Each costs a pass a few requests.
 const NAMED: usize = 3;
-
-/// The stored progress of a NodePool that has drifted nodes and restricts drift to its windows.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct DriftProgress {
-    drifted: usize,
-    /// When the number of drifted nodes last fell, or a pass first saw any. Earlier windows don't count toward a stall.
-    moved_at: Option<Time>,
-}
 
 /// The result of checking a NodePool for stalled drift.
 #[derive(Default)]
@@ -98,7 +89,7 @@ impl DriftProgress {
     /// Returns the stored progress with the current number of drifted nodes. Its time is reset if that number has
     /// fallen.
     fn updated(context: &PoolContext<'_>, stored: Option<&str>, drifted: usize) -> Self {
-        let moved_at = match stored.and_then(|text| serde_json::from_str::<Self>(text).ok()) {
+        let moved_at = match stored.and_then(Self::parse) {
             Some(before) if drifted < before.drifted => Some(context.now.trunc_subsecs(0)),
             // A time from a wrong clock must not hide a stall.
             Some(before) => before.moved_at.filter(|at| *at <= context.horizon()),

@@ -3,14 +3,12 @@
 
 use super::{preview, problems::Kind, repairs};
 use crate::{
-    api::{
-        history::{Obstacle, Unsolved},
-        karpenter::NodeClaim,
-    },
+    api::karpenter::NodeClaim,
     rotation::{
         blocker::Blocker, blocker_table::BlockerKind, blockers::unrecovered_workloads, context::PoolContext, notice::Notice,
         recovery::repair, state::Recovery,
     },
+    stored::history::{Obstacle, Unsolved},
     view::Missing,
 };
 

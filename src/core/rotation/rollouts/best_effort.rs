@@ -2,10 +2,7 @@
 //! asked for a rollout, so an impossible one is abandoned, and the Pods are evicted. `placeholder/abandon.rs` has the
 //! writes.
 
-use std::collections::BTreeMap;
-
 use chrono::TimeDelta;
-use serde::{Deserialize, Serialize};
 
 use super::opted_in::OptedIn;
 use crate::{
@@ -19,6 +16,7 @@ use crate::{
     },
     pods::requests::quota_usage,
     rotation::{context::PoolContext, notice::Notice},
+    stored::rollouts::Abandonment,
     view::Missing,
 };
 
@@ -29,15 +27,6 @@ const STUCK_AFTER: TimeDelta = TimeDelta::hours(1);
 
 /// The patch that sets the strategy `Recreate`. The API server rejects that next to the default `rollingUpdate`.
 const RECREATE: &str = r#"{"spec":{"strategy":{"type":"Recreate","rollingUpdate":null}}}"#;
-
-/// The reason why a rollout that had begun was abandoned.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Abandonment {
-    Reverted,
-    QuotaFull,
-    OptedOut,
-}
 
 impl Abandonment {
     /// Returns the reason as a phrase for an Event about the Deployment.
@@ -51,22 +40,6 @@ impl Abandonment {
             Self::QuotaFull => "a full ResourceQuota blocks its new Pod".into(),
             Self::OptedOut => "it has opted out of rollouts".into(),
         }
-    }
-}
-
-/// The rollouts that an attempt has abandoned, as stored on its NodeClaim.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Abandoned {
-    pub at: Time,
-    /// The reason for each Deployment, by `namespace/name`.
-    pub deployments: BTreeMap<String, Abandonment>,
-}
-
-impl Abandoned {
-    /// Reads the record from a NodeClaim; `None` if it has none, an invalid one, or one dated in the future.
-    pub fn read(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Self> {
-        let stored: Self = serde_json::from_str(claim.metadata.annotation(keys::ROLLOUTS_ABANDONED)?).ok()?;
-        (stored.at <= context.horizon()).then_some(stored)
     }
 }
 

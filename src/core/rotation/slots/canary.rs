@@ -2,20 +2,19 @@
 //! that finds no capacity doesn't keep another node from becoming the canary. In a halted NodePool, the gate decides instead.
 
 use crate::{
-    api::{
-        karpenter::NodeClaim,
-        marks::{Mark, Phase},
-        time::Time,
-    },
+    api::{karpenter::NodeClaim, time::Time},
     rotation::{
         blockers::canary::is_running,
         context::PoolContext,
         drain,
-        records::canary::{Scope, Verdict},
         recovery::{canary, new_nodes},
         slots::nodepool_budget,
         state::PoolState,
         surge::pod::unbound_placeholder,
+    },
+    stored::{
+        canary::{Scope, Verdict},
+        marks::{Mark, Phase},
     },
     view::Missing,
 };

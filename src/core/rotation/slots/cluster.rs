@@ -1,12 +1,12 @@
 //! Applies `--max-in-flight`, the limit on rotations in the whole cluster.
 
 use crate::{
-    api::marks::{Marks, Phase},
     policy::resolve::governing,
     rotation::{
         context::{Config, PoolContext},
         records::{OfPool, Records},
     },
+    stored::marks::{Marks, Phase},
     view::View,
 };
 

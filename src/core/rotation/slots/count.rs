@@ -2,11 +2,11 @@
 
 use super::{canary, cluster, nodepool_budget, pdb, surge};
 use crate::{
-    api::{
-        karpenter::NodeClaim,
-        marks::{self, Mark, Marks, Phase},
-    },
+    api::karpenter::{NodeClaim, QUEUE},
     rotation::{blocker_table::Act, context::PoolContext, drain, state::PoolState},
+    stored::marks::{
+        Mark, Marks, Phase, {self},
+    },
     view::Missing,
 };
 
@@ -148,5 +148,5 @@ fn by_cluster(context: &PoolContext<'_>, method: Method) -> usize {
 fn would_only_wait(marks: &Marks, new: usize) -> bool {
     let is_launching = marks.marked().any(|mark| matches!(mark.phase, Phase::Launching(_)));
     let waiting = marks.marked().filter(|mark| mark.phase == Phase::Marked && !mark.is_prelaunched).count();
-    is_launching && waiting > 0 && waiting + new <= marks::QUEUE
+    is_launching && waiting > 0 && waiting + new <= QUEUE
 }

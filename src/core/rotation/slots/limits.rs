@@ -1,14 +1,11 @@
 //! Computes the headroom in `spec.limits` that remains after the replacements in flight.
 
 use crate::{
-    api::{
-        karpenter::NodeClaim,
-        keys,
-        marks::{Mark, Marks, Phase},
-    },
+    api::{karpenter::NodeClaim, keys},
     headroom::Spare,
     pods::node_of,
     rotation::{context::PoolContext, surge::pod::placeholder_of},
+    stored::marks::{Mark, Marks, Phase},
 };
 
 /// Returns the headroom in `spec.limits` that remains once each marked node has its replacement node.

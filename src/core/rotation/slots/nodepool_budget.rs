@@ -1,8 +1,9 @@
 //! Evaluates the NodePool's `spec.disruption.budgets`. Karpenter counts marked and drifted nodes against them.
 
 use crate::{
-    api::{budget, events::Reason, karpenter::NodeClaim, marks::Marks, state::Due},
+    api::{budget, events::Reason, karpenter::NodeClaim, state::Due},
     rotation::{context::PoolContext, drain, notice::Notice},
+    stored::marks::Marks,
     view::Missing,
 };
 

@@ -6,12 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    api::{karpenter::NodeClaim, marks::Marks},
+    api::karpenter::NodeClaim,
     pods::{budgets::in_namespace_of, eviction, limits, workload::is_serving},
     rotation::{
         context::PoolContext,
         step::{Share, Shares},
     },
+    stored::marks::Marks,
     view::Missing,
 };
 

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::canary;
 use crate::{
     api::{
-        anchors::cooldowns,
         keys,
         time::{Time, later},
     },
@@ -15,6 +14,7 @@ use crate::{
         drain,
         state::{PoolState, Recovery},
     },
+    stored::anchors::cooldowns,
 };
 
 /// Returns the number of usable slots: one while the NodePool needs a canary, and otherwise `maxSurge`.

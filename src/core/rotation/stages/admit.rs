@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    api::{events::Reason, last_failure::last_counted_at, time::Time},
+    api::{events::Reason, time::Time},
     candidates::urgency,
     rotation::{
         blocker::Blocker,
@@ -14,6 +14,7 @@ use crate::{
         notice::{Notice, Regarding},
         step::{Awaited, Command, Intent, Shares, Start, Step, Wait},
     },
+    stored::last_failure::last_counted_at,
     view::View,
 };
 

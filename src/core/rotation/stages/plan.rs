@@ -2,11 +2,7 @@
 //! disruption budget for drift gets the remaining slots.
 
 use crate::{
-    api::{
-        encoded::Encoded,
-        karpenter::{DRIFTED, NodeClaim},
-        marks::Marks,
-    },
+    api::karpenter::{DRIFTED, NodeClaim},
     effect::{ClaimWrite, Effect},
     policy::ReplacementMethod,
     rotation::{
@@ -16,23 +12,34 @@ use crate::{
         drain,
         methods::{
             drift,
-            karpenter::{self, Followed},
-            placeholder::{self, awaiting_jobs},
+            karpenter::{
+                Followed, {self},
+            },
+            placeholder::{
+                awaiting_jobs, {self},
+            },
         },
         notice::Notice,
         postponement,
-        records::moved::Moved,
-        recovery::{self, bookkeeping::Occasion},
+        recovery::{
+            bookkeeping::Occasion,
+            {self},
+        },
         report::{assessment, events, history, missed_windows, next_start, one_off_window, preview, restart, stalled_drift},
         slots::{
-            cluster::{self, DriftBudget},
-            count::{self, Method},
+            cluster::{
+                DriftBudget, {self},
+            },
+            count::{
+                Method, {self},
+            },
             surge,
         },
         state::PoolState,
         step::{Action, Assessment, Bookkeeping, Command, Intent, Planned, Start, Step, Wait},
         taints,
     },
+    stored::{encoded::Encoded, marks::Marks, moved::Moved},
     view::Missing,
 };
 

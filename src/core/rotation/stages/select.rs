@@ -27,7 +27,6 @@
 
 use crate::{
     api::{
-        failed_attempt::{FailedAttempt, FailureKind},
         karpenter::{DRIFTED, NodeClaim},
         keys,
         state::{Due, State, retry_count},
@@ -39,7 +38,9 @@ use crate::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{
-            node::{self, BATCH_SIZE},
+            node::{
+                BATCH_SIZE, {self},
+            },
             overrides, pinned_pods, pods, pool, replacement, urgency,
         },
         context::PoolContext,
@@ -48,6 +49,7 @@ use crate::{
         slots::starts::Slots,
         state::PoolState,
     },
+    stored::failed_attempt::{FailedAttempt, FailureKind},
     view::Missing,
 };
 

@@ -10,12 +10,12 @@ use crate::{
     api::{
         state::{Due, State},
         time::Time,
-        totals::Totals,
     },
     candidates::{Bucket, Candidate},
     policy::ReplacementMethod,
     rotation::{blocker::Blocker, problem_table::Kind},
     schedule::{derive::Derivation, findings::Finding, window::Occurrence},
+    stored::totals::Totals,
 };
 
 /// The state of a NodePool and its rotations, as one pass sees it.

@@ -5,9 +5,9 @@ use super::{
     *,
 };
 use crate::{
-    api::last_failure::LastFailure,
     effect::{Effect, PoolWrite},
     rotation::{blocker_table::BlockerKind::*, step::WaitKind, without_advice},
+    stored::last_failure::LastFailure,
 };
 
 #[track_caller]

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     effect::{Effect, PoolWrite},
-    rotation::records::{
+    stored::{
         canary::{Canary, Scope, Verdict},
         moved::Moved,
         watch::Watch,

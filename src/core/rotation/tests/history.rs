@@ -2,14 +2,14 @@
 
 use super::*;
 use crate::{
-    api::{
-        history::{History, MOST_BYTES, RolloutKind, Window},
-        totals::Totals,
-    },
     effect::{Fresh, Verdict, apply},
     rotation::{
         context::{Config, Recording},
         step::Step,
+    },
+    stored::{
+        history::{History, MOST_BYTES, RolloutKind, Window},
+        totals::Totals,
     },
 };
 
@@ -199,7 +199,9 @@ fn a_pod_that_has_time_is_terminating_or_has_not_had_its_turn_is_no_forced_drain
 fn each_problem_that_a_search_finds_stays_by_day_without_a_request_and_ends_in_the_window_after_its_fix() {
     use crate::rotation::{
         blocker_table::BlockerKind::*,
-        report::problems::{self, reasons},
+        report::problems::{
+            reasons, {self},
+        },
     };
     let exported = |fleet: &Fleet| reasons(&fleet.load().pools["web"], &step(fleet), now() + fleet.delay);
     let requests = |fleet: &Fleet| read(fleet, &Config { history: Some(Recording { last_look: None }), ..config() }).1;

@@ -6,7 +6,7 @@ use super::{
     recovery::LAST_MOMENT,
     *,
 };
-use crate::rotation::records::canary::Scope;
+use crate::stored::canary::Scope;
 
 const DRAINS: &str = "delete claim a";
 
@@ -201,7 +201,11 @@ fn a_halt_ends_when_the_daemon_set_recovers() {
 #[test]
 fn a_failure_that_an_earlier_version_stored_still_halts_the_pool() {
     let trial = json!({"since": ago(mins(40)), "daemonSets": ["shop/agent"], "hasWorkload": false, "failure": "it fails"});
-    assert_step_contains(&due().agent("node-a", "True").moved("web", "trial", trial), &["no rotation can start (new-nodes-bad): it fails"]);
+    let fleet = due().agent("node-a", "True").moved("web", "trial", trial).note(keys::LAST_ROTATION_AT, ago(mins(30)));
+    assert_step_contains(&fleet, &["no rotation can start (new-nodes-bad): it fails"]);
+
+    // The first pass stores the time of the halt, so that a later rotation can't move it.
+    assert_eq!(stored(&fleet).verdict.halt().map(|halt| halt.at), Some(now() - mins(30)));
 }
 
 #[test]

@@ -5,13 +5,13 @@ use super::{
     *,
 };
 use crate::{
-    api::history::History,
     effect::{Effect, PoolWrite},
     rotation::{
         context::{Config, Recording},
         decide::{Allowance, Decision, Draft, schedules},
         records,
     },
+    stored::history::History,
     view::{Answer, Need, Unread},
 };
 

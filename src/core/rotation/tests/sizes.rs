@@ -4,13 +4,17 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::{
-    api::{
-        anchors::{self, Anchor},
+    rotation::methods::drift::guard,
+    stored::{
+        anchors::{
+            Anchor, {self},
+        },
         history,
-        marks::{self, Marks},
-        rejections,
+        marks::{
+            Marks, {self},
+        },
+        moved, rejections,
     },
-    rotation::{methods::drift::guard, records::moved},
 };
 
 /// `TotalAnnotationSizeLimitB` in `k8s.io/apimachinery/pkg/api/validation/objectmeta.go`.

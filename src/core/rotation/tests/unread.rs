@@ -6,7 +6,7 @@ use super::{
     recovery::LAST_MOMENT,
     *,
 };
-use crate::{rotation::records::canary::Scope, view::Need};
+use crate::{stored::canary::Scope, view::Need};
 
 impl Fleet {
     fn unable_to_read(mut self, need: Need) -> Self {

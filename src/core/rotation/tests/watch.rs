@@ -5,7 +5,7 @@ use super::{
     marks::starts,
     *,
 };
-use crate::rotation::records::{
+use crate::stored::{
     moved,
     watch::{Health, Watch},
 };

@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 
 use super::Derivation;
 use crate::{
-    api::marks,
+    api::karpenter::QUEUE,
     policy::{ReplacementMethod, Settings},
     schedule::window::Schedule,
 };
@@ -55,7 +55,7 @@ impl Throughput<'_> {
                 let launch = self.derivation.provisioning_estimate();
                 // One node goes first, and the last drain begins inside the window.
                 let rounds = floor_ratio(open - (launch + cadence) * 2, round);
-                let is_in_series = usize::try_from(at_once).is_ok_and(|at_once| at_once <= marks::QUEUE + 1);
+                let is_in_series = usize::try_from(at_once).is_ok_and(|at_once| at_once <= QUEUE + 1);
                 let launches = if is_in_series { floor_ratio(open, launch + POLL) } else { i64::MAX };
                 (1 + rounds * at_once).min(launches).max(1)
             }

@@ -5,9 +5,10 @@ use chrono::TimeDelta;
 use super::{Code, Finding, PoolCheck, advice::THROUGHPUT};
 use crate::{
     api::{
-        budget::{self, Nodes},
+        budget::{
+            Nodes, {self},
+        },
         karpenter::{NodeClaim, REPLACEMENT_TIMEOUT},
-        marks,
         safe_text::one_line,
         time::{format_duration, show},
     },
@@ -19,6 +20,7 @@ use crate::{
         allowance::{Allowance, Shortened, allowance},
         derive::Derivation,
     },
+    stored::marks,
 };
 
 /// A `readyTimeout` up to this only leaves a margin above the 15 minutes that Karpenter gives an instance to register.

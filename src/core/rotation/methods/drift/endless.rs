@@ -1,14 +1,13 @@
 //! Detects endless drift: in some clouds new nodes drift too, and Karpenter would replace nodes all night.
 
 use chrono::{SubsecRound, TimeDelta};
-use serde::{Deserialize, Serialize};
 
 use crate::{
     api::{
         events::Reason,
         karpenter::{DRIFTED, NodeClaim},
         keys,
-        time::{Time, format_duration, later, to_annotation},
+        time::{format_duration, later, to_annotation},
     },
     rotation::{
         blockers::policy::unclear_policy_blocker,
@@ -16,6 +15,7 @@ use crate::{
         state::DriftWatch,
         step::{Bookkeeping, Planned, Wait},
     },
+    stored::drift::Watch,
 };
 
 /// The age up to which a drifted node counts as new. An older one has its own reason to drift.
@@ -28,21 +28,6 @@ const STAYS: TimeDelta = TimeDelta::minutes(5);
 const ONE_EVENT: TimeDelta = TimeDelta::minutes(10);
 /// The number of consecutive drift events on new nodes after which drift counts as endless.
 const IN_A_ROW: usize = 2;
-
-/// The stored record of drift on a NodePool's new nodes. It outlives the nodes that it names.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Watch {
-    /// The hash of the template.
-    template: String,
-    /// Nodes created after this time count as new. Earlier ones may be young and drifted only because a new node image
-    /// was released.
-    since: Time,
-    /// The latest events in which new nodes drifted, each as its first node's creation time, name and drift time.
-    drifted: Vec<(Time, String, Time)>,
-    /// When the drift was found to be endless; `None` while it isn't.
-    stopped_at: Option<Time>,
-}
 
 /// Checks whether drift is endless because new nodes drift too. Returns the answer, with the Event about it and the
 /// write that updates the record on the NodePool.
@@ -78,7 +63,7 @@ impl Watch {
         let template = pool.annotation(keys::HASH).unwrap_or_default();
         let has_drift = context.claims.iter().any(|claim| claim.drifted_at().is_some());
         let is_recent = |watch: &Self| now - pool.stamp(keys::LAST_ROTATION_AT).time().unwrap_or_default().max(watch.since) <= YOUNG;
-        let stored = stored.and_then(|text| serde_json::from_str::<Self>(text).ok());
+        let stored = stored.and_then(Self::parse);
         let stored =
             stored.filter(|watch| watch.template == template && watch.since <= context.horizon() && (has_drift || is_recent(watch)));
         let mut watch =

@@ -3,16 +3,16 @@
 
 use super::{
     mark::unmark,
-    phase::{self, SILENCE},
+    phase::{
+        SILENCE, {self},
+    },
     prelaunch,
 };
 use crate::{
     api::{
-        encoded::Encoded,
         events::Reason,
         karpenter::{DRIFTED, NodeClaim},
         keys,
-        marks::{MOST, Mark, Marks, Phase},
         state::{State, next_retry_count, retry_count},
         time::{format_duration, later, to_annotation},
     },
@@ -31,6 +31,10 @@ use crate::{
         state::{Change, MarkFailure, PoolState, Transition},
         step::{Action, Bookkeeping, InFlight, OnLanded, Planned, Wait},
         surge::startup,
+    },
+    stored::{
+        encoded::Encoded,
+        marks::{MOST, Mark, Marks, Phase},
     },
     view::{BLOCKED, Missing},
 };

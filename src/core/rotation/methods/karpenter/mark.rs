@@ -3,18 +3,16 @@
 use chrono::SubsecRound;
 
 use crate::{
-    api::{
-        encoded::Encoded,
-        events::Reason,
-        karpenter::NodeClaim,
-        keys,
-        marks::{Mark, Marks},
-    },
+    api::{events::Reason, karpenter::NodeClaim, keys},
     candidates::Candidate,
     effect::{ClaimWrite, Effect, PoolWrite, Record},
     rotation::{
         context::PoolContext,
         step::{Action, Command, Planned, Shares, Start},
+    },
+    stored::{
+        encoded::Encoded,
+        marks::{Mark, Marks},
     },
 };
 

@@ -3,12 +3,10 @@
 use chrono::{SubsecRound, TimeDelta};
 
 use crate::{
-    api::{
-        karpenter::DRIFTED,
-        marks::{Attempt, Mark, Phase},
-    },
+    api::karpenter::DRIFTED,
     effect::Ended,
     rotation::context::PoolContext,
+    stored::marks::{Attempt, Mark, Phase},
     view::{Missing, TERMINATING},
 };
 

@@ -32,12 +32,12 @@
 
 use chrono::{SubsecRound, TimeDelta};
 
-use super::outcome::{self, MarkOutcome};
+use super::outcome::{
+    MarkOutcome, {self},
+};
 use crate::{
     api::{
-        encoded::Encoded,
         karpenter::{DRIFTED, Node, NodeClaim, REPLACEMENT_TIMEOUT},
-        marks::{self, Attempt, Mark, Marks, Phase},
         state::{Due, State},
         time::Time,
     },
@@ -47,6 +47,12 @@ use crate::{
         context::PoolContext,
         drain,
         state::{Change, MarkFailure, Transition},
+    },
+    stored::{
+        encoded::Encoded,
+        marks::{
+            Attempt, Mark, Marks, Phase, {self},
+        },
     },
     view::Missing,
 };

@@ -9,8 +9,7 @@ use chrono::TimeDelta;
 use crate::{
     api::{
         events::Reason,
-        karpenter::{DRIFTED, NodeClaim},
-        marks::{self, Mark, Marks, Phase},
+        karpenter::{DRIFTED, NodeClaim, QUEUE},
         time::later,
     },
     effect::{Effect, NodeWrite},
@@ -24,11 +23,15 @@ use crate::{
         state::PoolState,
         step::{Bookkeeping, Planned},
         surge::{
-            self, dry_run,
+            dry_run,
             pod::placeholder_of,
-            size::{self, Sizing, Surge},
+            size::{
+                Sizing, Surge, {self},
+            },
+            {self},
         },
     },
+    stored::marks::{Mark, Marks, Phase},
     view::Missing,
 };
 
@@ -67,7 +70,7 @@ fn queued_claims<'a>(context: &PoolContext<'a>, state: &PoolState) -> Vec<&'a No
     let waiting = waiting.filter_map(|(name, _)| context.claim(name));
     let mut queue: Vec<&NodeClaim> = waiting.filter(|claim| claim.is_marked() && claim.is(DRIFTED)).take(MARKS_IN_A_PASS).collect();
     let is_starting = |claim: &&NodeClaim| !claim.is("Initialized") && !claim.metadata.is_deleting();
-    if until <= launched || queue.len() <= marks::QUEUE || !context.claims.iter().any(is_starting) {
+    if until <= launched || queue.len() <= QUEUE || !context.claims.iter().any(is_starting) {
         return Vec::new();
     }
     // Karpenter may still launch a node for the mark, so each placeholder needs its own room within the limits.

@@ -21,12 +21,10 @@ use crate::{
         blocker_table::{Act, Check},
         blockers::node,
         context::PoolContext,
-        rollouts::{
-            OptedIn, Record,
-            best_effort::{Abandoned, Abandonment, abandoned_event},
-        },
+        rollouts::{OptedIn, best_effort::abandoned_event},
         step::{Action, Command, Wait},
     },
+    stored::rollouts::{Abandoned, Abandonment, Record},
     view::Missing,
 };
 

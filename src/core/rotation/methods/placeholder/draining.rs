@@ -9,7 +9,6 @@ use super::{
 };
 use crate::{
     api::{
-        anchors::Anchor,
         karpenter::NodeClaim,
         keys,
         state::State,
@@ -20,11 +19,17 @@ use crate::{
         blocker_table::Act,
         blockers::{node, pool},
         context::PoolContext,
-        drain::{self, watch},
+        drain::{
+            watch, {self},
+        },
         state::PoolState,
         step::{Action, Command, Drain, Planned, Wait},
-        surge::{self, pod::placeholders_of},
+        surge::{
+            pod::placeholders_of,
+            {self},
+        },
     },
+    stored::anchors::Anchor,
     view::Missing,
 };
 

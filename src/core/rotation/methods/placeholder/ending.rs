@@ -53,10 +53,14 @@ use crate::{
         blocker::Blocker,
         context::PoolContext,
         notice::Notice,
-        rollouts::{OptedIn, Record},
+        rollouts::OptedIn,
         step::{Action, Command, OnLanded, Planned},
-        surge::{self, pod::placeholders_of},
+        surge::{
+            pod::placeholders_of,
+            {self},
+        },
     },
+    stored::rollouts::Record,
 };
 
 /// A reason to end a rotation before its drain without counting an outcome.

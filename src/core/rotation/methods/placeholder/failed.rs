@@ -4,10 +4,8 @@
 use super::{attempt, ending::clean_up_and_release_anchor, shortage};
 use crate::{
     api::{
-        anchors::Anchor,
         karpenter::NodeClaim,
         keys,
-        last_failure::last_counted_at,
         state::{State, retry_count},
         time::{Time, parse_annotation},
     },
@@ -18,6 +16,7 @@ use crate::{
         context::PoolContext,
         step::{Action, Command},
     },
+    stored::{anchors::Anchor, last_failure::last_counted_at},
     view::Missing,
 };
 

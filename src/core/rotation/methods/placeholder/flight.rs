@@ -1,12 +1,13 @@
 //! Describes the rotations by placeholder that are in flight, for gates, `plan`, `status` and metrics.
 
 use crate::{
-    api::{anchors::Anchor, karpenter::NodeClaim, keys, state::State},
+    api::{karpenter::NodeClaim, keys, state::State},
     policy::ReplacementMethod,
     rotation::{
         context::PoolContext,
         step::{Action, InFlight},
     },
+    stored::anchors::Anchor,
 };
 
 /// Returns the status of each of the NodePool's rotations by placeholder, the oldest first.

@@ -4,7 +4,6 @@
 use super::ending::{clean_up_and_release_anchor, cleanup_writes, release_anchor};
 use crate::{
     api::{
-        anchors::Anchor,
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
@@ -17,6 +16,7 @@ use crate::{
         notice::{Notice, Regarding},
         step::{Action, Awaited, Command, OnLanded, Wait},
     },
+    stored::anchors::Anchor,
 };
 
 /// Returns the command for an anchor whose NodeClaim is missing from the View: it deletes the placeholder, restores the

@@ -5,11 +5,15 @@ use super::{
     attempt, drifted,
     ending::{Cancellation, cancel},
     handover::{await_end_of_hold, is_disrupted, move_pods, with_room},
-    launches::{self, UselessLaunches},
+    launches::{
+        UselessLaunches, {self},
+    },
     phase::Rotation,
     placement, ready,
     recreate::{Recreation, recreate_placeholder, whole_node_fits},
-    replacement::{self, Replacement},
+    replacement::{
+        Replacement, {self},
+    },
     rollback::{RollbackCause, rollback},
     rolled_out, timeout, turns, unscheduled,
 };
@@ -21,16 +25,18 @@ use crate::{
         blocker_table::Act,
         blockers::{daemon_sets, node, overrides},
         context::PoolContext,
-        records::canary::Verdict,
         recovery::new_nodes,
         state::PoolState,
         step::{Action, Command, Next, Wait, WaitKind},
         surge::{
             dry_run,
             pod::{PlaceholderState, placeholder_name},
-            size::{self, Sizing},
+            size::{
+                Sizing, {self},
+            },
         },
     },
+    stored::canary::Verdict,
     view::Missing,
 };
 

@@ -11,7 +11,6 @@ use crate::{
     },
     rotation::{
         context::PoolContext,
-        rollouts::Record,
         step::{Action, Command, Intent, Next},
         surge::{
             pod::{PlaceholderState, placeholder_of},
@@ -19,6 +18,7 @@ use crate::{
             size,
         },
     },
+    stored::rollouts::Record,
 };
 
 /// A rotation by placeholder whose old NodeClaim still exists.

@@ -14,13 +14,13 @@ use crate::{
         blocker::Blocker,
         blockers::daemon_sets,
         context::PoolContext,
-        rollouts::Record,
         surge::{
             pod::{PlaceholderState, placeholder_of},
             request::unknown_to_karpenter,
             size,
         },
     },
+    stored::rollouts::Record,
     view::Missing,
 };
 

@@ -9,15 +9,15 @@ use super::{
     phase::Rotation,
     ready,
     reap::clean_up_and_reap,
-    replacement::{self, Replacement},
+    replacement::{
+        Replacement, {self},
+    },
     rolling_out, shortage, unscheduled,
 };
 use crate::{
     api::{
         events::Reason,
-        failed_attempt::{FailedAttempt, FailureKind, REPEATED},
         keys,
-        last_failure::LastFailure,
         state::{State, next_retry_count},
         time::format_duration,
     },
@@ -30,6 +30,10 @@ use crate::{
         recovery::advice::{ALLOW_ON_DEMAND, CHECK_CRONJOB},
         step::{Action, Command, Planned},
         surge::affinity,
+    },
+    stored::{
+        failed_attempt::{FailedAttempt, FailureKind, REPEATED},
+        last_failure::LastFailure,
     },
     view::Missing,
 };

@@ -13,10 +13,9 @@ use crate::{
     rotation::{
         blockers::{daemon_sets, last_moment, overrides},
         context::PoolContext,
-        records::canary::Verdict,
-        rollouts::Record,
         step::{Command, Next, Wait},
     },
+    stored::{canary::Verdict, rollouts::Record},
     view::Missing,
 };
 

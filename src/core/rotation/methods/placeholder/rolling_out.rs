@@ -26,9 +26,12 @@ use crate::{
         blockers::overrides,
         context::PoolContext,
         recovery::advice,
-        rollouts::{self, OptedIn, Record, best_effort::Abandonment},
+        rollouts::{
+            OptedIn, {self},
+        },
         step::{Action, Command, Intent, Next, OnLanded, Planned, Wait},
     },
+    stored::rollouts::{Abandonment, Record},
     view::{Answer, Missing},
 };
 

@@ -6,10 +6,14 @@ use crate::{
     rotation::{
         context::PoolContext,
         rollouts::{
-            self, OptedIn, Record,
-            best_effort::{self, Abandoned, Abandonment, Deploy},
+            OptedIn,
+            best_effort::{
+                Deploy, {self},
+            },
+            {self},
         },
     },
+    stored::rollouts::{Abandoned, Abandonment, Record},
     view::Missing,
 };
 
@@ -80,7 +84,7 @@ fn reason_not_to_restart(context: &PoolContext<'_>, rotation: &Rotation<'_>, rec
 
 /// Returns the rollouts that the present attempt has given up as impossible, as stored on the NodeClaim.
 pub fn abandoned_in_this_attempt(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Option<Abandoned> {
-    Abandoned::read(context, rotation.claim).filter(|abandoned| abandoned.at >= rotation.started)
+    Abandoned::read(rotation.claim, context.horizon()).filter(|abandoned| abandoned.at >= rotation.started)
 }
 
 /// Returns whether the Deployment's template lacks this attempt's annotation while no rollout is in progress.

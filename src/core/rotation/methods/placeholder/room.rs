@@ -9,14 +9,13 @@ use crate::{
     rotation::{
         context::PoolContext,
         notice::Notice,
-        rollouts::Record,
         step::{Command, Planned},
         surge::{
-            self,
             pod::{PlaceholderState, smaller_placeholder_of},
-            smaller,
+            smaller, {self},
         },
     },
+    stored::rollouts::Record,
     view::Missing,
 };
 

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use chrono::{SubsecRound, TimeDelta};
-use serde::{Deserialize, Serialize};
 
 use super::{
     attempt, launches, other_rotations,
@@ -12,19 +11,13 @@ use super::{
     unscheduled,
 };
 use crate::{
-    api::{
-        events::Reason,
-        karpenter::NodeClaim,
-        keys,
-        pod::Pod,
-        safe_text::one_line,
-        time::{Time, later},
-    },
+    api::{events::Reason, karpenter::NodeClaim, keys, pod::Pod, safe_text::one_line, time::later},
     pods::required_terms,
     rotation::{
         blocker::Blocker, blocker_table::BlockerKind, blockers::overrides, context::PoolContext, notice::Notice, state::Shortage,
         step::Planned, surge::pod::unbound_placeholder,
     },
+    stored::shortage::{ShortageLabels, ShortageRecord},
     view::Missing,
 };
 
@@ -32,23 +25,6 @@ use crate::{
 const LAUNCH: TimeDelta = TimeDelta::seconds(30);
 /// The maximum number of allowed values of a recorded label. A label with more hardly narrows the choice of instances.
 const VALUES: usize = 20;
-
-/// The allowed values of each node label that a placeholder requires.
-type ShortageLabels = BTreeMap<String, Vec<String>>;
-
-/// The time and node labels of a capacity shortage in which an attempt failed, as stored in [`keys::SHORTAGE_OF`].
-#[derive(Serialize, Deserialize)]
-pub struct ShortageRecord {
-    at: Time,
-    labels: ShortageLabels,
-}
-
-impl ShortageRecord {
-    /// Reads the record from the NodeClaim's annotation; `None` if it is absent or invalid.
-    fn read(claim: &NodeClaim) -> Option<Self> {
-        serde_json::from_str(claim.metadata.annotation(keys::SHORTAGE_OF)?).ok()
-    }
-}
 
 /// Returns the capacity shortages that rotations are facing now, and earlier ones after which no node with the same
 /// labels has been launched.

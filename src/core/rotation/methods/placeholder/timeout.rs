@@ -2,44 +2,34 @@
 //! gates again before it drains: the window may have closed, and the node may have turned out bad meanwhile.
 
 use chrono::{SubsecRound, TimeDelta};
-use serde::{Deserialize, Serialize};
 
 use super::{
     abandon, attempt,
     ending::{Cancellation, cancel},
     phase::Rotation,
-    replacement::{self, Replacement},
-    rollback::{self, RollbackCause, rollback},
+    replacement::{
+        Replacement, {self},
+    },
+    rollback::{
+        RollbackCause, rollback, {self},
+    },
     rolling_out,
     rollout_progress::TRIES,
 };
 use crate::{
-    api::{
-        keys,
-        state::next_retry_count,
-        time::{Time, format_duration},
-    },
+    api::{keys, state::next_retry_count, time::format_duration},
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{node, pool},
         context::PoolContext,
-        rollouts::Record,
         state::PoolState,
         step::{Action, Command, Planned, Wait},
         surge::{dry_run, pod::PlaceholderState},
     },
+    stored::{failed_attempt::ExcusedTimeout, rollouts::Record},
     view::Missing,
 };
-
-/// A timeout that did not count as a failure. It is stored in `failed-attempt`, where other readers find no failure.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct ExcusedTimeout {
-    /// The number that the attempt would have had as a failure.
-    excused_attempt: u32,
-    timed_from: Time,
-}
 
 /// Returns the command for an attempt that has timed out. `gate` is what blocks its drain, if anything.
 pub fn time_out(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Command, Missing> {
@@ -123,7 +113,7 @@ fn could_drain(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<boo
 /// each attempt until the node expires, and no alert would fire.
 fn was_excused_before(rotation: &Rotation<'_>) -> bool {
     let claim = &rotation.claim.metadata;
-    let stored = claim.annotation(keys::FAILED_ATTEMPT).and_then(|text| serde_json::from_str::<ExcusedTimeout>(text).ok());
+    let stored = ExcusedTimeout::of(claim);
     stored.is_some_and(|stored| stored.excused_attempt == next_retry_count(claim) && stored.timed_from != rotation.timed_from())
 }
 

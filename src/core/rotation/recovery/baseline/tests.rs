@@ -1,9 +1,9 @@
 use serde_json::json;
 
 use super::*;
-use crate::rotation::{
-    records::moved::BYTES,
-    tests::fleet::{mins, now, typed},
+use crate::{
+    rotation::tests::fleet::{mins, now, typed},
+    stored::moved::BYTES,
 };
 
 const HEALTHY: Count = Count { ready: 1, is_degraded: false, is_steady: true };

@@ -4,14 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    api::{
-        history::{Gap, History, Window},
-        time::Time,
-        zone::Zone,
-    },
+    api::{time::Time, zone::Zone},
     policy::{Policy, resolve::governing},
     rotation::notice::Notice,
     schedule::window::{Occurrence, Schedule},
+    stored::history::{Gap, History, Window},
     view::View,
 };
 

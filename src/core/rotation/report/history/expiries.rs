@@ -10,7 +10,6 @@ use super::nodes;
 use crate::{
     api::{
         events::Reason,
-        history::{History, NodeOutcome},
         karpenter::NodeClaim,
         state::State,
         time::{Time, later, to_annotation},
@@ -19,6 +18,7 @@ use crate::{
         context::PoolContext,
         notice::{Notice, Regarding},
     },
+    stored::history::{History, NodeOutcome},
 };
 
 /// Deadlines are recorded until the end of tomorrow, so that time alone changes the record only once a day.

@@ -5,12 +5,12 @@ use chrono::{SubsecRound, TimeDelta};
 
 use crate::{
     api::{
-        history::{DrainMethod, History, KEPT, NodeEntry, NodeOutcome},
         karpenter::NodeClaim,
         state::Due,
         time::{Time, later},
     },
     rotation::{context::PoolContext, step::Intent},
+    stored::history::{DrainMethod, History, KEPT, NodeEntry, NodeOutcome},
 };
 
 /// Records the drains that `intents` begin and those that Karpenter performs for a rotation. Removes the entries of

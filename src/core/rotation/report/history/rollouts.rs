@@ -3,13 +3,9 @@
 use chrono::SubsecRound;
 
 use crate::{
-    api::{
-        history::{History, Rollout, RolloutKind, stored},
-        karpenter::NodeClaim,
-        keys,
-        time::Time,
-    },
+    api::{karpenter::NodeClaim, keys, time::Time},
     rotation::context::PoolContext,
+    stored::history::{History, Rollout, RolloutKind, stored},
 };
 
 /// Whether this restart or drift rollout has yet to replace the NodeClaim.

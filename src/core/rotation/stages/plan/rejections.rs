@@ -3,11 +3,7 @@
 
 use super::start::Planning;
 use crate::{
-    api::{
-        karpenter::NodeClaim,
-        keys,
-        rejections::{Rejection, Rejections},
-    },
+    api::{karpenter::NodeClaim, keys},
     effect::{Effect, PoolWrite},
     rotation::{
         blockers::{node, rejected},
@@ -15,6 +11,7 @@ use crate::{
         methods::placeholder,
         step::Planned,
     },
+    stored::rejections::{Rejection, Rejections},
     view::Missing,
 };
 

@@ -2,20 +2,16 @@
 //! assigned to it.
 
 use crate::{
-    api::{
-        encoded::Encoded,
-        keys,
-        marks::{Marks, Phase},
-        state::Due,
-        time::Time,
-    },
+    api::{keys, state::Due, time::Time},
     policy::ReplacementMethod,
     rotation::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Shown, Then, Urgency},
         blockers::{
             last_moment, node, overrides,
-            pods::{self, Drainer},
+            pods::{
+                Drainer, {self},
+            },
             urgency, volumes,
         },
         context::PoolContext,
@@ -24,11 +20,17 @@ use crate::{
         postponement,
         report::drain_warnings,
         slots::starts::Slots,
-        stages::select::{self, Choice, Selected, Turn},
+        stages::select::{
+            Choice, Selected, Turn, {self},
+        },
         state::PoolState,
         step::{Action, Awaited, Command, Intent, Next, Start, Wait},
     },
     schedule::findings::{Code, Finding},
+    stored::{
+        encoded::Encoded,
+        marks::{Marks, Phase},
+    },
     view::{Missing, Need},
 };
 

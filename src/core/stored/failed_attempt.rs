@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::{keys, meta::Meta, safe_text, state::retry_count};
+use crate::api::{keys, meta::Meta, safe_text, state::retry_count, time::Time};
 
 /// From this many failed attempts on, the next one is no longer expected to succeed.
 pub const REPEATED: u32 = 2;
@@ -42,5 +42,20 @@ impl FailedAttempt {
     /// Returns the stored attempt if no other has failed since. A failed mark stores none.
     pub fn last(claim: &Meta) -> Option<Self> {
         Self::read(claim).filter(|stored| stored.attempt == retry_count(claim))
+    }
+}
+
+/// A timeout that did not count as a failure. It is stored in `failed-attempt`, where other readers find no failure.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ExcusedTimeout {
+    /// The number that the attempt would have had as a failure.
+    pub excused_attempt: u32,
+    pub timed_from: Time,
+}
+
+impl ExcusedTimeout {
+    pub fn of(claim: &Meta) -> Option<Self> {
+        serde_json::from_str(claim.annotation(keys::FAILED_ATTEMPT)?).ok()
     }
 }

@@ -7,21 +7,21 @@ use std::collections::BTreeMap;
 use chrono::SubsecRound;
 use serde::{Deserialize, Serialize};
 
-use crate::api::{
-    encoded::Encoded,
-    karpenter::{DRIFTED, NodeClaim},
-    keys,
-    meta::Meta,
-    safe_text::one_line,
-    shared::Shared,
-    state::Due,
-    time::{StoredTime, Time},
+use crate::{
+    api::{
+        karpenter::{DRIFTED, NodeClaim},
+        keys,
+        meta::Meta,
+        safe_text::one_line,
+        shared::Shared,
+        state::Due,
+        time::{StoredTime, Time},
+    },
+    stored::encoded::Encoded,
 };
 
 /// The maximum number of NodeClaims in a record. An object's annotations are limited to 256 KiB.
 pub const MOST: usize = 250;
-/// How many marked NodeClaims may wait while Karpenter launches nodes one at a time. Further ones get placeholders.
-pub const QUEUE: usize = 3;
 /// The value of [`keys::HASH`] on a marked NodeClaim. Karpenter's hashes are numbers.
 pub const HASH: &str = keys::PROGRAM;
 /// The reason stored for the drain of a rotation by placeholder that has released its slot.

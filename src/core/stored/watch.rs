@@ -5,10 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    api::{encoded::Encoded, time::Time},
-    pods::workload::Workload,
-};
+use crate::{api::time::Time, pods::workload::Workload, stored::encoded::Encoded};
 
 /// The size of an entry without its workloads and the name of its NodeClaim.
 const OVERHEAD: usize = 249;

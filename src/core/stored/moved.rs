@@ -5,12 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::earlier::{
+    WriteBack, {self},
+};
 use crate::{
-    api::{encoded::Encoded, keys, meta::Meta, safe_text::one_line, time::Time},
+    api::{keys, meta::Meta, safe_text::one_line, time::Time},
     pods::workload::Workload,
-    rotation::records::{
+    stored::{
         canary::Canary,
-        watch::{self, Health, Watch},
+        encoded::Encoded,
+        watch::{
+            Health, Watch, {self},
+        },
     },
 };
 
@@ -46,9 +52,6 @@ pub struct Moved {
     pub earlier: Vec<Earlier>,
     #[serde(skip_serializing_if = "Canary::is_untested")]
     pub canary: Canary,
-    /// The canary as earlier versions stored it. The next pass converts it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub trial: Option<LegacyCanary>,
 }
 
 /// A moved workload whose Pod count or time of its move is still needed.
@@ -60,26 +63,6 @@ pub struct Earlier {
     pub pods: usize,
     /// When its last move ended.
     pub at: Time,
-    /// Whether an earlier version was still watching it. The next pass converts that.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub in_doubt: bool,
-}
-
-/// The earlier format of [`Canary`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct LegacyCanary {
-    /// The earliest creation time of a new node.
-    pub since: Time,
-    /// The DaemonSets that were Ready on the old node, by `namespace/name`.
-    pub daemon_sets: BTreeSet<String>,
-    /// Whether the old node had a Pod of a workload.
-    pub has_workload: bool,
-    #[serde(rename = "passed", default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_passed: bool,
-    /// The message about the DaemonSet that failed on the node created at `since`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failure: Option<String>,
 }
 
 /// The record of one drain.
@@ -101,38 +84,30 @@ pub struct Drained {
     /// When a pass first found the NodeClaim gone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<Time>,
-    /// Broken workloads as earlier versions stored them. The next pass converts this.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub overdue: Option<Overdue>,
-}
-
-/// The earlier format of a drain with broken workloads. Once the node was gone, its entry kept only those.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Overdue {
-    pub at: Time,
-    /// The number of all workloads that the drain moved.
-    pub moved: usize,
-    /// Whether most of them did not recover, and no successful drain has followed.
-    pub in_a_row: bool,
-    /// Whether a previously healthy workload did not recover, and the same has happened in every later drain.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_losing: bool,
 }
 
 impl Moved {
     /// Parses the record of moved workloads from a NodePool's annotation. Returns an empty record if there is none, and
     /// `None` if it is invalid.
     pub fn of(pool: &Meta) -> Option<Self> {
-        let Some(text) = pool.annotation(keys::MOVED) else { return Some(Self::default()) };
+        Self::parse(pool).map(|(moved, _)| moved)
+    }
+
+    /// The same, with the text of the annotation.
+    pub fn read(pool: &Meta) -> Encoded<Self> {
+        let text = pool.annotation(keys::MOVED);
+        match Self::parse(pool) {
+            Some((moved, WriteBack::Now)) => Encoded::outdated(text, moved),
+            parsed => Encoded::found(text, parsed.map(|(moved, _)| moved)),
+        }
+    }
+
+    fn parse(pool: &Meta) -> Option<(Self, WriteBack)> {
+        let Some(text) = pool.annotation(keys::MOVED) else { return Some((Self::default(), WriteBack::WithNextChange)) };
+        let (moved, write_back) = earlier::upgrade(serde_json::from_str(text).ok()?, text, pool)?;
         // Messages quote these strings, and anyone who can annotate the NodePool can set them.
-        let moved: Self = serde_json::from_str(text).ok()?;
-        let mut quoted = moved
-            .drains
-            .keys()
-            .chain(moved.watches.iter().map(|watch| &watch.claim))
-            .chain(moved.trial.iter().flat_map(|legacy| &legacy.failure));
-        quoted.all(|text| one_line(text) == *text).then_some(moved)
+        let mut quoted = moved.drains.keys().chain(moved.watches.iter().map(|watch| &watch.claim));
+        quoted.all(|text| one_line(text) == *text).then_some((moved, write_back))
     }
 
     /// Returns how many bytes are left for more workloads, under the annotation's size limit.
@@ -170,31 +145,6 @@ impl Moved {
     /// Whether the rotation of this NodeClaim moves a workload, or has moved one that is still watched.
     pub(crate) fn has_workloads_of(&self, claim: &str) -> bool {
         self.drains.contains_key(claim) || self.watches.iter().any(|watch| watch.claim == claim)
-    }
-
-    /// Converts the broken and the watched workloads of earlier versions.
-    pub(super) fn upgraded(mut self) -> Self {
-        for (claim, drained) in self.drains.extract_if(.., |_, drained| drained.overdue.is_some() && drained.ended.is_some()) {
-            let broken_at = drained.overdue.map(|overdue| overdue.at);
-            let is_cleared = drained.overdue.is_some_and(|overdue| !overdue.is_evidence());
-            let health = Health { broken_at, is_cleared, ..Health::default() };
-            self.watches.push(Watch { health, is_canary: false, ..drained.watch(&claim) });
-        }
-        self.drains.values_mut().for_each(|drained| drained.overdue = None);
-        let watched = self.earlier.iter().filter(|earlier| earlier.in_doubt).map(|earlier| (earlier.workload.clone(), earlier.pods));
-        let workloads = Vec::from_iter(watched);
-        if !workloads.is_empty() {
-            self.watches.push(Watch { workloads: workloads.into(), ..Watch::default() });
-        }
-        self.earlier.iter_mut().for_each(|earlier| earlier.in_doubt = false);
-        self
-    }
-}
-
-impl Overdue {
-    /// Whether this drain counts toward halting the NodePool because of unhealthy new nodes.
-    pub fn is_evidence(&self) -> bool {
-        self.in_a_row || self.is_losing
     }
 }
 

@@ -19,6 +19,8 @@ enum Text {
     Own(OnceLock<Option<Box<RawValue>>>),
     /// The text of the annotation from which the value was parsed.
     Found(Option<String>),
+    /// The text of an annotation in an older form, which must be written again.
+    Outdated(Option<String>),
     /// The text of an annotation that can't be parsed. The value is the default.
     Broken(Option<String>),
 }
@@ -33,12 +35,17 @@ impl<T: Clone + Default + PartialEq + Serialize> Encoded<T> {
         }))
     }
 
+    /// Pairs an annotation's text with the value that it was converted to.
+    pub fn outdated(text: Option<&str>, value: T) -> Self {
+        Self(Arc::new((value, Text::Outdated(text.map(str::to_owned)))))
+    }
+
     /// Returns the annotation text for this value, or `None` if it needs no annotation, as with a new default value.
     pub fn text(&self) -> Option<&str> {
         match &self.0.1 {
             Text::Own(_) if **self == T::default() => None,
             Text::Own(_) => self.written().map(RawValue::get),
-            Text::Found(text) | Text::Broken(text) => text.as_deref(),
+            Text::Found(text) | Text::Outdated(text) | Text::Broken(text) => text.as_deref(),
         }
     }
 
@@ -47,9 +54,9 @@ impl<T: Clone + Default + PartialEq + Serialize> Encoded<T> {
         matches!(self.0.1, Text::Broken(_))
     }
 
-    /// Returns an `Encoded` for the new `value`, or `None` if this one already holds it and isn't broken.
+    /// Returns an `Encoded` for the new `value`, or `None` if this one already holds it, and is neither broken nor outdated.
     pub fn changed_to(&self, value: &T) -> Option<Self> {
-        (self.is_broken() || **self != *value).then(|| value.clone().into())
+        (matches!(self.0.1, Text::Broken(_) | Text::Outdated(_)) || **self != *value).then(|| value.clone().into())
     }
 }
 

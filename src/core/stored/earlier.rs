@@ -1,0 +1,112 @@
+//! Reads the older forms of the record of moved workloads, so that no rule needs to know them.
+//!
+//! Other migrations stay with their rules, because they are writes or concern single objects:
+//!
+//! - the older entries in NodePool disruption budgets, in `api/budget/ours.rs`;
+//! - the taint on a replacement, which `handover.rs` and `room.rs` in `methods/placeholder` remove;
+//! - a canceled attempt without `backed-off-at`, in `methods/placeholder/failed.rs`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Deserialize;
+
+use super::{
+    canary::{Cause, Event, Halt, NewNodes},
+    moved::Moved,
+    watch::{Health, Watch},
+};
+use crate::api::{keys, meta::Meta, safe_text::one_line, time::Time};
+
+/// The keys of all fields below. A record that has none of them is not parsed again.
+const KEYS: [&str; 3] = [r#""trial""#, r#""overdue""#, r#""inDoubt""#];
+
+/// When a converted record must be stored.
+pub(super) enum WriteBack {
+    Now,
+    WithNextChange,
+}
+
+/// The fields that only earlier versions wrote, at their places in the record.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Fields {
+    drains: BTreeMap<String, OfDrain>,
+    earlier: Vec<OfEarlier>,
+    trial: Option<Trial>,
+}
+
+#[derive(Deserialize)]
+struct OfDrain {
+    overdue: Option<Overdue>,
+}
+
+/// A drain with broken workloads. Once the node was gone, its entry kept only those.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Overdue {
+    at: Time,
+    /// Whether most of them did not recover, and no successful drain has followed.
+    in_a_row: bool,
+    /// Whether a previously healthy workload did not recover, and the same has happened in every later drain.
+    #[serde(default)]
+    is_losing: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct OfEarlier {
+    /// Whether the workload was still being watched.
+    #[serde(default)]
+    in_doubt: bool,
+}
+
+/// The canary. It stored only a failed DaemonSet; unrecovered workloads halt the NodePool again.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Trial {
+    /// The earliest creation time of a new node.
+    since: Time,
+    /// The DaemonSets that were Ready on the old node, by `namespace/name`.
+    daemon_sets: BTreeSet<String>,
+    /// The message about the DaemonSet that failed on the node created at `since`.
+    failure: Option<String>,
+}
+
+/// Adds the older fields of `text` to the record that was parsed from it. Returns `None` if they are invalid.
+pub(super) fn upgrade(mut moved: Moved, text: &str, pool: &Meta) -> Option<(Moved, WriteBack)> {
+    if !KEYS.iter().any(|key| text.contains(key)) {
+        return Some((moved, WriteBack::WithNextChange));
+    }
+    let Fields { drains, earlier, trial } = serde_json::from_str(text).ok()?;
+    watch_broken(&mut moved, drains);
+    watch_in_doubt(&mut moved, &earlier);
+    let Some(Trial { since, daemon_sets, failure }) = trial else { return Some((moved, WriteBack::WithNextChange)) };
+    if let Some(why) = failure {
+        if one_line(&why) != why {
+            return None;
+        }
+        let at = pool.stamp(keys::LAST_ROTATION_AT).time().into_iter().fold(since, Time::max);
+        let cause = Cause::DaemonSet(NewNodes { since, daemon_sets });
+        moved.canary =
+            moved.canary.after(Event::Failed(Halt { at, why, cause, template: None, is_moved_back: false, is_unwatched: false }));
+    }
+    // Otherwise the time of the halt would follow `last-rotation-at`.
+    Some((moved, WriteBack::Now))
+}
+
+fn watch_broken(moved: &mut Moved, drains: BTreeMap<String, OfDrain>) {
+    for (claim, overdue) in drains.into_iter().filter_map(|(claim, drain)| Some((claim, drain.overdue?))) {
+        let Some(drained) = moved.drains.get(&claim).filter(|drained| drained.ended.is_some()) else { continue };
+        let health = Health { broken_at: Some(overdue.at), is_cleared: !overdue.in_a_row && !overdue.is_losing, ..Health::default() };
+        moved.watches.push(Watch { health, is_canary: false, ..drained.watch(&claim) });
+        moved.drains.remove(&claim);
+    }
+}
+
+fn watch_in_doubt(moved: &mut Moved, fields: &[OfEarlier]) {
+    let watched = moved.earlier.iter().zip(fields).filter(|(_, fields)| fields.in_doubt);
+    let workloads = Vec::from_iter(watched.map(|(earlier, _)| (earlier.workload.clone(), earlier.pods)));
+    if !workloads.is_empty() {
+        moved.watches.push(Watch { workloads: workloads.into(), ..Watch::default() });
+    }
+}

@@ -33,7 +33,7 @@ pub trait Cluster {
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure>;
 
     /// Logs the notices and publishes them as Events. An Event that can't be written is only logged.
-    async fn tell(&self, notices: &[Notice]);
+    async fn publish(&self, notices: &[Notice]);
 
     /// Writes the status of a RotationPolicy. A conflict is ignored.
     async fn write_status(&self, policy: &str, resource_version: &str, status: &serde_json::Value) -> Result<(), Failure>;

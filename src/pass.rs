@@ -190,7 +190,7 @@ pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -
         }
     }
     if report.aborted.is_none() {
-        cluster.tell(&refusals).await;
+        cluster.publish(&refusals).await;
     }
     for (pool, error) in &decision.errors {
         tracing::error!(nodepool = pool, error, "failed to evaluate the NodePool");

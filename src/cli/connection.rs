@@ -32,7 +32,9 @@ use crate::{
         stop::{Signal, Stop},
     },
     pass::Look,
-    report::log::{self, LogFormat},
+    report::log::{
+        LogFormat, {self},
+    },
     rotation::context::{Config, LookAhead},
 };
 
@@ -87,7 +89,7 @@ pub struct Connection {
     /// The kubeconfig context from which the client was built. `None` for a Pod's own ServiceAccount.
     context: Option<String>,
     /// The namespace, time limits and stop signal of each session.
-    pub terms: SessionSettings,
+    pub settings: SessionSettings,
     pub setup: SetupArgs,
     /// The clock shared by all sessions from [`Self::unchecked_session`].
     clock: Arc<Clock>,
@@ -138,7 +140,7 @@ impl ClusterAccessArgs {
             client,
             server,
             context,
-            terms: self.terms(SESSION_TIMEOUT, stop),
+            settings: self.settings(SESSION_TIMEOUT, stop),
             setup: self.setup.clone(),
             clock: Arc::new(Clock::local()),
             are_rollouts_implicit: false,
@@ -146,7 +148,7 @@ impl ClusterAccessArgs {
     }
 
     /// Returns the namespace and timeouts for an API session, from the flags and the given time limit and stop signal.
-    pub fn terms(&self, deadline: Duration, stop: &Stop) -> SessionSettings {
+    pub fn settings(&self, deadline: Duration, stop: &Stop) -> SessionSettings {
         let request_timeout = self.connection.request_timeout;
         SessionSettings { namespace: self.setup.namespace.clone(), deadline, request_timeout, apart: TRUSTED, stop: stop.clone() }
     }
@@ -171,7 +173,7 @@ impl Connection {
     /// Opens a session after checking that the required APIs are readable. The check also sets its clock to the
     /// server's time.
     pub async fn session(&self) -> Result<Session, CommandError> {
-        Session::open(self.client.clone(), self.terms.clone()).await.map_err(|error| self.preflight_error(&error))
+        Session::open(self.client.clone(), self.settings.clone()).await.map_err(|error| self.preflight_error(&error))
     }
 
     /// Returns the pass settings that the CronJob recorded on the Lease, overridden by this command's flags. If the
@@ -202,7 +204,7 @@ impl Connection {
 
     /// Returns a new API session without the preflight check that the required APIs are readable.
     pub fn unchecked_session(&self) -> Session {
-        Session::begin(self.client.clone(), self.terms.clone())
+        Session::begin(self.client.clone(), self.settings.clone())
             .with_clock(Arc::clone(&self.clock))
             .with_implicit_rollouts(self.are_rollouts_implicit)
     }

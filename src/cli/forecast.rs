@@ -14,7 +14,7 @@ use crate::{
     rotation::{
         context::Config,
         decide::{Decision, ROUNDS},
-        report::estimate::{Basis, Forecast, Holds},
+        report::estimate::{Basis, Estimate, Holds},
     },
     view::{Need, View},
 };
@@ -27,7 +27,7 @@ const BATCH: usize = 32;
 const IN_MEMORY: usize = 2000;
 
 /// Forecasts by NodePool name.
-pub type Forecasts = BTreeMap<String, Forecast>;
+pub type Forecasts = BTreeMap<String, Estimate>;
 
 /// Selects the nodes of a NodePool whose Pods are read. Each node costs two requests.
 #[derive(Clone, Copy)]

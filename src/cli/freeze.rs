@@ -225,7 +225,7 @@ async fn forget_freezes(session: &Session, is_ended: impl Fn(&str, &Freeze) -> b
 async fn existing_lease(session: &Session, connection: &Connection) -> Result<Record, CommandError> {
     let missing = format!(
         "there is no Lease in namespace {}: either no pass has run yet, or noderotation is installed in another namespace (use -n)",
-        connection.terms.namespace
+        connection.settings.namespace
     );
     session.lease().await?.ok_or(missing.into())
 }

@@ -30,7 +30,7 @@ use crate::{
     rotation::{
         context::Config,
         decide::schedules,
-        report::estimate::{Fate, LastResort, Loss, Node, Obstacle},
+        report::estimate::{Fate, LastResort, Loss, NodeEstimate, Obstacle},
     },
     stored::anchors::Anchor,
     view::View,
@@ -175,7 +175,7 @@ pub(super) fn describe_request(look: &Look, config: &Config, forecasts: &Forecas
 }
 
 /// Describes when the node will be replaced or why it can't be, as the rest of a sentence that starts with its name.
-fn describe_fate(node: &Node, calendar: Calendar) -> String {
+fn describe_fate(node: &NodeEstimate, calendar: Calendar) -> String {
     let why =
         if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", describe::explain(node, calendar)) };
     match node.fate {

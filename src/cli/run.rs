@@ -183,7 +183,7 @@ pub fn run(args: RunArgs) -> ExitCode {
     if args.dry_run {
         return args.access.run(async |connection| {
             let mut connection = connection.with_implicit_rollouts(args.are_rollouts_implicit());
-            connection.terms.deadline = args.deadline;
+            connection.settings.deadline = args.deadline;
             plan::print_dry_run(&connection, |recorded| args.config_over(Setup::of(&recorded))).await
         });
     }

@@ -5,9 +5,13 @@ use std::time::Duration;
 use clap::{ArgAction, Args};
 
 use super::{
-    connection::{self, ClusterAccessArgs, Connection},
+    connection::{
+        ClusterAccessArgs, Connection, {self},
+    },
     exit::{CommandError, ExitCode, fail, print},
-    forecast::{self, Depth},
+    forecast::{
+        Depth, {self},
+    },
     outcomes::Names,
     pool_filter::PoolFilterArgs,
     relative_time::TimeFormatter,
@@ -149,7 +153,7 @@ fn exit_code(args: &StatusArgs, printed: ExitCode, needs_action: bool) -> ExitCo
 
 /// Prints the status of a single cluster, repeatedly with `--watch`, and returns the exit code.
 async fn show_cluster(args: &StatusArgs, connection: &Connection) -> Result<ExitCode, CommandError> {
-    let stop = &connection.terms.stop;
+    let stop = &connection.settings.stop;
     let mut shown = false;
     loop {
         let status = match read_status(&args.only, connection).await {

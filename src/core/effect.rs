@@ -24,7 +24,7 @@ mod pool;
 
 pub use claim::ClaimWrite;
 pub use deployment::DeploymentWrite;
-pub use node::{NodeWrite, Owner, is_marked, is_tainted};
+pub use node::{NodeWrite, Owner, has_our_annotations, is_tainted};
 pub use patch::Patch;
 pub use placeholder::PlaceholderWrite;
 pub use pool::{End, Ended, PoolWrite, Record, SurgePath};

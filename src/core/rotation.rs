@@ -6,6 +6,7 @@ pub mod blocker;
 pub mod blocker_table;
 pub mod blockers;
 pub mod context;
+pub mod deadline;
 pub mod decide;
 mod drain;
 pub mod methods;

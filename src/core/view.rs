@@ -104,7 +104,7 @@ pub enum Need {
     /// The result of a query to Prometheus.
     Query(String),
     /// Whether the API server would agree to a write, asked by server-side dry run.
-    Rehearsal(DryRun),
+    DryRun(DryRun),
 }
 
 impl fmt::Display for Need {
@@ -125,7 +125,7 @@ impl fmt::Display for Need {
             Self::EventsAbout(pod) => write!(formatter, "the Events about Pod {pod}"),
             Self::ClaimEvents(reason) => write!(formatter, "the Events with reason {reason}"),
             Self::Query(_) => write!(formatter, "the result of pauseWhile"),
-            Self::Rehearsal(write) => write!(formatter, "the dry run of {}", write.0),
+            Self::DryRun(write) => write!(formatter, "the dry run of {}", write.0),
         }
     }
 }
@@ -221,7 +221,7 @@ pub struct Facts {
     /// The results of Prometheus queries, including failures, by query.
     pub queries: BTreeMap<String, QueryResult>,
     /// The results of dry runs.
-    pub rehearsals: BTreeMap<DryRun, Answer>,
+    pub dry_runs: BTreeMap<DryRun, Answer>,
     /// The reads that failed, with the reason. A node or NodePool that depends on one can't be evaluated.
     pub failed: BTreeMap<Need, Unread>,
 }
@@ -397,7 +397,7 @@ impl View {
     /// Returns the API server's answer to a dry run of this write.
     pub fn dry_run(&self, effect: Effect) -> Result<&Answer, Missing> {
         let request = DryRun(effect);
-        self.facts.rehearsals.get(&request).ok_or_else(|| Missing::one(Need::Rehearsal(request)))
+        self.facts.dry_runs.get(&request).ok_or_else(|| Missing::one(Need::DryRun(request)))
     }
 }
 

@@ -76,7 +76,7 @@ pub struct Api {
     pub(super) has_waited: AtomicBool,
     /// Whether `--rollouts` can only have come from the Lease, so that the caller may lack its permissions.
     pub(super) are_rollouts_implicit: bool,
-    pub terms: SessionSettings,
+    pub settings: SessionSettings,
 }
 
 /// The reason why one request failed.
@@ -172,11 +172,11 @@ impl Api {
     /// Returns the fraction that has passed of the time for reading tenants' objects.
     fn time_used(&self) -> f64 {
         let left = self.deadline.saturating_duration_since(Instant::now());
-        self.terms.deadline.saturating_sub(left).div_duration_f64(self.time_limit())
+        self.settings.deadline.saturating_sub(left).div_duration_f64(self.time_limit())
     }
 
     fn time_limit(&self) -> Duration {
-        self.terms.deadline / 3 * 2
+        self.settings.deadline / 3 * 2
     }
 
     fn describe_time_limit(&self) -> String {
@@ -198,17 +198,17 @@ impl Api {
     }
 
     /// Creates the API access for a pass that starts now and does not hold the Lease yet.
-    pub fn new(client: kube::Client, terms: SessionSettings) -> Self {
+    pub fn new(client: kube::Client, settings: SessionSettings) -> Self {
         Self {
             client,
             clock: Arc::new(Clock::local()),
-            deadline: after(terms.deadline),
+            deadline: after(settings.deadline),
             writable_until: None,
             received: Ledger::new(RECEIVED),
             kept: Ledger::new(KEPT),
             has_waited: AtomicBool::new(false),
             are_rollouts_implicit: false,
-            terms,
+            settings,
         }
     }
 
@@ -230,9 +230,9 @@ impl Api {
             self.check_signal_and_deadline()?;
             let body = tokio::select! {
                 biased;
-                () = self.terms.stop.wait() => Err(CallError::Interrupted),
+                () = self.settings.stop.wait() => Err(CallError::Interrupted),
                 () = tokio::time::sleep_until(self.deadline) => Err(CallError::Deadline),
-                answer = self.exchange(&request, self.terms.request_timeout.unwrap_or(READ_LIMIT), bytes) => answer,
+                answer = self.exchange(&request, self.settings.request_timeout.unwrap_or(READ_LIMIT), bytes) => answer,
             };
             match body.and_then(|body| parse(&body)) {
                 Err(error) if error.is_transient() && self.wait_before_retry(&error, tries).await => tries += 1,
@@ -262,16 +262,16 @@ impl Api {
     pub async fn write_without_lease(&self, request: Built) -> Result<Bytes, CallError> {
         self.check_signal_and_deadline()?;
         let apart = self.clock.skew();
-        if apart > self.terms.apart {
+        if apart > self.settings.apart {
             return Err(CallError::ClocksApart(apart));
         }
         // A longer write could outlast the Lease.
-        self.send(&request?, self.terms.request_timeout.unwrap_or(WRITE_LIMIT).min(WRITE_LIMIT)).await
+        self.send(&request?, self.settings.request_timeout.unwrap_or(WRITE_LIMIT).min(WRITE_LIMIT)).await
     }
 
     /// Fails if a signal was received or the deadline has passed.
     fn check_signal_and_deadline(&self) -> Result<(), CallError> {
-        if self.terms.stop.requested().is_some() {
+        if self.settings.stop.requested().is_some() {
             return Err(CallError::Interrupted);
         }
         if Instant::now() >= self.deadline { Err(CallError::Deadline) } else { Ok(()) }
@@ -313,7 +313,7 @@ impl Api {
         }
         tokio::select! {
             () = tokio::time::sleep(pause) => true,
-            () = self.terms.stop.wait() => false,
+            () = self.settings.stop.wait() => false,
         }
     }
 }

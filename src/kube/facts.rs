@@ -17,11 +17,15 @@ use super::{
     limits::estimate_memory,
     list::{List, Listed},
     resource::{NODES, PODS, events, pod_disruption_budgets},
-    workloads::{self, ListedPods},
+    workloads::{
+        ListedPods, {self},
+    },
 };
 use crate::{
     api::{
-        json::{self, Unreadable},
+        json::{
+            Unreadable, {self},
+        },
         karpenter::Node,
         keys,
         pod::Pod,
@@ -178,10 +182,10 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
             let found = super::volume::read(api, &namespace, &claim).await?;
             Box::new(|facts| drop(facts.volumes.insert((namespace, claim), found)))
         }
-        Need::Rehearsal(write) => {
+        Need::DryRun(write) => {
             let answer = dry_run(api, pass, &write.0, view.copy_of(&write.0.target())).await;
             require_rollout_permission(api, &write.0, &answer)?;
-            Box::new(|facts| drop(facts.rehearsals.insert(write, answer)))
+            Box::new(|facts| drop(facts.dry_runs.insert(write, answer)))
         }
         Need::ClaimEvents(reason) => {
             let list = super::events::list(format!("regarding.kind=NodeClaim,reason={reason}"));
@@ -196,7 +200,7 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
         Need::Query(_) | Need::PodsOf(_) => Box::new(|_| ()),
         Need::EventsAbout(pod) => {
             let uid = view.placeholders.get(&pod).map(|pod| format!(",regarding.uid={}", pod.metadata.uid)).unwrap_or_default();
-            let list = List::new("Event", events(&api.terms.namespace))
+            let list = List::new("Event", events(&api.settings.namespace))
                 .with_field_selector(format!("regarding.kind=Pod,regarding.name={pod}{uid}"));
             let newest = newest_by_reporter(read_all_items(api, &list, json::from_slice).await?);
             Box::new(|facts| drop(facts.events.insert(pod, newest)))

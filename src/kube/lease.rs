@@ -14,7 +14,9 @@ use tokio::time::Instant;
 
 use super::{
     call::{Api, Built, CallError, WRITE_LIMIT, after},
-    resource::{self, create, leases, merge},
+    resource::{
+        create, leases, merge, {self},
+    },
 };
 use crate::{
     api::{
@@ -143,8 +145,8 @@ impl Lease {
         if let Some(record) = free {
             return patch(api, &json!({"metadata": {"resourceVersion": record.version}, "spec": spec}));
         }
-        let lease = json!({"metadata": {"name": PROGRAM, "namespace": api.terms.namespace}, "spec": spec});
-        create(&leases(&api.terms.namespace), &lease)
+        let lease = json!({"metadata": {"name": PROGRAM, "namespace": api.settings.namespace}, "spec": spec});
+        create(&leases(&api.settings.namespace), &lease)
     }
 }
 
@@ -175,17 +177,17 @@ async fn write(api: &Api, request: Built) -> Result<Record, CallError> {
 
 /// Builds the request that gets the Lease.
 fn get(api: &Api) -> Built {
-    resource::get(&leases(&api.terms.namespace), PROGRAM)
+    resource::get(&leases(&api.settings.namespace), PROGRAM)
 }
 
 /// Builds the request that applies a merge patch to the Lease.
 fn patch(api: &Api, patch: &Value) -> Built {
-    merge(&leases(&api.terms.namespace), PROGRAM, patch)
+    merge(&leases(&api.settings.namespace), PROGRAM, patch)
 }
 
 /// Describes a request for error messages, such as `get Lease NAMESPACE/noderotation`.
 fn describe_request(api: &Api, verb: &str) -> String {
-    format!("{verb} Lease {}/{PROGRAM}", api.terms.namespace)
+    format!("{verb} Lease {}/{PROGRAM}", api.settings.namespace)
 }
 
 /// Whether acquiring the Lease should be retried: another process changed or deleted it first, or the response was

@@ -25,7 +25,7 @@ use crate::{
 /// `view.unreadable`. If several lists fail, returns the first failure in preflight's order, so that every pass reports
 /// the same error.
 pub async fn load(api: &Api) -> Result<View, Failure> {
-    let placeholders = List::new("Pod", pods(&api.terms.namespace)).with_label_selector(keys::SURGE_FOR);
+    let placeholders = List::new("Pod", pods(&api.settings.namespace)).with_label_selector(keys::SURGE_FOR);
     let marked = List::new("Node", NODES).with_label_selector(keys::MARKED).metadata_only();
     let (policies, view, placeholders, marked) = futures::join!(
         policies(api),

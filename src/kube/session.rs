@@ -15,12 +15,15 @@ use super::{
     execute::perform,
     facts,
     lease::{
-        self, Held, LONGEST_HOLD, LastPass, Lease, Record, Taken,
+        Held, LONGEST_HOLD, LastPass, Lease, Record, Taken,
         freezes::{Seen, freeze_all},
+        {self},
     },
     load,
     preflight::preflight,
-    prometheus::{self, Prometheus},
+    prometheus::{
+        Prometheus, {self},
+    },
     resource::{POLICIES, patch_params},
 };
 use crate::{
@@ -51,8 +54,8 @@ pub struct Session {
 
 impl Session {
     /// Creates a session, and checks that the required resources are served and readable. This also sets the clock.
-    pub async fn open(client: kube::Client, terms: SessionSettings) -> Result<Self, Failure> {
-        let session = Self::begin(client, terms);
+    pub async fn open(client: kube::Client, settings: SessionSettings) -> Result<Self, Failure> {
+        let session = Self::begin(client, settings);
         session.preflight().await?;
         Ok(session)
     }
@@ -64,14 +67,14 @@ impl Session {
 
     /// Creates a session without sending a request, and caps its deadline at 2 minutes. The first response sets the
     /// clock.
-    pub fn begin(client: kube::Client, mut terms: SessionSettings) -> Self {
-        if terms.deadline > LONGEST_PASS {
+    pub fn begin(client: kube::Client, mut settings: SessionSettings) -> Self {
+        if settings.deadline > LONGEST_PASS {
             tracing::warn!("--deadline exceeds the maximum of 2 minutes: using 2m");
-            terms.deadline = LONGEST_PASS;
+            settings.deadline = LONGEST_PASS;
         }
         let (lease, pass) = (Lease::untaken(), format!("{:016x}", OsRng.unwrap_err().next_u64()));
         Self {
-            api: Api::new(client, terms),
+            api: Api::new(client, settings),
             events: EventPublisher::new(&lease.identity, &pass),
             lease,
             found: OnceCell::new(),
@@ -108,7 +111,7 @@ impl Session {
         let limit = prometheus::TIMEOUT.min(self.api.deadline.saturating_duration_since(Instant::now()) / 4);
         tokio::select! {
             result = prometheus.ask(query, limit) => result,
-            () = self.api.terms.stop.wait() => QueryResult::Failed { why: CallError::Interrupted.to_string() },
+            () = self.api.settings.stop.wait() => QueryResult::Failed { why: CallError::Interrupted.to_string() },
         }
     }
 
@@ -116,8 +119,8 @@ impl Session {
     /// another process holds it. Returns `None` on success, or else the other holder.
     pub async fn take_lease(&mut self, patience: Duration) -> Result<Option<Held>, Failure> {
         let wait = if patience.is_zero() { patience } else { patience.max(LONGEST_HOLD) };
-        self.api.deadline = after(wait.saturating_add(self.api.terms.deadline));
-        match self.lease.take(&self.api, self.api.terms.deadline, patience).await? {
+        self.api.deadline = after(wait.saturating_add(self.api.settings.deadline));
+        match self.lease.take(&self.api, self.api.settings.deadline, patience).await? {
             Taken::Ours { until, found } => {
                 self.found = OnceCell::from(Ok(found.map(|record| *record)));
                 self.api.writable_until = Some(until);
@@ -199,7 +202,7 @@ impl Cluster for Session {
         perform(&self.api, &self.pass, effect).await
     }
 
-    async fn tell(&self, notices: &[Notice]) {
+    async fn publish(&self, notices: &[Notice]) {
         self.events.publish(&self.api, notices).await;
     }
 

@@ -21,13 +21,13 @@ pub fn server() -> ApiServer {
 
 /// A pass that holds the Lease in `ns`.
 pub async fn session(server: &ApiServer) -> Session {
-    let mut session = Session::open(server.client(), terms()).await.unwrap();
+    let mut session = Session::open(server.client(), settings()).await.unwrap();
     assert_eq!(session.take_lease(Duration::ZERO).await, Ok(None));
     server.log();
     session
 }
 
-pub fn terms() -> SessionSettings {
+pub fn settings() -> SessionSettings {
     SessionSettings {
         namespace: "ns".into(),
         deadline: Duration::from_secs(50),
@@ -38,7 +38,7 @@ pub fn terms() -> SessionSettings {
 }
 
 pub fn api(client: kube::Client) -> Api {
-    Api::new(client, terms())
+    Api::new(client, settings())
 }
 
 /// Somebody else stores this object right before the request.

@@ -58,12 +58,12 @@ pub async fn write_history_and_apply_step(cluster: &impl Cluster, step: &Step) -
     let Some((entry, write)) = step.history.as_ref().and_then(|entry| Some((entry, entry.write.as_ref()?))) else {
         return (HistoryWrite::Nothing, take_step(cluster, step).await);
     };
-    cluster.tell(&entry.events).await;
+    cluster.publish(&entry.events).await;
     let written = alone(cluster, write).await;
     if written.aborted.is_some() {
         return (HistoryWrite::Failed, written);
     }
-    cluster.tell(&written.conditions).await;
+    cluster.publish(&written.conditions).await;
     let recorded = match written.anchors {
         _ if written.failed() => HistoryWrite::Failed,
         None => HistoryWrite::Nothing,
@@ -93,7 +93,7 @@ pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     }
     if performed.aborted.is_none() {
         let events: Vec<Notice> = performed.conditions.iter().chain(step.events()).cloned().collect();
-        cluster.tell(&events).await;
+        cluster.publish(&events).await;
     }
     performed
 }
@@ -171,9 +171,9 @@ async fn apply_write(cluster: &impl Cluster, planned: &Planned, performed: &mut 
     performed.record_outcome(&outcome);
     if let (Some(report), Outcome::Landed { before, .. }) = (&planned.on_landed, &outcome) {
         match report {
-            OnLanded::Events(notices) => cluster.tell(notices).await,
+            OnLanded::Events(notices) => cluster.publish(notices).await,
             OnLanded::Log(line) => tracing::info!("{line}"),
-            OnLanded::Found(message) => cluster.tell(before.as_ref().and_then(|pool| message(pool, &planned.effect)).as_slice()).await,
+            OnLanded::Found(message) => cluster.publish(before.as_ref().and_then(|pool| message(pool, &planned.effect)).as_slice()).await,
         }
     }
     match outcome {

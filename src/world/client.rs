@@ -33,7 +33,7 @@ impl Cluster for FakeClient<'_> {
         Ok(self.0.borrow_mut().perform(effect, &pass))
     }
 
-    async fn tell(&self, notices: &[Notice]) {
+    async fn publish(&self, notices: &[Notice]) {
         notices.iter().for_each(|notice| self.0.borrow_mut().record_notice(notice));
     }
 

@@ -152,7 +152,7 @@ impl GivenNode {
 #[derive(Debug, Clone)]
 pub struct GivenPod {
     pub object: Shared<Pod>,
-    pub habits: PodBehavior,
+    pub behavior: PodBehavior,
     /// The seconds until it finishes, if it runs to completion.
     pub work_left: Option<i64>,
 }

@@ -75,7 +75,7 @@ pub struct Played {
     pub most_down: MostDown,
     pub moved: Moved,
     /// The outages of workloads during the run.
-    pub gaps: Vec<WorkloadOutage>,
+    pub outages: Vec<WorkloadOutage>,
 }
 
 /// A NodePool with its policy and its schedule.
@@ -105,7 +105,7 @@ impl Played {
             held: pool.held,
             most_down: pool.most_down,
             moved: pool.moved,
-            gaps: pool.gaps,
+            outages: pool.outages,
         };
         world.pools.into_iter().map(played).collect()
     }

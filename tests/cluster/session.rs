@@ -19,14 +19,14 @@ use serde_json::{Value, json};
 use crate::passes::{NAMESPACE, Passes, assert_has};
 
 pub async fn open(client: Client) -> Session {
-    let terms = SessionSettings {
+    let settings = SessionSettings {
         namespace: NAMESPACE.into(),
         deadline: Duration::from_secs(50),
         request_timeout: None,
         apart: chrono::TimeDelta::MAX,
         stop: Stop::never(),
     };
-    Session::open(client, terms).await.unwrap()
+    Session::open(client, settings).await.unwrap()
 }
 
 async fn lease(passes: &Passes) -> Value {
@@ -119,7 +119,7 @@ async fn events(passes: &Passes, session: &Session, claim: &str, uid: &str) {
     let condition = Notice::new(Reason::ShortLead, regarding.clone(), "web", "x".repeat(3000));
     let transition = Notice::new(Reason::RotationExpired, Regarding { uid: String::new(), ..regarding }, "web", "gone".into());
     for _ in 0..2 {
-        session.tell(&[condition.clone(), transition.clone()]).await;
+        session.publish(&[condition.clone(), transition.clone()]).await;
     }
     assert_eq!(passes.told_about(claim).await, ["RotationExpired", "ShortLead"]);
 }

@@ -22,7 +22,7 @@ use super::{
     prometheus::Prometheus,
     resource::{NODECLAIMS, POLICIES, collection},
     session::{Session, SessionSettings},
-    tests::{server, terms},
+    tests::{server, settings},
 };
 use crate::{
     api::{keys, time::later},
@@ -183,8 +183,8 @@ fn cluster_objects(store: &Store) -> Vec<Value> {
 
 /// Applies every planned effect by itself, and then runs the pass.
 async fn one_pass(fake: &ApiServer, config: &Config, seen: &mut Seen) {
-    let terms = SessionSettings { namespace: config.placeholder.namespace.clone(), ..terms() };
-    let Ok(session) = Session::open(fake.client(), terms).await else { return };
+    let settings = SessionSettings { namespace: config.placeholder.namespace.clone(), ..settings() };
+    let Ok(session) = Session::open(fake.client(), settings).await else { return };
     // Without an address, every query fails.
     let mut session = session.asking(Prometheus::default());
     if let Ok(pass::Look { decision, .. }) = pass::look(&session, config).await {

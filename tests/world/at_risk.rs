@@ -157,5 +157,5 @@ pub fn add_pod(scenario: &mut Scenario, node: usize, workload: &WorkloadSpec, pa
     json_patch::merge(&mut pod, &json!({"metadata": metadata, "spec": {"nodeName": node.node}, "status": {"startTime": node.created}}));
     json_patch::merge(&mut pod, patch);
     let object = serde_json::from_value(pod).unwrap();
-    Arc::make_mut(&mut scenario.given.pods).push(GivenPod { object, habits: workload.habits(), work_left: None });
+    Arc::make_mut(&mut scenario.given.pods).push(GivenPod { object, behavior: workload.behavior(), work_left: None });
 }

@@ -61,7 +61,7 @@ impl Cluster for Limited<'_> {
         let mut needs = Vec::from_iter(needs);
         needs.shuffle(&mut *self.rng.borrow_mut());
         for need in needs {
-            let is_limited = !matches!(need, Need::NodesOfPool(_) | Need::UnreadyNodes(_) | Need::Node(_) | Need::Rehearsal(_));
+            let is_limited = !matches!(need, Need::NodesOfPool(_) | Need::UnreadyNodes(_) | Need::Node(_) | Need::DryRun(_));
             if is_limited && self.used.replace(self.used.get() + 1) >= self.limit {
                 view.facts.failed.insert(need.clone(), Unread::Postponed(LIMIT.into()));
             } else {
@@ -82,7 +82,7 @@ impl Cluster for Limited<'_> {
         self.night.apply(effect).await
     }
 
-    async fn tell(&self, _: &[Notice]) {}
+    async fn publish(&self, _: &[Notice]) {}
 
     async fn write_status(&self, _: &str, _: &str, _: &Value) -> Result<(), Failure> {
         Ok(())

@@ -14,7 +14,9 @@ use noderotation::{
 use serde_json::json;
 
 use crate::{
-    mixed::{self, minute},
+    mixed::{
+        minute, {self},
+    },
     scenario::{Scenario, begin, pool},
     soak::play,
 };
@@ -49,7 +51,7 @@ fn simulate_with_leaders(scenario: &Scenario, days: i64) -> World {
         let mut follower = world.workloads[index].template.object.clone();
         if follower.metadata.name.starts_with(LEADER) {
             follower.status = None;
-            world.workloads[index].template = world.origin(follower, PodBehavior { health: Health::Unready, ..PodBehavior::default() });
+            world.workloads[index].template = world.template(follower, PodBehavior { health: Health::Unready, ..PodBehavior::default() });
         }
     }
     drop(world);

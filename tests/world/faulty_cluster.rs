@@ -420,7 +420,7 @@ impl Cluster for FaultyCluster {
                 self.reads.borrow_mut().newest_pod.insert(node.clone(), newest.unwrap_or_default());
             }
             match need {
-                Need::Rehearsal(rehearsal) => drop(view.facts.rehearsals.insert(rehearsal.clone(), self.rehearsed(&rehearsal.0))),
+                Need::DryRun(rehearsal) => drop(view.facts.dry_runs.insert(rehearsal.clone(), self.rehearsed(&rehearsal.0))),
                 Need::Query(query) if self.is_incident => {
                     view.facts.queries.insert(query.clone(), QueryResult::Found { series: 1, names: "Outage".into() });
                 }
@@ -466,7 +466,7 @@ impl Cluster for FaultyCluster {
         self.alive().map(|()| outcome)
     }
 
-    async fn tell(&self, notices: &[Notice]) {
+    async fn publish(&self, notices: &[Notice]) {
         if !self.dead.get() {
             self.told.borrow_mut().extend_from_slice(notices);
             self.ledger.borrow_mut().told(notices, self.defect == Some(Defect::AnnounceTwice));

@@ -14,7 +14,7 @@ use noderotation::{
     pass::look,
     rotation::{
         decide::ROUNDS,
-        report::estimate::{Fate, Holds, Node},
+        report::estimate::{Fate, Holds, NodeEstimate},
     },
     view::Need,
     world::{
@@ -48,7 +48,7 @@ fn fleet() -> PoolSpec {
     PoolSpec { workloads: Vec::new(), placed, ..spec }
 }
 
-async fn forecast(cluster: &FaultyCluster, scenario: &Scenario) -> Vec<Node> {
+async fn forecast(cluster: &FaultyCluster, scenario: &Scenario) -> Vec<NodeEstimate> {
     let mut look = look(cluster, &scenario.config).await.unwrap();
     let claims: Vec<String> = look.view.claims.keys().cloned().collect();
     let mut holds = Holds::new();
@@ -62,7 +62,7 @@ async fn forecast(cluster: &FaultyCluster, scenario: &Scenario) -> Vec<Node> {
 
 /// Asserts that each node is replaced or expires on the day that was predicted, and returns the estimate. `prepare` has the
 /// changes of a user.
-fn assert_days_are_predicted(max_surge: u32, prepare: fn(&mut World)) -> Vec<Node> {
+fn assert_days_are_predicted(max_surge: u32, prepare: fn(&mut World)) -> Vec<NodeEstimate> {
     let mut scenario = Scenario { pools: vec![fleet()], ..Scenario::quiet() };
     scenario.policy["minRotationChances"] = json!(3);
     scenario.policy["surge"] = json!({"maxSurge": max_surge, "cooldownAfter": "30m", "provisioningEstimate": "2m", "drainEstimate": "3m"});
@@ -77,7 +77,7 @@ fn assert_days_are_predicted(max_surge: u32, prepare: fn(&mut World)) -> Vec<Nod
     let passes = Passes { config: scenario.config.clone(), outages: Vec::new() };
     run(&world, Some(&passes), begin() + TimeDelta::days(14));
     let history = &world.borrow().history;
-    let went = |node: &Node| {
+    let went = |node: &NodeEstimate| {
         let entry = history.iter().find(|entry| entry.claim == node.claim && matches!(entry.event, Event::Started | Event::Expired))?;
         Some((entry.event == Event::Expired, entry.at.date_naive()))
     };
@@ -87,7 +87,7 @@ fn assert_days_are_predicted(max_surge: u32, prepare: fn(&mut World)) -> Vec<Nod
     nodes
 }
 
-fn count_replaced(nodes: &[Node]) -> usize {
+fn count_replaced(nodes: &[NodeEstimate]) -> usize {
     nodes.iter().filter(|node| matches!(node.fate, Fate::Replaced(_))).count()
 }
 

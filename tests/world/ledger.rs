@@ -349,7 +349,7 @@ pub fn surge_runs(world: &World, claim: &str) -> bool {
         PlaceholderState::Running { node } => world.node(&node).is_some_and(|node| node.is_ready()),
         _ => {
             let record = world.view.claims.get(claim).and_then(|claim| claim.metadata.annotation(keys::ROLLOUTS));
-            let record = record.and_then(|record| serde_json::from_str::<noderotation::rotation::rollouts::Record>(record).ok());
+            let record = record.and_then(|record| serde_json::from_str::<noderotation::stored::rollouts::Record>(record).ok());
             record.is_some_and(|record| world.node(&record.node).is_some_and(|node| node.is_ready()))
         }
     }

@@ -1,4 +1,4 @@
-//! The habits of healthy workloads that don't depend on the AMI: early crashes, failed probes, and restarts on a schedule.
+//! The behavior of healthy workloads that don't depend on the AMI: early crashes, failed probes, and restarts on a schedule.
 
 use std::collections::{BTreeMap, BTreeSet};
 

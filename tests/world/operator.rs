@@ -76,8 +76,8 @@ impl Operator for World {
             let surplus: Vec<u32> = (replicas..wanted).filter_map(named).collect();
             surplus.into_iter().for_each(|id| self.remove_replica(id));
             for ordinal in wanted..replicas {
-                let origin = self.origin(member(&template.object, ordinal).into(), template.habits.clone());
-                self.add_replica(index, &origin);
+                let template = self.template(member(&template.object, ordinal).into(), template.behavior.clone());
+                self.add_replica(index, &template);
             }
         } else {
             let mut living: Vec<u32> = pods.into_iter().filter(|id| self.pods[id].phase != Phase::Ending).collect();

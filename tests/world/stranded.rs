@@ -51,7 +51,7 @@ fn pod_on(spec: &PoolSpec, index: usize, workload: &WorkloadSpec, constraints: i
     let mut pod = json!(workload.pod(&spec.pool, 0));
     json_patch::merge(&mut pod, &json!({"metadata": {"uid": workload.name}, "spec": {"nodeName": node}}));
     json_patch::merge(&mut pod["spec"], &constraints(node));
-    GivenPod { object: serde_json::from_value::<Pod>(pod).unwrap().into(), habits: workload.habits(), work_left: None }
+    GivenPod { object: serde_json::from_value::<Pod>(pod).unwrap().into(), behavior: workload.behavior(), work_left: None }
 }
 
 /// Takes that zone out of the template, once its node exists.

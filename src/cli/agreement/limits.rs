@@ -49,7 +49,7 @@ impl Cluster for Limited {
         unreachable!("a preview writes nothing")
     }
 
-    async fn tell(&self, _: &[Notice]) {}
+    async fn publish(&self, _: &[Notice]) {}
 
     async fn write_status(&self, _: &str, _: &str, _: &Value) -> Result<(), Failure> {
         unreachable!("a preview writes nothing")

@@ -17,7 +17,7 @@ use crate::{
         blocker::Blocker,
         blocker_table::BlockerKind,
         report::{
-            estimate::{Fate, Forecast, Held, LastResort, Node, Obstacle},
+            estimate::{Estimate, Fate, Held, LastResort, NodeEstimate, Obstacle},
             incident::unfreeze_command,
         },
     },
@@ -25,12 +25,12 @@ use crate::{
 };
 
 /// Returns the name of the Node, or that of its NodeClaim if it has no Node.
-pub fn display_name(node: &Node) -> &str {
+pub fn display_name(node: &NodeEstimate) -> &str {
     node.node.as_ref().unwrap_or(&node.claim)
 }
 
 /// Returns the table cell that says when a node is replaced or expires.
-pub fn replacement_time(node: &Node, calendar: Calendar) -> Styled {
+pub fn replacement_time(node: &NodeEstimate, calendar: Calendar) -> Styled {
     match node.fate {
         Fate::Leaving if node.hangs_on().is_some() => Styled("its drain is blocked".into(), Tone::Bad),
         Fate::Leaving => Styled("now".into(), Tone::Good),
@@ -46,12 +46,12 @@ pub fn replacement_time(node: &Node, calendar: Calendar) -> Styled {
 }
 
 /// Returns when a node is replaced or expires, as the rest of a sentence that starts with the node. Times are in RFC 3339.
-pub fn outlook(node: &Node, now: Time) -> String {
+pub fn outlook(node: &NodeEstimate, now: Time) -> String {
     outlook_with(node, now, to_annotation)
 }
 
 /// The same with times in another format.
-pub fn outlook_with(node: &Node, now: Time, format_time: impl Fn(Time) -> String) -> String {
+pub fn outlook_with(node: &NodeEstimate, now: Time, format_time: impl Fn(Time) -> String) -> String {
     let ignores_requests = matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::OnlyBeforeExpiration, .. })));
     let is_requested = matches!(node.due, Some((Due::Asked, _))) && !ignores_requests;
     let when = |at: Time| if at <= now { "now".into() } else { format!("on {}", format_time(at)) };
@@ -74,7 +74,7 @@ pub fn outlook_with(node: &Node, now: Time, format_time: impl Fn(Time) -> String
 }
 
 /// Returns the rest of a sentence about a requested node that only a freeze keeps from being replaced.
-pub fn after_freeze(look: &Look, pool: &str, node: &Node) -> Option<String> {
+pub fn after_freeze(look: &Look, pool: &str, node: &NodeEstimate) -> Option<String> {
     let is_frozen = look.decision.steps.get(pool)?.assessment.gates.iter().any(|gate| gate.kind == BlockerKind::Frozen);
     let could_start = match &node.obstacle {
         Some(Obstacle::Gate(gate)) => gate.kind == BlockerKind::Frozen,
@@ -88,17 +88,17 @@ pub fn after_freeze(look: &Look, pool: &str, node: &Node) -> Option<String> {
 }
 
 /// Returns whether Pods block the node's drain, and Karpenter would end that drain by deleting them.
-pub fn is_forced(node: &Node) -> bool {
+pub fn is_forced(node: &NodeEstimate) -> bool {
     matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::Forced(_), .. })))
 }
 
 /// Returns the node's obstacle, unless that is the routine wait after each drain.
-pub fn shown_obstacle(node: &Node) -> Option<&Obstacle> {
+pub fn shown_obstacle(node: &NodeEstimate) -> Option<&Obstacle> {
     if node.awaits_settling() { None } else { node.obstacle.as_ref() }
 }
 
 /// Returns a phrase that says what blocks a node's replacement, or else why the node is or isn't due.
-pub fn explain(node: &Node, calendar: Calendar) -> String {
+pub fn explain(node: &NodeEstimate, calendar: Calendar) -> String {
     let reason = node.due.map(|(due, _)| if due == Due::Blackout { "before a blackout".into() } else { due.to_string() });
     match (shown_obstacle(node), node.fate, reason) {
         (Some(obstacle), ..) => describe_obstacle(obstacle, calendar),
@@ -134,9 +134,9 @@ fn describe_obstacle(obstacle: &Obstacle, calendar: Calendar) -> String {
 }
 
 /// Returns one sentence for each kind of problem among these nodes, with the date and cause of its first node.
-pub fn summarize_problems<'a>(nodes: impl IntoIterator<Item = &'a Node>, calendar: Calendar) -> Vec<Styled> {
-    let mut groups: Vec<(&Node, usize)> = Vec::new();
-    let kind = |node: &Node| (std::mem::discriminant(&node.fate), node.obstacle.as_ref().map(std::mem::discriminant));
+pub fn summarize_problems<'a>(nodes: impl IntoIterator<Item = &'a NodeEstimate>, calendar: Calendar) -> Vec<Styled> {
+    let mut groups: Vec<(&NodeEstimate, usize)> = Vec::new();
+    let kind = |node: &NodeEstimate| (std::mem::discriminant(&node.fate), node.obstacle.as_ref().map(std::mem::discriminant));
     for node in nodes {
         match groups.iter_mut().find(|(first, _)| kind(first) == kind(node)) {
             Some((_, count)) => *count += 1,
@@ -147,7 +147,7 @@ pub fn summarize_problems<'a>(nodes: impl IntoIterator<Item = &'a Node>, calenda
 }
 
 /// Describes `count` nodes that have the same problem as `first`. Returns `None` if `first` has no problem.
-fn describe_problem(first: &Node, count: usize, calendar: Calendar) -> Option<Styled> {
+fn describe_problem(first: &NodeEstimate, count: usize, calendar: Calendar) -> Option<Styled> {
     let why = explain(first, calendar);
     let which = if count == 1 { "" } else { ", the first" };
     Some(match first.fate {
@@ -182,9 +182,10 @@ fn describe_problem(first: &Node, count: usize, calendar: Calendar) -> Option<St
 
 /// Returns the headline that says how many nodes will expire. Nodes without a policy are counted separately, because
 /// that may be intended.
-pub fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>, calendar: Calendar) -> Styled {
-    let nodes: Vec<&Node> = forecasts.into_iter().flat_map(|forecast| &forecast.nodes).collect();
-    let (alone, governed): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(|node| node.obstacle == Some(Obstacle::NoPolicy));
+pub fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Estimate>, calendar: Calendar) -> Styled {
+    let nodes: Vec<&NodeEstimate> = forecasts.into_iter().flat_map(|forecast| &forecast.nodes).collect();
+    let (alone, governed): (Vec<&NodeEstimate>, Vec<&NodeEstimate>) =
+        nodes.iter().partition(|node| node.obstacle == Some(Obstacle::NoPolicy));
     let expiring = governed.iter().filter(|node| matches!(node.fate, Fate::Expires(_))).count();
     let waiting = governed.iter().filter(|node| node.fate == Fate::Waits && node.deadline.is_some()).count();
     let all = counted(governed.len(), "node", "nodes");
@@ -209,7 +210,7 @@ pub fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Forecas
 
 /// Counts the nodes that are forecast to be replaced although their Pods weren't read, and so may still block the
 /// drain.
-pub fn count_unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> usize {
+pub fn count_unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Estimate>) -> usize {
     let nodes = forecasts.into_iter().flat_map(|forecast| &forecast.nodes);
     nodes.filter(|node| matches!(node.fate, Fate::Replaced(_)) && !node.is_checked).count()
 }

@@ -17,9 +17,11 @@ pub struct RolloutComparison {
     /// The namespaces that still need the opt-in label.
     pub namespaces: BTreeSet<String>,
     /// The number of outages without rollouts.
-    pub gaps_before: usize,
+    #[serde(rename = "gapsBefore")]
+    pub outages_before: usize,
     /// The number of outages with rollouts.
-    pub gaps_after: usize,
+    #[serde(rename = "gapsAfter")]
+    pub outages_after: usize,
     /// The Deployments that were not read. The forecast assumes that their strategies allow a rollout.
     pub unread: BTreeSet<String>,
     /// The forecast with rollouts. It lacks the baseline without noderotation.
@@ -34,19 +36,19 @@ pub fn compare(
     progress: SearchProgress<'_>,
 ) -> Option<RolloutComparison> {
     let before = scenario.one_sided_forecast(played.clone());
-    let served = before.gaps.iter().filter(|gaps| gaps.kind == "Deployment" && gaps.remedy != Remedy::Replica);
-    let served = served.filter(|gaps| may_advise_label(&before, &gaps.namespace));
-    let wanted = BTreeSet::from_iter(served.clone().map(|gaps| gaps.namespace.clone()));
+    let served = before.outages.iter().filter(|outages| outages.kind == "Deployment" && outages.remedy != Remedy::Replica);
+    let served = served.filter(|outages| may_advise_label(&before, &outages.namespace));
+    let wanted = BTreeSet::from_iter(served.clone().map(|outages| outages.namespace.clone()));
     let namespaces = &wanted - &scenario.given.rollout_namespaces;
     if wanted.is_empty() || (namespaces.is_empty() && scenario.config.rollouts) {
         return None;
     }
-    let unread = served.filter(|gaps| !scenario.given.deployments.contains_key(&(gaps.namespace.clone(), gaps.name.clone())));
-    let unread = unread.map(|gaps| format!("{}/{}", gaps.namespace, gaps.name)).collect();
+    let unread = served.filter(|outages| !scenario.given.deployments.contains_key(&(outages.namespace.clone(), outages.name.clone())));
+    let unread = unread.map(|outages| format!("{}/{}", outages.namespace, outages.name)).collect();
     let mut labelled = scenario.clone();
     labelled.config.rollouts = true;
     labelled.given.rollout_namespaces.extend(wanted);
     let forecast = labelled.one_sided_forecast(play_with_progress(&labelled, &|day| progress(&format!("with rollouts: {day}"))));
-    let [gaps_before, gaps_after] = [&before, &forecast].map(|forecast| forecast.sum(|pool| pool.with.gaps.all()));
-    (gaps_after < gaps_before).then_some(RolloutComparison { namespaces, gaps_before, gaps_after, unread, forecast })
+    let [outages_before, outages_after] = [&before, &forecast].map(|forecast| forecast.sum(|pool| pool.with.outages.all()));
+    (outages_after < outages_before).then_some(RolloutComparison { namespaces, outages_before, outages_after, unread, forecast })
 }

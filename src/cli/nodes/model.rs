@@ -14,10 +14,12 @@ use crate::{
     },
     cli::{
         calendar::Calendar,
-        forecast::{self, Forecasts, describe},
+        forecast::{
+            Forecasts, describe, {self},
+        },
     },
     pass::Look,
-    rotation::report::estimate::{Fate, Node, Obstacle},
+    rotation::report::estimate::{Fate, NodeEstimate, Obstacle},
 };
 
 #[derive(Serialize)]
@@ -61,7 +63,7 @@ pub struct NodeRow {
     pub why: String,
     pub checked: bool,
     #[serde(skip)]
-    pub forecast: Node,
+    pub forecast: NodeEstimate,
     /// When the node will exceed `max_age`, unless it is expected to be replaced before then.
     #[serde(skip)]
     pub too_old_at: Option<Time>,
@@ -72,7 +74,7 @@ impl NodeList {
     pub(super) fn new(look: &Look, forecasts: Forecasts, filter: &NodeFilter, max_age: Option<TimeDelta>) -> Self {
         let Look { view, decision, .. } = look;
         let calendar = Calendar { now: look.now.trunc_subsecs(0), ..forecast::calendar(look) };
-        let mut ends: BTreeMap<String, (Node, TimeDelta)> = BTreeMap::new();
+        let mut ends: BTreeMap<String, (NodeEstimate, TimeDelta)> = BTreeMap::new();
         for forecast in forecasts.into_values() {
             ends.extend(forecast.nodes.into_iter().map(|node| (node.claim.clone(), (node, forecast.rotation))));
         }
@@ -95,8 +97,8 @@ impl NodeList {
 
 /// Returns the estimate for a NodeClaim whose NodePool is missing or can't be evaluated, so that its age is still
 /// shown.
-fn estimate_without_pool(claim: &NodeClaim, error: Option<&String>, now: Time) -> Node {
-    Node {
+fn estimate_without_pool(claim: &NodeClaim, error: Option<&String>, now: Time) -> NodeEstimate {
+    NodeEstimate {
         claim: claim.metadata.name.clone(),
         node: claim.node().map(str::to_owned),
         created: claim.metadata.creation_timestamp.unwrap_or(now),
@@ -111,7 +113,7 @@ fn estimate_without_pool(claim: &NodeClaim, error: Option<&String>, now: Time) -
 impl NodeRow {
     /// Builds a NodeClaim's row from its forecast (`node`), and compares its age with `max_age`. `rotation` is the
     /// expected length of one rotation.
-    fn new(claim: &NodeClaim, node: Node, rotation: TimeDelta, max_age: Option<TimeDelta>, calendar: Calendar) -> Self {
+    fn new(claim: &NodeClaim, node: NodeEstimate, rotation: TimeDelta, max_age: Option<TimeDelta>, calendar: Calendar) -> Self {
         let age = calendar.now - node.created;
         let end = match node.fate {
             Fate::Leaving | Fate::Drifts => node.hangs_on().is_none().then_some(calendar.now),

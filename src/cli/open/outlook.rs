@@ -12,7 +12,9 @@ use crate::{
     },
     cli::{
         connection::Connection,
-        forecast::{self, Depth, Forecasts, describe},
+        forecast::{
+            Depth, Forecasts, describe, {self},
+        },
         screen::counted,
     },
     kube::session::Session,
@@ -22,7 +24,7 @@ use crate::{
         blocker_table::{BlockerKind, Ends},
         context::{Config, LookAhead},
         decide::schedules,
-        report::estimate::{Fate, Forecast, Node},
+        report::estimate::{Estimate, Fate, NodeEstimate},
         step::Assessment,
     },
     schedule::{one_off_window, window::Occurrence},
@@ -86,11 +88,11 @@ impl Outlook {
     }
 
     /// Adds one NodePool: counts the nodes whose rotation starts before `end`, and explains what blocks the others.
-    fn add_pool(&mut self, look: &Look, seen: &Assessment, Forecast { nodes, rotation }: &Forecast, end: Time) {
+    fn add_pool(&mut self, look: &Look, seen: &Assessment, Estimate { nodes, rotation }: &Estimate, end: Time) {
         let (pool, calendar) = (&seen.pool, forecast::calendar(look));
-        let is_due = |node: &&Node| node.fate != Fate::Leaving && node.due.is_some_and(|(_, since)| since < end);
-        let goes = |node: &&Node| node.fate.start().is_some_and(|start| start < end);
-        let (going, staying): (Vec<&Node>, Vec<&Node>) = nodes.iter().filter(is_due).partition(goes);
+        let is_due = |node: &&NodeEstimate| node.fate != Fate::Leaving && node.due.is_some_and(|(_, since)| since < end);
+        let goes = |node: &&NodeEstimate| node.fate.start().is_some_and(|start| start < end);
+        let (going, staying): (Vec<&NodeEstimate>, Vec<&NodeEstimate>) = nodes.iter().filter(is_due).partition(goes);
         self.replaced += going.len();
         if let Some(canary) = going.iter().find(|node| node.is_canary_of_halt()) {
             self.obstacles.push(describe_canary(look, pool, canary));
@@ -128,10 +130,10 @@ impl Outlook {
 }
 
 /// Returns the policy, and the changes to its settings that make these nodes wait for each other, or for the last rotation.
-fn faster_settings(look: &Look, seen: &Assessment, nodes: &[&Node]) -> Option<(String, Vec<String>)> {
+fn faster_settings(look: &Look, seen: &Assessment, nodes: &[&NodeEstimate]) -> Option<(String, Vec<String>)> {
     let policy = look.view.policies.get(seen.policy.as_ref()?)?;
     let (settings, derivation) = (&policy.settings, seen.derivation?);
-    let is_drift = |node: &&Node| matches!(node.due, Some((Due::Drift, _)));
+    let is_drift = |node: &&NodeEstimate| matches!(node.due, Some((Due::Drift, _)));
     let is_by_karpenter = settings.by == ReplacementMethod::Karpenter || (settings.drift_in_windows && nodes.iter().all(is_drift));
     let (field, slots) = if is_by_karpenter { ("atOnce", settings.at_once) } else { ("maxSurge", settings.max_surge) };
     // The canary is always replaced alone.
@@ -152,7 +154,7 @@ fn faster_settings(look: &Look, seen: &Assessment, nodes: &[&Node]) -> Option<(S
 }
 
 /// Describes the node that a halted NodePool tries, and what is at stake.
-fn describe_canary(look: &Look, pool: &str, canary: &Node) -> String {
+fn describe_canary(look: &Look, pool: &str, canary: &NodeEstimate) -> String {
     let name = describe::display_name(canary);
     let stake = match look.view.pods_on(name).map(|pods| pods.ready_workloads()) {
         Ok(workloads) if workloads.is_empty() => "It runs no Ready Pod of a workload.".into(),

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::{
     api::time::Time,
-    rotation::report::estimate::{Fate, Forecast, Node},
+    rotation::report::estimate::{Estimate, Fate, NodeEstimate},
     schedule::window::{Occurrence, Schedule},
 };
 
@@ -25,11 +25,11 @@ pub struct WindowForecast {
 }
 
 /// Returns the forecast for each of the next three windows, including one that is open now.
-pub fn by_window(forecast: &Forecast, schedule: &Schedule, now: Time) -> Vec<WindowForecast> {
+pub fn by_window(forecast: &Estimate, schedule: &Schedule, now: Time) -> Vec<WindowForecast> {
     let coming: Vec<Occurrence> = schedule.occurrences.iter().filter(|window| window.end > now).take(WINDOWS + 1).copied().collect();
     let in_window = |(index, window): (usize, &Occurrence)| {
-        let starts_in_it = |node: &&Node| node.fate.start().is_some_and(|at| window.start <= at && at < window.end);
-        let is_left = |node: &&Node| {
+        let starts_in_it = |node: &&NodeEstimate| node.fate.start().is_some_and(|at| window.start <= at && at < window.end);
+        let is_left = |node: &&NodeEstimate| {
             let stays = match node.fate {
                 Fate::Leaving => false,
                 Fate::Replaced(at) | Fate::LastChance(at) => window.end <= at,
@@ -38,7 +38,8 @@ pub fn by_window(forecast: &Forecast, schedule: &Schedule, now: Time) -> Vec<Win
             };
             stays && node.due.is_some_and(|(_, since)| since < window.end)
         };
-        let is_lost = |node: &&Node| matches!(node.fate, Fate::Expires(at) if coming.get(index + 1).is_some_and(|next| at <= next.start));
+        let is_lost =
+            |node: &&NodeEstimate| matches!(node.fate, Fate::Expires(at) if coming.get(index + 1).is_some_and(|next| at <= next.start));
         WindowForecast {
             window: *window,
             claims: forecast.nodes.iter().filter(starts_in_it).map(|node| node.claim.clone()).collect(),

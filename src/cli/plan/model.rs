@@ -25,7 +25,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         notice::Notice,
-        report::estimate::{Fate, Forecast},
+        report::estimate::{Estimate, Fate},
         step::{Action, Assessment, Drift, InFlight, Planned, Step},
     },
     schedule::{
@@ -100,7 +100,7 @@ pub struct PoolPlan {
     pub expiring: Vec<Expiring>,
     /// The forecast for each node.
     #[serde(skip)]
-    pub ends: Forecast,
+    pub ends: Estimate,
     /// Whether the NodePool's freeze comes from `freeze --all`.
     #[serde(skip)]
     pub is_frozen_with_all: bool,
@@ -208,7 +208,7 @@ impl Plan {
 
 impl PoolPlan {
     /// Builds the plan of one NodePool from its step and its forecast (`ends`).
-    fn new(view: &View, step: &Step, now: Time, ends: Forecast) -> Self {
+    fn new(view: &View, step: &Step, now: Time, ends: Estimate) -> Self {
         let seen = &*step.assessment;
         let policy = seen.policy.as_ref().and_then(|policy| view.policies.get(policy));
         let query = policy.and_then(|policy| policy.settings.pause_while.as_ref());

@@ -17,7 +17,7 @@ use crate::{
     },
     rotation::{
         blocker_table::{BlockerKind, Ends},
-        report::estimate::{Fate, Node},
+        report::estimate::{Fate, NodeEstimate},
         step::Action,
     },
     schedule::findings::{Code, Level},
@@ -136,7 +136,7 @@ fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
         let count = days.filter(|at| calendar.day(*at) == calendar.day(first)).count();
         let when = if first <= calendar.now {
             "starting now".into()
-        } else if nodes.iter().any(Node::awaits_settling) {
+        } else if nodes.iter().any(NodeEstimate::awaits_settling) {
             format!("on {}, the first by {}", calendar.day(first), calendar.time_of_day(first))
         } else {
             format!("on {} from {}", calendar.day(first), calendar.time_of_day(first))
@@ -213,7 +213,7 @@ fn describe_pool(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
 
 /// Renders the table of a NodePool's first nodes, with when and why each is replaced.
 fn render_nodes(pool: &PoolPlan, calendar: Calendar, screen: Screen) -> String {
-    let row = |node: &Node| {
+    let row = |node: &NodeEstimate| {
         let [name, age, why] =
             [describe::display_name(node).into(), short_duration(calendar.now - node.created), describe::explain(node, calendar)]
                 .map(Styled::plain);

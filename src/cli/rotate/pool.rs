@@ -10,7 +10,9 @@ use crate::{
         confirmation::with_nothing_changed,
         connection::Connection,
         exit::CommandError,
-        forecast::{self, Depth, Forecasts, describe},
+        forecast::{
+            Depth, Forecasts, describe, {self},
+        },
         pool_filter::ensure_exists,
         screen::{Styled, counted},
     },
@@ -20,7 +22,7 @@ use crate::{
     rotation::{
         blocker_table::BlockerKind,
         decide::schedules,
-        report::estimate::{Fate, Node, Obstacle},
+        report::estimate::{Fate, NodeEstimate, Obstacle},
         step::Assessment,
     },
 };
@@ -71,7 +73,8 @@ fn describe_restart(look: &Look, forecasts: &Forecasts, name: &str) -> Result<St
     let (policy, derivation) =
         seen.policy.as_ref().zip(seen.derivation).ok_or_else(|| format!("no RotationPolicy governs NodePool {name}"))?;
     let calendar = forecast::calendar(look);
-    let nodes: Vec<&Node> = forecasts.get(name).into_iter().flat_map(|all| &all.nodes).filter(|node| node.fate != Fate::Leaving).collect();
+    let nodes: Vec<&NodeEstimate> =
+        forecasts.get(name).into_iter().flat_map(|all| &all.nodes).filter(|node| node.fate != Fate::Leaving).collect();
     let starts: Vec<_> = nodes.iter().filter_map(|node| if let Fate::Replaced(at) = node.fate { Some(at) } else { None }).collect();
     let last = starts.last().map(|last| format!(", the last on {}, unless attempts fail", calendar.day(*last))).unwrap_or_default();
     let mut lines =

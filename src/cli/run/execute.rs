@@ -27,7 +27,9 @@ use crate::{
         session::{Session, SessionSettings},
         stop::Stop,
     },
-    pass::{self, Look, PassReport, Stage},
+    pass::{
+        Look, PassReport, Stage, {self},
+    },
     report::{
         grouping, log,
         metrics::{Extent, PassFacts, text},
@@ -151,7 +153,7 @@ async fn connect_and_run(args: &RunArgs, prometheus: Prometheus, stop: &Stop, cl
             return Some(PassResult::failed_early(ExitCode::NotConnected, Stage::Connect));
         }
     };
-    let settings = args.access.terms(args.deadline, stop);
+    let settings = args.access.settings(args.deadline, stop);
     let mut session =
         Session::begin(client.clone(), settings.clone()).asking(prometheus).with_implicit_rollouts(args.are_rollouts_implicit());
     // This is the only place that sets it, so it can't fail.
@@ -224,7 +226,7 @@ fn late_pass_warning(elapsed: TimeDelta, cadence: TimeDelta) -> Option<String> {
 async fn record_freezes(session: &Session, before: &Seen, Look { view, now, .. }: &Look) {
     let seen = before.updated(view, *now);
     if seen != *before {
-        session.tell(&seen.removals(before, view)).await;
+        session.publish(&seen.removals(before, view)).await;
         session.remember(&seen).await;
     }
 }

@@ -156,8 +156,9 @@ fn daily_windows(forecast: &Forecast) -> Option<NextStep> {
 
 /// Returns a step to enable rollouts if they would prevent outages and aren't fully set up yet.
 pub fn rollouts_for_outages(forecast: &Forecast) -> Option<NextStep> {
-    let served = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == Remedy::Rollout);
-    let wanted = BTreeSet::from_iter(served.map(|gaps| gaps.namespace.clone()).filter(|namespace| may_advise_label(forecast, namespace)));
+    let served = forecast.outages.iter().filter(|outages| outages.with.all() > 0 && outages.remedy == Remedy::Rollout);
+    let wanted =
+        BTreeSet::from_iter(served.map(|outages| outages.namespace.clone()).filter(|namespace| may_advise_label(forecast, namespace)));
     let unlabeled = &wanted - &forecast.rollout_namespaces;
     if unlabeled.is_empty() && (wanted.is_empty() || forecast.has_rollouts) {
         return rollouts_for_system_namespaces(forecast);
@@ -192,17 +193,17 @@ pub fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> Nex
 /// Says why system namespaces are left out, how many outages that costs, and how to opt them in. Returns `None` if it
 /// costs none.
 fn system_namespace_details(forecast: &Forecast) -> Option<[Detail; 2]> {
-    let served = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == Remedy::Rollout);
-    let left_out = Vec::from_iter(served.filter(|gaps| !may_advise_label(forecast, &gaps.namespace)));
+    let served = forecast.outages.iter().filter(|outages| outages.with.all() > 0 && outages.remedy == Remedy::Rollout);
+    let left_out = Vec::from_iter(served.filter(|outages| !may_advise_label(forecast, &outages.namespace)));
     if left_out.is_empty() {
         return None;
     }
-    let namespaces = BTreeSet::from_iter(left_out.iter().map(|gaps| gaps.namespace.clone()));
+    let namespaces = BTreeSet::from_iter(left_out.iter().map(|outages| outages.namespace.clone()));
     let text = format!(
         "The figures leave out rollouts in {}, because the manager of an add-on may revert a change of its Pod template. That costs {} \
          of {}. If nothing reverts such changes in your cluster, opt in there too:",
         list_first(&namespaces, NAMED),
-        counted(left_out.iter().map(|gaps| gaps.with.all()).sum(), "outage", "outages"),
+        counted(left_out.iter().map(|outages| outages.with.all()).sum(), "outage", "outages"),
         counted(left_out.len(), "Deployment", "Deployments"),
     );
     Some([Detail::Text(text), label_command(&namespaces)])
@@ -221,7 +222,7 @@ fn prevent_other_outages(forecast: &Forecast) -> Option<NextStep> {
         return None;
     }
     let workloads = |remedy: Remedy| {
-        let count = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == remedy).count();
+        let count = forecast.outages.iter().filter(|outages| outages.with.all() > 0 && outages.remedy == remedy).count();
         (count > 0).then(|| counted(count, "workload", "workloads"))
     };
     let replica = workloads(Remedy::Replica).map(|workloads| format!("add a replica to {workloads} where volumes allow that"));

@@ -50,8 +50,8 @@ pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: 
         Some(sum("Drains", |fate| fate.ended)),
         forced,
         Some(sum("Pods moved outside windows", |fate| fate.moved.outside)),
-        has_pods.then(|| sum("Outages inside windows", |fate| fate.gaps.inside)),
-        has_pods.then(|| sum("Outages outside windows", |fate| fate.gaps.outside)),
+        has_pods.then(|| sum("Outages inside windows", |fate| fate.outages.inside)),
+        has_pods.then(|| sum("Outages outside windows", |fate| fate.outages.outside)),
     ];
     let further_rows = vec![
         sum("Pods moved inside windows", |fate| fate.moved.inside),

@@ -129,9 +129,9 @@ impl Picture {
     /// Lays out the chart, with one panel each for today, noderotation and, if given, rollouts.
     pub fn new(forecast: &Forecast, with_rollouts: Option<&Forecast>) -> Self {
         let plot = Plot::new(forecast);
-        let today = plot.panel("Today", forecast, &forecast.timeline_without, |pool| &pool.gaps_without);
-        let with = plot.panel("With noderotation", forecast, &forecast.timeline, |pool| &pool.gaps);
-        let with_rollouts = with_rollouts.map(|other| plot.panel("With rollouts", other, &other.timeline, |pool| &pool.gaps));
+        let today = plot.panel("Today", forecast, &forecast.timeline_without, |pool| &pool.outages_without);
+        let with = plot.panel("With noderotation", forecast, &forecast.timeline, |pool| &pool.outages);
+        let with_rollouts = with_rollouts.map(|other| plot.panel("With rollouts", other, &other.timeline, |pool| &pool.outages));
         let tick = |(index, day): (usize, &NaiveDate)| (round(plot.day_width() * index as f64), day.format("%-d %b").to_string());
         let is_inside = |(x, _): &(f64, String)| *x < WIDTH * 0.93;
         Self {

@@ -8,7 +8,9 @@ use super::{
     comparison::{Comparison, compare},
     step::{Detail, NextStep, Priority},
     verdict_text,
-    warnings::{self, Warning},
+    warnings::{
+        Warning, {self},
+    },
 };
 use crate::{
     api::keys,
@@ -108,22 +110,22 @@ impl<'a> ForecastReport<'a> {
 
     /// Returns a row for each workload that has an outage, today or with noderotation.
     pub fn workloads(&self) -> Vec<[String; 5]> {
-        let row = |gaps @ WorkloadOutages { kind, namespace, name, with, without, .. }: &WorkloadOutages| {
+        let row = |outages @ WorkloadOutages { kind, namespace, name, with, without, .. }: &WorkloadOutages| {
             let [today, inside, outside] = [without.all(), with.inside, with.outside].map(|count| count.to_string());
-            [format!("{kind} {namespace}/{name}"), today, inside, outside, self.remedy(gaps)]
+            [format!("{kind} {namespace}/{name}"), today, inside, outside, self.remedy(outages)]
         };
-        self.forecast.gaps.iter().map(row).collect()
+        self.forecast.outages.iter().map(row).collect()
     }
 
     /// Returns the advice that would prevent a workload's outages, or `-` if it has none with noderotation.
-    fn remedy(&self, gaps: &WorkloadOutages) -> String {
-        match gaps.remedy {
-            _ if gaps.with.all() == 0 => "-".into(),
-            Remedy::Rollout if !self.forecast.rollout_namespaces.contains(&gaps.namespace) => {
+    fn remedy(&self, outages: &WorkloadOutages) -> String {
+        match outages.remedy {
+            _ if outages.with.all() == 0 => "-".into(),
+            Remedy::Rollout if !self.forecast.rollout_namespaces.contains(&outages.namespace) => {
                 format!("label its namespace {}={}", keys::MOVE, keys::BY_ROLLOUT)
             }
             Remedy::Rollout if !self.forecast.has_rollouts => "install the component `rollouts`".into(),
-            Remedy::Replica if gaps.kind == "Deployment" => "add a replica, if its volumes allow that".into(),
+            Remedy::Replica if outages.kind == "Deployment" => "add a replica, if its volumes allow that".into(),
             Remedy::Rollout | Remedy::Replica => "add a replica".into(),
             Remedy::Spread => "add a PDB or a topology spread".into(),
         }

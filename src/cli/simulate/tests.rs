@@ -11,9 +11,9 @@ use crate::{
 };
 
 mod fleets;
-mod gaps;
 mod lead_time;
 mod operators;
+mod outages;
 mod remedies;
 mod reports;
 
@@ -73,7 +73,9 @@ fn the_text_begins_with_the_answers() {
 #[test]
 fn with_rollouts_only_the_statefulset_of_the_example_has_outages() {
     let Forecasts { forecast, with_rollouts } = all_told("--nodes 6 --pools 2 --days 15").unwrap();
-    let down = |forecast: &Forecast| Vec::from_iter(forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0).map(|gaps| gaps.name.clone()));
+    let down = |forecast: &Forecast| {
+        Vec::from_iter(forecast.outages.iter().filter(|outages| outages.with.all() > 0).map(|outages| outages.name.clone()))
+    };
     assert_eq!(down(&forecast), ["api-single", "data-single"]);
     assert_eq!(down(&with_rollouts.unwrap()), ["data-single"]);
 }

@@ -22,7 +22,7 @@ pub fn verdict(forecast: &Forecast) -> Styled {
     if forecast.lacks_pods {
         return Styled(format!("{answer} Your workloads and PDBs were not used, because the input has no Pods."), tone.max(Tone::Warning));
     }
-    match forecast.sum(|pool| pool.with.gaps.all()) {
+    match forecast.sum(|pool| pool.with.outages.all()) {
         0 => Styled(answer, tone),
         outages => Styled(format!("{answer} Drains still cause {}.", counted(outages, "outage", "outages")), tone.max(Tone::Warning)),
     }
@@ -122,11 +122,11 @@ fn describe_drains(forecast: &Forecast) -> String {
 
 /// Returns a sentence that compares the outages with and without noderotation, or an empty string if there are none.
 fn describe_outages(forecast: &Forecast) -> String {
-    let side = |fate: fn(&PoolForecast) -> &Fate| match forecast.sum(|pool| fate(pool).gaps.all()) {
+    let side = |fate: fn(&PoolForecast) -> &Fate| match forecast.sum(|pool| fate(pool).outages.all()) {
         0 => "none".to_owned(),
-        all => format!("{all} ({} outside the windows)", forecast.sum(|pool| fate(pool).gaps.outside)),
+        all => format!("{all} ({} outside the windows)", forecast.sum(|pool| fate(pool).outages.outside)),
     };
-    if forecast.sum(|pool| pool.with.gaps.all() + pool.without.gaps.all()) == 0 {
+    if forecast.sum(|pool| pool.with.outages.all() + pool.without.outages.all()) == 0 {
         return String::new();
     }
     format!(" Outages: {} instead of {}.", side(|pool| &pool.with), side(|pool| &pool.without))

@@ -14,7 +14,7 @@ use crate::{
     cli::forecast::Forecasts,
     pass::Look,
     rotation::report::{
-        estimate::{Fate, Forecast, Node},
+        estimate::{Estimate, Fate, NodeEstimate},
         history::rollouts::is_left,
         problems::Kind,
     },
@@ -90,12 +90,12 @@ pub fn collect(
 impl Progress {
     /// Counts the finished and remaining nodes of a restart or drift replacement, and estimates its end from the
     /// forecast.
-    fn new(look @ Look { view, now, .. }: &Look, pool: &str, rollout: &Rollout, forecast: &Forecast, forced_ends: &ForcedEnds) -> Self {
+    fn new(look @ Look { view, now, .. }: &Look, pool: &str, rollout: &Rollout, forecast: &Estimate, forced_ends: &ForcedEnds) -> Self {
         let goes_on = rollout.ended_at.is_none();
-        let belongs = |node: &&Node| goes_on && view.claims.get(&node.claim).is_some_and(|claim| is_left(rollout, claim));
-        let left: Vec<&Node> = forecast.nodes.iter().filter(belongs).collect();
+        let belongs = |node: &&NodeEstimate| goes_on && view.claims.get(&node.claim).is_some_and(|claim| is_left(rollout, claim));
+        let left: Vec<&NodeEstimate> = forecast.nodes.iter().filter(belongs).collect();
         // The wait of a held node counts as a later start.
-        let start = |node: &&Node| match node.fate {
+        let start = |node: &&NodeEstimate| match node.fate {
             Fate::Leaving if let Some(end) = forced_ends.get(&node.claim).filter(|end| *end > now) => Some(*end),
             Fate::Leaving => node.hangs_on().is_none().then_some(*now),
             Fate::Replaced(at) => Some(at),

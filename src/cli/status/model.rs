@@ -42,14 +42,15 @@ use crate::{
         context::Config,
         notice::{Explains, NODE_OF_CLAIM},
         report::{estimate::Basis, problems::Kind},
+        rollouts,
         step::{Action, Assessment, Drain, InFlight, Step, WaitKind},
         surge::pod::placeholder_of,
     },
     stored::{
+        self,
         anchors::Anchor,
         history::RolloutKind,
         last_failure::{LastFailure, last_counted_at},
-        rollouts,
         totals::Outcomes,
     },
     view::View,
@@ -368,7 +369,7 @@ impl RotationStatus {
         let seen = &step.assessment;
         let claim = view.claims.get(&flight.claim);
         let settings = seen.policy.as_ref().and_then(|policy| view.policies.get(policy)).map(|policy| &policy.settings);
-        let rollouts = claim.and_then(|claim| rollouts::Record::read(claim, now));
+        let rollouts = claim.and_then(|claim| stored::rollouts::Record::read(claim, now));
         let until = match flight.state {
             // Neither a mark nor a wait for Jobs is rolled back at `readyTimeout`.
             State::Pending if flight.by == ReplacementMethod::Karpenter || flight.begun.is_none() => None,

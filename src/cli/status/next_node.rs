@@ -4,14 +4,16 @@ use super::note::Note;
 use crate::{
     api::time::{format_duration, to_annotation},
     cli::{
-        forecast::{self, Forecasts, describe},
+        forecast::{
+            Forecasts, describe, {self},
+        },
         screen::counted,
     },
     pass::Look,
     rotation::{
         blocker_table::BlockerKind,
         report::{
-            estimate::{Fate, Node},
+            estimate::{Fate, NodeEstimate},
             problems::Kind,
         },
         step::Step,
@@ -30,7 +32,7 @@ pub fn notes(look: &Look, forecasts: &Forecasts, problems: &[Note]) -> Vec<Note>
         }
         let reported = step.events().filter(|event| Kind::of(event).is_some_and(Kind::needs_action));
         let reported = Vec::from_iter(reported.map(|event| event.claim()));
-        let has_own_entry = |node: &Node| {
+        let has_own_entry = |node: &NodeEstimate| {
             // A repaired workload's hold is reported too, but doesn't delay its node.
             let is_held = reported.contains(&node.claim.as_str()) && describe::shown_obstacle(node).is_some();
             is_held || seen.flights().any(|flight| flight.claim == node.claim)
@@ -43,7 +45,7 @@ pub fn notes(look: &Look, forecasts: &Forecasts, problems: &[Note]) -> Vec<Note>
     notes
 }
 
-fn describe_wait(look: &Look, step: &Step, waiting: &[&Node]) -> Option<String> {
+fn describe_wait(look: &Look, step: &Step, waiting: &[&NodeEstimate]) -> Option<String> {
     let seen = &step.assessment;
     let first = waiting.first()?;
     if step.start.is_some() {

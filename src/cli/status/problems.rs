@@ -12,7 +12,9 @@ use crate::{
         time::{later, to_annotation},
     },
     cli::{
-        forecast::{self, Forecasts, describe},
+        forecast::{
+            Forecasts, describe, {self},
+        },
         preview,
         screen::Styled,
     },
@@ -21,8 +23,10 @@ use crate::{
     rotation::{
         blocker_table::BlockerKind,
         report::{
-            estimate::{Fate, Node, Obstacle},
-            problems::{self, Kind, Problem},
+            estimate::{Fate, NodeEstimate, Obstacle},
+            problems::{
+                Kind, Problem, {self},
+            },
         },
         step::{Assessment, Step},
     },
@@ -58,7 +62,7 @@ pub fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> V
 /// Returns notes on the nodes that expire soon, or at any time under a suspended policy.
 fn expirations(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
     let is_suspended = seen.gates.iter().any(|gate| gate.kind == BlockerKind::Suspended);
-    let expires_soon = |node: &&Node| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
+    let expires_soon = |node: &&NodeEstimate| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
     let expiring = forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
     let sentences = describe::summarize_problems(expiring, forecast::calendar(look));
     sentences.into_iter().map(|Styled(sentence, _)| Note::new(&seen.pool, Kind::Expiring, sentence)).collect()
@@ -73,7 +77,7 @@ fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
         let advice = if is_frozen { String::new() } else { format!(". To stop further rotations: `noderotation freeze {pool}`") };
         notes.extend(assessment.down_for_now.iter().map(|message| Note::new(pool, Kind::NoReadyPod, format!("{message}{advice}"))));
         let horizon = later(assessment.next_window.unwrap_or(look.now), SOON);
-        let is_forced_soon = |node: &&Node| describe::is_forced(node) && node.fate.start().is_some_and(|start| start < horizon);
+        let is_forced_soon = |node: &&NodeEstimate| describe::is_forced(node) && node.fate.start().is_some_and(|start| start < horizon);
         for node in forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(is_forced_soon) {
             let cancel = match node.due {
                 Some((Due::Asked, _)) => {
@@ -107,7 +111,7 @@ pub fn forced_in_flight(look: &Look, forced_ends: &ForcedEnds) -> Vec<Note> {
 
 /// Returns a note for each stuck drain. Passes only report their own drains, and only once those are late.
 fn stuck_drains(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
-    let note = |node: &Node| {
+    let note = |node: &NodeEstimate| {
         let why = node.hangs_on()?;
         let deleted = to_annotation(look.view.claims.get(&node.claim)?.metadata.deletion_timestamp?);
         let message = format!("NodeClaim {} has been draining since {deleted}, and is blocked: {why}", node.claim);

@@ -100,7 +100,7 @@ pub enum MoveAnnotation {
 #[serde(from = "Value")]
 pub struct Template {
     /// What the template's [`keys::MOVE`] annotation requests.
-    pub wish: MoveAnnotation,
+    pub move_annotation: MoveAnnotation,
     /// The value of [`keys::MOVED_AT`].
     pub moved_at: Option<String>,
     /// A hash of the template without [`keys::MOVED_AT`].
@@ -119,7 +119,7 @@ impl From<Value> for Template {
         }
         template.sort_all_objects();
         Self {
-            wish: match &template["metadata"]["annotations"][keys::MOVE] {
+            move_annotation: match &template["metadata"]["annotations"][keys::MOVE] {
                 Value::Null => MoveAnnotation::None,
                 value if value == keys::BY_ROLLOUT => MoveAnnotation::Rollout,
                 _ => MoveAnnotation::Other,
@@ -178,7 +178,8 @@ impl Deployment {
     pub fn obstacle(&self, opt_in: OptIn) -> Option<String> {
         let Spec { paused, template, .. } = &self.spec;
         let owner = self.metadata.owner_references.iter().find(|owner| owner.controller == Some(true));
-        let has_opted_in = template.wish == MoveAnnotation::Rollout || (template.wish == MoveAnnotation::None && opt_in == OptIn::Label);
+        let has_opted_in = template.move_annotation == MoveAnnotation::Rollout
+            || (template.move_annotation == MoveAnnotation::None && opt_in == OptIn::Label);
         let (replicas, takes_all) = (self.replicas(), self.unavailable() >= self.replicas());
         Some(if !has_opted_in {
             format!("its template no longer has {}: {}", keys::MOVE, keys::BY_ROLLOUT)

@@ -21,7 +21,7 @@ const PRESENT: TimeDelta = TimeDelta::hours(1);
 /// The due nodes of a NodePool that are running out of window time. Nodes in flight count until they drain, so that the
 /// numbers are stable during a rotation.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Backlog {
+pub struct LastMoment {
     /// The number of due nodes whose longest drains would end after their deadlines, if the NodePool waited for one
     /// more round of rotations.
     pub nodes: usize,
@@ -37,7 +37,7 @@ pub struct Excess {
     pub until: Option<Time>,
 }
 
-impl Backlog {
+impl LastMoment {
     /// Counts the due NodeClaims that the remaining window time can't replace before their deadlines.
     pub fn of(rules: &Rules<'_>, derivation: &Derivation, census: &Census, claims: &[&NodeClaim]) -> Self {
         let waiting = claims.iter().filter(|claim| census.is_waiting(claim));

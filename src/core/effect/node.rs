@@ -59,7 +59,7 @@ impl NodeWrite {
 }
 
 /// Whether the Node has the annotations or the label that a rotation sets when it protects or cordons it.
-pub fn is_marked(node: &Meta) -> bool {
+pub fn has_our_annotations(node: &Meta) -> bool {
     node.annotations.keys().any(|key| MARKS.contains(&key.as_ref())) || node.label(keys::MARKED) == Some(TRUE)
 }
 
@@ -131,7 +131,7 @@ fn taints_of_others(node: &Node) -> Vec<Taint> {
 /// Returns the patch that reverts a rotation's annotations, protection and cordon, if they belong to `owner`.
 fn restore(node: &Node, owner: &Owner) -> Verdict {
     let meta = &node.metadata;
-    if !is_marked(meta) {
+    if !has_our_annotations(meta) {
         return Verdict::Already;
     }
     let of = meta.annotation(keys::SURGE_FOR);

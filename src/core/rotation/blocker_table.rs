@@ -31,7 +31,7 @@ pub enum Urgency {
     /// No later window is in time for its deadline.
     LastChance,
     /// The node is at its last moment: the remaining window time is only just enough for it and the competing nodes.
-    Backlog,
+    LastMoment,
     /// If the current attempt fails, no retry is in time.
     LastAttempt,
     /// It has no deadline, and has been due for two windows.
@@ -44,7 +44,7 @@ pub enum Urgency {
 
 /// Whether a blocker can be overridden.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Yields {
+pub enum Override {
     Never,
     /// Any of these urgencies overrides it, with this effect.
     To(&'static [Urgency], Then),
@@ -111,7 +111,7 @@ pub enum Check {
     /// Moved workloads that have not recovered, or aren't available yet.
     Workloads,
     /// Workloads that the drain would leave with too few Ready Pods.
-    Services,
+    Replicas,
 }
 
 /// The properties of one kind of blocker.
@@ -123,7 +123,7 @@ pub struct Row {
     /// The actions that the blocker prevents.
     pub stops: &'static [Act],
     /// What overrides the blocker.
-    pub yields: Yields,
+    pub overridden: Override,
     pub ends: Ends,
     /// The check that finds the blocker, or `None` if it isn't a hold.
     pub check: Option<Check>,
@@ -132,7 +132,7 @@ pub struct Row {
 }
 
 macro_rules! blockers {
-    ($($kind:ident, $name:literal, $shown:ident, [$($act:ident),*], $yields:expr, $ends:ident, $check:expr, $remedy:expr;)*) => {
+    ($($kind:ident, $name:literal, $shown:ident, [$($act:ident),*], $overridden:expr, $ends:ident, $check:expr, $remedy:expr;)*) => {
         /// The kind of a blocker. If different gates block the candidates of a NodePool, the earliest variant is reported.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum BlockerKind { $(#[doc = $name] $kind,)* }
@@ -142,13 +142,13 @@ macro_rules! blockers {
 
             /// Returns the properties of this kind of blocker.
             pub fn row(self) -> &'static Row {
-                use {Check::*, Then::*, Urgency::*, Yields::*};
+                use {Check::*, Then::*, Urgency::*, Override::*};
                 match self {
                     $(Self::$kind => &Row {
                         name: $name,
                         shown: Shown::$shown,
                         stops: &[$(Act::$act),*],
-                        yields: $yields,
+                        overridden: $overridden,
                         ends: Ends::$ends,
                         check: $check,
                         remedy: $remedy,
@@ -198,9 +198,9 @@ blockers! {
         AtItsTime, None, READ_EVENT;
     Staggered, "staggered", Gate, [Start, Retry], Never, Routinely, None, OTHER_POOLS;
     Settling, "settling", Gate, [Start, Retry], To(&[RequestedForRepair], Lifted), Soon, None, NOT_BACK;
-    Paused, "paused", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Backlog], Lifted), ByItself, None,
+    Paused, "paused", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[LastMoment], Lifted), ByItself, None,
         "Wait until the [`pauseWhile`](policies.md#pause-during-an-incident) query returns no result";
-    QueryFailed, "query-failed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Backlog], Lifted), ByRepair, None,
+    QueryFailed, "query-failed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[LastMoment], Lifted), ByRepair, None,
         "Fix the `pauseWhile` query, the `--prometheus` flag or Prometheus itself. `status` shows the error";
     // No deadline overrides this. One window would move the Pods of a whole week's expirations onto bad nodes.
     NewNodesBad, "new-nodes-bad", Gate, [Start, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Requested], Lifted),
@@ -224,34 +224,34 @@ blockers! {
     WorkloadLate, "A moved workload is late", Quiet, [Start, Retry, KeepMark, OpenDrift, Drain],
         To(&[Requested], Lifted), Soon, Some(Workloads), NOT_BACK;
     WorkloadNotBack, "A moved workload isn't back after `settleTimeout`", Held, [Start, Retry, KeepMark, OpenDrift, Drain],
-        To(&[Requested, Backlog], GoesLast), ByItself, Some(Workloads), SEE_NOT_BACK;
+        To(&[Requested, LastMoment], GoesLast), ByItself, Some(Workloads), SEE_NOT_BACK;
     NotAvailable, "A moved Pod has not been Ready for `minReadySeconds` yet", Quiet, [Start, Retry, KeepMark, OpenDrift, Drain],
-        To(&[Requested, Backlog], Lifted), Soon, Some(Workloads), NOTHING;
+        To(&[Requested, LastMoment], Lifted), Soon, Some(Workloads), NOTHING;
     // While the moved Pods are healthy, a request only overrides this from the hold's `until` on.
     WorkloadMoving, "Our own drains move other Pods of a small workload", Quiet, [Start, Retry, KeepMark, Drain],
-        To(&[Requested], Lifted), Soon, Some(Services), NOTHING;
+        To(&[Requested], Lifted), Soon, Some(Replicas), NOTHING;
     WorkloadStarting, "Other Pods of a small workload are starting", Quiet, [Start, Retry, KeepMark, Drain],
-        To(&[Requested, Backlog], Lifted), Soon, Some(Services), NOTHING;
+        To(&[Requested, LastMoment], Lifted), Soon, Some(Replicas), NOTHING;
     WorkloadDown, "A workload misses a Pod, and half or fewer would be left", Held, [Start, Retry, KeepMark, Drain],
-        To(&[Requested, Backlog], GoesLast), ByItself, Some(Services), "Contact the owner of the Pod in the `NodeHeld` Event";
+        To(&[Requested, LastMoment], GoesLast), ByItself, Some(Replicas), "Contact the owner of the Pod in the `NodeHeld` Event";
     WorkloadUnknown, "A workload has too many Pods to be read, and few are known to be Ready elsewhere", Held, [Start, Retry, KeepMark, Drain],
-        To(&[Requested, Backlog, TwoWindows], GoesLast), ByRepair, Some(Services), READ_EVENT;
+        To(&[Requested, LastMoment, TwoWindows], GoesLast), ByRepair, Some(Replicas), READ_EVENT;
     // No deadline overrides this. The drain would cause an outage or cost a majority, and the expiration would also happen
     // without noderotation.
     LastPods, "The last Ready Pods of a workload that was whole before our drain", Held, [Start, Retry, KeepMark, Drain],
-        To(&[Requested], GoesLast), ByItself, Some(Services), SEE_NOT_BACK;
+        To(&[Requested], GoesLast), ByItself, Some(Replicas), SEE_NOT_BACK;
     CanaryPending, "Another node is the canary, and has not passed yet", Quiet, [Start, OpenDrift, Drain],
-        To(&[Requested, Backlog], Lifted), Soon, None, NOTHING;
+        To(&[Requested, LastMoment], Lifted), Soon, None, NOTHING;
     DaemonSetNotReady, "A DaemonSet isn't Ready on the new node", Quiet, [Drain],
-        To(&[Requested, Backlog, LastAttempt], Lifted), ByItself, None, READ_EVENT;
+        To(&[Requested, LastMoment, LastAttempt], Lifted), ByItself, None, READ_EVENT;
     Gathering, "The placeholder's node would have all Ready Pods of a workload", Quiet, [Drain],
-        To(&[Backlog, LastAttempt], Lifted), Soon, None, NOTHING;
+        To(&[LastMoment, LastAttempt], Lifted), Soon, None, NOTHING;
     // A request doesn't override this: the eviction would remove a Pod whose successor is known to fail. It retries a
     // failed rollout instead.
     NoRollout, "A rollout has failed in this window, is under way, or would be refused", Held, [Start, Retry, Drain],
-        To(&[Backlog, LastAttempt], Lifted), ByRepair, Some(Rollouts), "[Fix the Deployment](workloads.md#move-by-a-rollout)";
+        To(&[LastMoment, LastAttempt], Lifted), ByRepair, Some(Rollouts), "[Fix the Deployment](workloads.md#move-by-a-rollout)";
     OwnerDeploys, "A Deployment that would move by a rollout is being deployed", Quiet, [Start, Retry, Drain],
-        To(&[Backlog, LastAttempt], Lifted), Soon, Some(Rollouts), NOTHING;
+        To(&[LastMoment, LastAttempt], Lifted), Soon, Some(Rollouts), NOTHING;
     OverLimit, "The node's Pods or PodDisruptionBudgets are too large to be judged", Held, [Start, Retry, Drain],
         Never, ByRepair, Some(Pods), READ_EVENT;
     Unreadable, "The node's Pods or PodDisruptionBudgets can't be read", Unread, [Start, Retry, Drain],
@@ -263,7 +263,7 @@ blockers! {
     OwnDrains, "Nodes in flight use up a PodDisruptionBudget", Quiet, [Start], To(&[Requested, LastChance], Lifted), Soon, None, NOTHING;
     ShortageRetry, "Another node is trying to get the same scarce capacity", Quiet, [Start], Never, Soon, None, NOTHING;
     // Many drains behind one PodDisruptionBudget would outlast their grace periods.
-    OtherSlots, "Rotations in other slots use up a PodDisruptionBudget", Quiet, [Start], To(&[Backlog], Lifted), Soon, None, NOTHING;
+    OtherSlots, "Rotations in other slots use up a PodDisruptionBudget", Quiet, [Start], To(&[LastMoment], Lifted), Soon, None, NOTHING;
     // A mark is quicker than a placeholder, even after this wait.
     MovedByMarks, "With `by: Karpenter`, moved Pods use up a PodDisruptionBudget", Quiet, [Start], Never, Soon, None, NOTHING;
 
@@ -276,19 +276,19 @@ blockers! {
     WindowCloses, "The window closes soon", Quiet, [KeepMark], Never, Routinely, None, NOTHING;
     PolicyUnreadable, "A policy or its selector can't be read", Quiet, [OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
 
-    TimeToAct, "time-to-act", Gate, [Start, Retry, KeepMark, OpenDrift], To(&[Backlog, RequestedForRepair], Lifted), AtItsTime, None,
+    TimeToAct, "time-to-act", Gate, [Start, Retry, KeepMark, OpenDrift], To(&[LastMoment, RequestedForRepair], Lifted), AtItsTime, None,
         "[Check the AMI](#noderotationworkloadnotback) before rotations resume";
     // The stop takes the rest of the window and wakes nobody, so a node in its last window would only lose time by it.
     TwoFailedRollouts, "Two rollouts in a row have failed", Quiet, [Start, OpenDrift, Drain],
-        To(&[Requested, Backlog, LastChance], Lifted), Soon, None, NOTHING;
+        To(&[Requested, LastMoment, LastChance], Lifted), Soon, None, NOTHING;
     TwoOutages, "Two drains have left workloads without a Ready Pod", Quiet, [Start, OpenDrift, Drain],
-        To(&[Requested, Backlog], Lifted), Soon, None, NOTHING;
+        To(&[Requested, LastMoment], Lifted), Soon, None, NOTHING;
     NewNodesUnchecked, "The new nodes or moved workloads can't be checked", Quiet, [Start, OpenDrift, Drain],
-        To(&[Requested, Backlog], Lifted), Soon, None, NOTHING;
+        To(&[Requested, LastMoment], Lifted), Soon, None, NOTHING;
     NewNodeUnhealthy, "EKS reports a fault on the new node", Quiet, [Drain],
-        To(&[Requested, Backlog, LastAttempt], Lifted), ByItself, None, READ_EVENT;
+        To(&[Requested, LastMoment, LastAttempt], Lifted), ByItself, None, READ_EVENT;
     PodPinned, "A Pod selects its node by name", Held, [Start, Retry, KeepMark, Drain],
-        To(&[Requested, LastChance, Backlog], GoesLast), ByItself, Some(Services), "Contact the owner of the Pod in the `NodeHeld` Event";
+        To(&[Requested, LastChance, LastMoment], GoesLast), ByItself, Some(Replicas), "Contact the owner of the Pod in the `NodeHeld` Event";
     // No deadline overrides this. A last chance can be a week before the deadline, and one window would then destroy the
     // data of several replicas.
     LocalVolume, "A local volume", Held, [Start, Retry, KeepMark, Drain],
@@ -303,9 +303,9 @@ impl BlockerKind {
 
     /// Returns the urgencies that override this kind of blocker. The first one that applies is given as the reason.
     pub fn overridden_by(self) -> &'static [Urgency] {
-        match self.row().yields {
-            Yields::Never => &[],
-            Yields::To(urgencies, _) => urgencies,
+        match self.row().overridden {
+            Override::Never => &[],
+            Override::To(urgencies, _) => urgencies,
         }
     }
 
@@ -314,7 +314,7 @@ impl BlockerKind {
     /// asks for another attempt or a repair.
     pub fn is_safeguard(self) -> bool {
         let urgencies = self.overridden_by();
-        if urgencies.contains(&Urgency::Backlog) {
+        if urgencies.contains(&Urgency::LastMoment) {
             return true;
         }
         let is_routine = |urgency: &Urgency| matches!(urgency, Urgency::RequestedSinceFailure | Urgency::RequestedForRepair);
@@ -323,9 +323,9 @@ impl BlockerKind {
 
     /// Returns what happens when this blocker is overridden, or `None` if it never is.
     pub fn override_effect(self) -> Option<Then> {
-        match self.row().yields {
-            Yields::Never => None,
-            Yields::To(_, then) => Some(then),
+        match self.row().overridden {
+            Override::Never => None,
+            Override::To(_, then) => Some(then),
         }
     }
 

@@ -26,6 +26,5 @@ pub(super) mod remedy;
 pub(super) mod replacement;
 pub(super) mod rollout_stop;
 pub(super) mod unrecovered_workloads;
-pub(super) mod urgency;
 pub(super) mod volumes;
 mod waiver;

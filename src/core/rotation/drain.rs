@@ -15,12 +15,15 @@ use crate::{
     effect::Effect,
     pods::{
         budgets::exhausted_at,
-        eviction::{self, Cause, Remaining},
+        eviction::{
+            Cause, Remaining, {self},
+        },
         limits, pod_name,
     },
     rotation::{
-        blockers::{remedy, urgency},
+        blockers::remedy,
         context::PoolContext,
+        deadline,
         notice::Notice,
         step::{Action, Awaited, Command, Drain, Planned, Wait},
     },
@@ -153,7 +156,7 @@ pub fn should_release_slot(context: &PoolContext<'_>, claim: &NodeClaim) -> Resu
         return Ok(true);
     }
     let is_in_the_way = context.open_part().is_some() && !context.candidates().is_empty();
-    Ok(is_in_the_way && urgency::is_last_chance(context, claim) && context.view.or_default(is_held(context, claim))?)
+    Ok(is_in_the_way && deadline::is_last_chance(context, claim) && context.view.or_default(is_held(context, claim))?)
 }
 
 /// Whether a Pod blocks the drain. A PDB that was only used up afterwards doesn't count: it waits for moved Pods, and

@@ -27,7 +27,7 @@ use crate::{
         workload::{Workload, is_serving},
     },
     rotation::{
-        blocker::Blocker, blocker_table::BlockerKind, blockers::urgency, context::PoolContext, notice::Notice,
+        blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, deadline, notice::Notice,
         recovery::workload_status::WorkloadStatus, state::Obstacle, step::Planned,
     },
     schedule::window::Occurrence,
@@ -260,7 +260,7 @@ fn recently_failed<'a>(context: &PoolContext<'_>, claim: &'a NodeClaim) -> BTree
     }
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time();
     let is_requested = failed_at.is_some_and(|failed_at| context.rules().is_requested_after(claim, failed_at));
-    let is_due = failed_at.is_some_and(|failed_at| is_due_for_retry(context, failed_at)) || urgency::is_last_chance(context, claim);
+    let is_due = failed_at.is_some_and(|failed_at| is_due_for_retry(context, failed_at)) || deadline::is_last_chance(context, claim);
     if is_requested || (is_due && context.backlog.nodes == 0) { BTreeSet::new() } else { failed }
 }
 

@@ -8,7 +8,7 @@ use crate::{
     api::{pod::Pod, state::State},
     cluster::Cluster,
     effect::{ClaimWrite, Fresh, NodeWrite, PlaceholderWrite},
-    kube::tests::{at, put_first, server, terms, times},
+    kube::tests::{at, put_first, server, settings, times},
     view::{DryRun, Need, View},
 };
 
@@ -52,11 +52,11 @@ fn assert_unknown(answer: Answer, message: &str) {
 
 /// The answer of a session that does not hold the Lease.
 async fn answer(fake: &ApiServer, effect: Effect, mut view: View) -> Answer {
-    let session = crate::kube::session::Session::begin(fake.client(), terms());
+    let session = crate::kube::session::Session::begin(fake.client(), settings());
     let dry_run = DryRun(effect);
-    session.read(&mut view, &BTreeSet::from([Need::Rehearsal(dry_run.clone())])).await;
+    session.read(&mut view, &BTreeSet::from([Need::DryRun(dry_run.clone())])).await;
     assert_eq!(view.facts.failed, std::collections::BTreeMap::new(), "a rehearsal never fails a pool");
-    view.facts.rehearsals.remove(&dry_run).unwrap()
+    view.facts.dry_runs.remove(&dry_run).unwrap()
 }
 
 const AGREED: Answer = Answer::Agreed { after: None };

@@ -21,7 +21,7 @@ fn blocked() -> Notice {
 async fn an_event_says_everything_that_the_api_wants() {
     let fake = server();
     let session = session(&fake).await;
-    session.tell(&[blocked()]).await;
+    session.publish(&[blocked()]).await;
     let path = fake.store(|store| store.objects.keys().find(|path| path.starts_with(EVENTS)).cloned()).unwrap();
     let mut event = fake.get(&path).unwrap();
     assert_ne!(event["reportingInstance"].take().as_str().unwrap(), "");
@@ -43,7 +43,7 @@ async fn a_condition_is_published_once_while_the_server_remembers_it_and_a_trans
     let mut posts = Vec::new();
     for _ in 0..2 {
         let session = session(&fake).await;
-        session.tell(&[blocked(), blocked(), notice(Reason::RotationStarted, "NodePool", "web", "pool-1")]).await;
+        session.publish(&[blocked(), blocked(), notice(Reason::RotationStarted, "NodePool", "web", "pool-1")]).await;
         posts.push(fake.sent("POST").len());
         session.close(None).await;
     }
@@ -77,13 +77,13 @@ fn an_expired_rotation_has_one_name_whichever_pass_publishes_it() {
 async fn a_list_or_event_that_fails_costs_nothing_and_nothing_is_listed_for_transitions() {
     let fake = server();
     let session = session(&fake).await;
-    session.tell(&[notice(Reason::RotationStarted, "NodePool", "web", "pool-1")]).await;
+    session.publish(&[notice(Reason::RotationStarted, "NodePool", "web", "pool-1")]).await;
     assert_eq!(fake.sent("GET"), [""; 0]);
     fake.fault("GET", refuse(403, "no"));
     fake.fault("POST", refuse(403, "no"));
-    session.tell(&[blocked()]).await;
+    session.publish(&[blocked()]).await;
     fake.fault("POST", Fault::Twice);
-    session.tell(&[blocked()]).await;
+    session.publish(&[blocked()]).await;
     assert_eq!(fake.sent("POST").len(), 2);
 }
 
@@ -108,7 +108,7 @@ async fn a_list_of_events_that_is_too_large_is_left_and_the_condition_is_publish
         store.page = 3;
         (0..30).for_each(|number| store.put(&format!("{EVENTS}/{number}"), large(number)));
     });
-    session(&fake).await.tell(&[blocked()]).await;
+    session(&fake).await.publish(&[blocked()]).await;
     let log = fake.log();
     assert!(log.len() < 10 && log.last().unwrap().starts_with("POST "), "{log:#?}");
 }

@@ -11,7 +11,7 @@ use crate::{
     kube::{
         session::{Session, SessionSettings},
         stop::{Signal, Stop},
-        tests::{at, put_first, server, session, terms, times},
+        tests::{at, put_first, server, session, settings, times},
     },
 };
 
@@ -143,7 +143,7 @@ async fn a_created_placeholder_is_ours_even_when_its_answer_is_lost_or_it_is_sen
 async fn nothing_is_written_after_a_signal_without_the_lease_or_past_the_deadline() {
     let fake = fake();
     let (signal, stop) = Stop::by_hand();
-    let mut session = Session::open(fake.client(), SessionSettings { stop, ..terms() }).await.unwrap();
+    let mut session = Session::open(fake.client(), SessionSettings { stop, ..settings() }).await.unwrap();
     assert_eq!(run(&session, &anchor()).await, "the pass does not hold the Lease: it was never acquired");
     assert_eq!(session.take_lease(Duration::ZERO).await, Ok(None));
     // The process was suspended. The answer to the read before the write tells how late it is.
@@ -151,8 +151,8 @@ async fn nothing_is_written_after_a_signal_without_the_lease_or_past_the_deadlin
     assert_eq!(run(&session, &anchor()).await, "the pass does not hold the Lease: it expires in less than 10s");
     signal.send_replace(Some(Signal::Terminate));
     assert_eq!(run(&session, &anchor()).await, "get NodePool web: interrupted by a signal");
-    let terms = SessionSettings { deadline: Duration::ZERO, ..terms() };
-    let late = Session::open(fake.client(), terms).await;
+    let settings = SessionSettings { deadline: Duration::ZERO, ..settings() };
+    let late = Session::open(fake.client(), settings).await;
     assert_eq!(late.err(), Some(Failure::Preflight("list nodepools.karpenter.sh/v1: the deadline was exceeded".into())));
     assert_eq!(fake.sent("PATCH"), [""; 0]);
 }
@@ -161,7 +161,7 @@ async fn nothing_is_written_after_a_signal_without_the_lease_or_past_the_deadlin
 async fn a_call_that_hangs_is_named() {
     for (request_timeout, read, write) in [(None, 15, 10), (Some(Duration::from_secs(2)), 2, 2)] {
         let fake = fake();
-        let mut session = Session::begin(fake.client(), SessionSettings { request_timeout, ..terms() });
+        let mut session = Session::begin(fake.client(), SessionSettings { request_timeout, ..settings() });
         session.take_lease(Duration::ZERO).await.unwrap();
         let began = tokio::time::Instant::now();
         ["GET", "PATCH", "PATCH", "PATCH"].into_iter().for_each(|method| fake.fault(method, Fault::Hang));
@@ -200,7 +200,7 @@ fn a_dry_run_of_a_delete_has_the_parameter_in_its_url() {
 #[tokio::test]
 async fn nothing_is_written_while_the_clocks_are_far_apart() {
     let fake = fake();
-    let strict = SessionSettings { apart: chrono::TimeDelta::minutes(5), ..terms() };
+    let strict = SessionSettings { apart: chrono::TimeDelta::minutes(5), ..settings() };
     let mut session = Session::open(fake.client(), strict).await.unwrap();
     let failure = session.take_lease(Duration::ZERO).await.unwrap_err().to_string();
     assert!(failure.starts_with("the API server's clock and the local clock differ by "), "{failure}");

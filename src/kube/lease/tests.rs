@@ -4,7 +4,7 @@ use serde_json::json;
 use super::*;
 use crate::kube::{
     session::Session,
-    tests::{at, put_first, server, terms},
+    tests::{at, put_first, server, settings},
 };
 
 const PATH: &str = "/apis/coordination.k8s.io/v1/namespaces/ns/leases/noderotation";
@@ -147,10 +147,10 @@ async fn a_waiting_pass_takes_it_as_soon_as_it_is_free() {
 async fn a_waiting_pass_outlasts_the_hold_of_a_killed_one_but_not_a_second_hold() {
     let fake = server();
     take(&fake, "killed").await.unwrap();
-    let mut waiting = Session::begin(fake.client(), terms());
+    let mut waiting = Session::begin(fake.client(), settings());
     assert_eq!(waiting.take_lease(Duration::from_secs(2)).await, Ok(None));
 
-    let mut waiting = Session::begin(fake.client(), terms());
+    let mut waiting = Session::begin(fake.client(), settings());
     let another = async {
         tokio::time::sleep(Duration::from_secs(5)).await;
         clock(&fake, "2026-11-30T07:03:00Z");

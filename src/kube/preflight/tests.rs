@@ -3,11 +3,11 @@ use control_plane::memory::{ApiServer, Fault, refuse};
 use super::*;
 use crate::kube::{
     session::Session,
-    tests::{server, terms},
+    tests::{server, settings},
 };
 
 async fn open(fake: &ApiServer) -> Result<(), String> {
-    Session::open(fake.client(), terms()).await.map(drop).map_err(|error| error.to_string())
+    Session::open(fake.client(), settings()).await.map(drop).map_err(|error| error.to_string())
 }
 
 #[tokio::test]
@@ -51,8 +51,8 @@ async fn a_server_that_cannot_be_reached_is_reported_with_the_cause() {
 async fn a_server_without_a_date_leaves_the_local_clock() {
     let fake = server();
     fake.store(|store| store.now = None);
-    let session = Session::open(fake.client(), terms()).await.unwrap();
+    let session = Session::open(fake.client(), settings()).await.unwrap();
     assert!(!session.api.clock.is_of_server());
-    let session = Session::open(server().client(), terms()).await.unwrap();
+    let session = Session::open(server().client(), settings()).await.unwrap();
     assert!(session.api.clock.is_of_server());
 }

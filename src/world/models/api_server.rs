@@ -161,8 +161,8 @@ impl World {
             }
             Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, self.claim_events(reason).into_iter().collect())),
             Need::Query(query) => drop(facts.queries.insert(query.clone(), QueryResult::Empty)),
-            Need::Rehearsal(dry_run) => {
-                facts.rehearsals.insert(dry_run.clone(), Answer::Agreed { after: None });
+            Need::DryRun(dry_run) => {
+                facts.dry_runs.insert(dry_run.clone(), Answer::Agreed { after: None });
             }
         }
     }

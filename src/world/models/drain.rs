@@ -61,7 +61,9 @@ impl World {
 
     /// Whether the Pod's PDBs allow its eviction now.
     pub(super) fn may_evict(&self, id: u32) -> bool {
-        self.pods.get(&id).is_some_and(|pod| pod.phase == Phase::Ending || !self.budgets.reject_eviction(&pod.origin.budgets, &pod.object))
+        self.pods
+            .get(&id)
+            .is_some_and(|pod| pod.phase == Phase::Ending || !self.budgets.reject_eviction(&pod.template.budgets, &pod.object))
     }
 
     /// Evicts those Pods of a deleted host that can be evicted now, and terminates its instance once none is left.
@@ -118,7 +120,7 @@ impl World {
     /// Schedules the forced deletion of a host's Pods. As in Karpenter, each Pod's own grace period is over by `end`,
     /// the end of the node's.
     fn schedule_forced_deletions(&mut self, id: u32, end: Time) {
-        let long = |pod: u32| Some((pod, self.pods.get(&pod)?.origin.grace_period())).filter(|(_, period)| *period > GRACE_PERIOD);
+        let long = |pod: u32| Some((pod, self.pods.get(&pod)?.template.grace_period())).filter(|(_, period)| *period > GRACE_PERIOD);
         let early: Vec<(u32, i64)> = self.evicted_from(id).filter_map(long).collect();
         for (pod, period) in early {
             self.schedule_at(later(end, -seconds(period)), ScheduledEvent::ForcePod(pod));

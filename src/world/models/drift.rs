@@ -197,7 +197,8 @@ impl World {
             return Err("the node or one of its Pods is protected");
         }
         let mut wanted: Vec<u32> = host.pods.iter().filter(|pod| self.is_rescheduled(**pod)).chain(others).copied().collect();
-        wanted.sort_by_cached_key(|id| (Reverse(self.pods.get(id).map(|pod| (pod.origin.request.cpu, pod.origin.request.memory))), *id));
+        wanted
+            .sort_by_cached_key(|id| (Reverse(self.pods.get(id).map(|pod| (pod.template.request.cpu, pod.template.request.memory))), *id));
         let (mut planned, placed) = self.plan_nodes(wanted);
         // A Pod that waits for room in another NodePool doesn't block the command.
         let mut instances = self.instances_for(&planned).into_iter();

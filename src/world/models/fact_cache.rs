@@ -97,7 +97,7 @@ impl FactCache {
             events: _,
             claim_events: _,
             queries: _,
-            rehearsals: _,
+            dry_runs: _,
             failed: _,
         } = view.facts;
         self.facts =

@@ -70,7 +70,7 @@ impl World {
 
     /// Returns whether a stateful Pod that can run in this NodePool is pending.
     pub fn has_stranded_pod(&self, pool: usize) -> bool {
-        self.pending.iter().filter_map(|id| self.pods.get(id)).any(|pod| pod.origin.keeps_name() && pod.origin.pools.contains(&pool))
+        self.pending.iter().filter_map(|id| self.pods.get(id)).any(|pod| pod.template.keeps_name() && pod.template.pools.contains(&pool))
     }
 
     /// Changes `maxUnavailable` of a PodDisruptionBudget.

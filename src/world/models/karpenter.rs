@@ -277,7 +277,7 @@ impl World {
             || host.stage != LaunchStage::Ready
             || host.lost
             || !host.pods.is_empty()
-            || pending.any(|pod| pod.origin.pools.contains(&host.pool) && pod.origin.request.fits(host.room))
+            || pending.any(|pod| pod.template.pools.contains(&host.pool) && pod.template.request.fits(host.room))
             || is_static
             || is_protected()
         {

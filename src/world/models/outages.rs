@@ -20,7 +20,7 @@ impl World {
         let is_served = || workload.ready > 0 || self.workloads.iter().any(|other| other.ready > 0 && back_each_other_up(workload, other));
         if let Some(name) = workload.name.clone().filter(|_| !is_served()) {
             let outage = WorkloadOutage { at: self.now, claim: host.claim.clone(), workload: name, remedy: self.remedy(workload) };
-            self.pools[host.pool].gaps.push(outage);
+            self.pools[host.pool].outages.push(outage);
         }
     }
 

@@ -31,7 +31,7 @@ impl World {
             ignored: is_repelled || pinned_node(&object).is_some() || affinity.is_some_and(|affinity| pool.ignores(affinity)),
             home: claim_of(&object).and_then(|claim| self.host(claim)).map(|host| (host.pool, host.shape.clone())),
             is_replaced: false,
-            ..Pod::new(Owner::Placeholder(name.clone()), &self.origin(object.clone(), PodBehavior::default()))
+            ..Pod::new(Owner::Placeholder(name.clone()), &self.template(object.clone(), PodBehavior::default()))
         };
         self.view.placeholders.insert(name.clone(), object);
         let id = self.pods.push(pod);

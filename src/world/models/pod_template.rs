@@ -25,7 +25,7 @@ use crate::{
 #[derive(Debug)]
 pub struct PodTemplate {
     pub object: Shared<Pod>,
-    pub habits: PodBehavior,
+    pub behavior: PodBehavior,
     pub(super) request: Size,
     /// The indices of the PodDisruptionBudgets that select it.
     pub(super) budgets: Vec<usize>,
@@ -41,7 +41,7 @@ pub struct PodTemplate {
 
 impl PodTemplate {
     /// Creates a template whose PDBs, NodePools and volumes are not resolved yet.
-    pub(super) fn new(object: Shared<Pod>, habits: PodBehavior) -> Self {
+    pub(super) fn new(object: Shared<Pod>, behavior: PodBehavior) -> Self {
         let spreads = spread_keys(&object).any(|key| key == keys::HOSTNAME_LABEL);
         Self {
             request: Size::requested_by(&object),
@@ -51,7 +51,7 @@ impl PodTemplate {
             pools: Vec::new(),
             volumes: Vec::new(),
             object,
-            habits,
+            behavior,
         }
     }
 
@@ -95,7 +95,7 @@ impl PodTemplate {
     /// Whether two Pods have the same requests and scheduling constraints, so that a node that rejects one also rejects
     /// the other.
     pub(super) fn has_same_constraints(&self, other: &Self) -> bool {
-        let is_plain = |origin: &Self| !origin.is_exclusive && !has_volume(&origin.object);
+        let is_plain = |template: &Self| !template.is_exclusive && !has_volume(&template.object);
         let have_same_terms = |(one, other): (&PodSpec, &PodSpec)| {
             one.node_selector == other.node_selector && one.affinity == other.affinity && one.tolerations == other.tolerations
         };

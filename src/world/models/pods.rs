@@ -60,7 +60,7 @@ pub enum Phase {
 pub struct Pod {
     /// The current Pod object.
     pub object: Shared<Object>,
-    pub origin: Arc<PodTemplate>,
+    pub template: Arc<PodTemplate>,
     pub owner: Owner,
     /// The ID of the Pod's host. `None` while it is pending, or on a Node outside of NodePools.
     pub host: Option<u32>,
@@ -81,14 +81,14 @@ pub struct Pod {
 
 impl Pod {
     /// Creates a pending Pod from a template.
-    pub(super) fn new(owner: Owner, origin: &Arc<PodTemplate>) -> Self {
+    pub(super) fn new(owner: Owner, template: &Arc<PodTemplate>) -> Self {
         Self {
-            object: origin.object.clone(),
-            origin: Arc::clone(origin),
+            object: template.object.clone(),
+            template: Arc::clone(template),
             owner,
             host: None,
             phase: Phase::Pending,
-            is_replaced: !is_ownerless(&origin.object),
+            is_replaced: !is_ownerless(&template.object),
             zone: None,
             home: None,
             down_in: None,
@@ -117,7 +117,7 @@ impl Pod {
 impl World {
     /// Builds the template from which a Pod and its replacements are created, with the NodePools, volumes and PDBs that
     /// apply to it.
-    pub fn origin(&self, object: Shared<Object>, habits: PodBehavior) -> Arc<PodTemplate> {
+    pub fn template(&self, object: Shared<Object>, behavior: PodBehavior) -> Arc<PodTemplate> {
         let admits = |pool: &usize| {
             let name = &self.pools[*pool].name;
             placement_obstacle(&object, &[], |requirement| requirement.key != keys::NODEPOOL_LABEL || requirement.admits(Some(name)))
@@ -131,23 +131,23 @@ impl World {
         };
         let volumes = volume_claims(&object).filter_map(terms).collect();
         let budgets = self.budgets.selecting(&object);
-        Arc::new(PodTemplate { budgets, pools, volumes, ..PodTemplate::new(object, habits) })
+        Arc::new(PodTemplate { budgets, pools, volumes, ..PodTemplate::new(object, behavior) })
     }
 
     /// Returns the index of the workload that a Pod template belongs to, adding the workload if it is new.
-    pub(super) fn workload_of(&mut self, origin: &Arc<PodTemplate>) -> usize {
-        let name = workload::Workload::of(&origin.object);
+    pub(super) fn workload_of(&mut self, template: &Arc<PodTemplate>) -> usize {
+        let name = workload::Workload::of(&template.object);
         let next = self.workloads.len();
         let index = name.clone().map_or(next, |name| *self.workload_named.entry(name).or_insert(next));
         if index == next {
-            let moved_at = origin.object.metadata.annotation(keys::MOVED_AT).map(str::to_owned);
+            let moved_at = template.object.metadata.annotation(keys::MOVED_AT).map(str::to_owned);
             self.workloads.push(Workload {
                 name,
                 wanted: 0,
                 min_ready: 0,
                 ready: 0,
                 pods: BTreeSet::new(),
-                template: Arc::clone(origin),
+                template: Arc::clone(template),
                 is_refused: false,
                 moved_at,
             });
@@ -156,22 +156,22 @@ impl World {
     }
 
     /// Changes the desired replicas of a workload by `change`, and the expected Pods of its PDBs.
-    pub(super) fn change_desired_replicas(&mut self, workload: usize, origin: &PodTemplate, change: i32) {
+    pub(super) fn change_desired_replicas(&mut self, workload: usize, template: &PodTemplate, change: i32) {
         let wanted = &mut self.workloads[workload].wanted;
         *wanted = wanted.saturating_add_signed(change);
-        self.budgets.count(&origin.budgets, change, 0, self.now);
+        self.budgets.count(&template.budgets, change, 0, self.now);
     }
 
     /// Scales a workload up by one Pod, and returns the ID of the new Pod.
-    pub fn add_replica(&mut self, workload: usize, origin: &Arc<PodTemplate>) -> u32 {
-        self.change_desired_replicas(workload, origin, 1);
-        self.create_pod(workload, origin)
+    pub fn add_replica(&mut self, workload: usize, template: &Arc<PodTemplate>) -> u32 {
+        self.change_desired_replicas(workload, template, 1);
+        self.create_pod(workload, template)
     }
 
     /// Scales a workload down by terminating this Pod.
     pub fn remove_replica(&mut self, id: u32) {
-        let Some(Pod { owner: Owner::Workload(workload), origin, is_replaced: true, .. }) = self.pods.get(&id).cloned() else { return };
-        self.change_desired_replicas(workload, &origin, -1);
+        let Some(Pod { owner: Owner::Workload(workload), template, is_replaced: true, .. }) = self.pods.get(&id).cloned() else { return };
+        self.change_desired_replicas(workload, &template, -1);
         self.terminate_without_replacement(id);
     }
 
@@ -186,12 +186,12 @@ impl World {
     }
 
     /// Creates a pending Pod of a workload from a template, and returns its ID.
-    pub(super) fn create_pod(&mut self, workload: usize, origin: &Arc<PodTemplate>) -> u32 {
+    pub(super) fn create_pod(&mut self, workload: usize, template: &Arc<PodTemplate>) -> u32 {
         let serial = self.next_serial();
-        let mut pod = Pod::new(Owner::Workload(workload), origin);
+        let mut pod = Pod::new(Owner::Workload(workload), template);
         let object = &mut *pod.object;
         let meta = &mut object.metadata;
-        if let Some(owner) = meta.owner_references.first().filter(|_| !origin.keeps_name()) {
+        if let Some(owner) = meta.owner_references.first().filter(|_| !template.keeps_name()) {
             meta.name = format!("{}-{serial}", owner.name);
         }
         meta.uid = format!("pod-{serial}");
@@ -222,8 +222,8 @@ impl World {
         if self.workloads[workload].is_refused {
             return;
         }
-        let (origin, home, down_in) = (Arc::clone(&pod.origin), pod.home.clone(), pod.down_in.take());
-        let successor = self.create_pod(workload, &origin);
+        let (template, home, down_in) = (Arc::clone(&pod.template), pod.home.clone(), pod.down_in.take());
+        let successor = self.create_pod(workload, &template);
         if let Some(successor) = self.pods.get_mut(&successor) {
             successor.home = home;
             successor.down_in = down_in;
@@ -235,7 +235,7 @@ impl World {
     pub(super) fn assign_to_host(&mut self, id: u32, host: u32) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         pod.home = self.hosts.change(host, |host| {
-            host.used += pod.origin.request;
+            host.used += pod.template.request;
             host.pods.insert(id);
             (host.pool, host.shape.clone())
         });
@@ -259,7 +259,7 @@ impl World {
         }
         pod.object.spec.get_or_insert_default().node_name = node;
         pod.object.status.get_or_insert_default().start_time = Some(to_api(self.now));
-        let (delay, work) = (pool.draw(&pod.origin.habits.ready_after), pod.origin.habits.job);
+        let (delay, work) = (pool.draw(&pod.template.behavior.ready_after), pod.template.behavior.job);
         self.schedule_after(delay, ScheduledEvent::PodUp(id));
         if let Some(work) = work {
             self.schedule_after(work, ScheduledEvent::JobDone(id));
@@ -272,10 +272,10 @@ impl World {
             return;
         }
         let Some(pod) = self.pods.get_mut(&id).filter(|pod| pod.phase == Phase::Starting) else { return };
-        match (&pod.owner, pod.origin.habits.health) {
+        match (&pod.owner, pod.template.behavior.health) {
             (Owner::Placeholder(_), _) => self.placeholder_started(id),
             (Owner::Workload(_), Health::Sound) => self.become_ready(id),
-            (Owner::Workload(_), Health::Unready) => pod.set_status(pod.origin.object.status.clone().unwrap_or_default()),
+            (Owner::Workload(_), Health::Unready) => pod.set_status(pod.template.object.status.clone().unwrap_or_default()),
         }
     }
 
@@ -296,10 +296,10 @@ impl World {
 
     /// Adds `change` to the number of Ready Pods in the workload and the PDBs of the Pod `id`.
     pub(super) fn count_ready(&mut self, id: u32, change: i32) {
-        let Some(Pod { owner: Owner::Workload(workload), origin, .. }) = self.pods.get(&id) else { return };
+        let Some(Pod { owner: Owner::Workload(workload), template, .. }) = self.pods.get(&id) else { return };
         let ready = &mut self.workloads[*workload].ready;
         *ready = ready.saturating_add_signed(change);
-        self.budgets.count(&origin.budgets, 0, change, self.now);
+        self.budgets.count(&template.budgets, 0, change, self.now);
     }
 
     /// Removes a Pod that has run to completion. Its replacement is scheduled wherever there is room.
@@ -323,9 +323,9 @@ impl World {
             return;
         }
         let was = std::mem::replace(&mut pod.phase, Phase::Ending);
-        let origin = Arc::clone(&pod.origin);
+        let template = Arc::clone(&pod.template);
         if was != Phase::Ending {
-            pod.object.metadata.deletion_timestamp = Some(later(self.now, seconds(origin.habits.stop)));
+            pod.object.metadata.deletion_timestamp = Some(later(self.now, seconds(template.behavior.stop)));
             pod.set_status(pod_status("Running", false, self.now));
         }
         if let Some(pool) = pod.home.as_ref().map(|(pool, _)| *pool).filter(|_| matches!(was, Phase::Starting | Phase::Ready)) {
@@ -339,13 +339,13 @@ impl World {
             self.count_ready(id, -1);
             self.record_outage(id);
         }
-        if !origin.keeps_name() {
+        if !template.keeps_name() {
             self.create_replacement_pod(id);
         }
         if at_once {
             self.pod_gone(id);
         } else {
-            self.schedule_after(origin.habits.stop, ScheduledEvent::PodGone(id));
+            self.schedule_after(template.behavior.stop, ScheduledEvent::PodGone(id));
         }
     }
 
@@ -365,7 +365,7 @@ impl World {
         let Some(host) = pod.host.take() else { return };
         let takes_pods = self.hosts.change(host, |host| {
             host.pods.remove(&id);
-            host.used -= pod.origin.request;
+            host.used -= pod.template.request;
             host.takes_pods()
         });
         if takes_pods == Some(true) {

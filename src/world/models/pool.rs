@@ -11,8 +11,7 @@ use sha2::{Digest, Sha256};
 use super::shape::{InstanceType, Labels, Shape, WELL_KNOWN};
 use crate::{
     api::{karpenter::Node, shared::Shared, time::Time},
-    schedule::findings::Finding,
-    schedule::window::Occurrence,
+    schedule::{findings::Finding, window::Occurrence},
     world::{
         fleet::{Model, PoolSpec},
         history::{Condition, MostDown, Moved, WorkloadOutage, is_open},
@@ -35,7 +34,7 @@ pub struct Pool {
     pub most_down: MostDown,
     pub moved: Moved,
     /// The outages of workloads so far.
-    pub gaps: Vec<WorkloadOutage>,
+    pub outages: Vec<WorkloadOutage>,
     pub(super) model: Arc<Model>,
     /// The annotations with the hash of the template. Empty if no rule could notice them.
     pub(super) hash: Labels,
@@ -68,7 +67,7 @@ impl Pool {
             held: BTreeMap::new(),
             most_down: MostDown::default(),
             moved: Moved::default(),
-            gaps: Vec::new(),
+            outages: Vec::new(),
             model,
             hash: Labels::default(),
             shapes: Vec::new(),

@@ -39,7 +39,7 @@ impl World {
     /// Karpenter ignores preemption.
     pub(super) fn provision(&mut self) {
         self.provisioning = false;
-        let may_get_a_node = |id: &u32| self.pods.get(id).is_some_and(|pod| pod.origin.pools.iter().any(|pool| self.can_launch(*pool)));
+        let may_get_a_node = |id: &u32| self.pods.get(id).is_some_and(|pod| pod.template.pools.iter().any(|pool| self.can_launch(*pool)));
         let (planned, mut answered) = self.plan_nodes(self.pods_needing_nodes().filter(may_get_a_node).collect());
         let instances = self.instances_for(&planned);
         for (new, instance) in planned.into_iter().zip(instances) {
@@ -73,13 +73,13 @@ impl World {
         let mut last_of_owner: BTreeMap<&Owner, (&Pod, u32)> = BTreeMap::new();
         for id in wanted {
             let Some(pod) = self.pods.get(&id).filter(|pod| !pod.ignored) else { continue };
-            let request = pod.origin.request;
+            let request = pod.template.request;
             let fits = |id, host: &Host| {
                 let (sum, others) = taken.get(&id).map_or((Size::default(), &[][..]), |(sum, others)| (*sum, others));
                 request.fits(host.free() - sum) && self.may_run(pod, host) && !self.conflicts(pod, others)
             };
             let mut earlier = last.iter().chain(last_of_owner.get(&pod.owner));
-            let first = earlier.find(|(other, _)| other.origin.has_same_constraints(&pod.origin)).map_or(0, |(_, host)| *host);
+            let first = earlier.find(|(other, _)| other.template.has_same_constraints(&pod.template)).map_or(0, |(_, host)| *host);
             let fitting = self.pools_with_hosts_for(pod).filter_map(|pool| self.hosts.oldest(pool, request.cpu, first, fits)).min();
             last = Some((pod, fitting.unwrap_or(u32::MAX)));
             last_of_owner.extend(last.map(|last| (&pod.owner, last)));
@@ -104,7 +104,7 @@ impl World {
     /// NodePool is not added if that would exceed this NodePool's limits.
     fn join_within_limits(&self, planned: &mut [PlannedNode], index: usize, id: u32, pod: &Pod) -> bool {
         let has_limits = self.pools[planned[index].pool].spec.pool.spec.limits.is_some();
-        if !has_limits || pod.origin.pools.len() == 1 {
+        if !has_limits || pod.template.pools.len() == 1 {
             return self.add_to_planned_node(&mut planned[index], id, pod);
         }
         let mut grown = planned[index].clone();
@@ -122,8 +122,8 @@ impl World {
 
     /// Adds a Pod to a planned node if its size and constraints allow it, and returns whether it did.
     fn add_to_planned_node(&self, new: &mut PlannedNode, id: u32, pod: &Pod) -> bool {
-        let sum = new.sum + pod.origin.request;
-        if !pod.origin.pools.contains(&new.pool) || !self.is_offered(new.pool, &new.shape, sum) || self.conflicts(pod, &new.pods) {
+        let sum = new.sum + pod.template.request;
+        if !pod.template.pools.contains(&new.pool) || !self.is_offered(new.pool, &new.shape, sum) || self.conflicts(pod, &new.pods) {
             return false;
         }
         let likes = |pod: &Pod, shape: &Shape| {
@@ -144,12 +144,12 @@ impl World {
     /// Plans a new node for a Pod, in the highest-weight NodePool that suits it and has room beside the `planned`
     /// nodes. If none has room, plans it in the highest-weight one, where it will get no instance.
     fn new_node_for(&self, id: u32, pod: &Pod, planned: &mut Vec<PlannedNode>) -> Option<PlannedNode> {
-        let sum = pod.origin.request;
+        let sum = pod.template.request;
         let mut highest_weight = None;
-        for &pool in &pod.origin.pools {
+        for &pool in &pod.template.pools {
             let Some(shape) = self.shape_for(pod, pool).filter(|shape| self.is_offered(pool, shape, sum)) else { continue };
             planned.push(PlannedNode { pool, shape, sum, pods: vec![id] });
-            let is_taken = pod.origin.pools.len() == 1 || self.instances_for(planned).last().is_some_and(Option::is_some);
+            let is_taken = pod.template.pools.len() == 1 || self.instances_for(planned).last().is_some_and(Option::is_some);
             let new = planned.pop();
             if is_taken {
                 return new;
@@ -169,7 +169,7 @@ impl World {
         shape.conform_to(&pool.spec.pool);
         let zone =
             pod.zone.iter().map(|zone| LabelRequirement { key: keys::ZONE_LABEL, operator: "In", values: std::slice::from_ref(zone) });
-        let terms = pod.origin.volumes.iter().filter_map(|terms| terms.first());
+        let terms = pod.template.volumes.iter().filter_map(|terms| terms.first());
         let of_volumes = terms.flat_map(|term| term.match_expressions.iter().flatten()).map(label_requirement);
         for requirement in preferred(&pod.object).chain(required(&pod.object)).chain(of_volumes).chain(zone) {
             shape.satisfy(&requirement, &pool.spec.pool);
@@ -180,8 +180,8 @@ impl World {
     /// Whether a Pod could run on a new node of this NodePool with the labels of `shape`.
     fn suits(&self, pod: &Pod, pool: usize, shape: &Shape) -> bool {
         pod.zone.as_ref().is_none_or(|zone| shape.zone() == Some(zone))
-            && pod.origin.allows_name(&String::new())
-            && pod.origin.can_run_on(&shape.of_node, &self.pools[pool].spec.pool.spec.template.spec.taints)
+            && pod.template.allows_name(&String::new())
+            && pod.template.can_run_on(&shape.of_node, &self.pools[pool].spec.pool.spec.template.spec.taints)
     }
 
     /// Returns the NodePool's instance sizes that fit the requests `sum` plus the DaemonSets, smallest first.
@@ -211,7 +211,7 @@ impl World {
     /// Launches a planned node, in a random zone if its Pods allow any, and returns the ID of its host.
     pub(super) fn launch(&mut self, new: &PlannedNode, capacity: Size) -> u32 {
         let mut shape = new.shape.clone();
-        let is_free = self.planned_pods(new).all(|pod| pod.zone.is_none() && !pod.origin.has_zone_constraint());
+        let is_free = self.planned_pods(new).all(|pod| pod.zone.is_none() && !pod.template.has_zone_constraint());
         let is_for_placeholder =
             self.planned_pods(new).any(|pod| required(&pod.object).any(|requirement| requirement.key == keys::SURGE_FOR));
         let pool = &mut self.pools[new.pool];
@@ -289,7 +289,7 @@ impl World {
 
     /// Returns whether no NodePool would launch a node with labels that suit this Pod.
     pub(super) fn fits_no_new_node(&self, pod: &Pod) -> bool {
-        pod.origin.pools.iter().all(|pool| self.shape_for(pod, *pool).is_none())
+        pod.template.pools.iter().all(|pool| self.shape_for(pod, *pool).is_none())
     }
 
     /// Returns whether Karpenter plans capacity for this Pod if its node is leaving. It doesn't for a Pod that is
@@ -297,7 +297,7 @@ impl World {
     pub(super) fn is_rescheduled(&self, id: u32) -> bool {
         let Some(pod) = self.pods.get(&id).filter(|pod| !pod.is_placeholder()) else { return false };
         matches!(pod.phase, Phase::Starting | Phase::Ready)
-            && !self.budgets.block_permanently(&pod.origin.budgets)
+            && !self.budgets.block_permanently(&pod.template.budgets)
             && self.protection(id).is_none()
     }
 }

@@ -27,12 +27,12 @@ impl World {
             let mut refused: Option<Arc<PodTemplate>> = None;
             pending.retain(|&id| {
                 let Some(pod) = self.pods.get(&id).filter(|pod| pod.phase == Phase::Pending) else { return false };
-                if refused.as_ref().is_some_and(|refused| refused.has_same_constraints(&pod.origin)) {
+                if refused.as_ref().is_some_and(|refused| refused.has_same_constraints(&pod.template)) {
                     return true;
                 }
-                let (preempts, origin) = (!pod.is_placeholder(), Arc::clone(&pod.origin));
+                let (preempts, template) = (!pod.is_placeholder(), Arc::clone(&pod.template));
                 let host = self.best_host(id).or_else(|| if preempts { self.preempt(id) } else { None });
-                refused = host.is_none().then_some(origin);
+                refused = host.is_none().then_some(template);
                 host.inspect(|host| self.bind(id, *host)).is_none()
             });
             pending.append(&mut self.pending);
@@ -45,13 +45,13 @@ impl World {
     fn best_host(&self, id: u32) -> Option<u32> {
         let pod = self.pods.get(&id)?;
         let is_sibling = |other: &&u32| self.pods.get(other).is_some_and(|other| other.owner == pod.owner && other.phase != Phase::Ending);
-        let siblings = |host: &Host| if pod.origin.spreads { host.pods.iter().filter(is_sibling).count() } else { 0 };
+        let siblings = |host: &Host| if pod.template.spreads { host.pods.iter().filter(is_sibling).count() } else { 0 };
         if let Some(attracting) = self.attracting_host(pod) {
             return Some(attracting);
         }
         let mut best = None;
         for pool in self.pools_with_hosts_for(pod) {
-            for (id, host) in self.hosts.open(pool, pod.origin.request.cpu).filter(|(_, host)| self.is_room(host, pod)) {
+            for (id, host) in self.hosts.open(pool, pod.template.request.cpu).filter(|(_, host)| self.is_room(host, pod)) {
                 let siblings = siblings(host);
                 let rank = (host.avoided, siblings, Reverse(host.free().cpu), id);
                 best = Some(best.map_or(rank, |best| rank.min(best)));
@@ -66,7 +66,7 @@ impl World {
 
     /// Returns the NodePools in which it is worth trying the Pod on each host.
     pub(super) fn pools_with_hosts_for(&self, pod: &Pod) -> impl Iterator<Item = usize> {
-        pod.origin.pools.iter().copied().filter(|pool| !self.hosts.repel(*pool, &pod.origin.object))
+        pod.template.pools.iter().copied().filter(|pool| !self.hosts.repel(*pool, &pod.template.object))
     }
 
     /// Returns an untainted host with room for the Pod, whose placeholder has a preferred affinity to it.
@@ -89,8 +89,8 @@ impl World {
         let victim = self.placeholders.values().find_map(|victim| {
             let other = self.pods.get(victim)?;
             let (host_id, host) = (other.host?, self.hosts.get(other.host?)?);
-            let room = host.free() + other.origin.request;
-            (host.takes_pods() && pod.origin.request.fits(room) && self.may_run(pod, host)).then_some((*victim, host_id))
+            let room = host.free() + other.template.request;
+            (host.takes_pods() && pod.template.request.fits(room) && self.may_run(pod, host)).then_some((*victim, host_id))
         });
         let (victim, host) = victim?;
         self.end_pod(victim, true);
@@ -100,21 +100,21 @@ impl World {
     /// Whether the Pod could be scheduled on the host now: the host is schedulable, has room, and meets the Pod's
     /// constraints.
     fn is_room(&self, host: &Host, pod: &Pod) -> bool {
-        host.takes_pods() && pod.origin.request.fits(host.free()) && self.may_run(pod, host)
+        host.takes_pods() && pod.template.request.fits(host.free()) && self.may_run(pod, host)
     }
 
     /// Returns whether a host's labels, taints, zone and Pods allow a Pod and its volumes. Resources are not checked.
     pub(super) fn may_run(&self, pod: &Pod, host: &Host) -> bool {
         pod.zone.as_ref().is_none_or(|zone| host.shape.zone() == Some(zone))
             && (!pod.is_placeholder() || pinned_node(&pod.object).is_none_or(|node| node == host.node))
-            && pod.origin.allows_name(&host.node)
-            && pod.origin.can_run_on(&host.labels, &host.taints)
+            && pod.template.allows_name(&host.node)
+            && pod.template.can_run_on(&host.labels, &host.taints)
             && !self.conflicts(pod, &host.pods)
     }
 
     /// Whether host ports or anti-affinity keep a Pod from sharing a node with any of the Pods `others`.
     pub(super) fn conflicts<'p>(&self, pod: &Pod, others: impl IntoIterator<Item = &'p u32>) -> bool {
         let mut others = others.into_iter().filter_map(|other| self.pods.get(other));
-        others.any(|other| (pod.origin.is_exclusive || other.origin.is_exclusive) && conflict(&pod.object, &other.object).is_some())
+        others.any(|other| (pod.template.is_exclusive || other.template.is_exclusive) && conflict(&pod.object, &other.object).is_some())
     }
 }

@@ -149,12 +149,12 @@ impl World {
     /// Adds a Pod from a real cluster or a dump to its workload and its node, in its current phase.
     fn add_given_pod(&mut self, given: &GivenPod) {
         let object = &given.object;
-        let origin = self.origin(object.clone(), given.habits.clone());
-        let workload = self.workload_of(&origin);
-        let mut pod = Pod::new(Owner::Workload(workload), &origin);
-        pod.is_replaced &= !object.metadata.is_deleting() || origin.keeps_name();
+        let template = self.template(object.clone(), given.behavior.clone());
+        let workload = self.workload_of(&template);
+        let mut pod = Pod::new(Owner::Workload(workload), &template);
+        pod.is_replaced &= !object.metadata.is_deleting() || template.keeps_name();
         if pod.is_replaced || !object.metadata.is_deleting() {
-            self.change_desired_replicas(workload, &origin, 1);
+            self.change_desired_replicas(workload, &template, 1);
         }
         let id = self.pods.push(pod);
         self.workloads[workload].pods.insert(id);
@@ -164,7 +164,7 @@ impl World {
             (None, Some(node)) => drop(Arc::make_mut(&mut self.other_nodes).entry(node.into()).or_default()),
             (None, None) => {}
         }
-        let phase = match (object.metadata.deletion_timestamp, node_of(object), origin.habits.health) {
+        let phase = match (object.metadata.deletion_timestamp, node_of(object), template.behavior.health) {
             (Some(end), ..) => {
                 self.schedule_at(end.max(later(self.now, seconds(1))), ScheduledEvent::PodGone(id));
                 Phase::Ending
@@ -182,7 +182,7 @@ impl World {
                 Phase::Ready
             }
             (None, Some(_), _) => {
-                self.schedule_after(*origin.habits.ready_after.end(), ScheduledEvent::PodUp(id));
+                self.schedule_after(*template.behavior.ready_after.end(), ScheduledEvent::PodUp(id));
                 Phase::Starting
             }
         };
@@ -214,16 +214,16 @@ impl World {
             nodes.iter().for_each(|node| self.label_node(node, label));
         }
         let object = self.pools[pool].spec.pool.clone();
-        let mut origin = self.origin(spec.pod(&object, 0).into(), spec.habits());
-        let workload = self.workload_of(&origin);
+        let mut template = self.template(spec.pod(&object, 0).into(), spec.behavior());
+        let workload = self.workload_of(&template);
         self.workloads[workload].min_ready = spec.min_ready;
         // Onto one host after another, as the scheduler's spreading would in the long run.
         let mut turn = hosts.iter().copied().cycle().skip(usize::try_from(self.next_serial()).unwrap_or_default() % hosts.len().max(1));
         for ordinal in 0..spec.replicas {
             if spec.sticky {
-                origin = self.origin(spec.pod(&object, ordinal).into(), spec.habits());
+                template = self.template(spec.pod(&object, ordinal).into(), spec.behavior());
             }
-            let id = self.add_replica(workload, &origin);
+            let id = self.add_replica(workload, &template);
             let given = nodes.get(ordinal as usize).and_then(|node| self.host_of.get(node).copied());
             if let Some(host) = given.or_else(|| turn.by_ref().take(hosts.len()).find(|host| self.is_room_on(*host, id))) {
                 self.pending.pop();

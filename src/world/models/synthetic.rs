@@ -77,7 +77,7 @@ impl WorkloadSpec {
     }
 
     /// Returns the simulated start, shutdown and run times of the workload's Pods.
-    pub fn habits(&self) -> PodBehavior {
+    pub fn behavior(&self) -> PodBehavior {
         PodBehavior { ready_after: self.ready_after.clone(), stop: self.grace, job: self.job, health: Health::Sound }
     }
 

@@ -60,7 +60,8 @@ pub struct Forecast {
     /// The result of a template change under each drift setting. Empty unless this was requested.
     pub drift: Vec<Drifted>,
     /// Each workload that has an outage, with or without noderotation.
-    pub gaps: Vec<WorkloadOutages>,
+    #[serde(rename = "gaps")]
+    pub outages: Vec<WorkloadOutages>,
     /// The time zone for display: that of the first window.
     #[serde(skip)]
     pub zone: Zone,
@@ -145,10 +146,10 @@ pub struct PoolForecast {
     pub held: BTreeMap<String, String>,
     /// The outages of workloads with noderotation.
     #[serde(skip)]
-    pub gaps: Vec<WorkloadOutage>,
+    pub outages: Vec<WorkloadOutage>,
     /// The outages of workloads without noderotation.
     #[serde(skip)]
-    pub gaps_without: Vec<WorkloadOutage>,
+    pub outages_without: Vec<WorkloadOutage>,
     /// Whether its nodes have no maximum lifetime, and its own disruption budgets limit AMI updates to the windows.
     #[serde(skip)]
     pub needs_no_passes: bool,
@@ -173,7 +174,7 @@ pub struct Fate {
     pub moved: Moved,
     /// The numbers of outages inside and outside the windows.
     #[serde(flatten)]
-    pub gaps: OutageCounts,
+    pub outages: OutageCounts,
     pub expired: usize,
     /// How many of the expired nodes expired before the first window opened, which no policy can prevent.
     pub expired_before_first_window: usize,
@@ -206,7 +207,7 @@ impl Forecast {
             lacks_pods: scenario.given.lacks_pods,
             left_out: scenario.given.left_out.clone(),
             is_example: false,
-            gaps: outages::by_workload(forecasts.iter().map(|pool| (&pool.windows[..], [&pool.gaps[..], &pool.gaps_without]))),
+            outages: outages::by_workload(forecasts.iter().map(|pool| (&pool.windows[..], [&pool.outages[..], &pool.outages_without]))),
             pools: forecasts,
             timeline,
             timeline_without,
@@ -298,8 +299,8 @@ impl PoolForecast {
                 verdict::lifetimes(rule, &with.history, scenario.until).into_values().map(|life| life.end - life.start).max()
             }),
             conditions,
-            gaps: with.gaps,
-            gaps_without: without.gaps,
+            outages: with.outages,
+            outages_without: without.outages,
             needs_no_passes: never_ends && budgets::keep_drift_in(pool.unchanged.as_ref().unwrap_or(&pool.pool), open, span()),
             has_leaving_nodes: pool.given.iter().any(|given| given.claim.is_leaving()),
             verdict,
@@ -312,8 +313,8 @@ impl PoolForecast {
 impl Fate {
     /// Totals one simulated run of a NodePool that starts with `nodes` nodes at `from`, and has the windows `open`.
     pub(super) fn from_run(played: &Played, open: &[Occurrence], from: Time, nodes: usize) -> Self {
-        let gaps = OutageCounts::of(&played.gaps, open);
-        let mut fate = Self { moved: played.moved, gaps, most_down: played.most_down, most_nodes: nodes, ..Self::default() };
+        let outages = OutageCounts::of(&played.outages, open);
+        let mut fate = Self { moved: played.moved, outages, most_down: played.most_down, most_nodes: nodes, ..Self::default() };
         let first = open.first().map(|first| first.start).filter(|first| *first > from);
         let mut count = nodes;
         let mut known: BTreeSet<&str> = BTreeSet::new();

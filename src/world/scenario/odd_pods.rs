@@ -188,7 +188,7 @@ impl Cluster for AsGiven {
         unreachable!("a look writes nothing")
     }
 
-    async fn tell(&self, _: &[Notice]) {}
+    async fn publish(&self, _: &[Notice]) {}
 
     async fn write_status(&self, _: &str, _: &str, _: &Value) -> Result<(), Failure> {
         Ok(())

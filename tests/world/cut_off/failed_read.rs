@@ -37,7 +37,7 @@ impl<F: Fn(&Need) -> Option<Unread>> Cluster for Faulty<'_, F> {
         self.night.apply(effect).await
     }
 
-    async fn tell(&self, _: &[Notice]) {}
+    async fn publish(&self, _: &[Notice]) {}
 
     async fn write_status(&self, _: &str, _: &str, _: &Value) -> Result<(), Failure> {
         Ok(())

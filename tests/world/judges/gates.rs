@@ -55,13 +55,13 @@ fn is_requested_repair(read: &Snapshot, pool: &Pool, claim: &str) -> bool {
 fn karpenter_begins_nothing(history: &History) -> Ruling {
     for (command, read) in history.watched_commands() {
         let Some(pool) = read.pool(command.pool.name()) else { continue };
-        if command.origin == Origin::Drift && (history.is_forged || !pool.holds_drift()) {
+        if command.template == Origin::Drift && (history.is_forged || !pool.holds_drift()) {
             continue;
         }
         let now = command.cluster.now;
         let at = later(now, -history.cadence).max(read.now);
         if let Some(gate) = closed_gate(history, pool, at).or(failure_pause(pool, command.claim, at)) {
-            return Err(format!("{now}: Karpenter begins with {} ({:?}) behind the gate {gate}", command.claim, command.origin));
+            return Err(format!("{now}: Karpenter begins with {} ({:?}) behind the gate {gate}", command.claim, command.template));
         }
     }
     Ok(())

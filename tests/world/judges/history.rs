@@ -127,7 +127,7 @@ pub enum StartKind {
 /// A command that Karpenter has begun for us.
 pub struct Command<'a> {
     pub claim: &'a str,
-    pub origin: Origin,
+    pub template: Origin,
     /// The first moment that shows it, with the cluster and the pool at that moment.
     pub moment: usize,
     pub cluster: &'a Snapshot,
@@ -255,7 +255,7 @@ impl History {
                 let begun = |pool: &Pool, claim| command_begun(pool.claim(claim)?);
                 let before = pair[0].cluster.pool(pool.name());
                 let new = pool.commands.iter().filter(|(claim, _)| before.and_then(|before| begun(before, claim)) != begun(pool, claim));
-                found.extend(new.map(|(claim, origin)| Command { claim, origin: *origin, moment, cluster, pool }));
+                found.extend(new.map(|(claim, template)| Command { claim, template: *template, moment, cluster, pool }));
             }
         }
         found
@@ -287,12 +287,12 @@ fn commands<'a>(before: Option<&'a Pool>, pool: &'a Pool) -> impl Iterator<Item 
     pool.claims().filter_map(move |claim| {
         let name = &claim.metadata.name;
         let begun = command_begun(claim)?;
-        let origin = match before.filter(|before| before.claim(name).and_then(command_begun) == Some(begun)) {
+        let template = match before.filter(|before| before.claim(name).and_then(command_begun) == Some(begun)) {
             Some(before) => *before.commands.get(name)?,
             None if claim.is_marked() => Origin::Mark,
             None => pool.holds_drift().then_some(Origin::Drift)?,
         };
-        Some((name.clone(), origin))
+        Some((name.clone(), template))
     })
 }
 

@@ -84,7 +84,7 @@ fn starts_fit_max_in_flight(history: &History, pass: &Pass) -> Ruling {
 
 /// Pools can't agree between two passes. So `--max-in-flight` binds drift once a pass has found no place left.
 fn drift_fits_both(history: &History) -> Ruling {
-    for (command, cluster_read) in history.watched_commands().into_iter().filter(|(command, _)| command.origin == Origin::Drift) {
+    for (command, cluster_read) in history.watched_commands().into_iter().filter(|(command, _)| command.template == Origin::Drift) {
         let Some(read) = cluster_read.pool(command.pool.name()).filter(|pool| pool.holds_drift()) else { continue };
         let now = command.cluster.now;
         let mut begun = command.pool.flights_by_karpenter();

@@ -106,7 +106,7 @@ impl Snapshot {
             Some(Service { name: workload.name.clone()?, wanted: workload.wanted as usize, moved_at: workload.moved_at.clone(), pods })
         });
         let unnamed = world.workloads.iter().filter(|workload| workload.name.is_none()).flat_map(|workload| &workload.pods);
-        let (jobs, others) = unnamed.map(|id| Replica::of(world, *id)).partition(|pod| world.pods[&pod.id].origin.habits.job.is_some());
+        let (jobs, others) = unnamed.map(|id| Replica::of(world, *id)).partition(|pod| world.pods[&pod.id].template.behavior.job.is_some());
         let exhausted = world.budgets(NAMESPACE).filter(|pdb| pdb.status.as_ref().is_some_and(|status| status.disruptions_allowed == 0));
         let exhausted_pdbs = exhausted.filter_map(|pdb| pdb.metadata.name.clone()).collect();
         Self { now: world.now, pools, services: services.collect(), jobs, others, exhausted_pdbs, is_incident: false }
@@ -151,7 +151,7 @@ impl Replica {
             is_starting: pod.phase == Phase::Starting,
             is_ending: pod.phase == Phase::Ending,
             is_on_bad_image: pod.phase == Phase::Starting && world.is_on_bad_image(id),
-            finishes_at: pod.origin.habits.job.zip(started).map(|(work, started)| from_api(started) + TimeDelta::seconds(work)),
+            finishes_at: pod.template.behavior.job.zip(started).map(|(work, started)| from_api(started) + TimeDelta::seconds(work)),
         }
     }
 

@@ -11,7 +11,7 @@ use super::{
 };
 
 pub fn drift_ends_soon_after_the_last_pass(history: &History) -> Ruling {
-    for command in history.unwatched_commands().iter().filter(|command| command.origin == Origin::Drift) {
+    for command in history.unwatched_commands().iter().filter(|command| command.template == Origin::Drift) {
         let object = &command.pool.object;
         if history.is_forged || !budget::has_ours(object) || budget::obstacle(object).is_some() {
             continue;

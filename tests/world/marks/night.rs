@@ -229,7 +229,7 @@ impl Cluster for Night {
         Ok(outcome)
     }
 
-    async fn tell(&self, notices: &[Notice]) {
+    async fn publish(&self, notices: &[Notice]) {
         self.notices.borrow_mut().extend_from_slice(notices);
     }
 

@@ -239,9 +239,9 @@ fn a_workload_with_one_pod_is_listed_and_moves_without_an_outage_once_it_has_opt
         forecast(&[pool("web", &life(), [300]), single, budget("maxUnavailable", 0)], flags)
     };
     let evicted = fleet(json!({}), "3 --rollouts");
-    assert_eq!(evicted.gaps[0].name, "api");
+    assert_eq!(evicted.outages[0].name, "api");
     let moving = fleet(json!({"noderotation.io/move": "rollout"}), "3 --rollouts");
-    assert_eq!(moving.gaps[0].with.all(), 0);
+    assert_eq!(moving.outages[0].with.all(), 0);
     let fate =
         |forecast: Forecast| (forecast.pools[0].with.most_down.inside, forecast.pools[0].with.forced, forecast.pools[0].outcomes.success);
     assert_eq!([evicted, moving].map(fate), [(1, 1, 1), (0, 0, 1)]);

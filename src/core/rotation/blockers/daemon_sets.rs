@@ -72,7 +72,7 @@ pub fn override_reason(
         let has_waited = match urgency {
             Urgency::Requested | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair | Urgency::TwoWindows => true,
             // The canary tests the AMI for all other nodes.
-            Urgency::Backlog => !verdict.needs_canary() && context.now - started >= context.derivation.provisioning_estimate(),
+            Urgency::LastMoment => !verdict.needs_canary() && context.now - started >= context.derivation.provisioning_estimate(),
             Urgency::LastChance | Urgency::LastAttempt => is_ending || new_nodes::is_ready_for(context, new, settings.settle_timeout),
         };
         if has_waited && overrides::has_urgency(context, claim, urgency)? {

@@ -7,9 +7,8 @@
 
 use chrono::TimeDelta;
 
-use super::{
-    pods::{self, Drainer},
-    urgency,
+use super::pods::{
+    Drainer, {self},
 };
 use crate::{
     api::{
@@ -17,7 +16,7 @@ use crate::{
         keys,
         time::{Time, later},
     },
-    rotation::context::PoolContext,
+    rotation::{context::PoolContext, deadline},
 };
 
 /// How long a node stays cordoned for its Jobs, if the window doesn't close first.
@@ -52,7 +51,7 @@ pub fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> 
         true => later(due_at, TimeDelta::days(1)),
         false => context.schedule.open_from(due_at).next()?.end,
     };
-    let is_last_chance = urgency::is_last_chance(context, claim);
+    let is_last_chance = deadline::is_last_chance(context, claim);
     let from = if is_last_chance { context.now } else { first_window_end.max(context.now) };
     let has_half_left = context.window().is_some_and(|window| context.now - window.start < window.end - context.now);
     Some(Outlook {

@@ -3,8 +3,10 @@
 
 use super::{
     pinned_pods,
-    pods::{self, Drainer},
-    ready_replicas, urgency,
+    pods::{
+        Drainer, {self},
+    },
+    ready_replicas,
 };
 use crate::{
     api::{
@@ -16,6 +18,7 @@ use crate::{
         blocker::Blocker,
         blocker_table::{Shown, Then, Urgency},
         context::PoolContext,
+        deadline,
     },
     view::Missing,
 };
@@ -35,7 +38,7 @@ pub fn has_come(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Mi
 
 /// Whether this node has no time for an attempt that fails: it is in its last one, or at its last moment.
 pub fn must_succeed(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    Ok(urgency::is_last_attempt(context, claim) || has_come(context, claim)?)
+    Ok(deadline::is_last_attempt(context, claim) || has_come(context, claim)?)
 }
 
 /// Whether the remaining windows are only just enough to replace more than `few` due nodes before `maxAge`, and fewer than

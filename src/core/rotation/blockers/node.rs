@@ -2,11 +2,15 @@
 //! overridden.
 
 use super::{
-    jobs::{self, Outlook},
+    jobs::{
+        Outlook, {self},
+    },
     last_resort::{LastResort, Loss},
     overrides, pinned_pods,
-    pods::{self, Drainer},
-    ready_replicas, rejected, unrecovered_workloads, urgency,
+    pods::{
+        Drainer, {self},
+    },
+    ready_replicas, rejected, unrecovered_workloads,
 };
 use crate::{
     api::{
@@ -20,6 +24,7 @@ use crate::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind, Check, Shown, Then, Urgency},
         context::{LookAhead, PoolContext},
+        deadline,
         notice::{Explains, NODE_OF_CLAIM, Notice},
         recovery::repair,
         rollouts,
@@ -30,7 +35,7 @@ use crate::{
 /// The number of candidates whose Pods and PDBs a preview reads.
 pub const BATCH_SIZE: usize = 20;
 
-const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Services];
+const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Replicas];
 
 /// A hold, and whether it is overridden now.
 struct EvaluatedHold {
@@ -78,7 +83,7 @@ pub fn against_drift<'a>(context: &PoolContext<'_>, drifted: &[&'a NodeClaim]) -
     let each = |check| Missing::all(drifted.iter().map(|claim| Ok(run_check(context, claim, check, Act::OpenDrift)?.pop())));
     let checks = CHECKS.into_iter().filter(|check| check.may_stop(Act::OpenDrift));
     let found = Missing::all(checks.map(|check| match check {
-        Check::Rollouts | Check::Pods | Check::Services => each(check),
+        Check::Rollouts | Check::Pods | Check::Replicas => each(check),
         Check::Workloads => unrecovered_workloads::holds_of_all(context, drifted),
     }))?;
     let first = |index: usize| found.iter().filter_map(|holds| holds[index].clone()).find(|hold| hold.stops(Act::OpenDrift));
@@ -118,7 +123,7 @@ pub fn all_holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Resu
 /// Runs one check on the node, and returns the holds that it finds.
 fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
     let hold = match check {
-        Check::Services => {
+        Check::Replicas => {
             let (pinned, of_replicas) = Missing::both(pinned_pods::hold(context, claim), ready_replicas::find_holds(context, claim))?;
             return Ok(pinned.into_iter().chain(of_replicas).collect());
         }
@@ -251,7 +256,7 @@ fn may_expire_for_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Bloc
 
 /// Returns from when the node's last chance overrides the hold, or `None` if that is never in time.
 fn overridden_from(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Time> {
-    let Some(Loss::Jobs { until }) = Loss::of(hold) else { return urgency::last_chance(context, claim) };
+    let Some(Loss::Jobs { until }) = Loss::of(hold) else { return deadline::last_chance(context, claim) };
     let opens = context.schedule.open_from(until).next()?.start;
     (opens <= context.rules().start_before_expiry(claim)?).then_some(opens)
 }
@@ -315,7 +320,9 @@ fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blo
             format!("; this one is left to expire, unless you run `noderotation rotate {}`", claim.metadata.name)
         }
         [.., Urgency::TwoWindows] if claim.deadline().is_none() => "; this one is replaced once it has been due for two windows".into(),
-        urgencies if urgencies.contains(&Urgency::Backlog) && !urgencies.contains(&Urgency::LastChance) && claim.deadline().is_some() => {
+        urgencies
+            if urgencies.contains(&Urgency::LastMoment) && !urgencies.contains(&Urgency::LastChance) && claim.deadline().is_some() =>
+        {
             "; this one is replaced at the last moment before it expires".into()
         }
         _ => match overridden_from(context, claim, hold) {
@@ -337,7 +344,7 @@ pub fn advice(hold: &Blocker) -> String {
             keys::STANDBY
         ),
         (None, Some(Check::Rollouts)) => "Fix the Deployment",
-        (None, Some(Check::Workloads | Check::Services)) => "Fix the unavailable Pod",
+        (None, Some(Check::Workloads | Check::Replicas)) => "Fix the unavailable Pod",
         (None, Some(Check::Pods) | None) => return String::new(),
     };
     format!(" {remedy}.")

@@ -1,12 +1,13 @@
 //! Decides whether a node is urgent enough to override a blocker, and builds the Event that reports the override.
 
-use super::{last_moment, urgency};
+use super::last_moment;
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys},
     rotation::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
         context::PoolContext,
+        deadline,
         notice::{Explains, Notice},
         state::Stage,
     },
@@ -31,10 +32,10 @@ pub fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgenc
         Urgency::RequestedSinceFailure => is_requested_since_failure(context, claim),
         Urgency::RequestedForRepair => is_requested_for_repair(context, claim),
         _ if is_in_one_off_window(context) && !started_in_regular_window(context, claim) => false,
-        Urgency::LastChance => urgency::is_last_chance(context, claim),
-        Urgency::Backlog => last_moment::has_come(context, claim)?,
-        Urgency::TwoWindows => urgency::has_waited_two_windows(context, claim),
-        Urgency::LastAttempt => urgency::is_last_attempt(context, claim),
+        Urgency::LastChance => deadline::is_last_chance(context, claim),
+        Urgency::LastMoment => last_moment::has_come(context, claim)?,
+        Urgency::TwoWindows => deadline::has_waited_two_windows(context, claim),
+        Urgency::LastAttempt => deadline::is_last_attempt(context, claim),
     })
 }
 
@@ -69,7 +70,7 @@ fn started_in_regular_window(context: &PoolContext<'_>, claim: &NodeClaim) -> bo
 pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
     let why = match urgency {
         Urgency::Requested | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair => "a user requested it",
-        Urgency::LastChance | Urgency::Backlog => "it would otherwise risk expiring",
+        Urgency::LastChance | Urgency::LastMoment => "it would otherwise risk expiring",
         Urgency::TwoWindows => "it never expires and has been due for two windows",
         Urgency::LastAttempt => "a retry would be too late for its expiration",
     };

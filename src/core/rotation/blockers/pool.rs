@@ -34,7 +34,7 @@ pub fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result<PoolSt
         state.deferred.0.insert(need);
     }
     let mut of_each_node = Blockers::default();
-    let ends_at_last_moment = |gate: &Blocker| gate.kind.overridden_by().contains(&Urgency::Backlog);
+    let ends_at_last_moment = |gate: &Blocker| gate.kind.overridden_by().contains(&Urgency::LastMoment);
     if paused.iter().chain(&bad_nodes).any(ends_at_last_moment) && overrides::is_any_out_of_time(context)? {
         of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take_if(|gate| ends_at_last_moment(gate))));
     }

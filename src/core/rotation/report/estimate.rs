@@ -28,8 +28,9 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
-        blockers::{overrides, rollout_stop, urgency::last_chance},
+        blockers::{overrides, rollout_stop},
         context::{Config, PoolContext, Schedules},
+        deadline::last_chance,
         records::Records,
         recovery::{progress, repair},
         step::{Assessment, Drift, InFlight},
@@ -102,7 +103,7 @@ pub enum Obstacle {
 
 /// The estimate for one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Node {
+pub struct NodeEstimate {
     pub claim: String,
     pub node: Option<String>,
     pub created: Time,
@@ -117,9 +118,9 @@ pub struct Node {
 
 /// The estimate for all nodes of a NodePool.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Forecast {
+pub struct Estimate {
     /// The nodes, in the order in which they are replaced or expire.
-    pub nodes: Vec<Node>,
+    pub nodes: Vec<NodeEstimate>,
     /// The expected length of one rotation.
     pub rotation: TimeDelta,
 }
@@ -149,14 +150,14 @@ impl Fate {
     }
 }
 
-impl Forecast {
+impl Estimate {
     /// Returns the node whose rotation starts next and its time, apart from those that wait for their last chance.
-    pub fn next_start(&self) -> Option<(&Node, Time)> {
+    pub fn next_start(&self) -> Option<(&NodeEstimate, Time)> {
         self.nodes.iter().find_map(|node| if let Fate::Replaced(at) = node.fate { Some((node, at)) } else { None })
     }
 }
 
-impl Node {
+impl NodeEstimate {
     /// Returns what blocks the node's drain, if the drain is stuck.
     pub fn hangs_on(&self) -> Option<&str> {
         match (self.fate, &self.obstacle) {
@@ -214,7 +215,7 @@ impl Basis<'_> {
     }
 
     /// Estimates when and how each node of the assessed NodePool will be replaced.
-    pub fn forecast(self, assessment: &Assessment, holds: &Holds) -> Forecast {
+    pub fn forecast(self, assessment: &Assessment, holds: &Holds) -> Estimate {
         self.in_pool(&assessment.pool, |context| forecast(context, assessment, holds)).unwrap_or_default()
     }
 
@@ -233,7 +234,7 @@ impl Basis<'_> {
 
 /// Estimates what happens to each node: first without any rotation, and then with starts assigned to the coming
 /// windows.
-pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -> Forecast {
+pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -> Estimate {
     let mut settings = context.settings().clone();
     if !matches!(assessment.drift, Drift::Open | Drift::Closed | Drift::ByPlaceholder) {
         settings.drift_in_windows = false;
@@ -288,12 +289,12 @@ pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds
     retry::name_canary(context, assessment, from, &mut nodes);
     name_stop(context, stop_of, &mut nodes);
     name_settling(context, assessment, halt_end, &mut nodes);
-    nodes.sort_by_key(Node::order);
-    Forecast { nodes, rotation: derivation.t_rot_est }
+    nodes.sort_by_key(NodeEstimate::order);
+    Estimate { nodes, rotation: derivation.t_rot_est }
 }
 
 /// Sets the obstacle of each due node that waits for the end of a stop after failed rollouts.
-fn name_stop<'a>(context: &PoolContext<'_>, stop_of: impl Fn(&NodeClaim) -> Option<&'a Blocker>, nodes: &mut [Node]) {
+fn name_stop<'a>(context: &PoolContext<'_>, stop_of: impl Fn(&NodeClaim) -> Option<&'a Blocker>, nodes: &mut [NodeEstimate]) {
     for node in nodes.iter_mut().filter(|node| matches!(node.fate, Fate::Replaced(_)) && context.is_due(&node.claim)) {
         if let Some(stop) = context.claim(&node.claim).and_then(&stop_of) {
             node.obstacle.get_or_insert_with(|| Obstacle::Gate(stop.clone()));
@@ -303,7 +304,7 @@ fn name_stop<'a>(context: &PoolContext<'_>, stop_of: impl Fn(&NodeClaim) -> Opti
 
 /// Sets the obstacle of each due node that waits for the workloads of the last drain, in an open window. That includes
 /// a halt that ends by their recovery, because a retry can start before its end.
-fn name_settling(context: &PoolContext<'_>, assessment: &Assessment, halt_end: Option<Time>, nodes: &mut [Node]) {
+fn name_settling(context: &PoolContext<'_>, assessment: &Assessment, halt_end: Option<Time>, nodes: &mut [NodeEstimate]) {
     let of_halt = halt_end.map(|_| Blocker::new(BlockerKind::Settling, "the workloads of the halt are recovering"));
     let gate = assessment.gates.iter().find(|gate| gate.kind == BlockerKind::Settling).or(of_halt.as_ref());
     let Some((gate, window)) = gate.zip(context.window()) else { return };
@@ -315,7 +316,7 @@ fn name_settling(context: &PoolContext<'_>, assessment: &Assessment, halt_end: O
 }
 
 /// Sets the obstacle of each node whose rotation is in flight and stopped by a gate, even if that gate opens in time.
-fn name_gates_of_flights(assessment: &Assessment, nodes: &mut [Node]) {
+fn name_gates_of_flights(assessment: &Assessment, nodes: &mut [NodeEstimate]) {
     for flight in assessment.flights() {
         if let Some(gate) = &flight.gate
             && let Some(node) = nodes.iter_mut().find(|node| node.claim == flight.claim)
@@ -350,7 +351,7 @@ fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment, halt_end:
 
 /// Whether a gate that doesn't open by itself is overridden before the nodes expire.
 fn is_overridden_before_expiration(gate: &Blocker) -> bool {
-    gate.kind == BlockerKind::StuckDrains || (gate.is_lasting() && gate.kind.overridden_by().contains(&Urgency::Backlog))
+    gate.kind == BlockerKind::StuckDrains || (gate.is_lasting() && gate.kind.overridden_by().contains(&Urgency::LastMoment))
 }
 
 /// Estimates what happens to a node if no new rotation replaces it, and finds any obstacle to a rotation.
@@ -361,7 +362,7 @@ fn estimate_without_rotation(
     candidate: Option<&Candidate>,
     holds: &Holds,
     gate: Option<&Blocker>,
-) -> Node {
+) -> NodeEstimate {
     let name = &claim.metadata.name;
     let of_pool = context.view.nodes_of_pool(context.name()).ok();
     let is_protected = claim.node().and_then(|node| of_pool?.get(node)).is_some_and(|node| is_opted_out(node));
@@ -397,7 +398,7 @@ fn estimate_without_rotation(
         None => Fate::Stays,
     };
     let in_flight = flight.and_then(|flight| Some((flight.due?, context.now)));
-    Node {
+    NodeEstimate {
         claim: name.clone(),
         node: claim.node().map(str::to_owned),
         created: claim.metadata.creation_timestamp.unwrap_or(context.now),
@@ -411,7 +412,7 @@ fn estimate_without_rotation(
 
 /// Returns the earliest time at which this node's rotation can start, regardless of windows and slots. Returns `None`
 /// if no rotation will replace it.
-fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> Option<Time> {
+fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &NodeEstimate) -> Option<Time> {
     let (due, due_at) = node.due.filter(|_| !matches!(node.fate, Fate::Leaving | Fate::Drifts))?;
     let from = due_at.max(context.rules().backoff_until(claim).unwrap_or(due_at));
     let held = match &node.obstacle {

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeSet};
 use chrono::TimeDelta;
 
 use super::{
-    estimate::{Basis, Fate, Forecast, Node},
+    estimate::{Basis, Estimate, Fate, NodeEstimate},
     next_start,
     problems::Kind,
 };
@@ -53,7 +53,7 @@ enum Phase {
 
 impl Incident {
     /// Returns the incident of a NodePool, if a moved workload is late, has no Ready Pod, or is broken.
-    pub fn with_forecast(basis: Basis<'_>, assessment: &Assessment, forecast: &Forecast) -> Option<Self> {
+    pub fn with_forecast(basis: Basis<'_>, assessment: &Assessment, forecast: &Estimate) -> Option<Self> {
         basis.in_pool(&assessment.pool, |context| find(context, &progress::observe_again(context), assessment, forecast))?
     }
 
@@ -91,7 +91,7 @@ pub fn unfreeze_command(pool: &NodePool) -> String {
     format!("noderotation unfreeze {argument}")
 }
 
-fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment, forecast: &Forecast) -> Option<Incident> {
+fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment, forecast: &Estimate) -> Option<Incident> {
     let failing = failing_workloads(context, recovery);
     let halt = recovery.canary.verdict.halt();
     let Some(worst) = failing.first() else {
@@ -107,7 +107,8 @@ fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment,
     let next = next.map(|next| format!("{next}. {}", next_start::how_to_stop(context)));
     let repair = || advice::replace_node(context, &alike).unwrap_or_else(|| describe_wait(context, &nodes, worst));
     let serving = BTreeSet::from_iter(failing.iter().flat_map(|absence| absence.ready_nodes.clone()));
-    let is_affected = |node: &Node| halt.is_some() || (worst.is_overdue() && node.node.as_ref().is_some_and(|name| serving.contains(name)));
+    let is_affected =
+        |node: &NodeEstimate| halt.is_some() || (worst.is_overdue() && node.node.as_ref().is_some_and(|name| serving.contains(name)));
     let at_risk = describe_nodes_at_risk(forecast.nodes.iter().filter(|node| is_affected(node)), context.now);
     let next_step = match &next {
         Some(next) if halt.is_some() || !at_risk.is_empty() => format!("{} {next}", repair()),
@@ -127,8 +128,9 @@ fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment,
 
 /// Returns a sentence with a leading space that names those of these nodes that are due, and get no rotation before their
 /// deadlines. It is empty if there are none.
-pub fn describe_nodes_at_risk<'a>(nodes: impl IntoIterator<Item = &'a Node>, now: Time) -> String {
-    let is_at_risk = |node: &&Node| matches!(node.fate, Fate::Waits | Fate::Expires(_)) && node.due.is_some_and(|(_, from)| from <= now);
+pub fn describe_nodes_at_risk<'a>(nodes: impl IntoIterator<Item = &'a NodeEstimate>, now: Time) -> String {
+    let is_at_risk =
+        |node: &&NodeEstimate| matches!(node.fate, Fate::Waits | Fate::Expires(_)) && node.due.is_some_and(|(_, from)| from <= now);
     let at_risk = BTreeSet::from_iter(nodes.into_iter().filter(is_at_risk).filter_map(|node| Some((node.deadline?, node.node.as_ref()?))));
     let Some((first, _)) = at_risk.first() else { return String::new() };
     let (names, first) = (list_first(at_risk.iter().map(|(_, node)| node), NAMED), to_annotation(*first));

@@ -1,7 +1,9 @@
 //! Says what a NodePool with broken workloads does next, for `status` and for their Events. The answer comes from the
 //! estimate, which `plan` and `nodes` show too.
 
-use super::estimate::{self, Fate, Forecast, Holds};
+use super::estimate::{
+    Estimate, Fate, Holds, {self},
+};
 use crate::{
     api::{events::Reason, meta::Stamp, state::State, time::to_annotation},
     rotation::{
@@ -15,7 +17,7 @@ use crate::{
 
 /// Returns a sentence, without its period, on when the AMI may take another node. Returns `None` if it takes none, or if a
 /// user has already acted.
-pub(super) fn describe(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment, forecast: &Forecast) -> Option<String> {
+pub(super) fn describe(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment, forecast: &Estimate) -> Option<String> {
     if context.freeze() != Stamp::Absent || is_being_repaired(context, recovery) {
         return None;
     }
@@ -37,7 +39,7 @@ fn is_being_repaired(context: &PoolContext<'_>, recovery: &Recovery) -> bool {
     may_be_pinned || failing.any(|claim| context.rules().is_asked_for(claim))
 }
 
-fn describe_first_start(context: &PoolContext<'_>, assessment: &Assessment, forecast: &Forecast) -> Option<String> {
+fn describe_first_start(context: &PoolContext<'_>, assessment: &Assessment, forecast: &Estimate) -> Option<String> {
     let Some((node, at)) = forecast.next_start() else {
         let first = forecast.nodes.iter().find(|node| matches!(node.fate, Fate::LastChance(_)))?.fate.start()?;
         let from = if first > context.now { format!(", from {}", to_annotation(first)) } else { String::new() };

@@ -72,8 +72,8 @@ pub fn has_opted_out(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Result<b
         return Ok(false);
     }
     let (labeled, deployment) = Missing::both(context.view.rollout_namespaces(), opted.deployment(context))?;
-    let by_owner =
-        deployment.is_some_and(|deployment| deployment.spec.template.wish == MoveAnnotation::Other || !deployment.has_rolling_update());
+    let by_owner = deployment
+        .is_some_and(|deployment| deployment.spec.template.move_annotation == MoveAnnotation::Other || !deployment.has_rolling_update());
     Ok(by_owner || !labeled.contains(opted.workload.namespace()))
 }
 

@@ -41,9 +41,10 @@ use crate::{
             node::{
                 BATCH_SIZE, {self},
             },
-            overrides, pinned_pods, pods, pool, replacement, urgency,
+            overrides, pinned_pods, pods, pool, replacement,
         },
         context::PoolContext,
+        deadline,
         methods::placeholder,
         postponement, rollouts,
         slots::starts::Slots,
@@ -133,7 +134,7 @@ fn setbacks(context: &PoolContext<'_>, Selected { candidate, claim }: Selected<'
         ReplacementMethod::Karpenter => 0,
     };
     let setbacks = retry_count(&claim.metadata).saturating_sub(forgiven);
-    let keeps_its_turn = || candidate.due == Due::Asked || urgency::is_last_chance(context, claim);
+    let keeps_its_turn = || candidate.due == Due::Asked || deadline::is_last_chance(context, claim);
     if setbacks == 0 || keeps_its_turn() { 0 } else { setbacks }
 }
 
@@ -180,7 +181,7 @@ pub fn choose(
         return Ok(Choice::Placeholder);
     }
     if turn != Turn::Eviction && !rollouts::moving(context, claim)?.is_empty() {
-        let is_crowded = context.backlog.beyond_placeholder > 0 && urgency::is_last_chance(context, claim);
+        let is_crowded = context.backlog.beyond_placeholder > 0 && deadline::is_last_chance(context, claim);
         return Ok(if is_crowded { Choice::Crowded } else { Choice::Placeholder });
     }
     if let Some(blocker) = pods::unschedulable_pod_blocker(context, claim)? {
@@ -235,7 +236,7 @@ fn is_too_urgent_for_a_mark(context: &PoolContext<'_>, slots: &Slots<'_>, claim:
     // Karpenter can spread the Pods over several nodes if none is large enough for the placeholder.
     let placeholder_got_no_node = FailedAttempt::last(&claim.metadata).is_some_and(|failed| failed.kind == FailureKind::NoNode);
     let mark_may_fail = has_failed(claim) && !placeholder_got_no_node;
-    urgency::is_last_chance(context, claim) && (mark_may_fail || slots.is_karpenter_behind())
+    deadline::is_last_chance(context, claim) && (mark_may_fail || slots.is_karpenter_behind())
 }
 
 /// Returns whether the NodeClaim is in the state `failed` after its last attempt.

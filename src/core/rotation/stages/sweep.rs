@@ -13,7 +13,7 @@ use crate::{
         state::{State, anchor},
         time::Time,
     },
-    effect::{ClaimWrite, Effect, NodeWrite, Owner, PlaceholderWrite, PoolWrite, is_marked},
+    effect::{ClaimWrite, Effect, NodeWrite, Owner, PlaceholderWrite, PoolWrite, has_our_annotations},
     rotation::{
         context::PoolContext,
         methods::placeholder,
@@ -80,10 +80,11 @@ fn sweep_nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Plann
     // These Nodes are listed by a label. If someone removed it, the metadata that was read for a step still shows
     // noderotation's annotations.
     let known = view.facts.nodes_of_pool.values().flat_map(|nodes| nodes.values().map(Deref::deref));
-    let stripped =
-        known.filter(|node| node.metadata.is_annotated() && is_marked(&node.metadata) && !view.marked.contains_key(&node.metadata.name));
+    let stripped = known.filter(|node| {
+        node.metadata.is_annotated() && has_our_annotations(&node.metadata) && !view.marked.contains_key(&node.metadata.name)
+    });
     // The taint is removed by the step of its NodePool.
-    let listed = view.marked.values().map(Deref::deref).filter(|node| is_marked(&node.metadata));
+    let listed = view.marked.values().map(Deref::deref).filter(|node| has_our_annotations(&node.metadata));
     for node in listed.chain(stripped) {
         let name = &node.metadata.name;
         let own = || view.claims.values().find(|claim| claim.node() == Some(name)).map(|claim| claim.metadata.name.as_str());

@@ -5,7 +5,9 @@ use crate::{
     api::{
         events::Reason,
         karpenter::{Node, NodeClaim},
-        keys::{self, CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL},
+        keys::{
+            CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL, {self},
+        },
         pod::Pod,
         state::retry_count,
     },
@@ -59,7 +61,7 @@ pub enum ZoneRequirement {
 pub fn zone_requirement(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Pod]) -> Result<ZoneRequirement, Missing> {
     let is_on = !context.settings().settle_timeout.is_zero() && claim.metadata.annotation(keys::SHORTAGE).is_none();
     let is_asked_for = is_on && pods.iter().any(|pod| moves(pod) && spreads_over_zones(pod));
-    Ok(if is_asked_for && !overrides::has_urgency(context, claim, Urgency::Backlog)? {
+    Ok(if is_asked_for && !overrides::has_urgency(context, claim, Urgency::LastMoment)? {
         ZoneRequirement::Kept
     } else {
         ZoneRequirement::ByPolicy

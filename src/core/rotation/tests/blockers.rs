@@ -21,7 +21,7 @@ const ACTS: [Act; 8] = [Act::Start, Act::Retry, Act::KeepMark, Act::GoByMarks, A
 const URGENCIES: [Urgency; 7] = [
     Urgency::Requested,
     Urgency::LastChance,
-    Urgency::Backlog,
+    Urgency::LastMoment,
     Urgency::LastAttempt,
     Urgency::TwoWindows,
     Urgency::RequestedSinceFailure,
@@ -88,7 +88,7 @@ fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
             urgent(fleet, Urgency::Requested)
         }
         Urgency::LastChance => fleet.old_claim(|claim| claim.age(days(13))),
-        Urgency::Backlog => fleet.old_claim(|claim| claim.age(LAST_MOMENT)),
+        Urgency::LastMoment => fleet.old_claim(|claim| claim.age(LAST_MOMENT)),
         Urgency::TwoWindows => without_deadline(fleet, days(8)),
         Urgency::LastAttempt => fleet.old_claim(|claim| claim.age(days(13))).surge("failurePause", json!("5h")),
     }
@@ -160,7 +160,7 @@ fn each_blocker_does_what_its_row_says() {
         let row = kind.row();
         // A node at its last moment, or in its last attempt, is at its last chance, too.
         let is_implied = |urgency: &Urgency| {
-            matches!(urgency, Urgency::Backlog | Urgency::LastAttempt) && kind.overridden_by().contains(&Urgency::LastChance)
+            matches!(urgency, Urgency::LastMoment | Urgency::LastAttempt) && kind.overridden_by().contains(&Urgency::LastChance)
         };
         let said = Vec::from_iter(URGENCIES.into_iter().filter(|urgency| kind.overridden_by().contains(urgency) || is_implied(urgency)));
         let of_row = format!("{kind:?}: {:?}, stops {:?}, yields to {said:?}, {:?}", row.shown, row.stops, kind.override_effect());

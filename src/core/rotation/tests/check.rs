@@ -8,7 +8,9 @@ use crate::{
     api::{events::Reason, time::to_annotation},
     rotation::{
         context::Config,
-        decide::{self, Decision, ROUNDS},
+        decide::{
+            Decision, ROUNDS, {self},
+        },
         notice::Notice,
         step::{OnLanded, OnRefused, Planned, Step},
     },
@@ -103,7 +105,7 @@ fn asks(need: &Need) -> String {
         Need::Volume(_, claim) => format!("volume of {claim}"),
         Need::ClaimEvents(_) | Need::Query(_) => need.to_string(),
         Need::EventsAbout(pod) => format!("events about {pod}"),
-        Need::Rehearsal(dry_run) => format!("dry run: {}", words(&dry_run.0)),
+        Need::DryRun(dry_run) => format!("dry run: {}", words(&dry_run.0)),
     }
 }
 

@@ -128,7 +128,7 @@ fn a_quota_that_rejects_the_next_placeholders_delays_no_drain_and_is_named() {
 
 /// Returns how many dry runs a pass sends.
 fn dry_runs(fleet: &Fleet) -> usize {
-    read(fleet, &Config { rehearse: true, ..config() }).0.facts.rehearsals.len()
+    read(fleet, &Config { rehearse: true, ..config() }).0.facts.dry_runs.len()
 }
 
 #[test]

@@ -18,7 +18,9 @@ use crate::{
     },
     pods::{
         budgets::Budgets,
-        eviction::{self, has_failed_to_sync, is_stuck},
+        eviction::{
+            has_failed_to_sync, is_stuck, {self},
+        },
         has_volume, is_daemonset, is_mirror, is_placeholder, is_ready, node_of, phase, pod_name, runs_to_completion, volume_claims,
         workload::Workload,
     },
@@ -123,9 +125,9 @@ impl Objects {
             assumed to react: the Pod is deleted at the end of the grace period, or the drain is stuck";
         let sentences = [
             assumption_about(drained, named(&|pod| eviction::has_opted_in(&pod.object) && in_pools(&pod.object))),
-            assumption_about(&jobs, named(&|pod| pod.habits.job.is_some() && in_pools(&pod.object))),
-            assumption_about(&starting, named(&|pod| is_waited_for(pod) && pod.habits.health == Health::Sound)),
-            assumption_about(unready, named(&|pod| pod.habits.health == Health::Unready)),
+            assumption_about(&jobs, named(&|pod| pod.behavior.job.is_some() && in_pools(&pod.object))),
+            assumption_about(&starting, named(&|pod| is_waited_for(pod) && pod.behavior.health == Health::Sound)),
+            assumption_about(unready, named(&|pod| pod.behavior.health == Health::Unready)),
             assumption_about(unfit, named(&|pod| is_unfit(&pod.object))),
             assumption_about(volumes, named(&|pod| has_unread_volume(&pod.object))),
         ];
@@ -183,14 +185,14 @@ fn given_pod(object: Shared<Pod>, from: Time) -> GivenPod {
     let age = started.map_or(0, |since| (from - since).num_seconds().max(0));
     let job = runs_to_completion(&object).then(|| (2 * age).clamp(JOB_HOURS.0 * 3600, JOB_HOURS.1 * 3600));
     let grace = object.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds).unwrap_or(GRACE_PERIOD);
-    let habits = PodBehavior {
+    let behavior = PodBehavior {
         ready_after: if has_volume(&object) { POD_START_WITH_VOLUME } else { POD_START },
         // Few Pods use all of a long grace period.
         stop: grace.clamp(0, GRACE_PERIOD),
         job,
         health: if is_sound { Health::Sound } else { Health::Unready },
     };
-    GivenPod { object, habits, work_left: job.map(|work| (work - age).max(work / 2)) }
+    GivenPod { object, behavior, work_left: job.map(|work| (work - age).max(work / 2)) }
 }
 
 /// Builds a PDB for each workload whose Pods can all recover, and labels the Pods to match. For other workloads, a PDB
@@ -202,7 +204,7 @@ fn assume_budgets(pods: &mut [GivenPod], max_unavailable: u32, is_unfit: impl Fn
             workloads.entry(workload).or_default().push(pod);
         }
     }
-    workloads.retain(|_, pods| pods.iter().all(|pod| pod.habits.health == Health::Sound && !is_unfit(&pod.object)));
+    workloads.retain(|_, pods| pods.iter().all(|pod| pod.behavior.health == Health::Sound && !is_unfit(&pod.object)));
     let budget = |(number, (workload, pods)): (usize, (Workload, Vec<&mut GivenPod>))| {
         let number = number.to_string();
         pods.into_iter().for_each(|pod| drop(pod.object.metadata.labels.insert(ASSUMED_BUDGET.into(), number.clone())));

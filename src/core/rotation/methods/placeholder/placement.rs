@@ -30,7 +30,7 @@ pub fn objection_of_preferences(context: &PoolContext<'_>, claim: &NodeClaim, ho
     let ((Some(old), Some(host)), pods) = Missing::both(nodes, context.view.pods_on(old_name))? else { return Ok(None) };
     let Some(label) = affinity::unmet_preference(context.pool, claim, old, &fit::moving(pods, claim, old), host) else { return Ok(None) };
     let is_out_of_time =
-        overrides::has_urgency(context, claim, Urgency::Backlog)? || overrides::has_urgency(context, claim, Urgency::LastAttempt)?;
+        overrides::has_urgency(context, claim, Urgency::LastMoment)? || overrides::has_urgency(context, claim, Urgency::LastAttempt)?;
     Ok((!is_out_of_time)
         .then(|| format!("Node {host_name} lacks the label {label}, which a Pod's preferred affinity or topology spread uses")))
 }

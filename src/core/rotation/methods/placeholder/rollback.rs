@@ -175,7 +175,7 @@ fn awaited_workload(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Op
         Some(_) | None => {}
     }
     let is_for_workload =
-        |hold: &Blocker| hold.kind == BlockerKind::Work || matches!(hold.kind.row().check, Some(Check::Workloads | Check::Services));
+        |hold: &Blocker| hold.kind == BlockerKind::Work || matches!(hold.kind.row().check, Some(Check::Workloads | Check::Replicas));
     Ok(node::veto(context, claim, Act::Drain)?.filter(|hold| is_for_workload(hold) || node::is_brief(context, claim, hold)))
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
-use super::{Basis, Forecast, Held, LastResort, Obstacle};
+use super::{Basis, Estimate, Held, LastResort, Obstacle};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -14,11 +14,13 @@ use crate::{
     rotation::{
         blockers::{
             node,
-            pods::{self, Drainer},
-            remedy, urgency,
+            pods::{
+                Drainer, {self},
+            },
+            remedy,
         },
         context::PoolContext,
-        drain,
+        deadline, drain,
     },
     view::{Missing, Need},
 };
@@ -29,7 +31,7 @@ const READ: usize = 20;
 impl Basis<'_> {
     /// Shows each node with a stuck drain as held in `forecast`, with the Pods that block it. Returns the cluster data
     /// that must still be read to list those Pods.
-    pub fn add_hanging(self, pool: &str, forecast: &mut Forecast) -> BTreeSet<Need> {
+    pub fn add_hanging(self, pool: &str, forecast: &mut Estimate) -> BTreeSet<Need> {
         let mut needs = BTreeSet::new();
         self.in_pool(pool, |context| {
             let claims = forecast.nodes.iter_mut().filter_map(|node| Some((context.claim(&node.claim)?, node)));
@@ -89,13 +91,13 @@ pub fn release_of_held(context: &PoolContext<'_>, claim: &str) -> Option<Time> {
 /// Returns when a blocked drain releases its slot because its node is at its last chance.
 fn release_at_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
     let hangs_at = later(claim.metadata.deletion_timestamp.unwrap_or(context.now), drain::hanging_threshold(context));
-    Some(hangs_at.max(urgency::last_chance(context, claim)?))
+    Some(hangs_at.max(deadline::last_chance(context, claim)?))
 }
 
 /// Whether a rotation may have begun this drain despite a hold. The Pods of other drains aren't read until they are
 /// late, because a pass has just found that nothing holds them.
 fn may_have_overridden_a_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    context.is_anchored(&claim.metadata.name) && (context.rules().is_asked_for(claim) || urgency::is_last_chance(context, claim))
+    context.is_anchored(&claim.metadata.name) && (context.rules().is_asked_for(claim) || deadline::is_last_chance(context, claim))
 }
 
 /// Returns when a stuck drain first frees its slot: its grace period ends, other nodes would otherwise expire, or it is

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
-use super::{Node, Obstacle};
+use super::{NodeEstimate, Obstacle};
 use crate::{
     api::{
         state::Due,
@@ -12,11 +12,7 @@ use crate::{
     },
     candidates::{Candidate, urgency},
     policy::Settings,
-    rotation::{
-        blockers::{node::moves_up_at_last_chance, urgency::last_chance},
-        context::PoolContext,
-        step::Assessment,
-    },
+    rotation::{blockers::node::moves_up_at_last_chance, context::PoolContext, deadline::last_chance, step::Assessment},
     schedule::derive::Derivation,
 };
 
@@ -49,7 +45,7 @@ impl Queued {
     pub fn new(
         context: &PoolContext<'_>,
         assessment: &Assessment,
-        (index, node): (usize, &Node),
+        (index, node): (usize, &NodeEstimate),
         candidate: Candidate,
         from: Time,
     ) -> Self {
@@ -67,7 +63,7 @@ impl Queued {
 }
 
 /// Returns when a node's last chance begins, and its rank from then on; `None` if that changes nothing.
-fn rank_at_last_chance(context: &PoolContext<'_>, node: &Node) -> Option<(Time, Rank)> {
+fn rank_at_last_chance(context: &PoolContext<'_>, node: &NodeEstimate) -> Option<(Time, Rank)> {
     let claim = context.claim(&node.claim)?;
     let rank = match node.obstacle {
         None => Rank::LastChance,

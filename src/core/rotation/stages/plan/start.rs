@@ -12,9 +12,10 @@ use crate::{
             pods::{
                 Drainer, {self},
             },
-            urgency, volumes,
+            volumes,
         },
         context::PoolContext,
+        deadline,
         methods::{karpenter, placeholder},
         notice::Notice,
         postponement,
@@ -260,7 +261,7 @@ impl<'a> Search<'a> {
 
     /// Whether a node is requested, runs only the Pods of broken workloads, or has no later window.
     fn is_urgent(&self, Selected { candidate, claim }: Selected<'_>) -> bool {
-        candidate.due == Due::Asked || self.state.recovery.is_broken(&candidate.node) || urgency::is_last_chance(self.context, claim)
+        candidate.due == Due::Asked || self.state.recovery.is_broken(&candidate.node) || deadline::is_last_chance(self.context, claim)
     }
 
     /// Tries to start these candidates in order. It sets aside held nodes, and nodes with rollouts that placeholders lack
@@ -333,7 +334,7 @@ impl<'a> Search<'a> {
         if node::may_await_jobs(self.context, selected.claim, hold) {
             return if self.is_another_node_next() { Ok(()) } else { self.try_placeholder(selected) };
         }
-        let is_for_backlog = overrides::reason_for(self.context, selected.claim, hold.kind)? == Some(Urgency::Backlog);
+        let is_for_backlog = overrides::reason_for(self.context, selected.claim, hold.kind)? == Some(Urgency::LastMoment);
         // No more held nodes start than the remaining time requires.
         if is_for_backlog && self.count_undrained_marks() >= last_moment::excess_nodes(self.context)?.nodes {
             return Ok(());
@@ -368,7 +369,7 @@ impl<'a> Search<'a> {
             } else {
                 self.unknown += 1;
             }
-            self.dry_runs += usize::from(missing.0.iter().any(|need| matches!(need, Need::Rehearsal(_))));
+            self.dry_runs += usize::from(missing.0.iter().any(|need| matches!(need, Need::DryRun(_))));
             self.missing.0.extend(missing.0);
         }
         if self.missing.0.is_empty() { Ok(()) } else { Err(std::mem::take(&mut self.missing)) }

@@ -101,7 +101,7 @@ impl Fleet {
                 Need::EventsAbout(pod) => {
                     facts.events.insert(pod.clone(), self.said.clone());
                 }
-                Need::Rehearsal(dry_run) => {
+                Need::DryRun(dry_run) => {
                     let kind = match &dry_run.0 {
                         Effect::Claim(_, ClaimWrite::Delete { .. }) => "delete",
                         Effect::Claim(..) => "stamp",
@@ -110,7 +110,7 @@ impl Fleet {
                         Effect::Deployment { .. } | Effect::Unprotect { .. } => "patch",
                     };
                     let refusal = self.answers.get(&(kind, dry_run.0.target().name)).cloned();
-                    facts.rehearsals.insert(dry_run.clone(), refusal.unwrap_or(Answer::Agreed { after: None }));
+                    facts.dry_runs.insert(dry_run.clone(), refusal.unwrap_or(Answer::Agreed { after: None }));
                 }
             }
         }

@@ -22,8 +22,8 @@ fn each_workload_with_an_outage_is_listed_with_the_remedy_that_fits_it() {
     others.iter_mut().for_each(small);
     let forecast = forecast(&[pool("web", &life(), [300, 10]), others, budget("maxUnavailable", 1)], "3");
 
-    let listed = json!(forecast.gaps);
-    let remedies = listed.as_array().unwrap().iter().map(|gaps| json!([gaps["name"], gaps["remedy"]]));
+    let listed = json!(forecast.outages);
+    let remedies = listed.as_array().unwrap().iter().map(|outages| json!([outages["name"], outages["remedy"]]));
     assert_eq!(Value::from_iter(remedies), json!([["cart", "rollout"], ["pair", "spread"], ["db", "replica"]]));
     let report = report(&forecast);
     let [_, cost, steps] = report.three_answers();
@@ -45,9 +45,9 @@ fn statefulsets_for_each_zone_under_one_pdb_are_one_workload() {
             pod["metadata"]["labels"]["app"] = json!("api");
         })
     };
-    let gaps = |budget: Vec<Value>| forecast(&[pool("web", &life(), [300, 10]), zone("a", 0), zone("b", 1), budget], "3").gaps.len();
+    let outages = |budget: Vec<Value>| forecast(&[pool("web", &life(), [300, 10]), zone("a", 0), zone("b", 1), budget], "3").outages.len();
     let none = vec![json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudgetList", "items": []})];
-    assert_eq!([budget("maxUnavailable", 1), none].map(gaps), [0, 1]);
+    assert_eq!([budget("maxUnavailable", 1), none].map(outages), [0, 1]);
 }
 
 #[test]
@@ -73,7 +73,9 @@ fn a_rollout_is_advised_exactly_where_the_label_prevents_the_outage() {
         let shop = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": labels}});
         let others = vec![shop, recreated.clone(), templated.clone()];
         let forecast = forecast(&[pool("web", &life(), [250]), kinds.iter().flat_map(deployment).collect(), others], "3 --rollouts");
-        Value::from_iter(forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0).map(|gaps| json!([gaps.name, gaps.remedy])))
+        Value::from_iter(
+            forecast.outages.iter().filter(|outages| outages.with.all() > 0).map(|outages| json!([outages.name, outages.remedy])),
+        )
     };
     assert_eq!(
         remedies(json!({})),

@@ -1,6 +1,6 @@
 //! Reads the wall clock of this machine.
 
-use crate::api::time::Time;
+use noderotation_core::api::time::Time;
 
 /// Returns the current time by this machine's clock.
 #[allow(clippy::disallowed_methods, reason = "this is the one reader of the wall clock")]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{
+use noderotation_core::{
     api::time::Time,
     effect::{Effect, Outcome},
     rotation::{decide::Allowance, notice::Notice},

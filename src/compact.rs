@@ -11,9 +11,7 @@ use k8s_openapi::{
     api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec, PodDisruptionBudgetStatus},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
-use serde::Deserialize;
-
-use crate::api::{
+use noderotation_core::api::{
     karpenter::{Node, NodeClaim, RawResources, Requirement},
     keys,
     meta::{Meta, StringMap},
@@ -21,6 +19,7 @@ use crate::api::{
     shared::Shared,
     time::to_api,
 };
+use serde::Deserialize;
 
 /// The conditions of a Pod that rules read.
 const POD_CONDITIONS: [&str; 4] = ["Ready", "PodScheduled", "DisruptionTarget", RESIZE_PENDING];
@@ -163,13 +162,13 @@ impl From<PartialPdb> for PodDisruptionBudget {
 
 #[cfg(test)]
 mod tests {
+    use noderotation_core::{
+        effect::{Fresh, apply},
+        testing::writes::on_a_claim,
+    };
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::{
-        effect::{Fresh, apply},
-        writes::on_a_claim,
-    };
 
     fn claim(name: &str, cpu: &str, metadata: Value) -> NodeClaim {
         let conditions = ["Launched", "Registered", "Initialized", "Ready", "Drained"];

@@ -1,21 +1,21 @@
 //! A View for tests of commands: a pool that may start, one that waits for its surge, one with a closed window, one
 //! with policies in conflict, and one without a policy.
 
-use serde_json::json;
-
-pub use crate::fleet::at;
-use crate::{
+pub use noderotation_core::testing::fleet::at;
+use noderotation_core::{
     api::{keys, time::Time},
     effect::Kind,
-    fleet::{Fleet, Object, now},
-    pass::Look,
     rotation::{
         context::{Config, LookAhead},
         decide::{decide, schedules},
         records,
     },
+    testing::fleet::{Fleet, Object, now},
     view::{NO_NODE, Need, View},
 };
+use serde_json::json;
+
+use crate::pass::Look;
 
 /// A Saturday, 03:00 in Berlin.
 pub const NOW: &str = "2026-12-05T02:00:00Z";

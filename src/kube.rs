@@ -6,7 +6,7 @@
 //!                       each request goes through `call`: time limits, retries, the clock, the permission to write
 //! ```
 //!
-//! Objects are read into the partial structs of [`crate::api::karpenter`], so an unknown field can't break a pass.
+//! Objects are read into the partial structs of [`noderotation_core::api::karpenter`], so an unknown field can't break a pass.
 //! Writes are merge patches, creates and deletes, so an unknown field can't be lost either.
 
 pub mod call;

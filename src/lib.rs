@@ -5,8 +5,8 @@
 //!                                         (View)   (Steps)  (Outcomes)
 //! ```
 //!
-//! The core ([`api`], [`view`], [`policy`], [`schedule`], [`candidates`], [`effect`], [`rotation`]) is pure:
-//! no client, no clock, no logging, no randomness. [`pass`] runs it against any [`cluster::Cluster`]. [`kube`] connects
+//! The rules are in [`noderotation_core`], which has no client, clock, logging or randomness.
+//! [`pass`] runs them against any [`cluster::Cluster`]. [`kube`] connects
 //! to a real cluster, and [`world`] simulates one in memory.
 
 #![cfg_attr(not(feature = "cluster"), allow(dead_code, reason = "commands that need a cluster use the rest"))]
@@ -14,8 +14,6 @@
 // The fuzzer shares files with the tests of `tests/world`.
 #[cfg(test)]
 extern crate self as noderotation;
-
-pub use noderotation_core::{api, candidates, effect, headroom, pods, policy, rotation, schedule, stored, view};
 
 #[cfg(feature = "cluster")]
 mod address;
@@ -25,10 +23,6 @@ pub mod cluster;
 mod compact;
 #[cfg(test)]
 mod fixture;
-#[cfg(test)]
-#[allow(dead_code, reason = "the core's tests use the rest")]
-#[path = "core/rotation/tests/fleet.rs"]
-mod fleet;
 #[cfg(feature = "cluster")]
 pub mod kube;
 pub mod pass;
@@ -36,11 +30,7 @@ pub mod report;
 #[cfg(feature = "cluster")]
 mod tls;
 pub mod world;
-#[cfg(test)]
-#[allow(dead_code, reason = "the core's tests use the rest")]
-#[path = "core/rotation/tests/writes.rs"]
-mod writes;
 
 /// The CustomResourceDefinition of RotationPolicy, as YAML. A test generates the schema of its spec from
-/// [`policy::read`].
+/// [`noderotation_core::policy::read`].
 pub const CRD: &str = include_str!("../crds/noderotation.io_rotationpolicies.yaml");

@@ -4,11 +4,9 @@
 use std::collections::BTreeMap;
 
 use futures::{StreamExt, stream};
-
-use crate::{
+use noderotation_core::{
     api::{events::Reason, keys, meta::Meta, time::Time},
     candidates::soonest,
-    cluster::{Cluster, Failure},
     policy::status,
     rotation::{
         blocker_table::BlockerKind,
@@ -27,6 +25,8 @@ use crate::{
     stored::{anchors::Anchor, totals::Totals},
     view::View,
 };
+
+use crate::cluster::{Cluster, Failure};
 
 mod perform;
 

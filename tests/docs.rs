@@ -13,12 +13,13 @@ mod generated;
 
 use commands::{BY_NOBODY, RunBy, commands, pages};
 use generated::check_between;
-use noderotation::{
+use noderotation::report::metrics::METRICS;
+use noderotation_core::{
     api::{
         events::{Kind, Lasting, REASONS},
-        keys::{self, ANNOTATIONS, Key},
+        keys,
+        keys::{ANNOTATIONS, Key},
     },
-    report::metrics::METRICS,
     rotation::blocker_table::{BlockerKind, Shown},
     schedule::findings::{FINDINGS, Level},
 };
@@ -306,7 +307,7 @@ fn the_policy_to_copy_is_valid() {
     let blocks: Vec<&str> = text.split("```").filter(|block| block.contains("kind: RotationPolicy\n")).collect();
     assert_eq!(blocks.len(), 1);
     let yaml = blocks[0].strip_prefix("yaml\n").unwrap();
-    let policy = noderotation::policy::read::policy(&serde_yaml_ng::from_str(yaml).unwrap());
+    let policy = noderotation_core::policy::read::policy(&serde_yaml_ng::from_str(yaml).unwrap());
     assert_eq!(policy.problems, []);
 }
 
@@ -340,7 +341,7 @@ fn the_auto_mode_nodepool_of_the_guide_allows_only_what_the_built_in_one_allows(
         ("eks.amazonaws.com/instance-generation", "5", "4"),
     ];
     for (key, allowed, forbidden) in labels {
-        let rules = noderotation::pods::template::Rules::of(&pool, key);
+        let rules = noderotation_core::pods::template::Rules::of(&pool, key);
         assert!(rules.allow(&allowed.into()), "{key} must allow {allowed}");
         assert!(!rules.allow(&forbidden.into()), "{key} must not allow {forbidden}");
     }

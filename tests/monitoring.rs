@@ -8,7 +8,8 @@ use std::{
     path::Path,
 };
 
-use noderotation::{cli::setup::DEFAULT_PLACEHOLDER_IMAGE, report::metrics::METRICS, rotation::report::problems};
+use noderotation::{cli::setup::DEFAULT_PLACEHOLDER_IMAGE, report::metrics::METRICS};
+use noderotation_core::rotation::report::problems;
 use serde_json::{Value, json};
 
 fn read(path: &str) -> String {
@@ -275,7 +276,7 @@ fn every_policy_to_copy_is_valid() {
         let path = entry.unwrap().path().display().to_string();
         let policy = &documents(&path)[0];
         assert_eq!(policy["spec"]["surge"]["readyTimeout"], "20m", "{path}: Karpenter gives a registration 15 minutes");
-        assert_eq!(noderotation::policy::read::policy(policy).problems, [], "{path}");
+        assert_eq!(noderotation_core::policy::read::policy(policy).problems, [], "{path}");
         assert!(read("docs/install.md").contains(&path), "docs/install.md lacks {path}");
     }
 }

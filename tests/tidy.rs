@@ -30,7 +30,7 @@ impl Source {
     fn module(&self) -> Option<Module> {
         let path = self.path.strip_prefix("src/")?.strip_suffix(".rs")?;
         let module: Module = path.trim_start_matches("core/").split('/').map(str::to_owned).collect();
-        (!module.iter().any(|part| part == "tests" || part == "fixture")).then_some(module)
+        (!module.iter().any(|part| ["tests", "testing", "fixture"].contains(&part.as_str()))).then_some(module)
     }
 }
 
@@ -201,7 +201,7 @@ fn no_files_import_one_another_in_a_circle() {
     );
 }
 
-/// The path of a module, without `crate`.
+/// The path of a module, without its crate.
 type Module = Vec<String>;
 
 /// Which shipped module imports which. A module shares its types with its children; that is no import. It shares
@@ -214,7 +214,7 @@ fn imports() -> BTreeSet<(Module, Module)> {
         let shipped = source.text.split("\n#[cfg(test)]\n").next().unwrap();
         let code: String = shipped.lines().filter(|line| !line.trim_start().starts_with("//")).flat_map(|line| [line, "\n"]).collect();
         let children = children(&code).map(|child| [from.as_slice(), &[child.to_owned()]].concat());
-        let starts = ["crate::", "super::"].into_iter().flat_map(|start| code.match_indices(start));
+        let starts = ["crate::", "noderotation_core::", "super::"].into_iter().flat_map(|start| code.match_indices(start));
         let starts = starts.filter(|(start, _)| !code[..*start].ends_with([':', '_']));
         let used = starts.flat_map(|(start, _)| paths(&code[start..]).0).map(|path| resolve(from, &path));
         for mut to in children.chain(used) {

@@ -11,12 +11,10 @@ use kube::{
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
     core::Request,
 };
-use noderotation::{
-    api::{
-        keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, MOVED, PLACEHOLDER_PREFIX, PREFIX, STARTED_AT, WINDOW_SETTLED_AT},
-        time::to_annotation,
-    },
-    clock::wall,
+use noderotation::clock::wall;
+use noderotation_core::api::{
+    keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, MOVED, PLACEHOLDER_PREFIX, PREFIX, STARTED_AT, WINDOW_SETTLED_AT},
+    time::to_annotation,
 };
 use serde_json::{Value, json};
 

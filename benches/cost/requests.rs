@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use chrono::TimeDelta;
 use control_plane::{ControlPlane, Request};
-use noderotation::api::keys::PLACEHOLDER_PREFIX;
+use noderotation_core::api::keys::PLACEHOLDER_PREFIX;
 
 /// If no new line comes for this time, the log is complete.
 const QUIET: Duration = Duration::from_millis(300);

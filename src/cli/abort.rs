@@ -3,18 +3,20 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use clap::Args;
+use noderotation_core::{
+    api::{karpenter::NodeClaim, keys, meta::Meta, state::State},
+    effect::{ClaimWrite, Effect, Kind},
+    rotation::{context::Config, decide::schedules, step::Step},
+    stored::{anchors::Anchor, marks::Marks},
+    view::View,
+};
 use tracing::{instrument::WithSubscriber, subscriber::NoSubscriber};
 
 use super::{calendar::Calendar, confirmation::ConfirmArgs, connection::Connection, exit::CommandError, overdue_pass};
 use crate::{
-    api::{karpenter::NodeClaim, keys, meta::Meta, state::State},
     cluster::Cluster,
-    effect::{ClaimWrite, Effect, Kind},
     kube::session::Session,
     pass::{decide_with_facts, take_step},
-    rotation::{context::Config, decide::schedules, step::Step},
-    stored::{anchors::Anchor, marks::Marks},
-    view::View,
 };
 
 /// How long to wait for a running pass to release the Lease.

@@ -1,8 +1,7 @@
 //! Formats dates and times in the time zone of the maintenance windows, so that a screen uses one format throughout.
 
 use chrono::{Datelike, TimeDelta};
-
-use crate::{
+use noderotation_core::{
     api::{
         time::{Time, parse_annotation},
         zone::Zone,

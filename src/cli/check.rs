@@ -4,20 +4,15 @@ use std::path::PathBuf;
 
 use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
+use noderotation_core::api::{karpenter::NodePool, time::Time};
 
 use super::{
     exit::{ExitCode, fail, print, print_workflow_commands},
-    objects::{
-        Input,
-        unread::{self, Listing},
-    },
+    objects::{Input, unread, unread::Listing},
     screen::Screen,
     value_parsers,
 };
-use crate::{
-    api::{karpenter::NodePool, time::Time},
-    clock::wall,
-};
+use crate::clock::wall;
 
 mod ci;
 mod details;

@@ -4,9 +4,9 @@ use std::ffi::OsString;
 
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
+use noderotation_core::api::keys::PROGRAM;
 
 use super::{Cli, exit::ExitCode};
-use crate::api::keys::PROGRAM;
 
 const EXAMPLES: &str = "\
 Examples:

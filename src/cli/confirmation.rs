@@ -4,6 +4,10 @@
 use std::io::IsTerminal;
 
 use clap::Args;
+use noderotation_core::{
+    api::meta::Meta,
+    effect::{Kind, Target},
+};
 
 use super::{
     cluster_flags::ClusterFlags,
@@ -11,11 +15,7 @@ use super::{
     exit::{CommandError, ExitCode, fail, print, print_to_stderr},
     screen::printable,
 };
-use crate::{
-    api::meta::Meta,
-    effect::{Kind, Target},
-    kube::{operator::Written, session::Session},
-};
+use crate::kube::{operator::Written, session::Session};
 
 /// How often a write is attempted. Karpenter and passes update NodePools and NodeClaims constantly, so conflicts are
 /// routine.

@@ -10,6 +10,10 @@ use std::{
 
 use clap::{ArgAction, Args};
 use http::Uri;
+use noderotation_core::{
+    api::{keys::DEFAULT_NAMESPACE, safe_text::shell_word},
+    rotation::context::{Config, LookAhead},
+};
 
 use super::{
     cluster_flags::ClusterFlags,
@@ -21,7 +25,6 @@ use super::{
     value_parsers,
 };
 use crate::{
-    api::{keys::DEFAULT_NAMESPACE, safe_text::shell_word},
     cluster::{Cluster, Failure},
     kube::{
         call::chain,
@@ -32,10 +35,7 @@ use crate::{
         stop::{Signal, Stop},
     },
     pass::Look,
-    report::log::{
-        LogFormat, {self},
-    },
-    rotation::context::{Config, LookAhead},
+    report::{log, log::LogFormat},
 };
 
 /// The time limit of each session of an interactive command.

@@ -5,11 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{calendar::Calendar, connection::Connection};
-use crate::{
+use noderotation_core::{
     api::{karpenter::NodeClaim, keys, time::Time},
-    cluster::Cluster,
-    pass::Look,
     pods::workload::{Replicas, Workload},
     rotation::{
         context::Config,
@@ -18,6 +15,9 @@ use crate::{
     },
     view::{Need, View},
 };
+
+use super::{calendar::Calendar, connection::Connection};
+use crate::{cluster::Cluster, pass::Look};
 
 pub mod describe;
 

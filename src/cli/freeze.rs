@@ -3,6 +3,17 @@
 
 use chrono::{DateTime, TimeDelta};
 use clap::Args;
+use noderotation_core::{
+    api::{
+        karpenter::NodePool,
+        keys,
+        shared::Shared,
+        time::{Time, later, parse_annotation, to_annotation},
+        zone::Zone,
+    },
+    effect::Kind,
+    view::View,
+};
 
 use super::{
     calendar::{Calendar, is_indefinite},
@@ -14,20 +25,11 @@ use super::{
     value_parsers,
 };
 use crate::{
-    api::{
-        karpenter::NodePool,
-        keys,
-        shared::Shared,
-        time::{Time, later, parse_annotation, to_annotation},
-        zone::Zone,
-    },
     cluster::Cluster,
-    effect::Kind,
     kube::{
         lease::{Record, freezes::Freeze},
         session::Session,
     },
-    view::View,
 };
 
 mod effects;

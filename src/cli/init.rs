@@ -4,6 +4,10 @@ use std::path::PathBuf;
 
 use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
+use noderotation_core::{
+    api::time::Time,
+    schedule::findings::{Code, findings},
+};
 use serde_json::Value;
 
 use super::{
@@ -13,22 +17,19 @@ use super::{
     simulate::{
         ClusterArgs, PolicyArgs, WhatIfArgs,
         command_line::CommandLine,
-        files::{self, FleetInput},
-        html, progress,
-        scenario_builder::{self, ScenarioArgs},
+        files,
+        files::FleetInput,
+        html, progress, scenario_builder,
+        scenario_builder::ScenarioArgs,
         text::{summary, wide},
         threads::side_by_side,
         whatif,
     },
     value_parsers,
 };
-use crate::{
-    api::time::Time,
-    schedule::findings::{Code, findings},
-    world::{
-        fleet::LeftOut,
-        scenario::{Rule, forecast::Forecast},
-    },
+use crate::world::{
+    fleet::LeftOut,
+    scenario::{Rule, forecast::Forecast},
 };
 
 mod answer;

@@ -1,9 +1,9 @@
 //! Describes when the nodes of a NodePool expire and are replaced, for `check` and `plan`.
 
 use chrono::TimeDelta;
+use noderotation_core::{api::time::duration_in_words, schedule::derive::Derivation};
 
 use super::screen::counted;
-use crate::{api::time::duration_in_words, schedule::derive::Derivation};
 
 /// Returns sentences that state the nodes' lifetime, the age at which they are replaced, and how many fit in a window.
 pub fn describe(derivation: &Derivation, is_always_open: bool) -> String {

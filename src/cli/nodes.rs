@@ -2,26 +2,25 @@
 
 use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
+use noderotation_core::{api::karpenter::NodeClaim, rotation::context::Config, view::View};
 
 use super::{
     connection::{ClusterAccessArgs, Connection},
     exit::{CommandError, ExitCode, print},
-    forecast::{self, Depth},
+    forecast,
+    forecast::Depth,
     overdue_pass::missed_passes_warning,
     preview,
     screen::{Screen, to_json_or_yaml},
     slow_drains, value_parsers,
 };
 use crate::{
-    api::karpenter::NodeClaim,
     cluster::Cluster,
     kube::{
         fleet::fleet,
         lease::{Record, freezes::freeze_all},
     },
     pass::Look,
-    rotation::context::Config,
-    view::View,
 };
 
 mod history;

@@ -5,10 +5,7 @@
 use std::{collections::BTreeMap, io, path::PathBuf};
 
 use k8s_openapi::{api::policy::v1::PodDisruptionBudget, apimachinery::pkg::util::intstr::IntOrString};
-use serde::de::DeserializeOwned;
-use serde_json::Value;
-
-use crate::{
+use noderotation_core::{
     api::{
         budget,
         deployment::Deployment,
@@ -18,9 +15,14 @@ use crate::{
         scale::{Controller, Scalable},
         time::format_duration,
     },
-    compact::{Compactor, PartialPdb},
     policy::{Policy, Problem, Settings, drift::template_warning, read},
     view::Volume,
+};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::{
+    compact::{Compactor, PartialPdb},
     world::scenario::objects::Objects,
 };
 

@@ -2,6 +2,18 @@
 
 use chrono::{SubsecRound, TimeDelta};
 use clap::Args;
+use noderotation_core::{
+    api::{
+        karpenter::NodePool,
+        keys,
+        safe_text::list_first,
+        time::{Time, later},
+    },
+    effect::Kind,
+    policy::resolve::governing,
+    schedule::{one_off_window, window::Occurrence},
+    view::View,
+};
 
 use super::{
     calendar::Calendar,
@@ -13,19 +25,7 @@ use super::{
     screen::counted,
     value_parsers,
 };
-use crate::{
-    api::{
-        karpenter::NodePool,
-        keys,
-        safe_text::list_first,
-        time::{Time, later},
-    },
-    cluster::Cluster,
-    effect::Kind,
-    policy::resolve::governing,
-    schedule::{one_off_window, window::Occurrence},
-    view::View,
-};
+use crate::cluster::Cluster;
 
 pub(super) mod outlook;
 

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::{
+use noderotation_core::{
     api::safe_text::list_first,
-    cli::screen::counted,
     rotation::blocker_table::BlockerKind,
     stored::history::{Nodes, Tally, Yield},
 };
+
+use crate::cli::screen::counted;
 
 /// The maximum number of names in one part of the summary.
 const NAMED: usize = 5;

@@ -1,13 +1,13 @@
 //! Decides for all screens whether passes have stopped, and warns the user of a command that relies on them.
 
 use chrono::TimeDelta;
+use noderotation_core::api::time::{Time, later, parse_annotation};
 
 use super::{
     calendar::Calendar,
     connection::{Connection, Lease},
 };
 use crate::{
-    api::time::{Time, later, parse_annotation},
     cluster::Cluster,
     kube::{lease::Record, session::Session},
 };

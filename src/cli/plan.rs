@@ -3,6 +3,10 @@
 use std::num::NonZeroUsize;
 
 use clap::Args;
+use noderotation_core::{
+    api::keys::SURGE_PRIORITY_CLASS,
+    rotation::context::{Config, LookAhead},
+};
 
 use super::{
     connection::{ClusterAccessArgs, Connection},
@@ -14,11 +18,7 @@ use super::{
     screen::{Format, OutputArgs, Screen, to_json_or_yaml},
     slow_drains,
 };
-use crate::{
-    api::keys::SURGE_PRIORITY_CLASS,
-    pass::Look,
-    rotation::context::{Config, LookAhead},
-};
+use crate::pass::Look;
 
 mod forecast;
 mod model;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-
-use crate::{
+use noderotation_core::{
     api::{karpenter::NodePool, safe_text::first_of, shared::Shared},
-    pass::Look,
     policy::resolve::governing,
     view::View,
 };
+
+use crate::pass::Look;
 
 /// The maximum number of names that an error lists.
 const NAMED: usize = 20;

@@ -1,11 +1,14 @@
 //! Decides the next pass for a command that only shows it. The command's own limits are no problem of the cluster.
 
-use crate::{
+use noderotation_core::{
     api::safe_text::list_first,
-    cluster::Cluster,
-    pass::{Look, decide_for},
     rotation::{context::Config, decide::schedules, step::Action},
     view::{Unread, View},
+};
+
+use crate::{
+    cluster::Cluster,
+    pass::{Look, decide_for},
 };
 
 /// The maximum number of NodePools that a sentence lists.

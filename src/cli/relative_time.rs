@@ -1,8 +1,7 @@
 //! Formats times for wide tables: in the window's time zone, in the user's time zone, and relative to now.
 
 use chrono::{Local, TimeDelta};
-
-use crate::api::{time::Time, zone::Zone};
+use noderotation_core::api::{time::Time, zone::Zone};
 
 /// Formats times relative to the current time and the user's time zone.
 #[derive(Clone, Copy)]

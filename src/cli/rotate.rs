@@ -6,27 +6,9 @@ use std::ops::Deref;
 
 use chrono::SubsecRound;
 use clap::Args;
-
-use super::{
-    calendar::Calendar,
-    confirmation::{ConfirmArgs, with_nothing_changed},
-    connection::Connection,
-    exit::CommandError,
-    forecast::{
-        Depth, Forecasts, describe, {self},
-    },
-};
-use crate::{
-    api::{
-        karpenter::NodeClaim,
-        keys,
-        time::{
-            to_annotation, {self},
-        },
-    },
-    cluster::Cluster,
+use noderotation_core::{
+    api::{karpenter::NodeClaim, keys, time, time::to_annotation},
     effect::Kind,
-    pass::{Look, decide_with_facts},
     rotation::{
         context::Config,
         decide::schedules,
@@ -34,6 +16,19 @@ use crate::{
     },
     stored::anchors::Anchor,
     view::View,
+};
+
+use super::{
+    calendar::Calendar,
+    confirmation::{ConfirmArgs, with_nothing_changed},
+    connection::Connection,
+    exit::CommandError,
+    forecast,
+    forecast::{Depth, Forecasts, describe},
+};
+use crate::{
+    cluster::Cluster,
+    pass::{Look, decide_with_facts},
 };
 
 const EXAMPLES: &str = "\

@@ -8,6 +8,7 @@ use clap::{
     Args,
     builder::{BoolishValueParser, NonEmptyStringValueParser},
 };
+use noderotation_core::{api::keys::SURGE_PRIORITY_CLASS, rotation::context::Config};
 
 use super::{
     connection::ClusterAccessArgs,
@@ -17,14 +18,12 @@ use super::{
     value_parsers,
 };
 use crate::{
-    api::keys::SURGE_PRIORITY_CLASS,
     kube::{
         connect::of_own_pod,
         lease::Setup,
         prometheus::{Credentials, Prometheus},
     },
     report::{grouping::Grouping, log::LogFormat, push::Gateway},
-    rotation::context::Config,
 };
 
 mod execute;

@@ -4,6 +4,7 @@ use std::io::IsTerminal;
 
 use clap::{Args, ValueEnum};
 use comfy_table::{Attribute, Cell, Color, ColumnConstraint, ContentArrangement, Table, Width, presets::NOTHING};
+use noderotation_core::api::{safe_text::for_screen, time::Time, zone::Zone};
 use serde::Serialize;
 use textwrap::{
     Options, WordSeparator, WordSplitter,
@@ -11,7 +12,6 @@ use textwrap::{
 };
 
 use super::cluster_flags::ClusterFlags;
-use crate::api::{safe_text::for_screen, time::Time, zone::Zone};
 
 /// Spaces between two columns.
 const GAP: u16 = 2;

@@ -2,12 +2,12 @@
 
 use chrono::TimeDelta;
 use clap::{Args, builder::NonEmptyStringValueParser};
-
-use super::value_parsers;
-use crate::{
+use noderotation_core::{
     api::keys::DEFAULT_NAMESPACE,
     rotation::context::{Config, LookAhead, PlaceholderSettings},
 };
+
+use super::value_parsers;
 
 /// The default of `--placeholder-image`.
 pub const DEFAULT_PLACEHOLDER_IMAGE: &str =
@@ -45,7 +45,7 @@ impl SetupArgs {
     pub fn config(&self) -> Config {
         let image = DEFAULT_PLACEHOLDER_IMAGE.into();
         let placeholder = PlaceholderSettings {
-            priority_class: crate::api::keys::SURGE_PRIORITY_CLASS.into(),
+            priority_class: noderotation_core::api::keys::SURGE_PRIORITY_CLASS.into(),
             namespace: self.namespace.clone(),
             image,
             pull_secrets: Vec::new(),

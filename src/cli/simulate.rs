@@ -9,6 +9,7 @@ use std::{
 
 use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
+use noderotation_core::api::{budget::Nodes, time::Time};
 use serde_json::Value;
 
 use super::{
@@ -18,14 +19,7 @@ use super::{
     setup::SetupArgs,
     value_parsers,
 };
-use crate::{
-    api::{budget::Nodes, time::Time},
-    world::scenario::{
-        OnDay, Scenario,
-        forecast::Forecast,
-        invent::{self, Numbers},
-    },
-};
+use crate::world::scenario::{OnDay, Scenario, forecast::Forecast, invent, invent::Numbers};
 
 pub(super) mod advice;
 #[cfg(feature = "cluster")]

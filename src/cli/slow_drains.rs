@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{connection::Connection, forecast::Forecasts};
-use crate::{
-    cluster::Cluster,
-    pass::Look,
+use noderotation_core::{
     rotation::{context::Config, decide::ROUNDS},
     view::Need,
 };
+
+use super::{connection::Connection, forecast::Forecasts};
+use crate::{cluster::Cluster, pass::Look};
 
 /// Reads the Pods of the nodes whose drains are stuck, and records in `forecasts` which Pods block each drain.
 pub async fn read_blocking_pods(connection: &Connection, look: &mut Look, config: &Config, forecasts: &mut Forecasts) {

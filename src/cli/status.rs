@@ -3,15 +3,21 @@
 use std::time::Duration;
 
 use clap::{ArgAction, Args};
+use noderotation_core::{
+    api::{events::Reason, keys},
+    rotation::{
+        context::{Config, LookAhead},
+        step::Step,
+    },
+    view::Need,
+};
 
 use super::{
-    connection::{
-        ClusterAccessArgs, Connection, {self},
-    },
+    connection,
+    connection::{ClusterAccessArgs, Connection},
     exit::{CommandError, ExitCode, fail, print},
-    forecast::{
-        Depth, {self},
-    },
+    forecast,
+    forecast::Depth,
     outcomes::Names,
     pool_filter::PoolFilterArgs,
     relative_time::TimeFormatter,
@@ -19,15 +25,9 @@ use super::{
     slow_drains,
 };
 use crate::{
-    api::{events::Reason, keys},
     cluster::Cluster,
     kube::{lease::Record, stop::Stop},
     pass::Look,
-    rotation::{
-        context::{Config, LookAhead},
-        step::Step,
-    },
-    view::Need,
 };
 
 mod clusters;

@@ -2,14 +2,12 @@
 //! program prints. Errors say which form to use instead.
 
 use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, SubsecRound, TimeDelta};
-
-use crate::{
-    api::{
-        time::{Time, format_duration, parse_annotation, parse_duration},
-        zone::Zone,
-    },
-    clock::wall,
+use noderotation_core::api::{
+    time::{Time, format_duration, parse_annotation, parse_duration},
+    zone::Zone,
 };
+
+use crate::clock::wall;
 
 pub mod window;
 
@@ -102,9 +100,10 @@ pub fn parse_grace_period(text: &str) -> Result<String, &'static str> {
 #[cfg(test)]
 #[cfg(feature = "cluster")]
 mod tests {
+    use noderotation_core::api::time::duration_in_words;
+
     use super::*;
     use crate::{
-        api::time::duration_in_words,
         cli::{calendar::Calendar, relative_time::short_duration},
         fixture::{NOW, at},
     };

@@ -10,4 +10,6 @@ pub mod policy;
 pub mod rotation;
 pub mod schedule;
 pub mod stored;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 pub mod view;

@@ -27,4 +27,4 @@ mod taints;
 pub use recovery::advice::without_advice;
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;

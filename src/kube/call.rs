@@ -13,6 +13,14 @@ use bytes::Bytes;
 use chrono::TimeDelta;
 use http::{HeaderMap, Request, header};
 use http_body_util::BodyExt;
+use noderotation_core::{
+    api::{
+        safe_text::one_line,
+        time::{Time, format_duration},
+    },
+    rotation::decide::Allowance,
+    view::Unread,
+};
 use tokio::time::Instant;
 
 use super::{
@@ -20,15 +28,7 @@ use super::{
     limits::{Exceeded, KEPT, Ledger, PAGE_BYTES, RECEIVED, RESERVED, SPENT},
     stop::Stop,
 };
-use crate::{
-    api::{
-        safe_text::one_line,
-        time::{Time, format_duration},
-    },
-    cluster::Failure,
-    rotation::decide::Allowance,
-    view::Unread,
-};
+use crate::cluster::Failure;
 
 const READ_LIMIT: Duration = Duration::from_secs(15);
 pub const WRITE_LIMIT: Duration = Duration::from_secs(10);

@@ -7,12 +7,10 @@
 use std::sync::{Mutex, PoisonError};
 
 use chrono::{DateTime, TimeDelta};
+use noderotation_core::api::time::{Time, format_duration, later};
 use tokio::time::Instant;
 
-use crate::{
-    api::time::{Time, format_duration, later},
-    clock::wall,
-};
+use crate::clock::wall;
 
 /// A larger difference from the local clock, or a larger jump, is logged.
 const SKEW: TimeDelta = TimeDelta::seconds(30);

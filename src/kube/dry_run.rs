@@ -7,15 +7,15 @@
 //! aggregated API or a proxy may refuse only the dry run. Their messages name it.
 
 use bytes::Bytes;
+use noderotation_core::{
+    effect::{Effect, Fresh, Target, Verdict, apply_for_dry_run as judge},
+    view::Answer,
+};
 use serde_json::Value;
 
 use super::{
     call::{Api, CallError},
     execute::{Mode, parse_object, read, request, without_label},
-};
-use crate::{
-    effect::{Effect, Fresh, Target, Verdict, apply_for_dry_run as judge},
-    view::Answer,
 };
 
 /// The maximum number of attempts if the object keeps changing.

@@ -6,16 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
 use kube::{api::PostParams, core::Request};
-use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
-use tokio::sync::OnceCell;
-
-use super::{
-    call::{Api, CallError},
-    list::{List, PAGE},
-    resource::{create, events},
-};
-use crate::{
+use noderotation_core::{
     api::{
         events::{Kind, Lasting, Reason},
         json,
@@ -24,6 +15,15 @@ use crate::{
         time::{Time, to_micro},
     },
     rotation::notice::Notice,
+};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use tokio::sync::OnceCell;
+
+use super::{
+    call::{Api, CallError},
+    list::{List, PAGE},
+    resource::{create, events},
 };
 
 /// The namespace of Events about cluster-scoped objects.

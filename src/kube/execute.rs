@@ -10,17 +10,17 @@ use kube::{
     api::{DeleteParams, Patch, Preconditions},
     core::Request as Resource,
 };
+use noderotation_core::{
+    api::{json, json::Unreadable},
+    effect::{Effect, Fresh, Kind, Outcome, Target, Verdict, apply},
+};
 use serde_json::Value;
 
 use super::{
     call::{Api, Built, CallError},
     resource::{collection, get, patch_params, post_params},
 };
-use crate::{
-    api::json::{self, Unreadable},
-    cluster::Failure,
-    effect::{Effect, Fresh, Kind, Outcome, Target, Verdict, apply},
-};
+use crate::cluster::Failure;
 
 /// The maximum number of times that an object is read and its write is evaluated.
 const MAX_ATTEMPTS: u32 = 5;

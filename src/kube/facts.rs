@@ -9,23 +9,10 @@ use std::{
 
 use futures::{StreamExt, stream};
 use k8s_openapi::api::{events::v1::Event, policy::v1::PodDisruptionBudget};
-
-use super::{
-    call::Api,
-    dry_run::dry_run,
-    execute,
-    limits::estimate_memory,
-    list::{List, Listed},
-    resource::{NODES, PODS, events, pod_disruption_budgets},
-    workloads::{
-        ListedPods, {self},
-    },
-};
-use crate::{
+use noderotation_core::{
     api::{
-        json::{
-            Unreadable, {self},
-        },
+        json,
+        json::Unreadable,
         karpenter::Node,
         keys,
         pod::Pod,
@@ -34,11 +21,24 @@ use crate::{
         shared::Shared,
         time::{Time, from_api, from_micro},
     },
-    cluster::Failure,
-    compact::{Compactor, PartialPdb},
     effect::{Effect, Fresh, Kind, Target},
     pods::workload::Workload,
     view::{Answer, Facts, NO_POOL, Need, PodEvent, Unread, View},
+};
+
+use super::{
+    call::Api,
+    dry_run::dry_run,
+    execute,
+    limits::estimate_memory,
+    list::{List, Listed},
+    resource::{NODES, PODS, events, pod_disruption_budgets},
+    workloads,
+    workloads::ListedPods,
+};
+use crate::{
+    cluster::Failure,
+    compact::{Compactor, PartialPdb},
 };
 
 /// How many facts a pass reads concurrently.

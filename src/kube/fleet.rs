@@ -1,13 +1,13 @@
 //! Reads a cluster for a forecast. noderotation does not have to be installed there.
 
 use kube::{api::ListParams, core::Request as Resource};
-
-use super::{facts::SMALL_PAGE, load, resource::POLICIES, session::Session, workloads::list_of_apps_kind};
-use crate::{
+use noderotation_core::{
     api::{deployment::Deployment, json},
-    cluster::Failure,
     view::{Unread, View},
 };
+
+use super::{facts::SMALL_PAGE, load, resource::POLICIES, session::Session, workloads::list_of_apps_kind};
+use crate::cluster::Failure;
 
 /// Lists the NodePools and NodeClaims, and the RotationPolicies if their CRD is installed.
 pub async fn fleet(session: &Session) -> Result<View, Failure> {

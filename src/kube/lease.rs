@@ -8,23 +8,20 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use chrono::TimeDelta;
+use noderotation_core::api::{
+    keys::{LAST_PASS, PROGRAM},
+    time::{Time, later, to_micro},
+};
 use rand::{RngCore, TryRngCore, rngs::OsRng};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
     call::{Api, Built, CallError, WRITE_LIMIT, after},
-    resource::{
-        create, leases, merge, {self},
-    },
+    resource,
+    resource::{create, leases, merge},
 };
-use crate::{
-    api::{
-        keys::{LAST_PASS, PROGRAM},
-        time::{Time, later, to_micro},
-    },
-    cluster::Failure,
-};
+use crate::cluster::Failure;
 
 pub mod freezes;
 mod record;

@@ -2,6 +2,10 @@
 
 use bytes::Bytes;
 use kube::{api::ListParams, core::Request as Resource};
+use noderotation_core::{
+    api::{json, keys},
+    view::Unreadable,
+};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -10,11 +14,7 @@ use super::{
     limits::PAGE_BYTES,
     preflight,
 };
-use crate::{
-    api::{json, keys},
-    cluster::Failure,
-    view::Unreadable,
-};
+use crate::cluster::Failure;
 
 pub const PAGE: u32 = 500;
 /// The page size after a response that was too large.

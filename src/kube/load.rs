@@ -2,12 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    call::Api,
-    list::{List, Listed},
-    resource::{NODECLAIMS, NODEPOOLS, NODES, POLICIES, pods},
-};
-use crate::{
+use noderotation_core::{
     api::{
         json,
         karpenter::{Node, NodeClaim, NodePool},
@@ -15,11 +10,16 @@ use crate::{
         pod::Pod,
         shared::Shared,
     },
-    cluster::Failure,
-    compact::Compactor,
     policy::{Policy, read},
     view::{Unreadable, View},
 };
+
+use super::{
+    call::Api,
+    list::{List, Listed},
+    resource::{NODECLAIMS, NODEPOOLS, NODES, POLICIES, pods},
+};
+use crate::{cluster::Failure, compact::Compactor};
 
 /// Lists the policies, NodePools, NodeClaims, placeholders and marked Nodes. Objects that can't be parsed go into
 /// `view.unreadable`. If several lists fail, returns the first failure in preflight's order, so that every pass reports

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use noderotation_core::api::{json, keys, meta::Meta};
 use serde::Deserialize;
 
 use super::{call::Api, list::List};
-use crate::{
-    api::{json, keys, meta::Meta},
-    cluster::Failure,
-};
+use crate::cluster::Failure;
 
 #[derive(Deserialize)]
 struct Namespace {

@@ -4,14 +4,16 @@
 
 use std::collections::BTreeMap;
 
+use noderotation_core::{api::meta::Meta, effect::Target};
 use serde_json::json;
 
 use super::{
-    lease::{self, Record},
+    lease,
+    lease::Record,
     resource::{collection, merge},
     session::Session,
 };
-use crate::{api::meta::Meta, cluster::Failure, effect::Target};
+use crate::cluster::Failure;
 
 /// The result of an operator's write.
 #[derive(Debug, Clone, PartialEq, Eq)]

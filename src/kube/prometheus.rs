@@ -7,6 +7,10 @@ use std::{
     time::Duration,
 };
 
+use noderotation_core::api::{
+    query::QueryResult,
+    safe_text::{list_first, one_line},
+};
 use reqwest::{
     Client, RequestBuilder, StatusCode,
     header::{HeaderMap, HeaderName, HeaderValue},
@@ -15,14 +19,7 @@ use reqwest::{
 use serde::{Deserialize, de::IgnoredAny};
 
 use super::call::chain;
-use crate::{
-    address::Address,
-    api::{
-        query::QueryResult,
-        safe_text::{list_first, one_line},
-    },
-    tls,
-};
+use crate::{address::Address, tls};
 
 /// How long a query may take.
 pub const TIMEOUT: Duration = Duration::from_secs(5);

@@ -4,13 +4,13 @@ use kube::{
     api::{GetParams, Patch, PatchParams, PostParams},
     core::Request,
 };
-use serde_json::Value;
-
-use super::call::Built;
-use crate::{
+use noderotation_core::{
     api::keys::PROGRAM,
     effect::{Kind, Target},
 };
+use serde_json::Value;
+
+use super::call::Built;
 
 pub const NODEPOOLS: &str = "/apis/karpenter.sh/v1/nodepools";
 pub const NODECLAIMS: &str = "/apis/karpenter.sh/v1/nodeclaims";

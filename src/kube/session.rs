@@ -4,37 +4,34 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use kube::{api::Patch, core::Request as Resource};
+use noderotation_core::{
+    api::{keys::FREEZES_SEEN, query::QueryResult, time::Time},
+    effect::{Effect, Outcome},
+    rotation::{decide::Allowance, notice::Notice},
+    view::{Need, View},
+};
 use rand::{RngCore, TryRngCore, rngs::OsRng};
 use serde_json::{Value, json};
 use tokio::{sync::OnceCell, time::Instant};
 
+pub use super::call::SessionSettings;
 use super::{
     call::{Api, CallError, after},
     clock::Clock,
     events::EventPublisher,
     execute::perform,
-    facts,
+    facts, lease,
     lease::{
         Held, LONGEST_HOLD, LastPass, Lease, Record, Taken,
         freezes::{Seen, freeze_all},
-        {self},
     },
     load,
     preflight::preflight,
-    prometheus::{
-        Prometheus, {self},
-    },
+    prometheus,
+    prometheus::Prometheus,
     resource::{POLICIES, patch_params},
 };
-use crate::{
-    api::{keys::FREEZES_SEEN, query::QueryResult, time::Time},
-    cluster::{Cluster, Failure},
-    effect::{Effect, Outcome},
-    rotation::{decide::Allowance, notice::Notice},
-    view::{Need, View},
-};
-
-pub use super::call::SessionSettings;
+use crate::cluster::{Cluster, Failure};
 
 /// The maximum duration of a pass, because the Lease of a killed pass blocks all others until it expires.
 const LONGEST_PASS: Duration = Duration::from_secs(120);

@@ -1,5 +1,6 @@
 //! Reads the PersistentVolume behind a PersistentVolumeClaim.
 
+use noderotation_core::view::{Unread, Volume};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -7,7 +8,6 @@ use super::{
     call::{Api, CallError},
     resource::get,
 };
-use crate::view::{Unread, Volume};
 
 #[derive(Deserialize)]
 struct Object {

@@ -8,9 +8,7 @@ use std::{
 
 use futures::{StreamExt, stream};
 use kube::core::Selector;
-
-use super::{call::Api, list::List, resource::pods};
-use crate::{
+use noderotation_core::{
     api::{
         json,
         pod::Pod,
@@ -19,6 +17,8 @@ use crate::{
     pods::workload::{Replicas, Workload},
     view::Unread,
 };
+
+use super::{call::Api, list::List, resource::pods};
 
 /// The maximum number of values in one label selector.
 const VALUES: usize = 50;

@@ -1,9 +1,8 @@
 //! Performs the writes of one NodePool's step in order, and reports each successful write before the next. Stops where
 //! the next pass has to read the cluster again.
 
-use crate::{
+use noderotation_core::{
     api::keys,
-    cluster::{Cluster, Failure},
     effect::{ClaimWrite, Effect, Fresh, NodeWrite, Outcome},
     rotation::{
         notice::Notice,
@@ -11,6 +10,8 @@ use crate::{
     },
     stored::{anchors::Anchor, totals::Totals},
 };
+
+use crate::cluster::{Cluster, Failure};
 
 /// The combined result of several writes.
 #[derive(Debug, Default)]

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use chrono::SecondsFormat;
+use noderotation_core::api::{safe_text::one_line, time::Time};
 use tracing::{Subscriber, field::Field};
 use tracing_subscriber::{
     field::MakeExt,
@@ -14,8 +15,6 @@ use tracing_subscriber::{
     },
     layer::SubscriberExt,
 };
-
-use crate::api::{safe_text::one_line, time::Time};
 
 /// The environment variable with `tracing` directives, such as `debug` or `noderotation=debug,kube=info`.
 pub const FILTER_VARIABLE: &str = "NODEROTATION_LOG";
@@ -80,8 +79,9 @@ fn field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt:
 #[cfg(test)]
 mod tests {
 
+    use noderotation_core::api::time::parse_annotation;
+
     use super::*;
-    use crate::api::time::parse_annotation;
 
     fn now() -> Time {
         parse_annotation("2030-01-02T03:04:05.678Z").unwrap()

@@ -7,19 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
-use prometheus::{
-    TextEncoder,
-    proto::{
-        MetricFamily, MetricType, {self},
-    },
-};
-
-use crate::{
+use noderotation_core::{
     api::time::Time,
-    pass::{PoolOutcome, Stage},
     rotation::step::Assessment,
     stored::totals::{BUCKETS, Histogram, Totals},
 };
+use prometheus::{
+    TextEncoder, proto,
+    proto::{MetricFamily, MetricType},
+};
+
+use crate::pass::{PoolOutcome, Stage};
 
 mod table;
 

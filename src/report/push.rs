@@ -4,19 +4,18 @@
 
 use std::{
     fs::File,
-    io::{self, Write},
+    io,
+    io::Write,
     path::{Path, PathBuf},
     time::Duration,
 };
 
+use noderotation_core::api::keys::PROGRAM;
 use prometheus::TEXT_FORMAT;
 use reqwest::{Client, Method, Response, StatusCode, header::CONTENT_TYPE, redirect::Policy};
 
-use super::{
-    grouping::{self, Grouping},
-    metrics::Extent,
-};
-use crate::{address::Address, api::keys::PROGRAM, tls};
+use super::{grouping, grouping::Grouping, metrics::Extent};
+use crate::{address::Address, tls};
 
 /// How long each of the two tries of a push may take.
 pub const TIMEOUT: Duration = Duration::from_secs(5);

@@ -2,16 +2,16 @@
 
 use std::{cell::RefCell, collections::BTreeSet};
 
-use serde_json::Value;
-
-use super::models::World;
-use crate::{
+use noderotation_core::{
     api::time::Time,
-    cluster::{Cluster, Failure},
     effect::{Effect, Outcome},
     rotation::notice::Notice,
     view::{Need, View},
 };
+use serde_json::Value;
+
+use super::models::World;
+use crate::cluster::{Cluster, Failure};
 
 pub struct FakeClient<'a>(pub &'a RefCell<World>);
 

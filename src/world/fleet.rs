@@ -15,10 +15,7 @@ use k8s_openapi::{
         util::intstr::IntOrString,
     },
 };
-use serde::{Serialize, Serializer};
-
-use super::size::Size;
-use crate::{
+use noderotation_core::{
     api::{
         deployment::Deployments,
         karpenter::{Node, NodeClaim, NodePool},
@@ -30,6 +27,9 @@ use crate::{
     pods::eviction::has_failed_to_sync,
     view::Volume,
 };
+use serde::{Serialize, Serializer};
+
+use super::size::Size;
 
 /// The namespace of synthetic workloads.
 pub const NAMESPACE: &str = "default";

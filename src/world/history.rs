@@ -2,9 +2,8 @@
 
 use std::fmt;
 
+use noderotation_core::{api::time::Time, pods::workload::Workload, schedule::window::Occurrence};
 use serde::Serialize;
-
-use crate::{api::time::Time, pods::workload::Workload, schedule::window::Occurrence};
 
 /// One event in the timeline of a simulation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -7,13 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use rustc_hash::FxHashMap;
-
-use super::{
-    fleet::{Given, seconds},
-    history::{Entry, Event},
-};
-use crate::{
+use noderotation_core::{
     api::{
         deployment::Deployments,
         karpenter::Node,
@@ -25,6 +19,12 @@ use crate::{
     pods::workload,
     policy::Policy,
     view::{View, Volume},
+};
+use rustc_hash::FxHashMap;
+
+use super::{
+    fleet::{Given, seconds},
+    history::{Entry, Event},
 };
 
 mod api_server;

@@ -4,20 +4,22 @@ use std::{cell::RefCell, collections::BTreeMap};
 
 use chrono::{NaiveDate, TimeDelta};
 use futures::FutureExt;
+use noderotation_core::{
+    api::time::{Time, later},
+    rotation::{
+        context::{Config, LookAhead},
+        decide::{Schedules, schedules},
+        step::{Awaited, Step, Wait},
+    },
+};
 
 use super::{
     client::FakeClient,
     models::{World, fact_cache::FactCache},
 };
 use crate::{
-    api::time::{Time, later},
     cluster::Cluster,
     pass::{Look, alone, decide_with_facts, take_step},
-    rotation::{
-        context::{Config, LookAhead},
-        decide::{Schedules, schedules},
-        step::{Awaited, Step, Wait},
-    },
 };
 
 /// The configuration and the schedule of the passes in a simulation.

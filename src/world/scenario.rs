@@ -8,14 +8,7 @@ use std::{
 };
 
 use chrono::WeekdaySet;
-
-use super::{
-    fleet::{Given, Model, PoolSpec, seconds},
-    history::{Condition, Entry, Event, MostDown, Moved, WorkloadOutage},
-    models::{World, pool::Pool},
-    run::{Passes, run_reporting},
-};
-use crate::{
+use noderotation_core::{
     api::{
         budget,
         time::{Time, format_duration},
@@ -29,6 +22,13 @@ use crate::{
         window::{Occurrence, Schedule},
     },
     stored::totals::Totals,
+};
+
+use super::{
+    fleet::{Given, Model, PoolSpec, seconds},
+    history::{Condition, Entry, Event, MostDown, Moved, WorkloadOutage},
+    models::{World, pool::Pool},
+    run::{Passes, run_reporting},
 };
 
 pub mod budgets;
@@ -297,9 +297,6 @@ impl Scenario {
         self.policies.values().find_map(|policy| policy.settings.windows.first()).map_or(Zone::UTC, |window| window.timezone)
     }
 }
-
-#[cfg(test)]
-mod odd_pods;
 
 #[cfg(test)]
 mod tests;

@@ -5,9 +5,7 @@ use std::{
     ops::{Add, AddAssign, Sub, SubAssign},
 };
 
-use serde_json::Value;
-
-use crate::{
+use noderotation_core::{
     api::{
         karpenter::{NodePool, RawResources},
         pod::Pod,
@@ -15,6 +13,7 @@ use crate::{
     },
     pods::requests::effective_requests,
 };
+use serde_json::Value;
 
 /// Devices that pods request and NodePools limit, as Karpenter knows them.
 pub const DEVICES: [&str; 5] = ["nvidia.com/gpu", "amd.com/gpu", "aws.amazon.com/neuron", "aws.amazon.com/neuroncore", "habana.ai/gaudi"];

@@ -6,10 +6,8 @@ use std::{
 };
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::time::{Time, to_annotation},
-    clock::wall,
-};
+use noderotation::clock::wall;
+use noderotation_core::api::time::{Time, to_annotation};
 use serde_json::json;
 
 use crate::{

@@ -5,7 +5,8 @@ use std::{
     time::Duration,
 };
 
-use noderotation::{api::time::to_annotation, clock::wall};
+use noderotation::clock::wall;
+use noderotation_core::api::time::to_annotation;
 use serde_json::json;
 
 use crate::{

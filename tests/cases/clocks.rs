@@ -1,6 +1,6 @@
 //! Trouble with time: times written by wrong clocks, and time zones that don't change by one hour.
 
-use noderotation::{
+use noderotation_core::{
     api::{karpenter::NodePool, keys, time::parse_annotation},
     effect::{Effect, End, Fresh, PoolWrite, Verdict, apply},
     policy::read,

@@ -1,10 +1,8 @@
 //! Drift and budgets, in files and in commands.
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::budget::{self, Nodes},
-    clock::wall,
-};
+use noderotation::clock::wall;
+use noderotation_core::api::{budget, budget::Nodes};
 use serde_json::{Value, json};
 
 use crate::{

@@ -1,7 +1,7 @@
 //! A forecast includes the whole cluster, live or from a dump, and its verdict says when it doesn't.
 
 use chrono::TimeDelta;
-use noderotation::api::time::{Time, parse_annotation};
+use noderotation_core::api::time::{Time, parse_annotation};
 use serde_json::{Value, json};
 
 use crate::{

@@ -1,10 +1,8 @@
 //! What the commands say during an incident.
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::time::{Time, to_annotation},
-    clock::wall,
-};
+use noderotation::clock::wall;
+use noderotation_core::api::time::{Time, to_annotation};
 use serde_json::{Value, json};
 
 use crate::{

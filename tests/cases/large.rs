@@ -1,7 +1,8 @@
 //! What makes a large cluster slow or stops it: the number of requests, and the limits of a pass.
 
 use chrono::TimeDelta;
-use noderotation::{api::keys, clock::wall};
+use noderotation::clock::wall;
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use crate::{

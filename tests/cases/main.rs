@@ -6,6 +6,7 @@
 mod abort;
 mod answers;
 mod bodies;
+mod cli;
 mod clocks;
 mod clusters;
 mod dashboard;

@@ -1,7 +1,7 @@
 //! The screens in README and in the runbook are what the commands print.
 
 use chrono::TimeDelta;
-use noderotation::api::time::{parse_annotation, to_annotation};
+use noderotation_core::api::time::{parse_annotation, to_annotation};
 use serde_json::{Value, json};
 
 use crate::{

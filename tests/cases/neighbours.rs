@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use chrono::TimeDelta;
-use noderotation::{api::time::parse_annotation, clock::wall};
+use noderotation::clock::wall;
+use noderotation_core::api::time::parse_annotation;
 use serde_json::{Value, json};
 
 use crate::{

@@ -1,15 +1,14 @@
 //! The screens that people read: each begins with its answer, and promises nothing that a pass would not do.
 
+use chrono::TimeDelta;
+use noderotation::clock::wall;
+use noderotation_core::api::time::{Time, parse_annotation, to_annotation};
+use serde_json::{Value, json};
+
 use crate::{
     program::{POLICY, ended, fed},
     server::{LEASE, Reply, Server},
 };
-use chrono::TimeDelta;
-use noderotation::{
-    api::time::{Time, parse_annotation, to_annotation},
-    clock::wall,
-};
-use serde_json::{Value, json};
 
 pub const POOLS: &str = "/apis/karpenter.sh/v1/nodepools";
 /// The next window opens in three hours.

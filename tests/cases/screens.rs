@@ -1,13 +1,15 @@
 //! No screen says "fine" when it isn't.
 
+use chrono::TimeDelta;
+use noderotation::clock::wall;
+use noderotation_core::api::time::Time;
+use serde_json::{Value, json};
+
 use crate::{
     program::{POLICY, fed},
     reading::{POOLS, change, evening, json_of, node, pool},
     server::{LEASE, Server},
 };
-use chrono::TimeDelta;
-use noderotation::{api::time::Time, clock::wall};
-use serde_json::{Value, json};
 
 const NIGHTS: &str = "/apis/noderotation.io/v1alpha1/rotationpolicies/nights";
 const CLAIMS: &str = "/apis/karpenter.sh/v1/nodeclaims";

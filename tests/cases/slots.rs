@@ -1,10 +1,8 @@
 //! What commands promise while something other than the windows sets the pace.
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::time::{Time, parse_annotation, to_annotation},
-    clock::wall,
-};
+use noderotation::clock::wall;
+use noderotation_core::api::time::{Time, parse_annotation, to_annotation};
 use serde_json::{Value, json};
 
 use crate::{

@@ -1,6 +1,7 @@
 //! Trouble around the program: its variables, the Lease, pipes and terminals.
 
-use noderotation::{api::time::to_micro, clock::wall};
+use noderotation::clock::wall;
+use noderotation_core::api::time::to_micro;
 use serde_json::{Value, json};
 
 use crate::{

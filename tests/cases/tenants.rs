@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use chrono::TimeDelta;
-use noderotation::api::time::{Time, parse_annotation};
+use noderotation_core::api::time::{Time, parse_annotation};
 use proptest::{
     prelude::*,
     strategy::ValueTree,

@@ -1,7 +1,8 @@
 //! What a pass can't read, as `status` shows it.
 
 use chrono::TimeDelta;
-use noderotation::{api::keys, clock::wall};
+use noderotation::clock::wall;
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use crate::{

@@ -4,7 +4,8 @@ use std::sync::{Arc, OnceLock};
 
 use chrono::TimeDelta;
 use control_plane::memory::ApiServer;
-use noderotation::{api::time::to_annotation, clock::wall};
+use noderotation::clock::wall;
+use noderotation_core::api::time::to_annotation;
 use serde_json::{Value, json};
 
 use crate::{

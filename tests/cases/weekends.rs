@@ -1,11 +1,12 @@
 //! Windows that are not evenly spread over the week.
 
+use noderotation_core::api::time::parse_annotation;
+use serde_json::{Value, json};
+
 use crate::{
     program::{POLICY, fed},
     reading::{node, pool},
 };
-use noderotation::api::time::parse_annotation;
-use serde_json::{Value, json};
 
 /// The drains and the expiries in four weeks, of nodes that have one age and live 14 days.
 fn fate(days: &str, grace: &str, nodes: usize) -> Value {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use control_plane::{NEVER_READY_LABEL, Options, Workload, has_condition};
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use crate::{

@@ -18,7 +18,7 @@ use std::{
 };
 
 use control_plane::{Options, Provider, api};
-use noderotation::api::{quantity::Quantity, time::Time};
+use noderotation_core::api::{quantity::Quantity, time::Time};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use control_plane::{ControlPlane, api, follow, has_condition};
-use noderotation::api::time::Time;
+use noderotation_core::api::time::Time;
 use serde_json::{Value, json};
 use tokio::{task::JoinHandle, time::sleep};
 

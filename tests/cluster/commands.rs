@@ -3,7 +3,7 @@
 
 use chrono::TimeDelta;
 use control_plane::Pool;
-use noderotation::api::time::{parse_annotation, to_annotation};
+use noderotation_core::api::time::{parse_annotation, to_annotation};
 use serde_json::{Value, json};
 use tokio::process::Command;
 

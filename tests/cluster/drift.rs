@@ -10,7 +10,7 @@ mod unseen;
 
 use chrono::TimeDelta;
 use control_plane::{INSTANCE_TYPE, Pool, has_condition};
-use noderotation::api::time::to_annotation;
+use noderotation_core::api::time::to_annotation;
 use serde_json::{Value, json};
 
 use crate::{

@@ -1,7 +1,7 @@
 //! Replacements that never come. All changes are undone, and the program tries again.
 
 use control_plane::{Options, has_condition};
-use noderotation::api::time::parse_annotation;
+use noderotation_core::api::time::parse_annotation;
 use serde_json::{Value, json};
 
 use crate::{

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use chrono::TimeDelta;
 use control_plane::{Options, Pool, Workload, has_condition};
 use futures::future::join_all;
-use noderotation::api::time::{later, to_annotation};
+use noderotation_core::api::time::{later, to_annotation};
 use serde_json::{Value, json};
 
 use crate::{

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use control_plane::{Options, Workload};
-use noderotation::api::{
+use noderotation_core::api::{
     keys,
     time::{Time, parse_annotation, to_annotation},
 };

@@ -1,7 +1,7 @@
 //! The first lines of `status` during an incident, on real Karpenter.
 
 use control_plane::{Workload, has_condition};
-use noderotation::api::time::Time;
+use noderotation_core::api::time::Time;
 use serde_json::{Value, json};
 
 use crate::{

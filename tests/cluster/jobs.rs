@@ -4,7 +4,7 @@
 use chrono::TimeDelta;
 use control_plane::{BUSY_LABEL, Pool, Workload};
 use futures::future::join_all;
-use noderotation::api::{
+use noderotation_core::api::{
     keys,
     time::{Time, parse_annotation},
 };

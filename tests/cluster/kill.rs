@@ -7,16 +7,15 @@ use std::{
 };
 
 use control_plane::Request;
-use noderotation::stored::anchors::Anchor;
+use noderotation_core::stored::anchors::Anchor;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::{
     chronicle::{Chronicle, History},
-    churn::{
-        POOLS, SLOW, WIDE, {self},
-    },
+    churn,
+    churn::{POOLS, SLOW, WIDE},
     passes::{NAMESPACE, OUR_PODS, Passes, annotation},
     policy::POLICIES,
     pools::{is_deleting, name},

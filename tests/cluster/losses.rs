@@ -4,7 +4,7 @@
 use chrono::TimeDelta;
 use control_plane::{BUSY_LABEL, Pool, Workload};
 use futures::future::join_all;
-use noderotation::api::{keys, time::to_annotation};
+use noderotation_core::api::{keys, time::to_annotation};
 use serde_json::{Value, json};
 
 use crate::{

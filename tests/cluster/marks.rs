@@ -11,7 +11,7 @@ use std::{
 
 use control_plane::{Options, Pool, Workload};
 use futures::future::join_all;
-use noderotation::api::time::Time;
+use noderotation_core::api::time::Time;
 use serde_json::{Value, json};
 
 use crate::{

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use control_plane::{Options, Pool, SLOW_START_ANNOTATION, Workload, has_condition};
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use crate::{

@@ -1,7 +1,7 @@
 //! No pass deletes a new node that is needed, on real Karpenter. `make verify` runs it on the oldest version, too.
 
 use control_plane::{Workload, has_condition};
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use crate::{

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use control_plane::{Options, Pool, Workload};
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::json;
 
 use crate::{

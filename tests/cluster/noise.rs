@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 use control_plane::Workload;
-use noderotation::api::time::to_annotation;
+use noderotation_core::api::time::to_annotation;
 use serde_json::{Value, json};
 
 use crate::{

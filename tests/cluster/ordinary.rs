@@ -10,7 +10,7 @@ use std::{
 
 use chrono::TimeDelta;
 use control_plane::{Options, Pool, has_condition};
-use noderotation::api::keys::ZONE_LABEL;
+use noderotation_core::api::keys::ZONE_LABEL;
 use serde_json::{Value, json};
 
 use self::workloads::{Row, SERVICE_LABEL, ZONES, rows};

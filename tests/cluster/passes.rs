@@ -6,7 +6,7 @@ use std::{
 };
 
 use control_plane::{ControlPlane, Options};
-use noderotation::{
+use noderotation_core::{
     api::keys,
     stored::{marks::Marks, moved::Moved},
 };

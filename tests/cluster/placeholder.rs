@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use control_plane::ControlPlane;
 use k8s_openapi::api::core::v1::NodeAffinity;
-use noderotation::{
+use noderotation_core::{
     api::{
         karpenter::NodePool,
         quantity::{Quantity, Resources},

@@ -1,7 +1,8 @@
 //! Policies for tests, as JSON.
 
 use chrono::{DurationRound, TimeDelta};
-use noderotation::{api::time::Time, clock::wall};
+use noderotation::clock::wall;
+use noderotation_core::api::time::Time;
 use serde_json::{Value, json};
 
 pub const POLICIES: &str = "/apis/noderotation.io/v1alpha1/rotationpolicies";

@@ -2,7 +2,7 @@
 
 use control_plane::{Pool, Workload};
 use futures::future::join_all;
-use noderotation::api::keys::{CAPACITY_TYPE_LABEL, ZONE_LABEL};
+use noderotation_core::api::keys::{CAPACITY_TYPE_LABEL, ZONE_LABEL};
 use serde_json::{Value, json};
 
 use crate::{

@@ -1,5 +1,10 @@
 //! Protected Pods that have opted in, on real Karpenter. `make verify` runs it on the oldest version, too.
 
+use control_plane::{Options, Pool, Workload};
+use futures::future::join_all;
+use noderotation_core::api::keys;
+use serde_json::{Value, json};
+
 use crate::{
     chronicle::Chronicle,
     delivery::kustomizations::{over, with_lines},
@@ -8,10 +13,6 @@ use crate::{
     pools::{large, name},
     shell::Pass,
 };
-use control_plane::{Options, Pool, Workload};
-use futures::future::join_all;
-use noderotation::api::keys;
-use serde_json::{Value, json};
 
 const COMPONENT: &str = "components: [noderotation/kustomize/components/drains]";
 

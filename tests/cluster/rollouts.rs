@@ -8,7 +8,7 @@ use std::{
 
 use control_plane::{NEVER_READY_LABEL, Options, Workload, api, follow};
 use futures::future::join_all;
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use crate::{

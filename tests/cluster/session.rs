@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use kube::Client;
 use noderotation::{
-    api::{events::Reason, keys},
     cluster::{Cluster, Failure},
-    effect::{Effect, PoolWrite},
     kube::{
         connect::{Target, connect},
         session::{Session, SessionSettings},
         stop::Stop,
     },
+};
+use noderotation_core::{
+    api::{events::Reason, keys},
+    effect::{Effect, PoolWrite},
     rotation::notice::{Notice, Regarding},
 };
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use control_plane::{DELAY_ANNOTATION, Pool, Workload};
 use futures::future::join_all;
-use noderotation::api::{keys::ZONE_LABEL, time::Time};
+use noderotation_core::api::{keys::ZONE_LABEL, time::Time};
 use serde_json::{Value, json};
 
 use crate::{

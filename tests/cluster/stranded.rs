@@ -2,7 +2,7 @@
 
 use control_plane::{BUSY_LABEL, Pool, Workload};
 use futures::future::join_all;
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 use tokio::process::Command;
 

@@ -4,7 +4,7 @@ pub mod benchmark;
 
 use control_plane::Workload;
 use futures::future::join_all;
-use noderotation::api::keys::ZONE_LABEL;
+use noderotation_core::api::keys::ZONE_LABEL;
 use serde_json::{Value, json};
 
 use self::benchmark::{Benchmark, Figures, NODES, ZONES, fill_evenly, fill_unevenly, slots, start, zoned};

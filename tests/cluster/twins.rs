@@ -12,8 +12,10 @@ use std::{
 
 use control_plane::{Options, has_condition};
 use futures::future::join_all;
-use noderotation::api::keys;
+use noderotation_core::api::keys;
+use rows::Row;
 use serde_json::{Value, json};
+use setup::{Side, Twin};
 
 use crate::{
     chronicle::{Chronicle, History},
@@ -21,8 +23,6 @@ use crate::{
     pools::{is_deleting, name},
     surge::benchmark::slow_nodes,
 };
-use rows::Row;
-use setup::{Side, Twin};
 
 /// The rows in which noderotation is known to be worse. The manual names each limit.
 const KNOWN_FAILURES: &[&str] = &[];

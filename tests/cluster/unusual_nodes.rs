@@ -1,7 +1,7 @@
 //! Nodes that are easily skipped or accepted for the wrong reason, on real Karpenter.
 
 use control_plane::{DELAY_ANNOTATION, Workload};
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use crate::{

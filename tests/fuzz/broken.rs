@@ -1,9 +1,8 @@
 //! Breaks an object in one place. Its name, UID and version stay, because the API server guarantees them.
 
+use noderotation_core::api::keys;
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
-
-use crate::api::keys;
 
 /// Strings with a meaning somewhere, or with none.
 const TEXTS: &[&str] = &[

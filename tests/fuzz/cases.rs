@@ -4,17 +4,17 @@
 //!
 //! Each case has a seed of its own, which gives the same objects and passes again.
 
-use std::{
-    cell::RefCell,
-    panic::{
-        AssertUnwindSafe, {self},
-    },
-    sync::Mutex,
-    time::Instant,
-};
+use std::{cell::RefCell, panic, panic::AssertUnwindSafe, sync::Mutex, time::Instant};
 
 use chrono::TimeDelta;
 use control_plane::memory::{ApiServer, Store, Write, refuse};
+use noderotation_core::{
+    api::{keys, time::later},
+    effect::{Verdict, apply},
+    rotation::{context::Config, step::Planned},
+    stored::marks,
+    testing::fleet::{Fleet, Object, config, now},
+};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
@@ -25,13 +25,8 @@ use super::{
     tests::{server, settings},
 };
 use crate::{
-    api::{keys, time::later},
-    effect::{Verdict, apply},
-    fleet::{Fleet, Object, config, now},
     kube::execute::{Mode, parse_object, request},
     pass,
-    rotation::{context::Config, step::Planned},
-    stored::marks,
 };
 
 mod broken;
@@ -232,7 +227,7 @@ fn between(store: &mut Store, random: &mut StdRng) {
         if path.starts_with(NODECLAIMS) && !object["metadata"]["deletionTimestamp"].is_null() && random.random_bool(0.6) {
             store.objects.remove(&path);
         } else if path.starts_with(NODECLAIMS) && object["metadata"]["annotations"][keys::HASH] == marks::HASH {
-            store.put(&path, generate::replaced_in_part(random, Object(object), crate::fleet::now() - now).0);
+            store.put(&path, generate::replaced_in_part(random, Object(object), noderotation_core::testing::fleet::now() - now).0);
         } else if path.contains("/pods/noderotation-surge-") && object["spec"].is_object() && random.random_bool(0.7) {
             let host = ["node-b", "node-a", "node-c", "node-x"][random.random_range(0..4)];
             object["spec"]["nodeName"] = json!(host);
@@ -245,7 +240,7 @@ fn between(store: &mut Store, random: &mut StdRng) {
     if random.random_bool(0.5) {
         let newcomer = Fleet::default().host("b", |claim| claim);
         for (path, object) in generate::paths(&newcomer) {
-            store.put(&path, Object(object).age(crate::fleet::now() - now).0);
+            store.put(&path, Object(object).age(noderotation_core::testing::fleet::now() - now).0);
         }
     }
 }

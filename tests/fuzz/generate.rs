@@ -1,19 +1,17 @@
 //! Generates clusters in any state of a rotation, and then breaks them.
 
 use chrono::TimeDelta;
+use noderotation_core::{
+    api::{karpenter::DRIFTED, keys},
+    effect::{Kind, Target},
+    stored::marks,
+    testing::fleet::{Fleet, Object, ago, days, due, fleet, hours, merged, mins, surged},
+};
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
 use super::broken;
-use crate::{
-    api::{karpenter::DRIFTED, keys},
-    effect::{Kind, Target},
-    fleet::{Fleet, Object, ago, days, due, fleet, hours, merged, mins, surged},
-    kube::resource::{
-        POLICIES, {self},
-    },
-    stored::marks,
-};
+use crate::kube::{resource, resource::POLICIES};
 
 const HASH: &str = "1234567890";
 

@@ -2,13 +2,12 @@
 //! fields and the conditions. A dry run is only checked for its form, because nothing is prepared for it.
 
 use control_plane::memory::{Store, Write};
-use serde_json::{Map, Value};
-
-use crate::{
+use noderotation_core::{
     api::{keys, meta::Meta, time::parse_annotation},
     rotation::surge::pod::surge_for_label,
     stored::{anchors::Anchor, marks},
 };
+use serde_json::{Map, Value};
 
 const NAMESPACE: &str = "rotation";
 
@@ -312,9 +311,8 @@ fn anchor_of<'a>(store: &'a Store, claim: &str) -> Option<&'a Value> {
 /// The program makes none of these writes, so only this test shows that the judge would object.
 #[test]
 fn wrong_writes_are_found() {
+    use noderotation_core::{effect::Kind, testing::fleet::*};
     use serde_json::json;
-
-    use crate::{effect::Kind, fleet::*};
 
     let refuses = |fleet: Fleet, object: &str, mut body: Value, why: &str| {
         let mut store = Store::default();
@@ -354,8 +352,9 @@ fn wrong_writes_are_found() {
 
 #[test]
 fn starts_behind_closed_gates_are_found() {
+    use noderotation_core::testing::fleet::*;
+
     use super::{History, objections, snapshot};
-    use crate::fleet::*;
 
     let stored = |fleet: &Fleet| {
         let mut store = Store::default();

@@ -3,13 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use control_plane::memory::Store;
-use serde::de::DeserializeOwned;
-
-use super::{
-    judge::of_kind,
-    world::judges::snapshot::{Pool, Snapshot},
-};
-use crate::{
+use noderotation_core::{
     api::{
         json,
         karpenter::{Node, NodeClaim, NodePool},
@@ -19,6 +13,12 @@ use crate::{
         shared::Shared,
     },
     policy::{read, resolve::governing},
+};
+use serde::de::DeserializeOwned;
+
+use super::{
+    judge::of_kind,
+    world::judges::snapshot::{Pool, Snapshot},
 };
 
 pub fn snapshot(store: &Store) -> Snapshot {

@@ -3,10 +3,8 @@
 //! of its state.
 
 use chrono::{TimeDelta, Timelike};
-use noderotation::{
-    api::time::{Time, parse_annotation, to_annotation},
-    clock::wall,
-};
+use noderotation::clock::wall;
+use noderotation_core::api::time::{Time, parse_annotation, to_annotation};
 use serde_json::Value;
 
 pub use crate::server::LEASE;

@@ -1,7 +1,8 @@
 //! The program takes up the state that released versions have stored.
 
 use chrono::TimeDelta;
-use noderotation::{api::time::to_annotation, clock::wall};
+use noderotation::clock::wall;
+use noderotation_core::api::time::to_annotation;
 use serde_json::{Value, json};
 
 use crate::recorded::{

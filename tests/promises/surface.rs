@@ -3,23 +3,26 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use crate::recorded::{LATER_VERSIONS, LEASE, PROBLEMS, Recorded, VERSIONS, file, pool};
 use clap::CommandFactory;
 use noderotation::{
     CRD,
+    cli::{Cli, ExitCode},
+    report::{log::FILTER_VARIABLE, metrics::METRICS},
+};
+use noderotation_core::{
     api::{
         events::REASONS,
         keys,
         time::{Time, parse_annotation},
     },
-    cli::{Cli, ExitCode},
-    report::{log::FILTER_VARIABLE, metrics::METRICS},
     rotation::{blocker_table::BlockerKind, report::problems::Kind},
     schedule::findings::FINDINGS,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+
+use crate::recorded::{LATER_VERSIONS, LEASE, PROBLEMS, Recorded, VERSIONS, file, pool};
 
 /// The number of released lines, and their SHA-256. A release raises the number.
 const RELEASED: (usize, &str) = (1743, "92ac8282e2f0963051e725199d52cf713109b137da1ff74104faf14fb53325fc");

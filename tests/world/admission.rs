@@ -3,7 +3,7 @@
 //! (`tests/cluster/placeholder_obstacles.rs`).
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Amount;
-use noderotation::{
+use noderotation_core::{
     api::{pod::Pod, quantity::Quantity},
     pods::requests::effective_requests,
 };

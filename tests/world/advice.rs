@@ -11,14 +11,14 @@ use futures::FutureExt;
 use noderotation::{
     cli::default_status_screen,
     pass::{Look, decide_with_facts},
-    rotation::{
-        context::{Config, LookAhead, Recording},
-        step::Assessment,
-    },
 };
+use noderotation_core::rotation::{
+    context::{Config, LookAhead, Recording},
+    step::Assessment,
+};
+use trouble::{Cause, Trouble, down, is_old};
 
 use crate::{marks::night::Night, mixed::minute};
-use trouble::{Cause, Trouble, down, is_old};
 
 /// The minutes for which passes run.
 const LENGTH: i64 = 150;

@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, fs, process::Command};
 
 use chrono::TimeDelta;
 use noderotation::{
-    api::time::{Time, later},
     pass::PoolOutcome,
     report::metrics::{Extent, PassFacts, text},
     world::models::pod_fault::{FaultyNodes, PodFault, Symptom},
 };
+use noderotation_core::api::time::{Time, later};
 use serde_json::{Value, json};
 
 use crate::{

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation::world::{
+    fleet::{GivenPod, NAMESPACE, Placed, PoolSpec, WorkloadSpec},
+    size::Size,
+};
+use noderotation_core::{
     api::{keys, time::later},
     view::Volume,
-    world::{
-        fleet::{GivenPod, NAMESPACE, Placed, PoolSpec, WorkloadSpec},
-        size::Size,
-    },
 };
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;

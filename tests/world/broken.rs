@@ -1,17 +1,20 @@
 //! A rotation is stopped at one of its writes. Then the write is refused, or an annotation of ours gets a broken value.
 
+use chrono::TimeDelta;
+use control_plane::one_in;
+use noderotation::{
+    cluster::Cluster,
+    pass::{look, take_step},
+};
+use noderotation_core::{
+    api::{keys, time::later},
+    effect::Kind,
+};
+
 use crate::{
     faulty_cluster::{Fault, FaultyCluster},
     operator::Operator,
     refused::{FIRST, Trouble, scenario},
-};
-use chrono::TimeDelta;
-use control_plane::one_in;
-use noderotation::{
-    api::{keys, time::later},
-    cluster::Cluster,
-    effect::Kind,
-    pass::{look, take_step},
 };
 
 /// The last write before each state.

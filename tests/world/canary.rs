@@ -1,14 +1,12 @@
 //! The canary on a night with a bad AMI or slow drains. Each node runs the only Pod of a workload of its own.
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::time::later,
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        history::Event,
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    history::Event,
+    size::Size,
 };
+use noderotation_core::api::time::later;
 use serde_json::{Value, json};
 
 use crate::{

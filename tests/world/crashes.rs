@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 use control_plane::one_in;
-use noderotation::api::time::later;
+use noderotation_core::api::time::later;
 use serde_json::json;
 
 use crate::{

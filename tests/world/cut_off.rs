@@ -10,13 +10,16 @@ use std::{
 use chrono::TimeDelta;
 use futures::FutureExt;
 use noderotation::{
+    cluster::{Cluster, Failure},
+    pass::{Look, carry_out, decide_with_facts},
+    world::models::pod_fault::{FaultyNodes, Symptom},
+};
+use noderotation_core::{
     api::{
         budget, keys,
         time::{Time, later},
     },
-    cluster::{Cluster, Failure},
     effect::{ClaimWrite, DeploymentWrite, Effect, Outcome, PoolWrite},
-    pass::{Look, carry_out, decide_with_facts},
     pods::workload::Workload,
     rotation::{
         context::{Config, Recording},
@@ -26,7 +29,6 @@ use noderotation::{
     },
     stored::moved::Moved,
     view::{Need, Unread, View},
-    world::models::pod_fault::{FaultyNodes, Symptom},
 };
 use rand::{Rng, SeedableRng, seq::SliceRandom};
 use rand_pcg::Pcg64Mcg;

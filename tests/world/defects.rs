@@ -3,19 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::{
-    canary::with_single_workloads,
-    mixed::{
-        Situation, minute, {self},
-    },
-    operator::Operator,
-    outcomes::Exception,
-    scenario::{Meddling, Scenario, begin, pool},
-    soak::play,
-    stranded,
-};
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    models::World,
+    size::Size,
+};
+use noderotation_core::{
     api::{
         budget::Nodes,
         karpenter::DRIFTED,
@@ -26,13 +20,19 @@ use noderotation::{
     rotation::surge::pod::claim_of,
     stored::{marks::Marks, totals::Totals},
     view::{TERMINATING, View, Volume},
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        models::World,
-        size::Size,
-    },
 };
 use serde_json::{Value, json};
+
+use crate::{
+    canary::with_single_workloads,
+    mixed,
+    mixed::{Situation, minute},
+    operator::Operator,
+    outcomes::Exception,
+    scenario::{Meddling, Scenario, begin, pool},
+    soak::play,
+    stranded,
+};
 
 /// A defect of the engine, planted in its View, its writes or its notices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,17 +2,15 @@
 //! README's policy, and a control that is still replaced.
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::{
-        events::Reason,
-        keys,
-        time::{Time, later},
-    },
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        history::Event,
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    history::Event,
+    size::Size,
+};
+use noderotation_core::api::{
+    events::Reason,
+    keys,
+    time::{Time, later},
 };
 use serde_json::json;
 

@@ -1,22 +1,19 @@
 //! The stop after two failed rollouts keeps StatefulSets off a bad AMI, and makes no node expire on a healthy one.
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::{events::Reason, keys, time::later},
-    world::{
-        fleet::{Health, Placed, PodBehavior, WorkloadSpec},
-        history::Event,
-        models::World,
-        run::{Passes, run},
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Health, Placed, PodBehavior, WorkloadSpec},
+    history::Event,
+    models::World,
+    run::{Passes, run},
+    size::Size,
 };
+use noderotation_core::api::{events::Reason, keys, time::later};
 use serde_json::json;
 
 use crate::{
-    mixed::{
-        minute, {self},
-    },
+    mixed,
+    mixed::minute,
     scenario::{Scenario, begin, pool},
     soak::play,
 };

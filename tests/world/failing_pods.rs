@@ -1,14 +1,12 @@
 //! The themes of some seeds: new Pods that fail, busy workloads that must halt nothing, and streams of Jobs.
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::{keys, time::later},
-    world::{
-        fleet::{Model, Placed, PoolSpec, WorkloadSpec},
-        models::pod_fault::{FaultyNodes, PodFault, Symptom},
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Model, Placed, PoolSpec, WorkloadSpec},
+    models::pod_fault::{FaultyNodes, PodFault, Symptom},
+    size::Size,
 };
+use noderotation_core::api::{keys, time::later};
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::json;

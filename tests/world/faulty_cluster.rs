@@ -5,6 +5,32 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use chrono::{NaiveDate, TimeDelta};
+use futures::FutureExt;
+use noderotation::{
+    cluster::{Cluster, Failure},
+    pass::{PassReport, PoolOutcome, carry_out, decide_with_facts},
+    world::models::World,
+};
+use noderotation_core::{
+    api::{
+        pod::Pod,
+        query::QueryResult,
+        time::{Time, later},
+    },
+    effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, PlaceholderWrite, Verdict, apply, apply_for_dry_run},
+    policy::Policy,
+    rotation::{
+        context::{Config, Recording},
+        decide::{Schedules, schedules},
+        notice::Notice,
+        report::history::digest::Digest,
+    },
+    view::{Answer, NO_NODE, Need, View},
+};
+use rand::{Rng, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+
 use crate::{
     admission::Admission,
     defects::Defect,
@@ -18,29 +44,6 @@ use crate::{
     rollout_troubles,
     scenario::Scenario,
 };
-use chrono::{NaiveDate, TimeDelta};
-use futures::FutureExt;
-use noderotation::{
-    api::{
-        pod::Pod,
-        query::QueryResult,
-        time::{Time, later},
-    },
-    cluster::{Cluster, Failure},
-    effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, PlaceholderWrite, Verdict, apply, apply_for_dry_run},
-    pass::{PassReport, PoolOutcome, carry_out, decide_with_facts},
-    policy::Policy,
-    rotation::{
-        context::{Config, Recording},
-        decide::{Schedules, schedules},
-        notice::Notice,
-        report::history::digest::Digest,
-    },
-    view::{Answer, NO_NODE, Need, View},
-    world::models::World,
-};
-use rand::{Rng, SeedableRng};
-use rand_pcg::Pcg64Mcg;
 
 /// A fault at one write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

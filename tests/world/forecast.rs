@@ -1,22 +1,10 @@
 //! The forecast of `nodes`, held against the days that follow it.
 
-use crate::{
-    faulty_cluster::FaultyCluster,
-    operator::Operator,
-    scenario::{Scenario, begin, pool},
-};
 use chrono::TimeDelta;
 use futures::FutureExt;
 use noderotation::{
-    api::{keys, time::to_annotation},
     cluster::Cluster,
-    effect::Kind,
     pass::look,
-    rotation::{
-        decide::ROUNDS,
-        report::estimate::{Fate, Holds, NodeEstimate},
-    },
-    view::Need,
     world::{
         fleet::{Placed, PoolSpec, WorkloadSpec},
         history::Event,
@@ -25,7 +13,22 @@ use noderotation::{
         size::Size,
     },
 };
+use noderotation_core::{
+    api::{keys, time::to_annotation},
+    effect::Kind,
+    rotation::{
+        decide::ROUNDS,
+        report::estimate::{Fate, Holds, NodeEstimate},
+    },
+    view::Need,
+};
 use serde_json::json;
+
+use crate::{
+    faulty_cluster::FaultyCluster,
+    operator::Operator,
+    scenario::{Scenario, begin, pool},
+};
 
 const NODES: usize = 20;
 const HELD: [usize; 2] = [4, 17];

@@ -1,14 +1,12 @@
 //! Nights on which new Pods fail, with the policy's default cooldown. All judges read each of them.
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::{events::Reason, keys, time::later},
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        models::pod_fault::{FaultyNodes, PodFault, Symptom},
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    models::pod_fault::{FaultyNodes, PodFault, Symptom},
+    size::Size,
 };
+use noderotation_core::api::{events::Reason, keys, time::later};
 use serde_json::json;
 
 use crate::{

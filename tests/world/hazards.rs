@@ -4,15 +4,13 @@
 use std::sync::LazyLock;
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::{
-        budget,
-        time::{Time, later},
-    },
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    size::Size,
+};
+use noderotation_core::api::{
+    budget,
+    time::{Time, later},
 };
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -21,7 +19,8 @@ use serde_json::{Value, json};
 use crate::{
     at_risk,
     canary::{oldest, terminate_in, with_single_workloads},
-    failing_pods::{self, Theme},
+    failing_pods,
+    failing_pods::Theme,
     motion, rollout_troubles,
     scenario::{Meddling, Scenario, begin, one_of},
     ways::{add_slots, pin_the_oldest},

@@ -2,16 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::{
-    faulty_cluster::{FAULTS, Fault, FaultyCluster},
-    operator::Operator,
-    scenario::{Scenario, begin, pool},
-};
 use chrono::TimeDelta;
 use control_plane::one_in;
-use noderotation::{
+use noderotation::cluster::Cluster;
+use noderotation_core::{
     api::{events::Reason, time::Time},
-    cluster::Cluster,
     rotation::{context::Recording, report::history::digest::Digest},
     stored::{
         history::{Gap, History, Nodes},
@@ -19,6 +14,12 @@ use noderotation::{
     },
 };
 use serde_json::json;
+
+use crate::{
+    faulty_cluster::{FAULTS, Fault, FaultyCluster},
+    operator::Operator,
+    scenario::{Scenario, begin, pool},
+};
 
 fn minute(count: i64) -> Time {
     begin() + TimeDelta::minutes(count)

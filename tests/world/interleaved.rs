@@ -4,6 +4,24 @@
 
 use std::time::Duration;
 
+use chrono::TimeDelta;
+use control_plane::one_in;
+use noderotation::{
+    kube::{
+        session::{Session, SessionSettings},
+        stop::Stop,
+    },
+    pass::{PassReport, pass},
+};
+use noderotation_core::{
+    api::{
+        keys,
+        time::{later, to_annotation},
+    },
+    rotation::context::Config,
+};
+use serde_json::json;
+
 use crate::{
     breakpoint::{Breakpoint, writes},
     invariants::Invariants,
@@ -14,21 +32,6 @@ use crate::{
     soak::meddle_with,
     ways::pin_the_oldest,
 };
-use chrono::TimeDelta;
-use control_plane::one_in;
-use noderotation::{
-    api::{
-        keys,
-        time::{later, to_annotation},
-    },
-    kube::{
-        session::{Session, SessionSettings},
-        stop::Stop,
-    },
-    pass::{PassReport, pass},
-    rotation::context::Config,
-};
-use serde_json::json;
 
 pub const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/rotation/leases/noderotation";
 

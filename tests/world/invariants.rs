@@ -5,15 +5,14 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use noderotation::world::{history::Event, models::World};
+use noderotation_core::stored::{marks::Marks, totals::Totals};
+
 use crate::{
     judges::{history::History, objections, snapshot::Snapshot},
     ledger::{anchor, history, leftovers, surge_runs, violations},
     scenario::config,
     served::{Server, fork, look},
-};
-use noderotation::{
-    stored::{marks::Marks, totals::Totals},
-    world::{history::Event, models::World},
 };
 
 /// A server with its judge.

@@ -1,13 +1,11 @@
 //! Nodes that keep getting new protected Jobs.
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::{events::Reason, time::later},
-    world::{
-        fleet::{Placed, PoolSpec, WorkloadSpec},
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Placed, PoolSpec, WorkloadSpec},
+    size::Size,
 };
+use noderotation_core::api::{events::Reason, time::later};
 use serde_json::json;
 
 use crate::{

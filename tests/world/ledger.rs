@@ -4,6 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use noderotation::{
+    pass::PassReport,
+    world::{history::Event, models::World},
+};
+use noderotation_core::{
     api::{
         events::Reason,
         karpenter::{NodeClaim, NodePool},
@@ -12,14 +16,12 @@ use noderotation::{
         time::to_annotation,
     },
     effect::{ClaimWrite, Effect, End, Fresh, PlaceholderWrite, PoolWrite},
-    pass::PassReport,
     pods::node_of,
     rotation::{
         notice::Notice,
         surge::pod::{PlaceholderState, claim_of, placeholder_name},
     },
     stored::{anchors::Anchor, marks::Marks, totals::Totals},
-    world::{history::Event, models::World},
 };
 
 /// A rotation in flight.
@@ -349,7 +351,7 @@ pub fn surge_runs(world: &World, claim: &str) -> bool {
         PlaceholderState::Running { node } => world.node(&node).is_some_and(|node| node.is_ready()),
         _ => {
             let record = world.view.claims.get(claim).and_then(|claim| claim.metadata.annotation(keys::ROLLOUTS));
-            let record = record.and_then(|record| serde_json::from_str::<noderotation::stored::rollouts::Record>(record).ok());
+            let record = record.and_then(|record| serde_json::from_str::<noderotation_core::stored::rollouts::Record>(record).ok());
             record.is_some_and(|record| world.node(&record.node).is_some_and(|node| node.is_ready()))
         }
     }

@@ -9,19 +9,20 @@ mod recovery;
 mod rollouts;
 mod workloads;
 
+use chrono::TimeDelta;
+use control_plane::one_in;
+use night::{Night, Outcomes};
+use noderotation::world::history::Event;
+use noderotation_core::{
+    api::{keys, time::later},
+    effect::{ClaimWrite, Effect, Kind, PoolWrite},
+};
+use serde_json::{Value, json};
+
 use crate::{
     operator::Operator,
     scenario::{Scenario, begin},
 };
-use chrono::TimeDelta;
-use control_plane::one_in;
-use night::{Night, Outcomes};
-use noderotation::{
-    api::{keys, time::later},
-    effect::{ClaimWrite, Effect, Kind, PoolWrite},
-    world::history::Event,
-};
-use serde_json::{Value, json};
 
 fn by_karpenter(at_once: u32) -> Value {
     json!({"surge": {"by": "Karpenter", "atOnce": at_once}})

@@ -2,16 +2,14 @@
 //! can cordon, move or break its neighbors here.
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::{
-        keys,
-        time::{Time, later},
-    },
-    world::{
-        fleet::{NodeSpec, Placed, PoolSpec, WorkloadSpec},
-        models::pod_fault::{FaultyNodes, PodFault, Symptom},
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{NodeSpec, Placed, PoolSpec, WorkloadSpec},
+    models::pod_fault::{FaultyNodes, PodFault, Symptom},
+    size::Size,
+};
+use noderotation_core::api::{
+    keys,
+    time::{Time, later},
 };
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;

@@ -1,14 +1,12 @@
 //! The cluster moves while a pass reads it: between two requests, Karpenter, the scheduler and a tenant act.
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::time::{Time, later},
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        models::{World, pods::Workload},
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    models::{World, pods::Workload},
+    size::Size,
 };
+use noderotation_core::api::time::{Time, later};
 use rand::{Rng, SeedableRng, seq::SliceRandom};
 use rand_pcg::Pcg64Mcg;
 

@@ -1,12 +1,11 @@
 //! The history says when and why each node was replaced, and by which node.
 
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation::{cluster::Cluster, world::history::Event};
+use noderotation_core::{
     api::{state::Due, time::Time},
-    cluster::Cluster,
     rotation::context::Recording,
     stored::history::{DrainMethod, History, MOST_BYTES, NodeEntry, NodeOutcome, Window},
-    world::history::Event,
 };
 use serde_json::json;
 

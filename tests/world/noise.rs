@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation::world::models::{World, pods::Phase};
+use noderotation_core::{
     api::time::{Time, from_api, later},
     schedule::window::Schedule,
-    world::models::{World, pods::Phase},
 };
 
 use crate::scenario::begin;

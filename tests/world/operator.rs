@@ -2,17 +2,17 @@
 
 use std::cmp::Reverse;
 
-use noderotation::{
+use noderotation::world::{
+    fleet::NAMESPACE,
+    history::Event,
+    models::{
+        World,
+        pods::{Phase, Workload},
+    },
+};
+use noderotation_core::{
     api::{keys, pod::Pod},
     effect::{Kind, Patch, Target},
-    world::{
-        fleet::NAMESPACE,
-        history::Event,
-        models::{
-            World,
-            pods::{Phase, Workload},
-        },
-    },
 };
 
 pub trait Operator {

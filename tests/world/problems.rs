@@ -5,16 +5,18 @@ use std::collections::BTreeSet;
 use chrono::{TimeDelta, Timelike};
 use futures::FutureExt;
 use noderotation::{
-    api::time::later,
     cluster::Cluster,
     pass::decide_with_facts,
-    rotation::{
-        context::{Config, LookAhead, Recording},
-        report::problems,
-    },
     world::{
         fleet::{Placed, WorkloadSpec},
         models::pod_fault::{FaultyNodes, Symptom},
+    },
+};
+use noderotation_core::{
+    api::time::later,
+    rotation::{
+        context::{Config, LookAhead, Recording},
+        report::problems,
     },
 };
 use serde_json::json;

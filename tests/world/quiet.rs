@@ -1,13 +1,11 @@
 //! Nights with a good AMI and noisy Pods. All judges read each of them.
 
-use noderotation::{
-    api::events::Reason,
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        models::pod_fault::{FaultyNodes, Symptom},
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    models::pod_fault::{FaultyNodes, Symptom},
+    size::Size,
 };
+use noderotation_core::api::events::Reason;
 
 use crate::{halts::failing, noise::Noise, scenario::Scenario, soak::play};
 

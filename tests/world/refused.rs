@@ -5,15 +5,18 @@ use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
 use control_plane::one_in;
-use noderotation::{
+use noderotation_core::{
     api::{
-        events::Reason::{self, CleanupRefused, DeleteRefused, NodePoolRefused, SurgeRefused},
+        events::{
+            Reason,
+            Reason::{CleanupRefused, DeleteRefused, NodePoolRefused, SurgeRefused},
+        },
         keys,
         time::later,
     },
     effect::{
-        ClaimWrite,
-        Effect::{self, Claim, Node, Placeholder, Pool},
+        ClaimWrite, Effect,
+        Effect::{Claim, Node, Placeholder, Pool},
         Kind, NodeWrite, PlaceholderWrite, PoolWrite,
     },
     rotation::notice::Notice,

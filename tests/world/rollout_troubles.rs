@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use noderotation::{
+use noderotation::world::{
+    fleet::{NAMESPACE, NodeSpec, Placed, WorkloadSpec},
+    models::World,
+    size::Size,
+};
+use noderotation_core::{
     api::{deployment::Condition, events::Reason, time::parse_annotation},
     effect::{DeploymentWrite, Effect, Outcome, Patch},
     rotation::notice::Notice,
     view::Facts,
-    world::{
-        fleet::{NAMESPACE, NodeSpec, Placed, WorkloadSpec},
-        models::World,
-        size::Size,
-    },
 };
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;

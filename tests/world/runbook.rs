@@ -6,7 +6,8 @@ use std::{
 };
 
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation::world::models::World;
+use noderotation_core::{
     api::{
         karpenter::{DRIFTED, NodeClaim},
         keys,
@@ -16,16 +17,14 @@ use noderotation::{
     effect::Kind,
     pods::{is_ready, node_of},
     stored::anchors::Anchor,
-    world::models::World,
 };
 use serde_json::json;
 
 use crate::{
     canary::with_single_workloads,
     marks::night::Night,
-    mixed::{
-        Victims, minute, {self},
-    },
+    mixed,
+    mixed::{Victims, minute},
     operator::Operator,
 };
 

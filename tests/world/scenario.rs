@@ -2,6 +2,29 @@
 
 use std::{cell::RefCell, collections::BTreeMap, sync::Arc};
 
+use chrono::TimeDelta;
+use noderotation::{
+    cli::setup::SetupArgs,
+    world::{
+        fleet::{Given, Model, NodeSpec, PoolSpec, WorkloadSpec},
+        models::{World, pod_fault::PodFault, pool::Pool},
+        run::{Passes, run},
+        size::Size,
+    },
+};
+use noderotation_core::{
+    api::{
+        keys,
+        time::{Time, later, parse_annotation},
+    },
+    effect::Kind,
+    policy::{Policy, read},
+    rotation::context::{Config, Recording},
+};
+use rand::Rng;
+use rand_pcg::Pcg64Mcg;
+use serde_json::{Value, json};
+
 use crate::{
     admission::{LIMITS, LimitRange},
     failing_pods::Theme,
@@ -12,26 +35,6 @@ use crate::{
     runbook::Runbook,
     stranded, ways,
 };
-use chrono::TimeDelta;
-use noderotation::{
-    api::{
-        keys,
-        time::{Time, later, parse_annotation},
-    },
-    cli::setup::SetupArgs,
-    effect::Kind,
-    policy::{Policy, read},
-    rotation::context::{Config, Recording},
-    world::{
-        fleet::{Given, Model, NodeSpec, PoolSpec, WorkloadSpec},
-        models::{World, pod_fault::PodFault, pool::Pool},
-        run::{Passes, run},
-        size::Size,
-    },
-};
-use rand::Rng;
-use rand_pcg::Pcg64Mcg;
-use serde_json::{Value, json};
 
 /// A Tuesday.
 pub fn begin() -> Time {

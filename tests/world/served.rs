@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use crate::operator::Operator;
 use chrono::TimeDelta;
 use control_plane::memory::{ApiServer, Models};
-use noderotation::{
+use noderotation::world::models::World;
+use noderotation_core::{
     api::{
         json,
         karpenter::NodePool,
@@ -17,10 +17,11 @@ use noderotation::{
     },
     effect::{ClaimWrite, Effect, Kind, Patch, Target},
     view::{Facts, NO_NODE, Need, TERMINATING},
-    world::models::World,
 };
 use serde_json::{Value, json};
 use tokio::time::Instant;
+
+use crate::operator::Operator;
 
 const NODEPOOLS: &str = "/apis/karpenter.sh/v1/nodepools";
 const NODECLAIMS: &str = "/apis/karpenter.sh/v1/nodeclaims";

@@ -3,14 +3,12 @@
 use std::{collections::BTreeSet, process::Command};
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::time::later,
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        history::Event,
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    history::Event,
+    size::Size,
 };
+use noderotation_core::api::time::later;
 use serde_json::{Value, json};
 
 use crate::scenario::{Scenario, begin, pool};

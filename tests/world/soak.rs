@@ -11,6 +11,28 @@ mod seeds;
 
 use std::ops::Deref;
 
+use chrono::TimeDelta;
+use noderotation::{
+    cluster::Cluster,
+    pass::PoolOutcome,
+    world::{
+        history::Event,
+        models::{World, pods::Phase},
+        run::tick,
+    },
+};
+use noderotation_core::{
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        time::{Time, later, to_annotation},
+    },
+    effect::Kind,
+    pods::node_of,
+    rotation::notice::Notice,
+};
+use serde_json::json;
+
 use crate::{
     defects::Defect,
     faulty_cluster::FaultyCluster,
@@ -18,29 +40,11 @@ use crate::{
     ledger::{Ledger, anchor, history},
     noise::Kubelets,
     operator::Operator,
-    outcomes::{self, Exception},
+    outcomes,
+    outcomes::Exception,
     rollout_troubles,
     scenario::{Meddling, Scenario, begin, policies},
 };
-use chrono::TimeDelta;
-use noderotation::{
-    api::{
-        karpenter::NodeClaim,
-        keys,
-        time::{Time, later, to_annotation},
-    },
-    cluster::Cluster,
-    effect::Kind,
-    pass::PoolOutcome,
-    pods::node_of,
-    rotation::notice::Notice,
-    world::{
-        history::Event,
-        models::{World, pods::Phase},
-        run::tick,
-    },
-};
-use serde_json::json;
 
 /// The result of a simulated cluster.
 pub struct Told {

@@ -1,13 +1,13 @@
 //! Adds Pods to a mixed cluster that could run nowhere after the drain of their nodes.
 
-use noderotation::{
+use noderotation::world::{
+    fleet::{GivenPod, NAMESPACE, Placed, PoolSpec, WorkloadSpec},
+    models::World,
+    size::Size,
+};
+use noderotation_core::{
     api::{keys, pod::Pod},
     view::Volume,
-    world::{
-        fleet::{GivenPod, NAMESPACE, Placed, PoolSpec, WorkloadSpec},
-        models::World,
-        size::Size,
-    },
 };
 use rand::Rng;
 use rand_pcg::Pcg64Mcg;

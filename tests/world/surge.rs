@@ -5,15 +5,17 @@ use std::collections::BTreeSet;
 use chrono::TimeDelta;
 use control_plane::one_in;
 use noderotation::{
-    api::{budget::Nodes, keys, time::later},
     cluster::Cluster,
-    effect::{ClaimWrite, Effect},
-    stored::anchors::Anchor,
     world::{
         fleet::{Placed, WorkloadSpec},
         history::Event,
         size::Size,
     },
+};
+use noderotation_core::{
+    api::{budget::Nodes, keys, time::later},
+    effect::{ClaimWrite, Effect},
+    stored::anchors::Anchor,
 };
 use serde_json::{Value, json};
 

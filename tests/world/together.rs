@@ -1,18 +1,19 @@
 //! Pools under `--max-in-flight`, played by `simulate`, which leaves passes out, and by whole passes, one every minute
 //! over all of them.
 
+use chrono::TimeDelta;
+use noderotation::world::{
+    history::{Entry, Event},
+    models::World,
+};
+use noderotation_core::{
+    api::{meta::StringMap, time::later},
+    stored::totals::Totals,
+};
+
 use crate::{
     faulty_cluster::FaultyCluster,
     scenario::{Scenario, begin, pool},
-};
-use chrono::TimeDelta;
-use noderotation::{
-    api::{meta::StringMap, time::later},
-    stored::totals::Totals,
-    world::{
-        history::{Entry, Event},
-        models::World,
-    },
 };
 
 /// Until two windows are over.

@@ -1,18 +1,17 @@
 //! The part of a seed's scenario that concerns the ways to replace a node: `by`, `atOnce`, `maxSurge` and drift, the
 //! limits and budgets that they meet, and the troubles of single nodes.
 
-use crate::scenario::{Meddling, Scenario, begin, one_of, pool};
 use chrono::TimeDelta;
-use noderotation::{
-    api::{budget, keys, time::later},
-    world::{
-        fleet::{NodeSpec, Placed, PoolSpec, WorkloadSpec},
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{NodeSpec, Placed, PoolSpec, WorkloadSpec},
+    size::Size,
 };
+use noderotation_core::api::{budget, keys, time::later};
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
+
+use crate::scenario::{Meddling, Scenario, begin, one_of, pool};
 
 /// The workload whose PodDisruptionBudget covers all pools.
 pub const SHARED: &str = "shared";

@@ -11,12 +11,10 @@ use std::{
 use chrono::TimeDelta;
 use control_plane::memory::{ApiServer, Store};
 use futures::FutureExt;
-use noderotation::{
-    api::{
-        keys,
-        time::{Time, to_annotation},
-    },
-    clock::wall,
+use noderotation::clock::wall;
+use noderotation_core::api::{
+    keys,
+    time::{Time, to_annotation},
 };
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;

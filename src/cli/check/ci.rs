@@ -2,13 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use noderotation_core::{api::keys::PROGRAM, schedule::findings::FINDINGS};
 use serde_json::{Value, json};
 
-use crate::{
-    api::keys::PROGRAM,
-    cli::objects::diagnostic::{Diagnostic, Severity},
-    schedule::findings::FINDINGS,
-};
+use crate::cli::objects::diagnostic::{Diagnostic, Severity};
 
 /// Returns a GitHub Actions workflow command for each diagnostic, without the leading `::`.
 pub fn github(diagnostics: &[Diagnostic]) -> Vec<String> {

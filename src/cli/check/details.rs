@@ -2,17 +2,17 @@
 
 use std::fmt::Write;
 
+use noderotation_core::{
+    api::time::{Time, format_duration},
+    schedule::window::{Closure, Occurrence},
+    stored::history::stored,
+};
 use serde_json::{Value, json};
 
 use super::validate::{CheckOptions, CheckResult, CheckedPolicy, PolicyOnPool};
-use crate::{
-    api::time::{Time, format_duration},
-    cli::{
-        objects::diagnostic::Severity,
-        screen::{Screen, Tone, counted, format_minute},
-    },
-    schedule::window::{Closure, Occurrence},
-    stored::history::stored,
+use crate::cli::{
+    objects::diagnostic::Severity,
+    screen::{Screen, Tone, counted, format_minute},
 };
 
 /// The number of upcoming windows and blackouts to show.

@@ -1,20 +1,20 @@
 //! Renders the default output of `check`: the diagnostics, then a few sentences for each policy.
 
 use chrono::{Weekday, WeekdaySet};
+use noderotation_core::{
+    api::{safe_text::first_of, time::duration_in_words},
+    policy::Window,
+    schedule::findings::Code,
+};
 
 use super::{
     details,
     validate::{CheckOptions, CheckResult, CheckedPolicy, PolicyOnPool},
 };
-use crate::{
-    api::{safe_text::first_of, time::duration_in_words},
-    cli::{
-        calendar::Calendar,
-        lifetime,
-        screen::{Screen, Styled, counted},
-    },
-    policy::Window,
-    schedule::findings::Code,
+use crate::cli::{
+    calendar::Calendar,
+    lifetime,
+    screen::{Screen, Styled, counted},
 };
 
 /// The maximum number of windows, and of blackouts, that a sentence lists.

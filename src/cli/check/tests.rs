@@ -1,7 +1,8 @@
+use noderotation_core::api::time::parse_annotation;
 use proptest::prelude::*;
 
 use super::*;
-use crate::{api::time::parse_annotation, cli::objects::FileContents};
+use crate::cli::objects::FileContents;
 
 const POLICY: &str = "\
 apiVersion: noderotation.io/v1alpha1

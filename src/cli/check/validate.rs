@@ -3,17 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
-
-use crate::{
+use noderotation_core::{
     api::{budget, karpenter::NodePool, keys::NODEPOOL_LABEL, time::Time},
     candidates::{Population, Rules},
-    cli::{
-        exit::ExitCode,
-        objects::{
-            Input, Position,
-            diagnostic::{Diagnostic, FileObject, Severity},
-        },
-    },
     headroom,
     policy::{
         Policy, ReplacementMethod,
@@ -23,6 +15,14 @@ use crate::{
         derive::Derivation,
         findings::{Code, Finding, Level, drift_not_held, max_age_kept_for},
         window::Schedule,
+    },
+};
+
+use crate::cli::{
+    exit::ExitCode,
+    objects::{
+        Input, Position,
+        diagnostic::{Diagnostic, FileObject, Severity},
     },
 };
 

@@ -1,18 +1,12 @@
 //! Describes when and why nodes are replaced, for the screens that show a forecast.
 
-use crate::{
+use noderotation_core::{
     api::{
         budget::NO_DRIFT,
         keys,
         state::Due,
         time::{Time, duration_in_words, later, to_annotation},
     },
-    cli::{
-        calendar::Calendar,
-        preview,
-        screen::{Styled, Tone, counted},
-    },
-    pass::Look,
     rotation::{
         blocker::Blocker,
         blocker_table::BlockerKind,
@@ -22,6 +16,15 @@ use crate::{
         },
     },
     view::Unread,
+};
+
+use crate::{
+    cli::{
+        calendar::Calendar,
+        preview,
+        screen::{Styled, Tone, counted},
+    },
+    pass::Look,
 };
 
 /// Returns the name of the Node, or that of its NodeClaim if it has no Node.

@@ -1,21 +1,21 @@
 //! Describes what a freeze doesn't stop: drains that have begun, cordons, expirations and drift.
 
-use crate::{
+use noderotation_core::{
     api::{
-        budget::{
-            NO_DRIFT, Obstacle, {self},
-        },
+        budget,
+        budget::{NO_DRIFT, Obstacle},
         karpenter::{NodeClaim, NodePool},
         safe_text::shell_word,
         time::Time,
     },
-    cli::{
-        calendar::{Calendar, is_indefinite},
-        screen::counted,
-    },
     policy::drift::is_forbidden,
     stored::{anchors::Anchor, marks::Marks},
     view::View,
+};
+
+use crate::cli::{
+    calendar::{Calendar, is_indefinite},
+    screen::counted,
 };
 
 /// Returns the lines about these NodePools, each after a line break.
@@ -91,7 +91,7 @@ mod tests {
             ]
         );
         let mut interrupted = view.pools["batch"].clone();
-        interrupted.metadata.annotations.insert(crate::api::keys::ACTIVE_ROTATION_STATE.into(), "draining".into());
+        interrupted.metadata.annotations.insert(noderotation_core::api::keys::ACTIVE_ROTATION_STATE.into(), "draining".into());
         assert!(
             describe_rotations(&view, &interrupted)
                 .concat()

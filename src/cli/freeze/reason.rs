@@ -1,7 +1,7 @@
 //! Stores the text of `freeze --reason`. The annotation begins with the end of its freeze, so that it doesn't apply to
 //! a later freeze that `kubectl` or an older version sets.
 
-use crate::api::{
+use noderotation_core::api::{
     safe_text::one_line,
     time::{Time, parse_annotation, to_annotation},
 };

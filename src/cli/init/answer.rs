@@ -2,18 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use noderotation_core::policy::{Policy, drift::keeps_nodes, resolve::governing};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{
-    candidate::{self, EvaluatedCandidate},
-    changes::{self, PoolChange},
-    rollouts::RolloutComparison,
-    tradeoffs,
-};
+use super::{candidate, candidate::EvaluatedCandidate, changes, changes::PoolChange, rollouts::RolloutComparison, tradeoffs};
 use crate::{
     cli::exit::ExitCode,
-    policy::{Policy, drift::keeps_nodes, resolve::governing},
     world::{
         fleet::LeftOut,
         scenario::{

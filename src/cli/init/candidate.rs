@@ -1,19 +1,24 @@
 //! Evaluates one candidate of the search: generates its policies, and forecasts them with and without a new node image.
 
-use chrono::{NaiveTime, TimeDelta};
-use serde_json::Value;
 use std::collections::BTreeSet;
 
-use super::{
-    changes::{self, PoolChange},
-    choice::Chosen,
-    policies::{self, GeneratedPolicy, PolicyInput},
-};
-use crate::{
+use chrono::{NaiveTime, TimeDelta};
+use noderotation_core::{
     api::time::{Time, later},
-    cli::simulate::threads::side_by_side,
     policy::{Policy, read, resolve::governing},
     schedule::{findings::Level, window::Schedule},
+};
+use serde_json::Value;
+
+use super::{
+    changes,
+    changes::PoolChange,
+    choice::Chosen,
+    policies,
+    policies::{GeneratedPolicy, PolicyInput},
+};
+use crate::{
+    cli::simulate::threads::side_by_side,
     world::{
         history::{Event, is_open},
         scenario::{

@@ -2,29 +2,31 @@
 //!
 //! No change removes or loosens a budget unless its `loosens` field says so.
 
-use serde::Serialize;
-use serde_json::{Value, json};
-
-use super::{choice::average_node, policies::LABEL};
-use crate::{
+use noderotation_core::{
     api::{
-        budget::{self, Nodes, Obstacle},
+        budget,
+        budget::{Nodes, Obstacle},
         karpenter::{DRIFTED, NodePool},
         keys,
         quantity::Quantity,
         safe_text::one_line,
         time::Time,
     },
-    headroom::{self, Shortfall},
+    headroom,
+    headroom::Shortfall,
     policy::{
         ReplacementMethod, Settings,
         drift::{BUILT_IN_LABEL, can_replace, is_built_in, is_forbidden, keeps_nodes},
     },
     schedule::{allowance::allowance, findings::weekly, window::Schedule},
-    world::{
-        fleet::PoolSpec,
-        scenario::budgets::{UNDERUTILIZED, is_about, without_drift},
-    },
+};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::{choice::average_node, policies::LABEL};
+use crate::world::{
+    fleet::PoolSpec,
+    scenario::budgets::{UNDERUTILIZED, is_about, without_drift},
 };
 
 /// A change to one NodePool, as manifest lines and as patches.

@@ -4,21 +4,23 @@
 
 use std::collections::BTreeSet;
 
-use crate::{
+use noderotation_core::{
     api::{
-        budget::{self, Nodes},
+        budget,
+        budget::Nodes,
         karpenter::{NodePool, REPLACEMENT_TIMEOUT},
         quantity::Resources,
         time::Time,
     },
     headroom,
-    policy::{
-        ReplacementMethod, Settings,
-        drift::{self, Setting},
+    policy::{ReplacementMethod, Settings, drift, drift::Setting},
+    schedule::{
+        findings,
+        findings::{Chances, MAX_SURGES, PoolCheck},
     },
-    schedule::findings::{self, Chances, MAX_SURGES, PoolCheck},
-    world::scenario::Rule,
 };
+
+use crate::world::scenario::Rule;
 
 /// The values of `atOnce` to try, in percent. With few values, more NodePools share a policy.
 const AT_ONCE_PERCENTAGES: [u8; 3] = [10, 25, 50];

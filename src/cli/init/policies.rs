@@ -5,18 +5,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
+use noderotation_core::{
+    api::{karpenter::NodePool, keys, safe_text::list_first},
+    policy::{Policy, ReplacementMethod, Settings, drift::Setting, read::is_label_key},
+    schedule::findings::Chances,
+};
 use serde_json::{Value, json};
 
 use super::{
     choice::{Chosen, Concurrency, MethodChoice, NoPlaceholderReason},
-    preserved_fields::{self, PreservedFields, format_days},
+    preserved_fields,
+    preserved_fields::{PreservedFields, format_days},
 };
-use crate::{
-    api::{karpenter::NodePool, keys, safe_text::list_first},
-    cli::objects::envelope::is_subdomain,
-    policy::{Policy, ReplacementMethod, Settings, drift::Setting, read::is_label_key},
-    schedule::findings::Chances,
-};
+use crate::cli::objects::envelope::is_subdomain;
 
 /// The label that `init` adds to NodePools which no existing label can select.
 pub const LABEL: &str = "rotation-policy";

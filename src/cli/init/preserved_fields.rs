@@ -4,12 +4,11 @@
 use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
-use serde_json::json;
-
-use crate::{
+use noderotation_core::{
     api::{budget::Nodes, karpenter::NodePool, time::format_duration},
     policy::{AgeThreshold, Blackout, Policy, ReplacementMethod, Settings, resolve::governing},
 };
+use serde_json::json;
 
 /// The non-default fields of an existing policy.
 #[derive(Default)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use noderotation_core::api::{events::Reason, keys};
 use serde_json::Value;
 
 use super::{
@@ -9,13 +10,11 @@ use super::{
     changes::{PoolChange, Purpose},
     windows,
 };
-use crate::{
-    api::{events::Reason, keys},
-    cli::simulate::{
-        advice::{self, list_pools},
-        command_line::{CommandLine, shell_words},
-        step::{Detail, NextStep, Priority},
-    },
+use crate::cli::simulate::{
+    advice,
+    advice::list_pools,
+    command_line::{CommandLine, shell_words},
+    step::{Detail, NextStep, Priority},
 };
 
 /// The file name that the printed commands use for the policies.

@@ -1,11 +1,13 @@
 use clap::Parser;
+use noderotation_core::{
+    api::time::{later, parse_annotation, to_annotation},
+    policy::read,
+};
 use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    api::time::{later, parse_annotation, to_annotation},
     cli::simulate::tests::{PIPE, SCREEN},
-    policy::read,
     world::scenario::verdict::Exception as Kind,
 };
 
@@ -170,7 +172,7 @@ fn budgets_of_the_user_stay_and_one_that_must_yield_is_a_choice() {
         let change = answer.changes.iter().find(|change| change.pool == pool && change.patch["spec"].is_object()).unwrap();
         (change.loosens, change.patch["spec"]["disruption"]["budgets"].clone())
     };
-    let ours = crate::api::budget::for_drift(crate::api::budget::Nodes::Count(0));
+    let ours = noderotation_core::api::budget::for_drift(noderotation_core::api::budget::Nodes::Count(0));
     assert_eq!(budgets("plain"), (false, json!([{"nodes": "0", "reasons": ["Drifted"]}, office_hours()])));
     assert_eq!(budgets("full"), (false, json!([{"nodes": "20%"}, office_hours(), ours])));
     let but_for_drift = json!({"nodes": "0", "schedule": "0 22 * * *", "duration": "8h", "reasons": ["Empty", "Underutilized"]});

@@ -1,13 +1,12 @@
 //! Renders the human-readable output of `init`: the policies, and its additions to the forecast report.
 
+use noderotation_core::api::safe_text::list_first;
+
 use super::{answer::InitResult, steps};
-use crate::{
-    api::safe_text::list_first,
-    cli::simulate::{
-        command_line::CommandLine,
-        report::{ForecastReport, Parts},
-        warnings::Warning,
-    },
+use crate::cli::simulate::{
+    command_line::CommandLine,
+    report::{ForecastReport, Parts},
+    warnings::Warning,
 };
 
 /// The maximum number of Deployments that a sentence lists.

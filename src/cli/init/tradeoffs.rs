@@ -1,11 +1,12 @@
 //! Describes the safeguards that a NodePool gives up under its generated policy.
 
-use super::choice::general_budget;
-use crate::{
+use noderotation_core::{
     api::budget::{forbidding, has_all_reasons, of_others},
     policy::{ReplacementMethod, drift::keeps_nodes},
-    world::scenario::Rule,
 };
+
+use super::choice::general_budget;
+use crate::world::scenario::Rule;
 
 /// Returns sentences about the safeguards and disruption budgets that the policy bypasses, or `None` if there are none.
 pub fn describe(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {

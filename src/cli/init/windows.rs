@@ -1,14 +1,11 @@
 //! Searches for the smallest change to the maintenance windows that keeps every node safe.
 
 use chrono::{Weekday, WeekdaySet};
+use noderotation_core::policy::{Window, farthest_day, open_days};
 use serde_json::{Value, json};
 
 use super::{candidate::SearchProgress, policies::PolicyInput, search::is_any_safe};
-use crate::{
-    cli::simulate::whatif,
-    policy::{Window, farthest_day, open_days},
-    world::scenario::Scenario,
-};
+use crate::{cli::simulate::whatif, world::scenario::Scenario};
 
 /// The window lengths to try, in hours.
 const HOURS: [i64; 3] = [6, 8, 12];

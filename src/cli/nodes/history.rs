@@ -1,23 +1,13 @@
 //! Renders `nodes --replaced`: the nodes that are gone, the latest first.
 
 use chrono::SubsecRound;
+use noderotation_core::{api::time::Time, stored::history::NodeOutcome, view::View};
 use serde_json::json;
 
-use super::{
-    Format,
-    replaced::{
-        ReplacedNode, {self},
-    },
-    show,
-};
-use crate::{
-    api::time::Time,
-    cli::{
-        calendar::Calendar,
-        screen::{Screen, Styled, Tone, counted, or_dash, to_json_or_yaml},
-    },
-    stored::history::NodeOutcome,
-    view::View,
+use super::{Format, replaced, replaced::ReplacedNode, show};
+use crate::cli::{
+    calendar::Calendar,
+    screen::{Screen, Styled, Tone, counted, or_dash, to_json_or_yaml},
 };
 
 /// The CSV columns, which are fields of the JSON output.

@@ -3,23 +3,24 @@
 use std::collections::BTreeMap;
 
 use chrono::{SubsecRound, TimeDelta};
-use serde::Serialize;
-
-use super::{NodeFilter, replaced::ReplacedNode};
-use crate::{
+use noderotation_core::{
     api::{
         karpenter::NodeClaim,
         state::Due,
         time::{Time, duration, later},
     },
+    rotation::report::estimate::{Fate, NodeEstimate, Obstacle},
+};
+use serde::Serialize;
+
+use super::{NodeFilter, replaced::ReplacedNode};
+use crate::{
     cli::{
         calendar::Calendar,
-        forecast::{
-            Forecasts, describe, {self},
-        },
+        forecast,
+        forecast::{Forecasts, describe},
     },
     pass::Look,
-    rotation::report::estimate::{Fate, NodeEstimate, Obstacle},
 };
 
 #[derive(Serialize)]

@@ -2,14 +2,14 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
-use serde::Serialize;
-
-use crate::{
+use noderotation_core::{
     api::{state::Due, time::Time},
-    cli::calendar::Calendar,
     stored::history::{DrainMethod, History, NodeEntry, NodeOutcome},
     view::View,
 };
+use serde::Serialize;
+
+use crate::cli::calendar::Calendar;
 
 /// A node that is gone, in the shape of the JSON output. [`NodeEntry`] describes the fields.
 #[derive(Serialize)]

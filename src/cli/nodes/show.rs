@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
+use noderotation_core::api::time::duration_in_words;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -10,13 +11,10 @@ use super::{
     NodeFilter,
     model::{NodeList, NodeRow},
 };
-use crate::{
-    api::time::duration_in_words,
-    cli::{
-        forecast::describe::{display_name, replacement_time},
-        relative_time::short_duration,
-        screen::{Screen, Styled, Tone, counted, or_dash},
-    },
+use crate::cli::{
+    forecast::describe::{display_name, replacement_time},
+    relative_time::short_duration,
+    screen::{Screen, Styled, Tone, counted, or_dash},
 };
 
 /// The CSV columns, which are fields of the JSON output.

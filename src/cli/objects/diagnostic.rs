@@ -2,10 +2,10 @@
 
 use std::fmt;
 
+use noderotation_core::api::safe_text::{one_line, with_colons};
 use serde::Serialize;
 
 use super::tree::{ParsedValue, Position};
-use crate::api::safe_text::{one_line, with_colons};
 
 /// A Kubernetes object from a file, with the position of each field.
 #[derive(Debug, Clone)]

@@ -1,11 +1,10 @@
 //! Validates `apiVersion`, `kind` and `metadata` as the API server does with `fieldValidation: Strict`.
 
-use serde_json::Value;
-
-use crate::policy::{
+use noderotation_core::policy::{
     Problem,
     read::{Fields, Kind, Reader, is_label_key},
 };
+use serde_json::Value;
 
 pub const KIND: &str = "RotationPolicy";
 /// How a variable of Flux or `envsubst` begins.

@@ -6,14 +6,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use noderotation_core::api::safe_text::shell_word;
 use serde_json::Value;
 
 use super::{
     diagnostic::{Diagnostic, FileObject, Severity},
-    paths::{self, Origin},
-    signs::{self, Reach},
+    paths,
+    paths::Origin,
+    signs,
+    signs::Reach,
 };
-use crate::api::safe_text::shell_word;
 
 pub const NOT_APPLIED: &str = "PatchesNotApplied";
 

@@ -2,10 +2,7 @@
 //! `pkg/apis/crds/karpenter.sh_nodepools.yaml`.
 
 use chrono::TimeDelta;
-use serde_json::Value;
-
-use super::envelope::{self, ANNOTATION, LABEL, is_subdomain, kind, string_if, variable};
-use crate::{
+use noderotation_core::{
     api::{
         budget::{ENTRIES, Nodes},
         cron::Cron,
@@ -14,9 +11,15 @@ use crate::{
         time::{format_duration, parse_duration},
     },
     policy::{
-        Problem,
-        read::{self, Fields, Kind, List, Reader},
+        Problem, read,
+        read::{Fields, Kind, List, Reader},
     },
+};
+use serde_json::Value;
+
+use super::{
+    envelope,
+    envelope::{ANNOTATION, LABEL, is_subdomain, kind, string_if, variable},
 };
 
 const VERSION: Kind<()> = kind("must be karpenter.sh/v1", |value| (value == "karpenter.sh/v1").then_some(()));

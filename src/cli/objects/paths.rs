@@ -6,11 +6,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use noderotation_core::api::safe_text::one_line;
+
 use super::{
     signs,
     text::{FileContents, MAX_BYTES, too_large},
 };
-use crate::api::safe_text::one_line;
 
 /// The extensions of the files that are read from a directory.
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];

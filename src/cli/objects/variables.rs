@@ -1,6 +1,7 @@
 //! Accepts variables in labels and taints, such as `${cluster_name}`, which Flux or `envsubst` fills in later. They
 //! change no result, unless a policy selects by that label.
 
+use noderotation_core::policy::resolve::constraints;
 use serde_json::Value;
 
 use super::{
@@ -8,7 +9,6 @@ use super::{
     diagnostic::{Diagnostic, FileObject, Severity},
     envelope::{VARIABLE, variable},
 };
-use crate::policy::resolve::constraints;
 
 const RENDER: &str = "render the template, and pipe the output into this command, with `-f -`";
 const OWN_LABELS: &str = "metadata.labels";

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{
+use noderotation_core::{
     api::{
         karpenter::NodePool,
         keys,
@@ -10,15 +10,6 @@ use crate::{
         state::Due,
         time::{Time, format_duration, later},
     },
-    cli::{
-        connection::Connection,
-        forecast::{
-            Depth, Forecasts, describe, {self},
-        },
-        screen::counted,
-    },
-    kube::session::Session,
-    pass::{Look, decide_with_facts},
     policy::ReplacementMethod,
     rotation::{
         blocker_table::{BlockerKind, Ends},
@@ -29,6 +20,17 @@ use crate::{
     },
     schedule::{one_off_window, window::Occurrence},
     view::View,
+};
+
+use crate::{
+    cli::{
+        connection::Connection,
+        forecast,
+        forecast::{Depth, Forecasts, describe},
+        screen::counted,
+    },
+    kube::session::Session,
+    pass::{Look, decide_with_facts},
 };
 
 /// How many nodes of each NodePool have their Pods checked.

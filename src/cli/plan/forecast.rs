@@ -1,12 +1,11 @@
 //! Groups a NodePool's forecast by maintenance window.
 
-use serde::Serialize;
-
-use crate::{
+use noderotation_core::{
     api::time::Time,
     rotation::report::estimate::{Estimate, Fate, NodeEstimate},
     schedule::window::{Occurrence, Schedule},
 };
+use serde::Serialize;
 
 /// The number of windows that the plan covers.
 const WINDOWS: usize = 3;

@@ -3,10 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{SubsecRound, TimeDelta};
-use serde::Serialize;
-
-use super::forecast::{WindowForecast, by_window};
-use crate::{
+use noderotation_core::{
     api::{
         keys,
         quantity::{Quantity, Resources},
@@ -16,11 +13,6 @@ use crate::{
         zone::Zone,
     },
     candidates::{Bucket, Candidate},
-    cli::{
-        calendar::Calendar,
-        forecast::{Forecasts, calendar, describe::incomplete_warning},
-    },
-    pass::Look,
     policy::{Policy, ReplacementMethod},
     rotation::{
         blocker::Blocker,
@@ -34,6 +26,16 @@ use crate::{
         window::{Closure, Schedule},
     },
     view::View,
+};
+use serde::Serialize;
+
+use super::forecast::{WindowForecast, by_window};
+use crate::{
+    cli::{
+        calendar::Calendar,
+        forecast::{Forecasts, calendar, describe::incomplete_warning},
+    },
+    pass::Look,
 };
 
 #[derive(Serialize)]

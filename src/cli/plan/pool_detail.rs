@@ -2,22 +2,23 @@
 
 use std::fmt::Write;
 
-use super::{
-    model::{Derived, Plan, PoolPlan},
-    wide,
-};
-use crate::{
+use noderotation_core::{
     api::{
         safe_text::first_of,
         time::{Time, format_duration},
     },
-    cli::{
-        relative_time::{TimeFormatter, short_duration},
-        screen::{Screen, Styled, Tone},
-    },
     policy::ReplacementMethod,
     rotation::step::Drift,
     schedule::findings::Level,
+};
+
+use super::{
+    model::{Derived, Plan, PoolPlan},
+    wide,
+};
+use crate::cli::{
+    relative_time::{TimeFormatter, short_duration},
+    screen::{Screen, Styled, Tone},
 };
 
 /// The maximum number of NodeClaims listed for one window.

@@ -2,25 +2,26 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    model::{Plan, PoolPlan},
-    wide,
-};
-use crate::{
+use noderotation_core::{
     api::{events::Reason, safe_text::list_first, time::Time},
-    cli::{
-        calendar::{Calendar, is_indefinite},
-        forecast::describe,
-        lifetime,
-        relative_time::short_duration,
-        screen::{Screen, Styled, Tone, counted, or_dash},
-    },
     rotation::{
         blocker_table::{BlockerKind, Ends},
         report::estimate::{Fate, NodeEstimate},
         step::Action,
     },
     schedule::findings::{Code, Level},
+};
+
+use super::{
+    model::{Plan, PoolPlan},
+    wide,
+};
+use crate::cli::{
+    calendar::{Calendar, is_indefinite},
+    forecast::describe,
+    lifetime,
+    relative_time::short_duration,
+    screen::{Screen, Styled, Tone, counted, or_dash},
 };
 
 /// The maximum number of nodes listed for a single NodePool.

@@ -1,13 +1,16 @@
-use super::*;
-use crate::{
+use noderotation_core::{
     api::{
         karpenter::{Condition, NodePool},
         keys,
     },
+    schedule::findings::{Code, Finding},
+};
+
+use super::*;
+use crate::{
     cli::{forecast::from_complete_view, relative_time::TimeFormatter},
     fixture,
     pass::Look,
-    schedule::findings::{Code, Finding},
 };
 
 const SCREEN: Screen = Screen { width: Some(120), ..Screen::PIPE };

@@ -2,14 +2,12 @@
 
 use std::fmt::Write;
 
+use noderotation_core::{api::time::format_duration, schedule::findings::Level};
+
 use super::model::{Plan, PoolPlan};
-use crate::{
-    api::time::format_duration,
-    cli::{
-        relative_time::{TimeFormatter, relative_to, short_duration},
-        screen::{Screen, Styled, Tone, or_dash},
-    },
-    schedule::findings::Level,
+use crate::cli::{
+    relative_time::{TimeFormatter, relative_to, short_duration},
+    screen::{Screen, Styled, Tone, or_dash},
 };
 
 const HEADERS: [&str; 16] = [

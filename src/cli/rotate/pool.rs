@@ -1,30 +1,31 @@
 //! Implements `rotate --pool`: requests the replacement of all current nodes of a NodePool (a restart), or cancels it.
 
 use chrono::SubsecRound;
-
-use super::RotateArgs;
-use crate::{
+use noderotation_core::{
     api::{keys, time::to_annotation},
-    cli::{
-        calendar::Calendar,
-        confirmation::with_nothing_changed,
-        connection::Connection,
-        exit::CommandError,
-        forecast::{
-            Depth, Forecasts, describe, {self},
-        },
-        pool_filter::ensure_exists,
-        screen::{Styled, counted},
-    },
-    cluster::Cluster,
     effect::Kind,
-    pass::{Look, decide_with_facts},
     rotation::{
         blocker_table::BlockerKind,
         decide::schedules,
         report::estimate::{Fate, NodeEstimate, Obstacle},
         step::Assessment,
     },
+};
+
+use super::RotateArgs;
+use crate::{
+    cli::{
+        calendar::Calendar,
+        confirmation::with_nothing_changed,
+        connection::Connection,
+        exit::CommandError,
+        forecast,
+        forecast::{Depth, Forecasts, describe},
+        pool_filter::ensure_exists,
+        screen::{Styled, counted},
+    },
+    cluster::Cluster,
+    pass::{Look, decide_with_facts},
 };
 
 /// The maximum number of days that the prompt lists.

@@ -7,13 +7,19 @@ use std::{
 
 use chrono::{SubsecRound, TimeDelta};
 use http::Uri;
-
-use super::{RunArgs, webhook_message};
-use crate::{
+use noderotation_core::{
     api::{
         state::anchor,
         time::{Time, format_duration},
     },
+    rotation::{
+        context::{Config, Recording},
+        step::Step,
+    },
+};
+
+use super::{RunArgs, webhook_message};
+use crate::{
     cli::{
         connection::{LogClock, start},
         exit::ExitCode,
@@ -27,17 +33,12 @@ use crate::{
         session::{Session, SessionSettings},
         stop::Stop,
     },
-    pass::{
-        Look, PassReport, Stage, {self},
-    },
+    pass,
+    pass::{Look, PassReport, Stage},
     report::{
         grouping, log,
         metrics::{Extent, PassFacts, text},
         push::{Gateway, write},
-    },
-    rotation::{
-        context::{Config, Recording},
-        step::Step,
     },
 };
 

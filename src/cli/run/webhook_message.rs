@@ -1,16 +1,19 @@
 //! Builds and sends the webhook message that summarizes a maintenance window.
 
+use noderotation_core::{
+    api::safe_text::{for_chat, list_first},
+    rotation::report::history::digest::Digest,
+};
 use serde_json::{Value, json};
 
 use super::ReportingArgs;
 use crate::{
-    api::safe_text::{for_chat, list_first},
     cli::{
         calendar::Calendar,
-        outcomes::{self, Names, PoolOutcomes},
+        outcomes,
+        outcomes::{Names, PoolOutcomes},
     },
     report::{grouping, webhook::Webhook},
-    rotation::report::history::digest::Digest,
 };
 
 /// The maximum number of workloads that a message lists.

@@ -3,15 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::Timelike;
+use noderotation_core::{
+    api::{keys, safe_text::list_first, time::to_annotation},
+    schedule::findings::{Code, Finding, Level},
+};
 
 use super::{
     command_line::{CommandLine, shell_words},
     step::{Detail, NextStep, Priority},
 };
 use crate::{
-    api::{keys, safe_text::list_first, time::to_annotation},
     cli::screen::counted,
-    schedule::findings::{Code, Finding, Level},
     world::{
         fleet::LeftOut,
         history::Remedy,

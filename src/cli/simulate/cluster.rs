@@ -5,18 +5,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
+use noderotation_core::{
+    api::{deployment::Deployment, pod::Pod, scale::Controller, shared::Shared},
+    pods::{volume_claims, workload::Workload},
+    view::{Facts, NO_NODE, NO_POOL, Need, Unread, Unreadable, View},
+};
 
 use super::{ClusterArgs, files::FleetInput, progress};
 use crate::{
-    api::{deployment::Deployment, pod::Pod, scale::Controller, shared::Shared},
     cli::{
         connection::{ClusterAccessArgs, Connection},
         exit::{CommandError, ExitCode, fail},
     },
     cluster::Cluster,
-    kube::fleet::{self, fleet},
-    pods::{volume_claims, workload::Workload},
-    view::{Facts, NO_NODE, NO_POOL, Need, Unread, Unreadable, View},
+    kube::{fleet, fleet::fleet},
     world::scenario::objects::Objects,
 };
 

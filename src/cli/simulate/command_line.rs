@@ -1,6 +1,6 @@
 //! Keeps the command line of this run, so that a report can print it again with a changed flag.
 
-use crate::api::safe_text::shell_word;
+use noderotation_core::api::safe_text::shell_word;
 
 #[derive(Debug, Clone, Default)]
 pub struct CommandLine {

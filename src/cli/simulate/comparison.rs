@@ -1,7 +1,8 @@
 //! Builds the table that compares the cluster today, with noderotation, and with rollouts.
 
+use noderotation_core::api::time::duration_in_words;
+
 use crate::{
-    api::time::duration_in_words,
     cli::{calendar::Calendar, screen::counted},
     world::{
         history::Event,

@@ -2,16 +2,15 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
+use noderotation_core::{api::time::Time, policy::Policy, rotation::context::Config};
+
 use crate::{
-    api::time::Time,
     cli::objects::{
         Input,
         diagnostic::{Diagnostic, FileObject, Severity},
-        kustomization, names,
-        unread::{self, Listing},
+        kustomization, names, unread,
+        unread::Listing,
     },
-    policy::Policy,
-    rotation::context::Config,
     world::scenario::objects::Objects,
 };
 

@@ -1,20 +1,14 @@
 //! Renders the report as one HTML file without scripts or external resources. The template escapes every value.
 
 use askama::Template;
+use noderotation_core::schedule::window::Closure;
 
-use super::{
-    picture::Picture,
-    report::{self, ForecastReport},
-    step::Detail,
-};
-use crate::{
-    schedule::window::Closure,
-    world::{
-        history::Entry,
-        scenario::{
-            forecast::{Forecast, PoolForecast},
-            periods::Stretch,
-        },
+use super::{picture::Picture, report, report::ForecastReport, step::Detail};
+use crate::world::{
+    history::Entry,
+    scenario::{
+        forecast::{Forecast, PoolForecast},
+        periods::Stretch,
     },
 };
 

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
 use chrono::{NaiveDate, NaiveTime, TimeDelta, Timelike};
+use noderotation_core::api::{
+    safe_text::first_of,
+    time::{Time, later},
+};
 
 use super::report::calendar;
 use crate::{
-    api::{
-        safe_text::first_of,
-        time::{Time, later},
-    },
     cli::screen::counted,
     world::{
         history::{Entry, Event, WorkloadOutage, is_open},

@@ -1,19 +1,17 @@
 //! Assembles the report of `simulate` and `init`. The modules `text` and `html` lay it out.
 
 use chrono::NaiveDate;
+use noderotation_core::api::keys;
 
 use super::{
     advice,
     command_line::CommandLine,
     comparison::{Comparison, compare},
     step::{Detail, NextStep, Priority},
-    verdict_text,
-    warnings::{
-        Warning, {self},
-    },
+    verdict_text, warnings,
+    warnings::Warning,
 };
 use crate::{
-    api::keys,
     cli::{
         calendar::Calendar,
         screen::{Styled, counted},

@@ -6,26 +6,24 @@ use std::{
 };
 
 use chrono::{DurationRound, SubsecRound, TimeDelta};
-
-use super::{
-    ClusterArgs, PolicyArgs, WhatIfArgs,
-    files::{self, FleetInput},
-    whatif,
-};
-use crate::{
+use noderotation_core::{
     api::{
         budget::NO_DRIFT,
         karpenter::NodePool,
         time::{Time, later, to_annotation},
     },
+    policy::{Policy, ReplacementMethod, resolve::governing},
+    rotation::context::Config,
+};
+
+use super::{ClusterArgs, PolicyArgs, WhatIfArgs, files, files::FleetInput, whatif};
+use crate::{
     cli::{
         calendar::Calendar,
         objects::{names, unread::Listing},
         screen::counted,
     },
     clock::wall,
-    policy::{Policy, ReplacementMethod, resolve::governing},
-    rotation::context::Config,
     world::{
         fleet::{Given, LeftOut, Model, POD_START, POD_START_WITH_VOLUME},
         scenario::{
@@ -230,7 +228,7 @@ fn describe_what_ifs(args: &ScenarioArgs<'_>, scenario: &Scenario) -> Vec<String
     let bad_image = |at| format!("what if no Pod becomes Ready on nodes that are launched in the 24 hours from {}", calendar.date_time(at));
     text.extend(args.what_if.bad_image_at.map(bad_image));
     if let Some(drain) = args.what_if.drain {
-        text.push(format!("what if every drain takes {} or longer", crate::api::time::format_duration(drain)));
+        text.push(format!("what if every drain takes {} or longer", noderotation_core::api::time::format_duration(drain)));
     }
     if let Some(max) = scenario.limit() {
         text.push(format!("what if no more than {} in progress in the cluster", counted(max, "rotation is", "rotations are")));

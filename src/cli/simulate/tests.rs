@@ -2,13 +2,10 @@ use std::fs;
 
 use chrono::DurationRound;
 use clap::Parser;
+use noderotation_core::api::time::{later, to_annotation};
 
 use super::*;
-use crate::{
-    api::time::{later, to_annotation},
-    clock::wall,
-    world::history::Event,
-};
+use crate::{clock::wall, world::history::Event};
 
 mod fleets;
 mod lead_time;
@@ -357,7 +354,7 @@ fn before_a_blackout_that_nodes_cannot_outlive_their_ends_stay_spread() {
     assert!(most <= 5, "{most} nodes end in one night");
     let message = "All 14 nodes of this NodePool expire between 19 December and 4 January: they live 14 days, and no window opens for 19 days. \
                    expireAfter: 480h avoids it.";
-    let warning = crate::policy::drift::template_warning(&Default::default(), &Default::default());
+    let warning = noderotation_core::policy::drift::template_warning(&Default::default(), &Default::default());
     assert_eq!(finding, Some(("2026-12-08T00:00:00Z".into(), format!("{message} {warning}."))));
     // The advice was tried.
     assert_eq!(told("480h").0, 0);

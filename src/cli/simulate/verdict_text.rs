@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use noderotation_core::{pods::eviction, schedule::findings::Code};
+
 use super::advice::{drain_ratio_in_tenths, list_pools_where};
 use crate::{
     cli::screen::{Styled, Tone, counted},
-    pods::eviction,
-    schedule::findings::Code,
     world::{
         history::Event,
         scenario::{

@@ -1,10 +1,13 @@
 //! Collects the warnings of a report: objects that were left out, and the findings and Events of the NodePools.
 
+use noderotation_core::{
+    api::events::{Kind, REASONS, Reason},
+    schedule::findings::{Code, Finding},
+};
+
 use super::advice::{is_step, list_pools, starts_nothing};
 use crate::{
-    api::events::{Kind, REASONS, Reason},
     cli::calendar::Calendar,
-    schedule::findings::{Code, Finding},
     world::{
         history::Condition,
         scenario::{

@@ -1,18 +1,18 @@
 //! Parses the windows and what-if periods that are given on the command line.
 
 use chrono::TimeDelta;
-use serde_json::{Value, json};
-
-use crate::{
+use noderotation_core::{
     api::{
         budget::Nodes,
         time::{Time, later},
         zone::Zone,
     },
-    cli::value_parsers,
     policy::{Policy, Window, read},
     schedule::window::Schedule,
 };
+use serde_json::{Value, json};
+
+use crate::cli::value_parsers;
 
 /// The name of the policy that `--window` creates.
 pub const POLICY: &str = "windows";

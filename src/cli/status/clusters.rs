@@ -3,6 +3,7 @@
 use std::{cmp::Reverse, time::Duration};
 
 use futures::future::join_all;
+use noderotation_core::rotation::report::problems::Kind;
 use serde::Serialize;
 
 use super::{model::Status, summary};
@@ -14,7 +15,6 @@ use crate::{
         screen::{Format, Screen, Styled, Tone, counted, or_dash, to_json_or_yaml},
     },
     kube::{call::chain, connect::contexts, stop::Stop},
-    rotation::report::problems::Kind,
 };
 
 /// The time limit for one cluster, unless `--request-timeout` is set. Its exec plugin has a separate limit.

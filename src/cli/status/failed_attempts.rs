@@ -1,12 +1,13 @@
 //! Describes each NodePool's failed attempts for the default screen: one line for its nodes, and one for the last cause.
 
-use super::model::{FailedClaim, Status};
-use crate::{
+use noderotation_core::{
     api::{safe_text::list_first, state::State},
-    cli::screen::{Styled, Tone, counted},
     rotation::report::problems::Kind,
     stored::last_failure::LastFailure,
 };
+
+use super::model::{FailedClaim, Status};
+use crate::cli::screen::{Styled, Tone, counted};
 
 /// The maximum number of nodes that a line lists.
 const NAMED: usize = 3;

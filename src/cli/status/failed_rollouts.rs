@@ -1,18 +1,16 @@
 //! Lists the rollouts whose new Pods fail, and makes one entry of them for the default screen. A bad AMI fails one
 //! after the other.
 
+use noderotation_core::rotation::{
+    blocker_table::BlockerKind,
+    report::{estimate::Basis, problems::Kind},
+};
+
 use super::{
     incidents::{Level, Summary},
     note::Note,
 };
-use crate::{
-    cli::screen::counted,
-    pass::Look,
-    rotation::{
-        blocker_table::BlockerKind,
-        report::{estimate::Basis, problems::Kind},
-    },
-};
+use crate::{cli::screen::counted, pass::Look};
 
 /// Adds a warning for each such node to `problems`, and the ways to opt out to `notes`.
 pub fn add(look: &Look, basis: Basis<'_>, problems: &mut Vec<Note>, notes: &mut Vec<Note>) {

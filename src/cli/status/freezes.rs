@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
-
-use crate::{
+use noderotation_core::{
     api::{
         keys,
         time::{Time, to_annotation},
     },
+    rotation::report::problems::is_long_freeze,
+};
+use serde::Serialize;
+
+use crate::{
     cli::{
         calendar::{Calendar, is_indefinite},
         freeze::reason,
@@ -17,7 +20,6 @@ use crate::{
     },
     kube::lease::{Record, freezes::Freeze},
     pass::Look,
-    rotation::report::problems::is_long_freeze,
 };
 
 /// The freeze that applies to one NodePool.

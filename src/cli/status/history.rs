@@ -2,17 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
-
-use super::note::Note;
-use crate::{
+use noderotation_core::{
     api::{
         karpenter::NodeClaim,
         state::Due,
         time::{Time, later},
     },
-    cli::forecast::Forecasts,
-    pass::Look,
     rotation::report::{
         estimate::{Estimate, Fate, NodeEstimate},
         history::rollouts::is_left,
@@ -21,6 +16,10 @@ use crate::{
     stored::history::{Gap, History, Rollout, RolloutKind, Tally, Window},
     view::View,
 };
+use serde::Serialize;
+
+use super::note::Note;
+use crate::{cli::forecast::Forecasts, pass::Look};
 
 /// When Karpenter forces the drain of each held NodeClaim in flight.
 pub type ForcedEnds = BTreeMap<String, Time>;

@@ -1,14 +1,17 @@
 //! Makes one entry for the default screen from all that follow from the moved workloads of one NodePool.
 
-use super::note::Note;
-use crate::{
+use noderotation_core::{
     api::keys,
-    cli::{forecast::Forecasts, screen::counted},
-    pass::Look,
     rotation::{
         blocker_table::BlockerKind,
         report::{estimate::Basis, incident::Incident, problems::Kind},
     },
+};
+
+use super::note::Note;
+use crate::{
+    cli::{forecast::Forecasts, screen::counted},
+    pass::Look,
 };
 
 pub struct Summary {

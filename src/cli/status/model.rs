@@ -3,24 +3,7 @@
 use std::collections::BTreeMap;
 
 use chrono::{SubsecRound, TimeDelta};
-use serde::Serialize;
-
-use super::{
-    failed_rollouts,
-    freezes::{
-        FrozenPool, {self},
-    },
-    history::{
-        PoolHistory, Progress, {self},
-    },
-    incidents::{
-        Summary, {self},
-    },
-    next_node,
-    note::Note,
-    problems,
-};
-use crate::{
+use noderotation_core::{
     api::{
         karpenter::{NodeClaim, NodePool},
         keys,
@@ -28,13 +11,6 @@ use crate::{
         time::{Time, later},
     },
     candidates::Rules,
-    cli::{
-        calendar::Calendar,
-        forecast::{Forecasts, calendar},
-        overdue_pass,
-    },
-    kube::lease::{LastPass, Record},
-    pass::Look,
     pods::node_of,
     policy::{Policy, ReplacementMethod},
     rotation::{
@@ -46,14 +22,36 @@ use crate::{
         step::{Action, Assessment, Drain, InFlight, Step, WaitKind},
         surge::pod::placeholder_of,
     },
+    stored,
     stored::{
-        self,
         anchors::Anchor,
         history::RolloutKind,
         last_failure::{LastFailure, last_counted_at},
         totals::Outcomes,
     },
     view::View,
+};
+use serde::Serialize;
+
+use super::{
+    failed_rollouts, freezes,
+    freezes::FrozenPool,
+    history,
+    history::{PoolHistory, Progress},
+    incidents,
+    incidents::Summary,
+    next_node,
+    note::Note,
+    problems,
+};
+use crate::{
+    cli::{
+        calendar::Calendar,
+        forecast::{Forecasts, calendar},
+        overdue_pass,
+    },
+    kube::lease::{LastPass, Record},
+    pass::Look,
 };
 
 #[derive(Serialize)]

@@ -1,15 +1,7 @@
 //! Says until when, and why, the due nodes of a NodePool wait in an open window, or after a sign of a bad AMI.
 
-use super::note::Note;
-use crate::{
+use noderotation_core::{
     api::time::{format_duration, to_annotation},
-    cli::{
-        forecast::{
-            Forecasts, describe, {self},
-        },
-        screen::counted,
-    },
-    pass::Look,
     rotation::{
         blocker_table::BlockerKind,
         report::{
@@ -18,6 +10,16 @@ use crate::{
         },
         step::Step,
     },
+};
+
+use super::note::Note;
+use crate::{
+    cli::{
+        forecast,
+        forecast::{Forecasts, describe},
+        screen::counted,
+    },
+    pass::Look,
 };
 
 /// Returns a note for each NodePool with such nodes. A halt, a freeze and a hold have their own entries.

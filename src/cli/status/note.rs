@@ -1,15 +1,15 @@
 //! Defines an entry of `status`, and applies the table's rules on which entries repeat another.
 
-use serde::Serialize;
-
-use crate::{
+use noderotation_core::{
     api::{state::Due, time::Time},
-    cli::forecast::{Forecasts, describe},
     rotation::{
         notice::{Explains, Notice},
         report::{incident::describe_nodes_at_risk, problems::Kind},
     },
 };
+use serde::Serialize;
+
+use crate::cli::forecast::{Forecasts, describe};
 
 /// A message about a NodePool, or about the whole cluster if `pool` is empty.
 #[derive(Clone, Serialize)]

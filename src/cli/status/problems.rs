@@ -3,33 +3,33 @@
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
-
-use super::{freezes::FrozenPool, history::ForcedEnds, note::Note};
-use crate::{
+use noderotation_core::{
     api::{
         safe_text::list_first,
         state::{Due, State},
         time::{later, to_annotation},
     },
-    cli::{
-        forecast::{
-            Forecasts, describe, {self},
-        },
-        preview,
-        screen::Styled,
-    },
-    pass::Look,
     policy::resolve::governing,
     rotation::{
         blocker_table::BlockerKind,
         report::{
             estimate::{Fate, NodeEstimate, Obstacle},
-            problems::{
-                Kind, Problem, {self},
-            },
+            problems,
+            problems::{Kind, Problem},
         },
         step::{Assessment, Step},
     },
+};
+
+use super::{freezes::FrozenPool, history::ForcedEnds, note::Note};
+use crate::{
+    cli::{
+        forecast,
+        forecast::{Forecasts, describe},
+        preview,
+        screen::Styled,
+    },
+    pass::Look,
 };
 
 /// The maximum number of NodePools that a sentence lists.

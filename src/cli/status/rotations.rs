@@ -2,19 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use noderotation_core::{api::state::State, policy::ReplacementMethod, rotation::step::Action, stored::history::RolloutKind};
+
 use super::{
     history::Progress,
     model::{RotationStatus, Status},
 };
-use crate::{
-    api::state::State,
-    cli::{
-        calendar::Calendar,
-        screen::{Styled, Tone, counted},
-    },
-    policy::ReplacementMethod,
-    rotation::step::Action,
-    stored::history::RolloutKind,
+use crate::cli::{
+    calendar::Calendar,
+    screen::{Styled, Tone, counted},
 };
 
 /// Returns the last restart and the last drift replacement of each NodePool.

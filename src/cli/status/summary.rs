@@ -3,12 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
+use noderotation_core::{
+    api::{
+        safe_text::{first_of, list_first},
+        time::Time,
+    },
+    rotation::{blocker_table::BlockerKind, report::problems::Kind, step::WaitKind, without_advice},
+    stored::history::{Gap, Tally},
+};
 
 use super::{
-    failed_attempts,
-    freezes::{
-        FrozenPool, {self},
-    },
+    failed_attempts, freezes,
+    freezes::FrozenPool,
     history::{PoolHistory, Progress},
     incidents::Level,
     model::{RotationStatus, Status},
@@ -16,21 +22,12 @@ use super::{
     rotations::{Detail, describe_progress, describe_rotation, last_rollouts},
     wide,
 };
-use crate::{
-    api::{
-        safe_text::{first_of, list_first},
-        time::Time,
-    },
-    cli::{
-        calendar::Calendar,
-        cluster_flags::ClusterFlags,
-        outcomes::{
-            Names, PoolOutcomes, {self},
-        },
-        screen::{Screen, Styled, Tone, counted},
-    },
-    rotation::{blocker_table::BlockerKind, report::problems::Kind, step::WaitKind, without_advice},
-    stored::history::{Gap, Tally},
+use crate::cli::{
+    calendar::Calendar,
+    cluster_flags::ClusterFlags,
+    outcomes,
+    outcomes::{Names, PoolOutcomes},
+    screen::{Screen, Styled, Tone, counted},
 };
 
 /// How long finished restarts, finished drift replacements and missed passes are shown.

@@ -1,9 +1,10 @@
+use noderotation_core::api::keys;
 use serde_json::json;
 
 use super::*;
 use crate::{
-    api::keys,
-    fixture::{self, at},
+    fixture,
+    fixture::at,
     kube::lease::{LastPass, Record},
     pass::Look,
 };

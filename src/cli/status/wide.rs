@@ -2,17 +2,18 @@
 
 use std::fmt::Write;
 
+use noderotation_core::api::{
+    query::QueryResult,
+    state::State,
+    time::{Time, parse_annotation},
+};
+
 use super::{
     freezes,
     model::{FailedClaim, PoolTotals, RotationStatus, Status},
     rotations::{describe_progress, last_rollouts},
 };
 use crate::{
-    api::query::QueryResult,
-    api::{
-        state::State,
-        time::{Time, parse_annotation},
-    },
     cli::{
         relative_time::{TimeFormatter, relative_to, short_duration},
         screen::{Screen, Styled, Tone, or_dash},

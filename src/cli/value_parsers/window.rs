@@ -1,9 +1,8 @@
 //! Parses a maintenance window as users type it, or as `check` prints it. The policy reader validates its values.
 
 use chrono::Weekday;
+use noderotation_core::api::zone::Zone;
 use serde_json::{Value, json};
-
-use crate::api::zone::Zone;
 
 const FORM: &str = "specify days, hours and a time zone, such as \"Wed,Sat 02:00-06:00 Europe/Berlin\". The default time zone is UTC";
 

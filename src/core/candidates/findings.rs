@@ -6,9 +6,7 @@ use crate::{
     policy::Policy,
     schedule::{
         derive::Derivation,
-        findings::{
-            Finding, {self},
-        },
+        findings::{self, Finding},
     },
     stored::anchors::Anchor,
 };

@@ -2,9 +2,7 @@
 
 use super::{
     Patch, Verdict,
-    guard::{
-        Guard, {self},
-    },
+    guard::{self, Guard},
 };
 use crate::{
     api::{

@@ -5,9 +5,7 @@ use serde_json::Value;
 
 use super::{
     Patch, Verdict, budgets,
-    guard::{
-        Guard, {self},
-    },
+    guard::{self, Guard},
 };
 use crate::{
     api::{

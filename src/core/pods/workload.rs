@@ -308,7 +308,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::rotation::tests::fleet::{merged, typed};
+    use crate::testing::fleet::{merged, typed};
 
     fn pod(kind: &str, name: &str, patch: Value) -> Pod {
         let version = if kind == "Job" { "batch/v1" } else { "apps/v1" };

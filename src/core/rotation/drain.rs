@@ -15,9 +15,7 @@ use crate::{
     effect::Effect,
     pods::{
         budgets::exhausted_at,
-        eviction::{
-            Cause, Remaining, {self},
-        },
+        eviction::{self, Cause, Remaining},
         limits, pod_name,
     },
     rotation::{

@@ -5,11 +5,11 @@ use chrono::TimeDelta;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use self::{check::*, fleet::*};
+use self::check::*;
+use crate::testing::fleet::*;
 use crate::{api::keys, effect::Kind, rotation::step::Action};
 
 mod check;
-pub mod fleet;
 
 mod advice;
 mod availability;
@@ -67,4 +67,3 @@ mod unread;
 mod waivers;
 mod watch;
 mod workloads;
-mod writes;

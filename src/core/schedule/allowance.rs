@@ -67,7 +67,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{api::zone::Zone, policy::Window, rotation::tests::fleet::typed};
+    use crate::{api::zone::Zone, policy::Window, testing::fleet::typed};
 
     #[test]
     fn the_worst_window_of_the_week_decides() {

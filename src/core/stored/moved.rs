@@ -5,18 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::earlier::{
-    WriteBack, {self},
-};
+use super::earlier::{self, WriteBack};
 use crate::{
     api::{keys, meta::Meta, safe_text::one_line, time::Time},
     pods::workload::Workload,
     stored::{
         canary::Canary,
         encoded::Encoded,
-        watch::{
-            Health, Watch, {self},
-        },
+        watch::{self, Health, Watch},
     },
 };
 

@@ -1,15 +1,17 @@
 use std::collections::BTreeSet;
 
 use control_plane::memory::{ApiServer, Fault, refuse};
+use noderotation_core::{
+    api::{pod::Pod, state::State},
+    effect::{ClaimWrite, Fresh, NodeWrite, PlaceholderWrite},
+    view::{DryRun, Need, View},
+};
 use serde_json::json;
 
 use super::*;
 use crate::{
-    api::{pod::Pod, state::State},
     cluster::Cluster,
-    effect::{ClaimWrite, Fresh, NodeWrite, PlaceholderWrite},
     kube::tests::{at, put_first, server, settings, times},
-    view::{DryRun, Need, View},
 };
 
 const CLAIM: &str = "/apis/karpenter.sh/v1/nodeclaims/c1";

@@ -1,10 +1,10 @@
 use control_plane::memory::{Fault, refuse};
+use noderotation_core::rotation::notice::Regarding;
 
 use super::*;
 use crate::{
     cluster::Cluster,
     kube::tests::{at, server, session},
-    rotation::notice::Regarding,
 };
 
 const EVENTS: &str = "/apis/events.k8s.io/v1/namespaces/default/events";

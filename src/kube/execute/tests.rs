@@ -1,13 +1,15 @@
 use std::time::Duration;
 
 use control_plane::memory::{ApiServer, Fault, refuse};
+use noderotation_core::{
+    api::keys,
+    effect::{ClaimWrite, NodeWrite, PlaceholderWrite, PoolWrite},
+};
 use serde_json::json;
 
 use super::*;
 use crate::{
-    api::keys,
     cluster::Cluster,
-    effect::{ClaimWrite, NodeWrite, PlaceholderWrite, PoolWrite},
     kube::{
         session::{Session, SessionSettings},
         stop::{Signal, Stop},

@@ -1,11 +1,11 @@
 use control_plane::memory::{ApiServer, refuse};
+use noderotation_core::rotation::decide::Allowance;
 use serde_json::json;
 
 use super::*;
 use crate::{
     cluster::Cluster,
     kube::tests::{server, session},
-    rotation::decide::Allowance,
 };
 
 #[tokio::test]

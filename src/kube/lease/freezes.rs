@@ -4,9 +4,7 @@
 use std::collections::BTreeMap;
 
 use chrono::{SubsecRound, TimeDelta};
-use serde::{Deserialize, Serialize};
-
-use crate::{
+use noderotation_core::{
     api::{
         events::Reason,
         keys,
@@ -16,6 +14,7 @@ use crate::{
     rotation::notice::{Notice, Regarding},
     view::View,
 };
+use serde::{Deserialize, Serialize};
 
 /// How long `status` reports a freeze that was removed early.
 const REPORT_PERIOD: TimeDelta = TimeDelta::days(1);

@@ -3,15 +3,15 @@
 use std::{collections::BTreeMap, fmt, time::Duration};
 
 use chrono::TimeDelta;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
-
-use super::{freezes::Seen, setup::Setup};
-use crate::api::{
+use noderotation_core::api::{
     keys::{FREEZE, FREEZE_REASON, FREEZES_SEEN, LAST_PASS},
     query::QueryResult,
     time::{Time, later, parse_annotation, to_annotation},
 };
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{freezes::Seen, setup::Setup};
 
 /// The longest Lease duration of a pass, in seconds. It also applies if another tool wrote an invalid duration, or
 /// none.

@@ -4,9 +4,8 @@
 use std::num::{NonZeroU32, NonZeroUsize};
 
 use chrono::TimeDelta;
+use noderotation_core::rotation::context::Config;
 use serde::{Deserialize, Serialize};
-
-use crate::rotation::context::Config;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

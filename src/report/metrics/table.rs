@@ -1,9 +1,7 @@
 //! Declares every metric, with its help text and the function that reads its value.
 
 use chrono::TimeDelta;
-
-use super::{Assessment, Extent, Metric, POOL_LABEL, REASON_LABEL, Source, Stage};
-use crate::{
+use noderotation_core::{
     api::{state::Due, time::Time},
     candidates::Bucket,
     rotation::{
@@ -13,6 +11,8 @@ use crate::{
     },
     schedule::{derive::Derivation, findings::Level},
 };
+
+use super::{Assessment, Extent, Metric, POOL_LABEL, REASON_LABEL, Source, Stage};
 
 const POOL: &[&str] = &[POOL_LABEL];
 

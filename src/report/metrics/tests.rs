@@ -1,8 +1,6 @@
-use super::*;
-use crate::{
+use noderotation_core::{
     api::state::State,
     candidates::Bucket as Census,
-    fixture::at,
     rotation::{
         methods::placeholder::flight,
         step::{Drain, InFlight},
@@ -14,6 +12,9 @@ use crate::{
     },
     stored::totals::Outcomes,
 };
+
+use super::*;
+use crate::fixture::at;
 
 /// Renders the metrics of a pass over one NodePool.
 fn render(extent: Extent, assessment: Assessment, totals: Totals) -> String {

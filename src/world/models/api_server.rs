@@ -4,9 +4,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-
-use super::{World, host::Host, merge, pod_template::pod_status};
-use crate::{
+use noderotation_core::{
     api::{
         events::Reason,
         meta::Meta,
@@ -19,8 +17,10 @@ use crate::{
     pods::budgets::Budgets,
     rotation::notice::Notice,
     view::{Answer, Facts, NO_NODE, NO_POOL, Need, Volume},
-    world::history::{Condition, Entry, Event},
 };
+
+use super::{World, host::Host, merge, pod_template::pod_status};
+use crate::world::history::{Condition, Entry, Event};
 
 const TRANSITIONS: [(Reason, Event); 7] = [
     (Reason::RotationStarted, Event::Started),

@@ -7,8 +7,7 @@ use k8s_openapi::{
     api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetStatus},
     apimachinery::pkg::{apis::meta::v1::Condition, util::intstr::IntOrString},
 };
-
-use crate::{
+use noderotation_core::{
     api::{
         pod::Pod,
         shared::Shared,
@@ -19,8 +18,9 @@ use crate::{
         eviction::{has_failed_to_sync, refusal},
         phase,
     },
-    world::fleet::{desired_healthy, has_computed_status},
 };
+
+use crate::world::fleet::{desired_healthy, has_computed_status};
 
 /// All PodDisruptionBudgets of the simulated cluster.
 #[derive(Clone, Default)]

@@ -1,17 +1,18 @@
 //! Models Karpenter's termination of a node: it evicts the Pods, forcibly deletes them after the grace period, and
 //! terminates the instance.
 
+use noderotation_core::{
+    api::time::{Time, later},
+    pods::eviction::tolerates_disrupted,
+};
+
 use super::{
     ScheduledEvent, World,
     pods::{Phase, Pod},
 };
-use crate::{
-    api::time::{Time, later},
-    pods::eviction::tolerates_disrupted,
-    world::{
-        fleet::{GRACE_PERIOD, seconds},
-        history::Event,
-    },
+use crate::world::{
+    fleet::{GRACE_PERIOD, seconds},
+    history::Event,
 };
 
 /// The minimum duration of a drain in seconds: `MinDrainTime` in Karpenter's

@@ -8,9 +8,7 @@ use std::{
 
 use chrono::TimeDelta;
 use k8s_openapi::api::core::v1::Taint;
-
-use super::{ScheduledEvent, World, host::LaunchStage, provisioning::PlannedNode};
-use crate::{
+use noderotation_core::{
     api::{
         budget,
         karpenter::{Condition, DRIFTED},
@@ -18,8 +16,10 @@ use crate::{
         time::Time,
     },
     view::{BLOCKED, TERMINATING},
-    world::{history::Event, size::Size},
 };
+
+use super::{ScheduledEvent, World, host::LaunchStage, provisioning::PlannedNode};
+use crate::world::{history::Event, size::Size};
 
 /// The seconds between idle polls: `pollingPeriod` in Karpenter's `pkg/controllers/disruption/controller.go`.
 const POLL: i64 = 10;

@@ -5,16 +5,16 @@
 
 use std::collections::BTreeSet;
 
+use noderotation_core::{
+    effect::Kind,
+    rotation::{decide::Decision, step::Step},
+    view::{Facts, NO_NODE, NO_POOL, Need, View},
+};
 use rustc_hash::FxHashMap;
 
 use super::{
     World,
     pods::{Owner, Pod},
-};
-use crate::{
-    effect::Kind,
-    rotation::{decide::Decision, step::Step},
-    view::{Facts, NO_NODE, NO_POOL, Need, View},
 };
 
 pub struct FactCache {

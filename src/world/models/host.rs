@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
 use k8s_openapi::api::core::v1::Taint;
+use noderotation_core::{
+    api::{karpenter::NodeClaim, pod::Pod, shared::Shared, time::Time},
+    pods::fit::untolerated,
+};
 
 use super::{
     by_id::ById,
     shape::{Labels, Shape},
 };
-use crate::{
-    api::{karpenter::NodeClaim, pod::Pod, shared::Shared, time::Time},
-    pods::fit::untolerated,
-    world::size::Size,
-};
+use crate::world::size::Size;
 
 /// The stages of a node's launch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,25 +2,24 @@
 
 use std::sync::Arc;
 
+use noderotation_core::api::{
+    karpenter::{Condition, Node, NodeClaim, NodeSpec as ObjectSpec, NodeStatus},
+    keys,
+    meta::Meta,
+    shared::Shared,
+    time::{Time, later},
+};
+
 use super::{
     ScheduledEvent, World,
     host::{Host, LaunchStage},
     pods::Phase,
     shape::Shape,
 };
-use crate::{
-    api::{
-        karpenter::{Condition, Node, NodeClaim, NodeSpec as ObjectSpec, NodeStatus},
-        keys,
-        meta::Meta,
-        shared::Shared,
-        time::{Time, later},
-    },
-    world::{
-        fleet::{NodeSpec, seconds},
-        history::Event,
-        size::DEVICES,
-    },
+use crate::world::{
+    fleet::{NodeSpec, seconds},
+    history::Event,
+    size::DEVICES,
 };
 
 /// Seconds for which Karpenter launches nothing after a launch failed for lack of capacity.

@@ -1,8 +1,6 @@
 //! Applies merge patches to objects as the API server does, but without checking their resource version.
 
-use serde_json::json;
-
-use crate::{
+use noderotation_core::{
     api::{
         karpenter::{Node, NodePool},
         keys,
@@ -10,6 +8,7 @@ use crate::{
     },
     effect::Patch,
 };
+use serde_json::json;
 
 /// Applies the patch's labels and annotations to `meta`.
 pub fn metadata(meta: &mut Meta, patch: Patch) {

@@ -1,15 +1,13 @@
 //! Records outages: periods in which a workload has no Ready Pod. DaemonSets and Pods that run to completion don't
 //! count.
 
+use noderotation_core::{api::deployment::OptIn, rotation::rollouts::obstacle_of_pod};
+
 use super::{
     World,
     pods::{Owner, Workload},
 };
-use crate::{
-    api::deployment::OptIn,
-    rotation::rollouts::obstacle_of_pod,
-    world::history::{Remedy, WorkloadOutage},
-};
+use crate::world::history::{Remedy, WorkloadOutage};
 
 impl World {
     /// Records an outage if the Pod `id`, which has to leave its node, was the last Ready Pod of its workload.

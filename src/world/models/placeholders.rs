@@ -1,11 +1,6 @@
 //! Models placeholder Pods. They are scheduled like other Pods, but their objects are also in the View.
 
-use super::{
-    World,
-    pod_template::pod_status,
-    pods::{Owner, Phase, Pod},
-};
-use crate::{
+use noderotation_core::{
     api::{
         keys,
         pod::{Pod as Object, PodStatus},
@@ -13,8 +8,14 @@ use crate::{
     },
     pods::{fit::untolerated, pinned_node},
     rotation::surge::pod::claim_of,
-    world::fleet::PodBehavior,
 };
+
+use super::{
+    World,
+    pod_template::pod_status,
+    pods::{Owner, Phase, Pod},
+};
+use crate::world::fleet::PodBehavior;
 
 impl World {
     /// Creates a pending placeholder Pod, and triggers the scheduler and Karpenter.

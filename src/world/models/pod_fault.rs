@@ -2,17 +2,16 @@
 
 use std::ops::Range;
 
+use noderotation_core::api::{
+    pod::{ContainerState, ContainerStateTerminated, ContainerStatus},
+    time::{Time, later, to_api},
+};
+
 use super::{
     ScheduledEvent, World,
     pods::{Owner, Phase},
 };
-use crate::{
-    api::{
-        pod::{ContainerState, ContainerStateTerminated, ContainerStatus},
-        time::{Time, later, to_api},
-    },
-    world::fleet::seconds,
-};
+use crate::world::fleet::seconds;
 
 /// A failure of the Pods that start in a period. All of them become Ready at its end.
 #[derive(Debug, Clone)]

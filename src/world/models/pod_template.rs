@@ -2,9 +2,7 @@
 //! from it is computed once.
 
 use k8s_openapi::api::core::v1::{NodeSelectorTerm, PodCondition, Taint};
-
-use super::shape::{Labels, label_requirement, preferred, required};
-use crate::{
+use noderotation_core::{
     api::{
         keys,
         pod::{Pod, PodSpec, PodStatus},
@@ -15,10 +13,12 @@ use crate::{
         fit::{anti_affinity, holds, host_ports, placement_obstacle, spread_keys},
         has_volume, required_terms,
     },
-    world::{
-        fleet::{GRACE_PERIOD, PodBehavior},
-        size::Size,
-    },
+};
+
+use super::shape::{Labels, label_requirement, preferred, required};
+use crate::world::{
+    fleet::{GRACE_PERIOD, PodBehavior},
+    size::Size,
 };
 
 /// A Pod as it was in the input, with its behavior and its scheduling constraints.

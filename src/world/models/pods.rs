@@ -3,12 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{
-    ScheduledEvent, World,
-    pod_template::{PodTemplate, pod_status},
-    shape::Shape,
-};
-use crate::{
+use noderotation_core::{
     api::{
         keys,
         pod::{Pod as Object, PodStatus},
@@ -17,8 +12,14 @@ use crate::{
     },
     pods::{fit::placement_obstacle, is_ownerless, volume_claims, workload},
     view::{PodEvent, Volume},
-    world::fleet::{Health, PodBehavior, seconds},
 };
+
+use super::{
+    ScheduledEvent, World,
+    pod_template::{PodTemplate, pod_status},
+    shape::Shape,
+};
+use crate::world::fleet::{Health, PodBehavior, seconds};
 
 /// The Pods of one controller. A Pod that belongs to no workload gets an entry of its own, without a name.
 #[derive(Clone)]

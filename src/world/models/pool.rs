@@ -3,20 +3,20 @@
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
 use k8s_openapi::api::core::v1::{NodeAffinity, NodeSelectorRequirement};
+use noderotation_core::{
+    api::{karpenter::Node, shared::Shared, time::Time},
+    schedule::{findings::Finding, window::Occurrence},
+};
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use rustc_hash::FxHashMap;
 use sha2::{Digest, Sha256};
 
 use super::shape::{InstanceType, Labels, Shape, WELL_KNOWN};
-use crate::{
-    api::{karpenter::Node, shared::Shared, time::Time},
-    schedule::{findings::Finding, window::Occurrence},
-    world::{
-        fleet::{Model, PoolSpec},
-        history::{Condition, MostDown, Moved, WorkloadOutage, is_open},
-        size::Size,
-    },
+use crate::world::{
+    fleet::{Model, PoolSpec},
+    history::{Condition, MostDown, Moved, WorkloadOutage, is_open},
+    size::Size,
 };
 
 #[derive(Clone)]

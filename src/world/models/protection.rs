@@ -1,15 +1,13 @@
 //! Models `karpenter.sh/do-not-disrupt` on Pods, and changes that users make to Pod annotations.
 
 use chrono::TimeDelta;
+use noderotation_core::api::{
+    keys,
+    time::{Time, from_api, later, parse_duration},
+};
 
 use super::{ScheduledEvent, World, pods::Phase};
-use crate::{
-    api::{
-        keys,
-        time::{Time, from_api, later, parse_duration},
-    },
-    world::fleet::seconds,
-};
+use crate::world::fleet::seconds;
 
 /// How long a Pod is protected from eviction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use noderotation_core::{
+    api::{karpenter::Requirement, keys},
+    pods::fit::LabelRequirement,
+    view::{FAILED_SCHEDULING, NOMINATED, PodEvent},
+};
+
 use super::{
     ScheduledEvent, World,
     host::Host,
     pods::{Owner, Phase, Pod},
     shape::{Shape, label_requirement, preferred, required},
 };
-use crate::{
-    api::{karpenter::Requirement, keys},
-    pods::fit::LabelRequirement,
-    view::{FAILED_SCHEDULING, NOMINATED, PodEvent},
-    world::{fleet::NodeSpec, history::Event, size::Size},
-};
+use crate::world::{fleet::NodeSpec, history::Event, size::Size};
 
 /// A node that Karpenter plans to launch, with the Pods that it is for.
 #[derive(Clone)]

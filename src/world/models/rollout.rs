@@ -4,16 +4,16 @@
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::{apis::meta::v1::LabelSelector, util::intstr::IntOrString};
+use noderotation_core::api::{
+    deployment::{Deployment, RollingUpdate, Spec, Status, Strategy, Template},
+    keys,
+    meta::Meta,
+};
 use serde_json::json;
 
 use super::{
     World,
     pods::{Owner, Phase},
-};
-use crate::api::{
-    deployment::{Deployment, RollingUpdate, Spec, Status, Strategy, Template},
-    keys,
-    meta::Meta,
 };
 
 impl World {

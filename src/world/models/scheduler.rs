@@ -2,15 +2,16 @@
 
 use std::{cmp::Reverse, sync::Arc};
 
+use noderotation_core::pods::{
+    fit::{attracts, conflict},
+    pinned_node,
+};
+
 use super::{
     World,
     host::Host,
     pod_template::PodTemplate,
     pods::{Phase, Pod},
-};
-use crate::pods::{
-    fit::{attracts, conflict},
-    pinned_node,
 };
 
 impl World {

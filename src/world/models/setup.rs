@@ -2,6 +2,11 @@
 
 use std::{cmp::Reverse, sync::Arc};
 
+use noderotation_core::{
+    api::{keys, shared::Shared, time::later},
+    pods::{is_daemonset, is_ready, node_of, workload::Workload},
+};
+
 use super::{
     ScheduledEvent, World,
     host::{Host, LaunchStage},
@@ -9,13 +14,9 @@ use super::{
     shape::{InstanceType, Shape, WELL_KNOWN},
     synthetic::daemon_set_pod,
 };
-use crate::{
-    api::{keys, shared::Shared, time::later},
-    pods::{is_daemonset, is_ready, node_of, workload::Workload},
-    world::{
-        fleet::{Given, GivenNode, GivenPod, Health, NodeSpec, Placed, WorkloadSpec, has_computed_status, seconds},
-        size::Size,
-    },
+use crate::world::{
+    fleet::{Given, GivenNode, GivenPod, Health, NodeSpec, Placed, WorkloadSpec, has_computed_status, seconds},
+    size::Size,
 };
 
 impl World {

@@ -1,8 +1,7 @@
 //! Describes what a replacement node inherits from the old node: its labels, DaemonSet Pods and instance type.
 
 use k8s_openapi::api::core::v1::NodeSelectorRequirement;
-
-use crate::{
+use noderotation_core::{
     api::{
         karpenter::{NodePool, RawResources},
         keys,
@@ -15,8 +14,9 @@ use crate::{
         required_terms,
         template::{Rules, normalized_label},
     },
-    world::size::Size,
 };
+
+use crate::world::size::Size;
 
 pub(super) type Labels = Shared<StringMap>;
 

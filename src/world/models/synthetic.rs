@@ -9,22 +9,20 @@ use k8s_openapi::{
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::OwnerReference},
 };
+use noderotation_core::api::{
+    json,
+    karpenter::NodePool,
+    keys,
+    meta::Meta,
+    pod::{Container, Pod, PodSpec, Volume, VolumeClaim},
+    time::Time,
+};
 use serde_json::json;
 
 use super::pod_template::pod_status;
-use crate::{
-    api::{
-        json,
-        karpenter::NodePool,
-        keys,
-        meta::Meta,
-        pod::{Container, Pod, PodSpec, Volume, VolumeClaim},
-        time::Time,
-    },
-    world::{
-        fleet::{Health, NAMESPACE, PodBehavior, WorkloadSpec, build_pdb},
-        size::Size,
-    },
+use crate::world::{
+    fleet::{Health, NAMESPACE, PodBehavior, WorkloadSpec, build_pdb},
+    size::Size,
 };
 
 impl WorkloadSpec {

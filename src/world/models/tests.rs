@@ -1,22 +1,22 @@
 use std::{cell::RefCell, collections::BTreeMap, sync::Arc};
 
 use chrono::TimeDelta;
-use serde_json::{Value, json};
-
-use super::{World, pods::Owner, pool::Pool};
-use crate::{
+use noderotation_core::{
     api::{
         keys,
         time::{Time, later},
     },
     effect::Kind,
-    fleet::{at, config, fleet, requiring, term, typed},
-    world::{
-        fleet::{Given, Model, NAMESPACE, NodeSpec, Placed, PoolSpec, WorkloadSpec},
-        history::Event,
-        run::{Passes, run},
-        size::Size,
-    },
+    testing::fleet::{at, config, fleet, requiring, term, typed},
+};
+use serde_json::{Value, json};
+
+use super::{World, pods::Owner, pool::Pool};
+use crate::world::{
+    fleet::{Given, Model, NAMESPACE, NodeSpec, Placed, PoolSpec, WorkloadSpec},
+    history::Event,
+    run::{Passes, run},
+    size::Size,
 };
 
 /// A window opens.

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::{World, pods::Phase};
-use crate::{
+use noderotation_core::{
     rotation::{
         step::{Awaited, Wait},
         surge::pod::placeholder_name,
     },
     view::NOMINATED,
 };
+
+use super::{World, pods::Phase};
 
 impl World {
     /// Whether every NodePool is still waiting for what it waited for in the last pass (`waits`), so that this pass can

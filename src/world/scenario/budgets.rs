@@ -3,9 +3,7 @@
 
 use std::ops::Range;
 
-use serde_json::{Value, json};
-
-use crate::{
+use noderotation_core::{
     api::{
         budget,
         karpenter::{DRIFTED, NodePool},
@@ -13,6 +11,7 @@ use crate::{
     },
     schedule::window::Occurrence,
 };
+use serde_json::{Value, json};
 
 pub const UNDERUTILIZED: &str = "Underutilized";
 

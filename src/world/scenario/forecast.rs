@@ -4,18 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
-use serde::Serialize;
-
-use super::{
-    Played, Rule, Scenario, budgets,
-    outages::{
-        WorkloadOutages, {self},
-    },
-    verdict::{
-        Verdict, {self},
-    },
-};
-use crate::{
+use noderotation_core::{
     api::{
         quantity::Quantity,
         time::{Time, duration},
@@ -29,10 +18,13 @@ use crate::{
         window::{Closure, Occurrence},
     },
     stored::totals::Outcomes,
-    world::{
-        fleet::LeftOut,
-        history::{Condition, Entry, Event, MostDown, Moved, OutageCounts, WorkloadOutage, is_open},
-    },
+};
+use serde::Serialize;
+
+use super::{Played, Rule, Scenario, budgets, outages, outages::WorkloadOutages, verdict, verdict::Verdict};
+use crate::world::{
+    fleet::LeftOut,
+    history::{Condition, Entry, Event, MostDown, Moved, OutageCounts, WorkloadOutage, is_open},
 };
 
 #[derive(Debug, Clone, PartialEq, Serialize)]

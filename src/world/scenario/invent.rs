@@ -4,10 +4,7 @@ use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
-use serde_json::json;
-
-use super::budgets;
-use crate::{
+use noderotation_core::{
     api::{
         karpenter::NodePool,
         keys,
@@ -18,10 +15,13 @@ use crate::{
     },
     pods::template::Rules,
     policy::{Policy, resolve::governing},
-    world::{
-        fleet::{NodeSpec, POD_START, POD_START_WITH_VOLUME, PoolSpec, WorkloadSpec},
-        size::{DEVICES, Size},
-    },
+};
+use serde_json::json;
+
+use super::budgets;
+use crate::world::{
+    fleet::{NodeSpec, POD_START, POD_START_WITH_VOLUME, PoolSpec, WorkloadSpec},
+    size::{DEVICES, Size},
 };
 
 /// The parameters of an example fleet.

@@ -8,11 +8,10 @@ use std::{
 
 use chrono::TimeDelta;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-
-use super::invent::{DAEMONS, INSTANCE, Numbers, fitting};
-use crate::{
+use noderotation_core::{
     api::{
-        budget::{self, Nodes},
+        budget,
+        budget::Nodes,
         deployment::Deployments,
         karpenter::{Node, NodeClaim, NodePool},
         keys,
@@ -24,10 +23,12 @@ use crate::{
     headroom::overflow,
     pods::{eviction::is_waited_for, is_completed, node_of, pod_name, template::Rules},
     view::Volume,
-    world::{
-        fleet::{Given, GivenNode, LeftOut, PoolSpec, WorkloadSpec},
-        size::Size,
-    },
+};
+
+use super::invent::{DAEMONS, INSTANCE, Numbers, fitting};
+use crate::world::{
+    fleet::{Given, GivenNode, LeftOut, PoolSpec, WorkloadSpec},
+    size::Size,
 };
 
 mod nodes;

@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use noderotation_core::{pods::workload::Workload, schedule::window::Occurrence};
 use serde::Serialize;
 
-use crate::{
-    pods::workload::Workload,
-    schedule::window::Occurrence,
-    world::history::{OutageCounts, Remedy, WorkloadOutage},
-};
+use crate::world::history::{OutageCounts, Remedy, WorkloadOutage};
 
 /// The outages of one workload, with and without noderotation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -3,13 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{Datelike, NaiveDate, TimeDelta};
+use noderotation_core::{api::time::Time, schedule::window::Occurrence};
 
 use super::forecast::Forecast;
-use crate::{
-    api::time::Time,
-    schedule::window::Occurrence,
-    world::history::{Entry, Event, is_open},
-};
+use crate::world::history::{Entry, Event, is_open};
 
 /// Longer forecasts are summed up by the week.
 const DAILY: TimeDelta = TimeDelta::days(45);

@@ -4,6 +4,21 @@ use std::{
 };
 
 use chrono::TimeDelta;
+use noderotation_core::{
+    api::{
+        keys,
+        pod::Pod,
+        shared::Shared,
+        time::{Time, later, to_api},
+        zone::Zone,
+    },
+    policy::{Blackout, Policy},
+    rotation::{
+        context::Config,
+        step::{Step, Wait},
+    },
+    testing::fleet::{at, config, fleet, typed},
+};
 use serde_json::{Value, json};
 
 use super::{
@@ -12,28 +27,15 @@ use super::{
     invent::Numbers,
     objects::{Fleet, LifetimeOverrides, Objects},
 };
-use crate::{
-    api::{
-        keys,
-        pod::Pod,
-        shared::Shared,
-        time::{Time, later, to_api},
-        zone::Zone,
-    },
-    fleet::{at, config, fleet, typed},
-    policy::{Blackout, Policy},
-    rotation::{
-        context::Config,
-        step::{Step, Wait},
-    },
-    world::{
-        fleet::{Given, LeftOut, Model, NodeSpec, Placed, WorkloadSpec},
-        history::{Condition, Entry, Event},
-        models::{World, pool::Pool},
-        run::wait_after,
-        size::Size,
-    },
+use crate::world::{
+    fleet::{Given, LeftOut, Model, NodeSpec, Placed, WorkloadSpec},
+    history::{Condition, Entry, Event},
+    models::{World, pool::Pool},
+    run::wait_after,
+    size::Size,
 };
+
+mod odd_pods;
 
 const DAYS: i64 = 14;
 
@@ -220,7 +222,7 @@ fn days_add_up_to_the_whole() {
     assert_eq!(without, forecast.sum(|pool| pool.without.expired));
 }
 
-fn claim(name: &str, created: &str) -> crate::api::karpenter::NodeClaim {
+fn claim(name: &str, created: &str) -> noderotation_core::api::karpenter::NodeClaim {
     typed(&json!({
         "metadata": {"name": name, "creationTimestamp": created, "labels": {"karpenter.sh/nodepool": "api"},
             "annotations": {"noderotation.io/state": "pending", "noderotation.io/rotate-requested": "2026-12-01T00:00:00Z"}},
@@ -274,7 +276,7 @@ fn forecast_of(objects: Objects, days: i64) -> Forecast {
 }
 
 fn nodes(given: &Given) -> Vec<&str> {
-    given.pods.iter().filter_map(|pod| crate::pods::node_of(&pod.object)).collect()
+    given.pods.iter().filter_map(|pod| noderotation_core::pods::node_of(&pod.object)).collect()
 }
 
 #[test]

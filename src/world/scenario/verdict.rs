@@ -8,10 +8,7 @@ use std::{
 };
 
 use chrono::TimeDelta;
-use serde::Serialize;
-
-use super::{Played, Rule, Scenario};
-use crate::{
+use noderotation_core::{
     api::{
         events::Reason,
         karpenter::NodeClaim,
@@ -22,8 +19,11 @@ use crate::{
     candidates::is_opted_out,
     policy::drift::{is_built_in, keeps_nodes},
     schedule::findings::{Code, Finding, Level},
-    world::history::{Entry, Event},
 };
+use serde::Serialize;
+
+use super::{Played, Rule, Scenario};
+use crate::world::history::{Entry, Event};
 
 /// How long after a window a drain for drift still counts as inside it. Karpenter may start a replacement in the
 /// window's last minute, and drains once the new node is Ready.

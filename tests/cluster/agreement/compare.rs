@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write, time::Duration};
 
 use chrono::TimeDelta;
-use noderotation::api::time::Time;
+use noderotation_core::api::time::Time;
 
 use super::{scene::CADENCE, story::Row};
 

@@ -3,6 +3,26 @@
 
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
 
+use chrono::TimeDelta;
+use control_plane::api;
+use kube::api::{DynamicObject, PostParams};
+use noderotation::{
+    cli::setup::SetupArgs,
+    pass::pass,
+    world::{
+        fleet::{Given, Model, NodeSpec, PoolSpec, WorkloadSpec},
+        models::{World, pool::Pool},
+        size::Size,
+    },
+};
+use noderotation_core::{
+    api::{
+        karpenter::NodePool,
+        time::{Time, later, parse_annotation},
+    },
+    rotation::context::Config,
+};
+
 use super::{
     operator::Operator,
     scene::{CADENCE, Deed, Scene, Stall},
@@ -11,23 +31,6 @@ use super::{
 use crate::{
     passes::NAMESPACE,
     served::{look as look_at, serve},
-};
-use chrono::TimeDelta;
-use control_plane::api;
-use kube::api::{DynamicObject, PostParams};
-use noderotation::{
-    api::{
-        karpenter::NodePool,
-        time::{Time, later, parse_annotation},
-    },
-    cli::setup::SetupArgs,
-    pass::pass,
-    rotation::context::Config,
-    world::{
-        fleet::{Given, Model, NodeSpec, PoolSpec, WorkloadSpec},
-        models::{World, pool::Pool},
-        size::Size,
-    },
 };
 
 /// The cpus of the only instance type.

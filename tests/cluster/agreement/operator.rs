@@ -6,7 +6,7 @@ use kube::{
     Client,
     api::{DeleteParams, Patch, PatchParams},
 };
-use noderotation::api::time::Time;
+use noderotation_core::api::time::Time;
 use serde_json::json;
 
 use super::{

@@ -8,7 +8,7 @@ use kube::{
     Client,
     api::{DynamicObject, ListParams},
 };
-use noderotation::api::time::{Time, parse_annotation};
+use noderotation_core::api::time::{Time, parse_annotation};
 use serde_json::Value;
 
 use crate::passes::annotation;

@@ -2,6 +2,12 @@
 
 use std::time::Duration;
 
+use control_plane::has_condition;
+use futures::{FutureExt, future::join_all};
+use noderotation_core::api::keys::ZONE_LABEL;
+use serde_json::json;
+use tokio::time::sleep;
+
 use super::{
     Cloud, daemonset,
     ec2::ZONES,
@@ -13,11 +19,6 @@ use crate::{
     policy::{With, by_placeholder},
     pools::name,
 };
-use control_plane::has_condition;
-use futures::{FutureExt, future::join_all};
-use noderotation::api::keys::ZONE_LABEL;
-use serde_json::json;
-use tokio::time::sleep;
 
 const ON_DEMAND: &[&str] = &["on-demand"];
 const BOTH: &[&str] = &["spot", "on-demand"];

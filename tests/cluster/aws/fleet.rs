@@ -7,7 +7,7 @@ use std::{
 };
 
 use control_plane::{Pool, Workload, has_condition, is_ready};
-use noderotation::api::keys::{CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL};
+use noderotation_core::api::keys::{CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use control_plane::ControlPlane;
-use noderotation::api::{
-    budget::{self, Nodes},
-    keys,
-};
+use noderotation_core::api::{budget, budget::Nodes, keys};
 use serde_json::{Value, json};
 
 use super::kustomizations::{over, with_lines, without_karpenter};

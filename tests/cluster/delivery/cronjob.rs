@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use control_plane::{ControlPlane, Options, Pool, Pushgateway, one_in};
-use noderotation::api::keys::PROGRAM;
+use noderotation_core::api::keys::PROGRAM;
 use serde_json::{Value, json};
 
 use super::{

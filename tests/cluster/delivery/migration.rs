@@ -4,7 +4,7 @@
 use std::{fs, os::unix::fs::symlink, time::Duration};
 
 use control_plane::{ControlPlane, Options};
-use noderotation::api::time::to_annotation;
+use noderotation_core::api::time::to_annotation;
 use serde_json::json;
 
 use super::{

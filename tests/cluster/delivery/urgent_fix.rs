@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 use control_plane::{Workload, has_condition};
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::json;
 
 use super::{

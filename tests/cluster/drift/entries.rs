@@ -1,10 +1,7 @@
 //! Our entries in the budgets, under the real field managers and the shipped admission policy.
 
 use chrono::TimeDelta;
-use noderotation::api::{
-    budget::{self, Nodes},
-    keys,
-};
+use noderotation_core::api::{budget, budget::Nodes, keys};
 use serde_json::{Value, json};
 
 use super::{in_windows, keep_one_drifted, stop, until_open};

@@ -6,10 +6,7 @@ use std::{
 };
 
 use chrono::TimeDelta;
-use noderotation::api::{
-    budget::{self, Nodes},
-    time::Time,
-};
+use noderotation_core::api::{budget, budget::Nodes, time::Time};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! A pass is a Pod on the nodes that it replaces. One or two bad nodes must not stop passes, which `Kubelets` checks all the time.
 
 use control_plane::{Workload, has_condition};
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::json;
 
 use super::{

@@ -3,7 +3,7 @@
 
 use control_plane::{Pool, SLOW_START_ANNOTATION, Workload};
 use futures::future::join_all;
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use super::{as_in_readme, deploy_stateful, kubelet::Kubelets, single, start, unmanaged_node};

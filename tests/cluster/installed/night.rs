@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::json;
 
 use super::{as_in_readme, kubelet::Kubelets, start};

@@ -1,7 +1,7 @@
 //! The objects for the facts in `workloads.json`.
 
 use control_plane::SLOW_START_ANNOTATION;
-use noderotation::api::keys::{HOSTNAME_LABEL, ZONE_LABEL};
+use noderotation_core::api::keys::{HOSTNAME_LABEL, ZONE_LABEL};
 use serde_json::{Value, json};
 
 use crate::placement::volume;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use control_plane::{DELAY_ANNOTATION, Pool, Workload, has_condition};
 use futures::future::join_all;
-use noderotation::api::{keys, time::parse_annotation};
+use noderotation_core::api::{keys, time::parse_annotation};
 use serde_json::{Value, json};
 
 use super::rows::Row;

@@ -8,18 +8,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 use futures::FutureExt;
 use noderotation::{
+    cli::{default_nodes_screen, default_plan_screen, default_status_screen, wide_status_screen},
+    cluster::Cluster,
+    pass::Look,
+};
+use noderotation_core::{
     api::{
         keys,
         time::{Time, to_annotation},
     },
-    cli::{default_nodes_screen, default_plan_screen, default_status_screen, wide_status_screen},
-    cluster::Cluster,
     effect::Kind,
-    pass::Look,
     pods::node_of,
     rotation::{blocker_table::BlockerKind, context::Config, step::Assessment},
     view::Need,
 };
+use promises::Promise;
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
@@ -33,7 +36,6 @@ use crate::{
     operator::Operator,
     scenario::one_of,
 };
-use promises::Promise;
 
 /// The flaws that the screens are known to have.
 const KNOWN_FAILURES: &[Flaw] = &[];

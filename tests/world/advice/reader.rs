@@ -1,9 +1,9 @@
 //! Carries out each command and step on a screen. It only uses the true cause where a sentence has a condition.
 
-use noderotation::{
+use noderotation::world::models::World;
+use noderotation_core::{
     api::{keys, time::to_annotation},
     effect::Kind,
-    world::models::World,
 };
 
 use super::trouble::{Trouble, down};

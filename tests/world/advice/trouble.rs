@@ -1,26 +1,21 @@
 //! Causes one kind of trouble in a mixed cluster. It stands in for the kubelets, so that Pods show why they aren't Ready.
 
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation::world::{
+    fleet::NAMESPACE,
+    models::{World, pods::Phase},
+};
+use noderotation_core::{
     api::{
         karpenter::{DRIFTED, NodeClaim},
         keys,
         time::Time,
     },
     pods::node_of,
-    world::{
-        fleet::NAMESPACE,
-        models::{World, pods::Phase},
-    },
 };
 use serde_json::{Value, json};
 
-use crate::{
-    marks::night::Night,
-    mixed::{self, minute},
-    operator::Operator,
-    scenario::begin,
-};
+use crate::{marks::night::Night, mixed, mixed::minute, operator::Operator, scenario::begin};
 
 /// More seconds than a night has.
 const NEVER: i64 = 1_000_000;

@@ -1,6 +1,6 @@
 //! Passes in which a single read fails or exceeds its limit, each beside the complete pass over the same cluster.
 
-use noderotation::{effect::Kind, stored::anchors::Anchor};
+use noderotation_core::{effect::Kind, stored::anchors::Anchor};
 
 use super::*;
 use crate::operator::Operator;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation_core::{
     api::{karpenter::NodeClaim, keys},
     stored::{
         marks::Marks,

@@ -1,12 +1,7 @@
 //! Nothing of ours starts outside a window, or behind a closed gate.
 
-use super::{
-    Ruling,
-    history::{History, StartKind},
-    snapshot::{Origin, Pool, Replica, Service, Snapshot},
-};
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation_core::{
     api::{
         keys,
         meta::Stamp,
@@ -15,6 +10,12 @@ use noderotation::{
     pods::workload::Workload,
     schedule::one_off_window,
     stored::moved::Moved,
+};
+
+use super::{
+    Ruling,
+    history::{History, StartKind},
+    snapshot::{Origin, Pool, Replica, Service, Snapshot},
 };
 
 pub fn nothing_starts_behind_a_closed_gate(history: &History) -> Ruling {

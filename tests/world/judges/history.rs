@@ -4,16 +4,18 @@ use std::{cell::RefCell, collections::BTreeMap, ops::Range, sync::Arc};
 
 use chrono::{NaiveDate, TimeDelta};
 use noderotation::{
+    report::metrics::{METRICS, Source},
+    world::size::Size,
+};
+use noderotation_core::{
     api::{
         karpenter::NodeClaim,
         time::{Time, later},
     },
     candidates::Rules,
     policy::Settings,
-    report::metrics::{METRICS, Source},
     rotation::{context::Config, step::Assessment},
     schedule::window::Schedule,
-    world::size::Size,
 };
 
 use super::snapshot::{Origin, Pool, Snapshot, claim_of, command_begun, is_tainted};

@@ -1,7 +1,7 @@
 //! No more is in flight than `atOnce`, `maxSurge` and `--max-in-flight` allow, drift included, as far as a pass a minute can hold
 //! it.
 
-use noderotation::{
+use noderotation_core::{
     api::{karpenter::NodeClaim, time::Time},
     stored::anchors::cooldowns,
 };

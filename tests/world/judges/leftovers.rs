@@ -1,6 +1,6 @@
 //! When the policy goes, nothing of ours is left, also after the NodePool was replaced. Counters and times may stay.
 
-use noderotation::{
+use noderotation_core::{
     api::{budget, karpenter::DRIFTED, keys},
     stored::marks,
 };

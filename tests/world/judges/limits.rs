@@ -3,10 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use noderotation::{
-    api::{karpenter::NodeClaim, time::Time},
-    world::size::Size,
-};
+use noderotation::world::size::Size;
+use noderotation_core::api::{karpenter::NodeClaim, time::Time};
 
 use super::{
     Ruling,

@@ -6,7 +6,11 @@ use std::{
 };
 
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation::world::{
+    fleet::NAMESPACE,
+    models::{World, pods::Phase},
+};
+use noderotation_core::{
     api::{
         karpenter::{DRIFTED, Node, NodeClaim, NodePool},
         keys,
@@ -18,10 +22,6 @@ use noderotation::{
     policy::{Policy, Settings, resolve::governing},
     stored::anchors::Anchor,
     view::TERMINATING,
-    world::{
-        fleet::NAMESPACE,
-        models::{World, pods::Phase},
-    },
 };
 
 /// The beginning of the names of the StatefulSets with local volumes.

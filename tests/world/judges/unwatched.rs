@@ -1,7 +1,7 @@
 //! While no whole pass runs, our NodePool disruption budget lets Karpenter begin little drift, and none without a cause.
 
 use chrono::TimeDelta;
-use noderotation::api::{budget, karpenter::DRIFTED};
+use noderotation_core::api::{budget, karpenter::DRIFTED};
 
 use super::{
     Ruling,

@@ -1,5 +1,10 @@
 //! The simulated Karpenter without a policy, after a change of the template. The real one does the same.
 
+use chrono::TimeDelta;
+use noderotation::world::history::Event;
+use noderotation_core::api::time::later;
+use serde_json::{Value, json};
+
 use super::{
     cases::{fill, limit, nearly_empty},
     night::Night,
@@ -9,9 +14,6 @@ use crate::{
     scenario::{Scenario, begin},
     ways::pin_the_oldest,
 };
-use chrono::TimeDelta;
-use noderotation::{api::time::later, world::history::Event};
-use serde_json::{Value, json};
 
 fn unchanged(nodes: usize, change: impl FnOnce(&mut Scenario)) -> Night {
     let night = Night::new(nodes, &json!({"driftInWindows": true}), change);

@@ -1,5 +1,10 @@
 //! Nights on which something is wrong with some nodes, or the pool is at its limits.
 
+use chrono::TimeDelta;
+use noderotation::world::history::Event;
+use noderotation_core::api::{keys, state::retry_count, time::later};
+use serde_json::{Value, json};
+
 use super::{
     by_karpenter,
     night::{Night, Outcomes},
@@ -10,12 +15,6 @@ use crate::{
     soak::play,
     ways::{SHARED, pin_the_oldest},
 };
-use chrono::TimeDelta;
-use noderotation::{
-    api::{keys, state::retry_count, time::later},
-    world::history::Event,
-};
-use serde_json::{Value, json};
 
 /// Each node has one Pod that needs a node of its own.
 pub fn fill(scenario: &mut Scenario) {

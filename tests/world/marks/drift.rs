@@ -6,11 +6,11 @@ mod replace;
 mod stalled;
 
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation::world::history::Event;
+use noderotation_core::{
     api::{keys, time::later},
     effect::{Effect, Kind, PoolWrite},
     rotation::step::Drift,
-    world::history::Event,
 };
 use serde_json::{Value, json};
 

@@ -5,21 +5,19 @@ use std::{
     collections::BTreeSet,
 };
 
-use crate::{
-    judges::snapshot::is_tainted,
-    operator::Operator,
-    scenario::{Scenario, begin, pool},
-};
 use chrono::TimeDelta;
 use futures::FutureExt;
 use noderotation::{
+    cluster::{Cluster, Failure},
+    pass::{carry_out, decide_with_facts},
+    world::{client::FakeClient, history::Event, models::World},
+};
+use noderotation_core::{
     api::{
         budget, keys,
         time::{Time, later},
     },
-    cluster::{Cluster, Failure},
     effect::{Effect, Kind, Outcome},
-    pass::{carry_out, decide_with_facts},
     rotation::{
         context::Config,
         decide::{Schedules, schedules},
@@ -28,9 +26,14 @@ use noderotation::{
     },
     stored::{marks::Marks, totals::Totals},
     view::{Need, View},
-    world::{client::FakeClient, history::Event, models::World},
 };
 use serde_json::{Value, json};
+
+use crate::{
+    judges::snapshot::is_tainted,
+    operator::Operator,
+    scenario::{Scenario, begin, pool},
+};
 
 pub struct Night {
     pub world: RefCell<World>,

@@ -1,9 +1,7 @@
 //! Nights with protected Pods: those that have opted in, and those whose drains hang.
 
-use noderotation::{
-    api::keys,
-    world::{fleet::WorkloadSpec, history::Event, models::pods::Phase, size::Size},
-};
+use noderotation::world::{fleet::WorkloadSpec, history::Event, models::pods::Phase, size::Size};
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use super::{
@@ -31,7 +29,7 @@ fn night(policy: &Value) -> Night {
 fn assert_protected_on_nodes_that_stay(night: &Night) {
     let world = night.pool();
     for pod in world.workloads.iter().flat_map(|workload| &workload.pods).map(|id| &world.pods[id]) {
-        let node = noderotation::pods::node_of(&pod.object).and_then(|node| world.node(node));
+        let node = noderotation_core::pods::node_of(&pod.object).and_then(|node| world.node(node));
         let leaves = pod.phase == Phase::Ending || node.is_some_and(|node| node.metadata.is_deleting());
         assert!(leaves || pod.object.metadata.annotation(keys::DO_NOT_DISRUPT).is_some(), "{}", pod.object.metadata.name);
     }

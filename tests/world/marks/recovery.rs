@@ -1,25 +1,26 @@
 //! Nights on which moved Pods don't come back, and budgets that nodes in flight share.
 
-use super::{by_karpenter, cases::fill, night::Night};
-use crate::{
-    operator::Operator,
-    scenario::{Scenario, begin},
-};
 use chrono::TimeDelta;
 use control_plane::one_in;
-use noderotation::{
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    history::Event,
+    size::Size,
+};
+use noderotation_core::{
     api::{
         keys,
         time::{Time, later},
     },
     effect::Kind,
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        history::Event,
-        size::Size,
-    },
 };
 use serde_json::json;
+
+use super::{by_karpenter, cases::fill, night::Night};
+use crate::{
+    operator::Operator,
+    scenario::{Scenario, begin},
+};
 
 /// Seconds that no test outlasts.
 const NEVER: i64 = 100_000_000;

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation::world::{
+    fleet::{NAMESPACE, Placed, WorkloadSpec},
+    history::Event,
+    size::Size,
+};
+use noderotation_core::{
     api::{keys, time::later},
     effect::{Effect, PlaceholderWrite},
     pods::pinned_node,
     stored::{anchors::Anchor, canary::Scope, moved::Moved},
-    world::{
-        fleet::{NAMESPACE, Placed, WorkloadSpec},
-        history::Event,
-        size::Size,
-    },
 };
 use rand::{Rng, SeedableRng, seq::IndexedRandom};
 use rand_pcg::Pcg64Mcg;

@@ -1,23 +1,20 @@
 //! Single nights of services, and the price of their protection.
 
+use chrono::TimeDelta;
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    history::Event,
+    models::World,
+    run::{Passes, run},
+    size::Size,
+};
+use noderotation_core::{api::time::later, rotation::context::Recording, stored::totals::Totals};
+use serde_json::{Value, json};
+
 use crate::{
     marks::{by_karpenter, cases::fill, night::Night},
     scenario::{Scenario, begin, pool},
 };
-use chrono::TimeDelta;
-use noderotation::{
-    api::time::later,
-    rotation::context::Recording,
-    stored::totals::Totals,
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        history::Event,
-        models::World,
-        run::{Passes, run},
-        size::Size,
-    },
-};
-use serde_json::{Value, json};
 
 const NEVER: i64 = 100_000_000;
 

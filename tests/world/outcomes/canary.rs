@@ -1,7 +1,7 @@
 //! Judges the drains onto a bad AMI by what the simulated world knows afterwards, and not by the program's verdict.
 
 use chrono::TimeDelta;
-use noderotation::api::time::{Time, later};
+use noderotation_core::api::time::{Time, later};
 
 use super::{
     Case,

@@ -1,7 +1,7 @@
 //! A pass deletes no old NodeClaim during a freeze, or long after its window. Only a forceful fallback may.
 
 use chrono::TimeDelta;
-use noderotation::{api::time::later, stored::anchors::Anchor};
+use noderotation_core::{api::time::later, stored::anchors::Anchor};
 
 use super::{
     Case, Exception,

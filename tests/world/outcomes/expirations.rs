@@ -1,7 +1,7 @@
 //! Finds the expirations that passes choose, because a drain would have brought a loss forward. The soak counts them
 //! apart from the others. An alert must fire for each from the node's first window on. This judge reads the Pods and our metrics.
 
-use noderotation::api::karpenter::NodeClaim;
+use noderotation_core::api::karpenter::NodeClaim;
 
 use super::{
     Case, Exception,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use noderotation::api::{karpenter::NodeClaim, keys, quantity::Resources};
+use noderotation_core::api::{karpenter::NodeClaim, keys, quantity::Resources};
 
 use super::{
     Case, Exception,

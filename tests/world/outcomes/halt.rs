@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use noderotation::api::{keys, time::later};
+use noderotation_core::api::{keys, time::later};
 
 use super::{
-    Case, Exception,
-    drains::{self, By, Drain},
+    Case, Exception, drains,
+    drains::{By, Drain},
     first,
     moves::Move,
     stranding::names_node,

@@ -1,6 +1,6 @@
 //! No pass drains a node under a protected Job before the node's last chance.
 
-use noderotation::api::keys;
+use noderotation_core::api::keys;
 
 use super::{
     Case, Exception,

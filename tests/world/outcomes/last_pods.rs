@@ -1,7 +1,7 @@
 //! No eviction of our making leaves a service without a Ready Pod.
 
 use chrono::TimeDelta;
-use noderotation::api::time::later;
+use noderotation_core::api::time::later;
 
 use super::{
     Case, Exception,

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
-use noderotation::api::time::{Time, from_api};
+use noderotation_core::api::time::{Time, from_api};
 
 use super::drains::{By, Drain};
 use crate::judges::{

@@ -1,6 +1,6 @@
 //! A pass deletes no new node that a Pod needs, and none that another rotation drains toward.
 
-use noderotation::pods::node_of;
+use noderotation_core::pods::node_of;
 
 use super::{
     Case, Exception,

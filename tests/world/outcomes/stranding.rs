@@ -1,6 +1,6 @@
 //! No drain leaves a Pod without any node that it could run on, because of the names that it selects or of its volume.
 
-use noderotation::{
+use noderotation_core::{
     api::{keys, pod::Pod},
     pods::{has_volume, required_terms},
 };

@@ -1,7 +1,7 @@
 //! No node that has time drains in an incident, or onto an image that is known to be bad. Each window has one trial.
 
 use chrono::TimeDelta;
-use noderotation::api::{karpenter::NodeClaim, time::later};
+use noderotation_core::api::{karpenter::NodeClaim, time::later};
 
 use super::{
     Case, Exception,

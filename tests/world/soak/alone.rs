@@ -4,14 +4,12 @@
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::time::later,
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        history::Event,
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    history::Event,
+    size::Size,
 };
+use noderotation_core::api::time::later;
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::json;

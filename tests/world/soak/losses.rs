@@ -5,13 +5,13 @@
 use std::cell::LazyCell;
 
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation::world::{fleet::GRACE_PERIOD, models::pod_fault::FaultyNodes};
+use noderotation_core::{
     api::{
         karpenter::NodeClaim,
         time::{Time, later},
     },
     pods::{is_ownerless, volume_claims},
-    world::{fleet::GRACE_PERIOD, models::pod_fault::FaultyNodes},
 };
 
 use super::{Told, alone::without_passes, play};
@@ -23,8 +23,8 @@ use crate::{
         snapshot::{Pool, Replica, Service, Snapshot, is_local},
     },
     outcomes::{
-        Case, Exception,
-        drains::{self, By, Drain},
+        Case, Exception, drains,
+        drains::{By, Drain},
         first,
         last_pods::is_harmed,
         stranding::names_node,

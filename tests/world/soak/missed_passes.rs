@@ -5,7 +5,8 @@ mod worlds;
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
-use noderotation::api::{events::Reason, time::Time};
+use noderotation_core::api::{events::Reason, time::Time};
+use worlds::{Ami, Case, END_OF_FAULT, Method, Stop};
 
 use super::{
     Told,
@@ -14,10 +15,9 @@ use super::{
 };
 use crate::{
     mixed::minute,
-    outcomes::drains::{self, Drain},
+    outcomes::{drains, drains::Drain},
     scenario::Meddling,
 };
-use worlds::{Ami, Case, END_OF_FAULT, Method, Stop};
 
 /// The window time in which a node is replaced even if its Pods are slow.
 const TURN: TimeDelta = TimeDelta::minutes(20);

@@ -4,17 +4,17 @@ mod worlds;
 
 use std::collections::BTreeSet;
 
-use noderotation::{
+use noderotation::world::history::Event;
+use noderotation_core::{
     api::{keys, quantity::Resources, time::Time},
     pods::requests::effective_requests,
-    world::history::Event,
 };
 
 use super::{Told, play, scorecard::Score, seeds::number};
 use crate::{
     judges::snapshot::Replica,
     mixed::minute,
-    outcomes::drains::{self, Drain},
+    outcomes::{drains, drains::Drain},
     scenario::Scenario,
 };
 

@@ -4,10 +4,8 @@
 use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
-use noderotation::{
-    api::{events::Reason, karpenter::NodeClaim, time::Time},
-    world::{history::Event, models::World},
-};
+use noderotation::world::{history::Event, models::World};
+use noderotation_core::api::{events::Reason, karpenter::NodeClaim, time::Time};
 
 use super::{
     Told,
@@ -20,7 +18,8 @@ use crate::{
         history::History,
         snapshot::{Pool, Snapshot},
     },
-    mixed::{self, AGE_THRESHOLD, Situation, minute},
+    mixed,
+    mixed::{AGE_THRESHOLD, Situation, minute},
 };
 
 /// Clusters of 8 to 14 nodes, which a debug build plays in a minute. In two, only StatefulSets fail on the bad AMI.

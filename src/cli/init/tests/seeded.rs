@@ -1,13 +1,12 @@
 //! The answer of `init` for fleets that are drawn from seeds.
 
+use noderotation_core::{api::budget, schedule::findings::FINDINGS};
 use rand::{Rng, SeedableRng, seq::IndexedRandom};
 use rand_pcg::Pcg64Mcg;
 
 use super::*;
 use crate::{
-    api::budget,
     cli::Cli,
-    schedule::findings::FINDINGS,
     world::{
         history::{Event, is_open},
         scenario::budgets::is_about,

@@ -1,11 +1,10 @@
 //! Computes the chart of a NodePool's node count over time, against the limit in `spec.limits`.
 
-use crate::{
-    api::time::Time,
-    world::{
-        history::{Entry, Event},
-        scenario::forecast::{Forecast, PoolForecast},
-    },
+use noderotation_core::api::time::Time;
+
+use crate::world::{
+    history::{Entry, Event},
+    scenario::forecast::{Forecast, PoolForecast},
 };
 
 /// The chart's coordinates, in percent of its size.

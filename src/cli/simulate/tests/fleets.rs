@@ -1,13 +1,12 @@
 //! Fleets as people have them, and the forecast that agrees with Karpenter.
 
 use chrono::{Days, Months, NaiveDate, TimeDelta};
+use noderotation_core::{api::time::to_annotation, testing::fleet::typed};
 use serde_json::{Value, json};
 
 use super::{Forecast, of_yaml};
 use crate::{
-    api::time::to_annotation,
     fixture::at,
-    fleet::typed,
     world::{history::Event, size::Size},
 };
 
@@ -124,7 +123,7 @@ fn the_first_line_says_if_nodes_never_grow_old() {
         ("one is old", first(&[5, 20, 40, 400], created, json!(ago(9000)))),
         ("one node proves nothing", first(&[71], created, json!(ago(9000)))),
         ("the pool is new", first(&young, created, json!(ago(72)))),
-        ("rotations keep them young", first(&young, "annotations", json!({crate::api::keys::LAST_ROTATION_AT: ago(5)}))),
+        ("rotations keep them young", first(&young, "annotations", json!({noderotation_core::api::keys::LAST_ROTATION_AT: ago(5)}))),
     ] {
         assert!(!told.contains("older"), "{why}: {told}");
     }
@@ -194,7 +193,8 @@ fn a_forecast_names_budgets_and_workloads_that_exist() {
 /// The greatest age under `maxAge: 21d`, of nodes that never expire and begin with one age.
 fn oldest(days: &str, more: Value, nodes: usize, length: usize) -> TimeDelta {
     let window = json!({"timezone": "Europe/Berlin", "days": [days], "start": "01:00", "end": "05:00"});
-    let spec = crate::fleet::merged(json!({"nodePoolSelector": {}, "maxAge": "21d", "maintenanceWindows": [window]}), &more);
+    let spec =
+        noderotation_core::testing::fleet::merged(json!({"nodePoolSelector": {}, "maxAge": "21d", "maintenanceWindows": [window]}), &more);
     let policy = json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "rule"}, "spec": spec});
     let objects = [pool("web", &json!({"expireAfter": "Never", "terminationGracePeriod": "1h"}), vec![0; nodes]), vec![policy]].concat();
     let forecast = of_yaml(&json!(objects).to_string(), &format!("--days {length} --pods-per-node 2")).unwrap();
@@ -213,7 +213,7 @@ fn under_max_age_no_node_of_the_largest_proven_pool_is_older_in_a_year() {
     let holidays = json!({"blackouts": [{"timezone": "Europe/Berlin", "from": "2026-12-19", "to": "2027-01-02"}]});
     for (days, more, nodes) in [("Mon-Sun", json!({}), 86), ("Tue-Thu", json!({}), 48), ("Sat", json!({}), 16), ("Mon-Sun", holidays, 45)] {
         let oldest = oldest(days, more, nodes, 366);
-        println!("{days}, {nodes} nodes: the oldest reaches {}", crate::api::time::show(oldest));
+        println!("{days}, {nodes} nodes: the oldest reaches {}", noderotation_core::api::time::show(oldest));
         assert!(oldest <= TimeDelta::days(21), "{days}");
     }
 }
@@ -257,7 +257,7 @@ fn a_window_that_never_closes_excuses_no_expiry() {
 fn a_node_whose_rotation_the_api_server_rejects_is_not_replaced_in_the_forecast() {
     let mut web = pool("web", &life(), [300]);
     let rejections = json!({"web-0": {"kind": "rotation", "why": "a webhook denies it"}});
-    web[0]["metadata"]["annotations"] = json!({crate::api::keys::REJECTIONS: rejections.to_string()});
+    web[0]["metadata"]["annotations"] = json!({noderotation_core::api::keys::REJECTIONS: rejections.to_string()});
     let forecast = forecast(&[web], "3");
     let summary = super::summary(&forecast);
     assert!(forecast.pools[0].with.expired == 1 && summary.contains("a webhook denies it"), "{summary}");

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use serde_json::json;
 
 use super::*;
-use crate::rotation::tests::fleet::resources;
+use crate::testing::fleet::resources;
 
 fn parse(text: &str) -> Quantity {
     Quantity::parse(text).unwrap()

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::rotation::tests::fleet::{at, merged, owned, term, typed};
+use crate::testing::fleet::{at, merged, owned, term, typed};
 
 const NOW: &str = "2026-12-05T03:00:00Z";
 

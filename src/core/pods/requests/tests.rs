@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::rotation::tests::fleet::{merged, owned, requiring, resources, term, typed};
+use crate::testing::fleet::{merged, owned, requiring, resources, term, typed};
 
 fn pod(spec: Value) -> Pod {
     typed(&json!({"metadata": {"name": "web-1", "namespace": "shop"}, "spec": spec}))

@@ -11,7 +11,7 @@ use super::*;
 use crate::{
     api::{time::parse_duration, zone::Zone},
     policy::AgeThreshold,
-    rotation::tests::fleet::{merged, typed},
+    testing::fleet::{merged, typed},
 };
 
 mod crd;

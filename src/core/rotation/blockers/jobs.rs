@@ -7,9 +7,7 @@
 
 use chrono::TimeDelta;
 
-use super::pods::{
-    Drainer, {self},
-};
+use super::pods::{self, Drainer};
 use crate::{
     api::{
         karpenter::NodeClaim,

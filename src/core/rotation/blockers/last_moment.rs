@@ -3,9 +3,7 @@
 
 use super::{
     pinned_pods,
-    pods::{
-        Drainer, {self},
-    },
+    pods::{self, Drainer},
     ready_replicas,
 };
 use crate::{

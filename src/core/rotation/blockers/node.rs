@@ -2,14 +2,10 @@
 //! overridden.
 
 use super::{
-    jobs::{
-        Outlook, {self},
-    },
+    jobs::{self, Outlook},
     last_resort::{LastResort, Loss},
     overrides, pinned_pods,
-    pods::{
-        Drainer, {self},
-    },
+    pods::{self, Drainer},
     ready_replicas, rejected, unrecovered_workloads,
 };
 use crate::{

@@ -17,9 +17,7 @@ use crate::{
         blocker_table::BlockerKind,
         context::PoolContext,
         recovery::advice,
-        rollouts::{
-            TRIED_AGAIN, {self},
-        },
+        rollouts::{self, TRIED_AGAIN},
     },
     stored::failed_attempt::{FailedAttempt, FailureKind},
 };

@@ -7,9 +7,7 @@ use chrono::{SubsecRound, TimeDelta};
 
 use super::{
     baseline,
-    new_nodes::{
-        DaemonSetHealth, {self},
-    },
+    new_nodes::{self, DaemonSetHealth},
     verdict,
 };
 use crate::{

@@ -7,9 +7,7 @@ use chrono::SubsecRound;
 
 use super::{
     baseline, canary,
-    verdict::{
-        Verdict, {self},
-    },
+    verdict::{self, Verdict},
     workload_status::REMEMBERED,
 };
 use crate::{

@@ -9,9 +9,7 @@ use crate::{
     pods::workload::{Unready, Workload},
     rotation::{
         context::PoolContext,
-        records::flights::{
-            Flight, {self},
-        },
+        records::flights::{self, Flight},
         state::{Absence, Stage},
     },
     stored::watch::{Health, Watch},

@@ -8,9 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 
 use super::{
-    failed_rollouts::{
-        FailedRollouts, {self},
-    },
+    failed_rollouts::{self, FailedRollouts},
     repairs,
 };
 use crate::{

@@ -7,9 +7,7 @@ use crate::{
         blockers::node::BATCH_SIZE,
         context::PoolContext,
         recovery::advice,
-        rollouts::{
-            best_effort, {self},
-        },
+        rollouts::{self, best_effort},
     },
     stored::{
         failed_attempt::{FailedAttempt, FailureKind},

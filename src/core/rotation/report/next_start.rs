@@ -1,9 +1,7 @@
 //! Says what a NodePool with broken workloads does next, for `status` and for their Events. The answer comes from the
 //! estimate, which `plan` and `nodes` show too.
 
-use super::estimate::{
-    Estimate, Fate, Holds, {self},
-};
+use super::estimate::{self, Estimate, Fate, Holds};
 use crate::{
     api::{events::Reason, meta::Stamp, state::State, time::to_annotation},
     rotation::{

@@ -16,9 +16,7 @@ use crate::{
         blocker::Blocker,
         blocker_table::BlockerKind,
         blockers::{
-            node::{
-                BATCH_SIZE, {self},
-            },
+            node::{self, BATCH_SIZE},
             rejected, replacement,
         },
         context::PoolContext,

@@ -4,9 +4,7 @@ use super::{canary, cluster, nodepool_budget, pdb, surge};
 use crate::{
     api::karpenter::{NodeClaim, QUEUE},
     rotation::{blocker_table::Act, context::PoolContext, drain, state::PoolState},
-    stored::marks::{
-        Mark, Marks, Phase, {self},
-    },
+    stored::marks::{self, Mark, Marks, Phase},
     view::Missing,
 };
 

@@ -12,27 +12,16 @@ use crate::{
         drain,
         methods::{
             drift,
-            karpenter::{
-                Followed, {self},
-            },
-            placeholder::{
-                awaiting_jobs, {self},
-            },
+            karpenter::{self, Followed},
+            placeholder::{self, awaiting_jobs},
         },
         notice::Notice,
         postponement,
-        recovery::{
-            bookkeeping::Occasion,
-            {self},
-        },
+        recovery::{self, bookkeeping::Occasion},
         report::{assessment, events, history, missed_windows, next_start, one_off_window, preview, restart, stalled_drift},
         slots::{
-            cluster::{
-                DriftBudget, {self},
-            },
-            count::{
-                Method, {self},
-            },
+            cluster::{self, DriftBudget},
+            count::{self, Method},
             surge,
         },
         state::PoolState,

@@ -38,9 +38,7 @@ use crate::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{
-            node::{
-                BATCH_SIZE, {self},
-            },
+            node::{self, BATCH_SIZE},
             overrides, pinned_pods, pods, pool, replacement,
         },
         context::PoolContext,

@@ -5,9 +5,7 @@ use crate::{
     api::{
         events::Reason,
         karpenter::{Node, NodeClaim},
-        keys::{
-            CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL, {self},
-        },
+        keys::{self, CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL},
         pod::Pod,
         state::retry_count,
     },

@@ -1,18 +1,17 @@
 //! A decision as stable lines of text, and what every check does for free.
 
-use super::{
-    fleet::{Fleet, config, now},
-    writes::words,
-};
 use crate::{
     api::{events::Reason, time::to_annotation},
     rotation::{
         context::Config,
-        decide::{
-            Decision, ROUNDS, {self},
-        },
+        decide,
+        decide::{Decision, ROUNDS},
         notice::Notice,
         step::{OnLanded, OnRefused, Planned, Step},
+    },
+    testing::{
+        fleet::{Fleet, config, now},
+        writes::words,
     },
     view::{Need, View},
 };

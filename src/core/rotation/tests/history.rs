@@ -199,9 +199,7 @@ fn a_pod_that_has_time_is_terminating_or_has_not_had_its_turn_is_no_forced_drain
 fn each_problem_that_a_search_finds_stays_by_day_without_a_request_and_ends_in_the_window_after_its_fix() {
     use crate::rotation::{
         blocker_table::BlockerKind::*,
-        report::problems::{
-            reasons, {self},
-        },
+        report::problems::{self, reasons},
     };
     let exported = |fleet: &Fleet| reasons(&fleet.load().pools["web"], &step(fleet), now() + fleet.delay);
     let requests = |fleet: &Fleet| read(fleet, &Config { history: Some(Recording { last_look: None }), ..config() }).1;

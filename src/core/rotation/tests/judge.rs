@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    writes::{PASS, on_a_claim, words},
-    *,
+use super::*;
+use crate::{
+    effect::{Effect, End, Fresh, NodeWrite, Owner, PlaceholderWrite, PoolWrite, SurgePath, Verdict, apply},
+    testing::writes::{PASS, on_a_claim, words},
 };
-use crate::effect::{Effect, End, Fresh, NodeWrite, Owner, PlaceholderWrite, PoolWrite, SurgePath, Verdict, apply};
 
 fn fresh(kind: Kind, object: &Value) -> Fresh {
     match kind {

@@ -6,13 +6,9 @@ use super::*;
 use crate::{
     rotation::methods::drift::guard,
     stored::{
-        anchors::{
-            Anchor, {self},
-        },
+        anchors::{self, Anchor},
         history,
-        marks::{
-            Marks, {self},
-        },
+        marks::{self, Marks},
         moved, rejections,
     },
 };

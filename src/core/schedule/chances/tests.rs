@@ -1,12 +1,15 @@
-use chrono::Weekday::{self, Fri, Mon, Sat, Sun, Thu, Tue, Wed};
+use chrono::{
+    Weekday,
+    Weekday::{Fri, Mon, Sat, Sun, Thu, Tue, Wed},
+};
 use proptest::prelude::*;
 
 use super::*;
 use crate::{
     api::zone::Zone,
     policy::{Blackout, Window},
-    rotation::tests::fleet::at,
     schedule::window::Closure,
+    testing::fleet::at,
 };
 
 const EVERY_DAY: [Weekday; 7] = [Mon, Tue, Wed, Thu, Fri, Sat, Sun];

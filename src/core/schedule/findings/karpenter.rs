@@ -5,9 +5,7 @@ use chrono::TimeDelta;
 use super::{Code, Finding, PoolCheck, advice::THROUGHPUT};
 use crate::{
     api::{
-        budget::{
-            Nodes, {self},
-        },
+        budget::{self, Nodes},
         karpenter::{NodeClaim, REPLACEMENT_TIMEOUT},
         safe_text::one_line,
         time::{format_duration, show},

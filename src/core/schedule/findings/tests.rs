@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{
     policy::{drift::template_warning, read},
-    rotation::tests::fleet::{at, merged, typed},
     schedule::derive::Lifetime,
+    testing::fleet::{at, merged, typed},
 };
 
 /// The findings on a pool whose template lives 336h with an hour of grace, under a policy with Wed and Sat 02:00-06:00

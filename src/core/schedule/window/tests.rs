@@ -1,7 +1,10 @@
-use chrono::Weekday::{self, Fri, Mon, Sat, Sun, Thu, Tue, Wed};
+use chrono::{
+    Weekday,
+    Weekday::{Fri, Mon, Sat, Sun, Thu, Tue, Wed},
+};
 
 use super::*;
-use crate::rotation::tests::fleet::at;
+use crate::testing::fleet::at;
 
 mod oracle;
 

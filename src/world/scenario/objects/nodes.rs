@@ -1,13 +1,12 @@
 //! Prepares a NodeClaim and its Node for the start of a forecast, at which no rotation is in progress.
 
-use crate::{
-    api::{
-        karpenter::{Condition, DRIFTED, Node, NodeClaim},
-        keys,
-        shared::Shared,
-    },
-    world::{fleet::GivenNode, scenario::invent::INSTANCE, size::Size},
+use noderotation_core::api::{
+    karpenter::{Condition, DRIFTED, Node, NodeClaim},
+    keys,
+    shared::Shared,
 };
+
+use crate::world::{fleet::GivenNode, scenario::invent::INSTANCE, size::Size};
 
 /// Prepares a NodeClaim and its Node for a forecast: fills in a missing Node, conditions and sizes, and removes the
 /// state of rotations.

@@ -6,9 +6,7 @@ use std::{
 };
 
 use k8s_openapi::api::{core::v1::PodCondition, policy::v1::PodDisruptionBudget};
-
-use super::{Numbers, Objects};
-use crate::{
+use noderotation_core::{
     api::{
         keys,
         pod::Pod,
@@ -18,20 +16,21 @@ use crate::{
     },
     pods::{
         budgets::Budgets,
-        eviction::{
-            has_failed_to_sync, is_stuck, {self},
-        },
+        eviction,
+        eviction::{has_failed_to_sync, is_stuck},
         has_volume, is_daemonset, is_mirror, is_placeholder, is_ready, node_of, phase, pod_name, runs_to_completion, volume_claims,
         workload::Workload,
     },
     view::Volume,
-    world::{
-        fleet::{
-            GRACE_PERIOD, Given, GivenNode, GivenPod, Health, POD_START, POD_START_WITH_VOLUME, PodBehavior, PoolSpec, STARTUP, build_pdb,
-            desired_healthy, has_computed_status,
-        },
-        size::Size,
+};
+
+use super::{Numbers, Objects};
+use crate::world::{
+    fleet::{
+        GRACE_PERIOD, Given, GivenNode, GivenPod, Health, POD_START, POD_START_WITH_VOLUME, PodBehavior, PoolSpec, STARTUP, build_pdb,
+        desired_healthy, has_computed_status,
     },
+    size::Size,
 };
 
 /// The bounds, in hours, of a Job's assumed run time. No object states it, but a Job seen at a random moment is half

@@ -1,7 +1,7 @@
 //! Reads what the screens of one look say about the NodePool `web`.
 
 use chrono::{Datelike, NaiveDateTime, NaiveTime};
-use noderotation::api::time::Time;
+use noderotation_core::api::time::Time;
 
 /// A start that a screen announces.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,12 +1,12 @@
 //! Our entries in the NodePool's budgets, beside people and deploy tools that write the same list.
 
-use noderotation::{
+use noderotation::world::history::Event;
+use noderotation_core::{
     api::{budget, keys},
     effect::{ClaimWrite, Effect},
     policy::Problem,
     rotation::step::Drift,
     view::Unreadable,
-    world::history::Event,
 };
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Passes renew the open budget of `driftInWindows`, which would otherwise close by itself.
 
 use chrono::TimeDelta;
-use noderotation::{api::time::later, rotation::step::Drift};
+use noderotation_core::{api::time::later, rotation::step::Drift};
 use serde_json::json;
 
 use super::{Night, Outcomes, closed, drifted, with_waiting_node};

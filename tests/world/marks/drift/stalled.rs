@@ -2,10 +2,10 @@
 
 use chrono::TimeDelta;
 use control_plane::one_in;
-use noderotation::{
+use noderotation::world::history::Event;
+use noderotation_core::{
     api::{keys, time::later},
     effect::Kind,
-    world::history::Event,
 };
 use serde_json::{Value, json};
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
-use noderotation::{
+use noderotation::world::{
+    fleet::{Placed, WorkloadSpec},
+    models::pod_fault::{FaultyNodes, PodFault, Symptom},
+    size::Size,
+};
+use noderotation_core::{
     api::time::{Time, later},
     rotation::context::Recording,
-    world::{
-        fleet::{Placed, WorkloadSpec},
-        models::pod_fault::{FaultyNodes, PodFault, Symptom},
-        size::Size,
-    },
 };
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -18,7 +18,8 @@ use serde_json::json;
 
 use crate::{
     faulty_cluster::Fault,
-    mixed::{self, expire_on_day, make_all_due, minute},
+    mixed,
+    mixed::{expire_on_day, make_all_due, minute},
     scenario::{Meddling, Scenario, one_of},
     soak::Told,
 };

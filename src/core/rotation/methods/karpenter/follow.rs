@@ -3,9 +3,7 @@
 
 use super::{
     mark::unmark,
-    phase::{
-        SILENCE, {self},
-    },
+    phase::{self, SILENCE},
     prelaunch,
 };
 use crate::{

@@ -32,9 +32,7 @@
 
 use chrono::{SubsecRound, TimeDelta};
 
-use super::outcome::{
-    MarkOutcome, {self},
-};
+use super::outcome::{self, MarkOutcome};
 use crate::{
     api::{
         karpenter::{DRIFTED, Node, NodeClaim, REPLACEMENT_TIMEOUT},
@@ -50,9 +48,7 @@ use crate::{
     },
     stored::{
         encoded::Encoded,
-        marks::{
-            Attempt, Mark, Marks, Phase, {self},
-        },
+        marks::{self, Attempt, Mark, Marks, Phase},
     },
     view::Missing,
 };

@@ -23,12 +23,9 @@ use crate::{
         state::PoolState,
         step::{Bookkeeping, Planned},
         surge::{
-            dry_run,
+            self, dry_run,
             pod::placeholder_of,
-            size::{
-                Sizing, Surge, {self},
-            },
-            {self},
+            size::{self, Sizing, Surge},
         },
     },
     stored::marks::{Mark, Marks, Phase},

@@ -19,15 +19,10 @@ use crate::{
         blocker_table::Act,
         blockers::{node, pool},
         context::PoolContext,
-        drain::{
-            watch, {self},
-        },
+        drain::{self, watch},
         state::PoolState,
         step::{Action, Command, Drain, Planned, Wait},
-        surge::{
-            pod::placeholders_of,
-            {self},
-        },
+        surge::{self, pod::placeholders_of},
     },
     stored::anchors::Anchor,
     view::Missing,

@@ -55,10 +55,7 @@ use crate::{
         notice::Notice,
         rollouts::OptedIn,
         step::{Action, Command, OnLanded, Planned},
-        surge::{
-            pod::placeholders_of,
-            {self},
-        },
+        surge::{self, pod::placeholders_of},
     },
     stored::rollouts::Record,
 };

@@ -5,15 +5,11 @@ use super::{
     attempt, drifted,
     ending::{Cancellation, cancel},
     handover::{await_end_of_hold, is_disrupted, move_pods, with_room},
-    launches::{
-        UselessLaunches, {self},
-    },
+    launches::{self, UselessLaunches},
     phase::Rotation,
     placement, ready,
     recreate::{Recreation, recreate_placeholder, whole_node_fits},
-    replacement::{
-        Replacement, {self},
-    },
+    replacement::{self, Replacement},
     rollback::{RollbackCause, rollback},
     rolled_out, timeout, turns, unscheduled,
 };
@@ -31,9 +27,7 @@ use crate::{
         surge::{
             dry_run,
             pod::{PlaceholderState, placeholder_name},
-            size::{
-                Sizing, {self},
-            },
+            size::{self, Sizing},
         },
     },
     stored::canary::Verdict,

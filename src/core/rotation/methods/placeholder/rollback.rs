@@ -9,9 +9,7 @@ use super::{
     phase::Rotation,
     ready,
     reap::clean_up_and_reap,
-    replacement::{
-        Replacement, {self},
-    },
+    replacement::{self, Replacement},
     rolling_out, shortage, unscheduled,
 };
 use crate::{

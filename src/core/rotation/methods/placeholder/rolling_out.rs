@@ -26,9 +26,7 @@ use crate::{
         blockers::overrides,
         context::PoolContext,
         recovery::advice,
-        rollouts::{
-            OptedIn, {self},
-        },
+        rollouts::{self, OptedIn},
         step::{Action, Command, Intent, Next, OnLanded, Planned, Wait},
     },
     stored::rollouts::{Abandonment, Record},

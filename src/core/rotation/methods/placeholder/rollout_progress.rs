@@ -6,11 +6,8 @@ use crate::{
     rotation::{
         context::PoolContext,
         rollouts::{
-            OptedIn,
-            best_effort::{
-                Deploy, {self},
-            },
-            {self},
+            self, OptedIn,
+            best_effort::{self, Deploy},
         },
     },
     stored::rollouts::{Abandoned, Abandonment, Record},

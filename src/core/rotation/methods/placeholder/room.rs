@@ -11,8 +11,9 @@ use crate::{
         notice::Notice,
         step::{Command, Planned},
         surge::{
+            self,
             pod::{PlaceholderState, smaller_placeholder_of},
-            smaller, {self},
+            smaller,
         },
     },
     stored::rollouts::Record,

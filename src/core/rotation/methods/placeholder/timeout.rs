@@ -7,12 +7,8 @@ use super::{
     abandon, attempt,
     ending::{Cancellation, cancel},
     phase::Rotation,
-    replacement::{
-        Replacement, {self},
-    },
-    rollback::{
-        RollbackCause, rollback, {self},
-    },
+    replacement::{self, Replacement},
+    rollback::{self, RollbackCause, rollback},
     rolling_out,
     rollout_progress::TRIES,
 };

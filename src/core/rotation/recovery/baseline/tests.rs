@@ -2,8 +2,8 @@ use serde_json::json;
 
 use super::*;
 use crate::{
-    rotation::tests::fleet::{mins, now, typed},
     stored::moved::BYTES,
+    testing::fleet::{mins, now, typed},
 };
 
 const HEALTHY: Count = Count { ready: 1, is_degraded: false, is_steady: true };

@@ -14,9 +14,7 @@ use crate::{
     rotation::{
         blockers::{
             node,
-            pods::{
-                Drainer, {self},
-            },
+            pods::{self, Drainer},
             remedy,
         },
         context::PoolContext,

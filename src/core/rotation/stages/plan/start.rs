@@ -9,9 +9,7 @@ use crate::{
         blocker_table::{BlockerKind, Shown, Then, Urgency},
         blockers::{
             last_moment, node, overrides,
-            pods::{
-                Drainer, {self},
-            },
+            pods::{self, Drainer},
             volumes,
         },
         context::PoolContext,
@@ -21,9 +19,7 @@ use crate::{
         postponement,
         report::drain_warnings,
         slots::starts::Slots,
-        stages::select::{
-            Choice, Selected, Turn, {self},
-        },
+        stages::select::{self, Choice, Selected, Turn},
         state::PoolState,
         step::{Action, Awaited, Command, Intent, Next, Start, Wait},
     },

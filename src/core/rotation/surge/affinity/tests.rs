@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::rotation::tests::fleet::{merged, owned, requiring, term, typed};
+use crate::testing::fleet::{merged, owned, requiring, term, typed};
 
 const ZONE: &str = keys::ZONE_LABEL;
 

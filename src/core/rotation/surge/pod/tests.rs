@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::rotation::tests::fleet::{config, resources, typed};
+use crate::testing::fleet::{config, resources, typed};
 
 fn settings() -> PlaceholderSettings {
     PlaceholderSettings { image: "registry.example/pause:3.10".into(), pull_secrets: vec!["pull".into()], ..config().placeholder }

@@ -3,7 +3,7 @@ use serde_json::json;
 use super::*;
 use crate::{
     api::quantity::Quantity,
-    rotation::tests::fleet::{resources, typed},
+    testing::fleet::{resources, typed},
 };
 
 fn pods() -> Vec<Pod> {

@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{
     effect::Kind,
-    rotation::tests::fleet::{ago, mins, now, owned, secs, surged, typed},
+    testing::fleet::{ago, mins, now, owned, secs, surged, typed},
 };
 
 const PLACEHOLDER: &str = "noderotation-surge-a";

@@ -1,7 +1,8 @@
 //! What the screens say about a due node that noderotation leaves to expire, or that is meant to stay.
 
+use noderotation_core::testing::fleet::{days, hours, losing};
+
 use super::*;
-use crate::fleet::{days, hours, losing};
 
 /// Returns `nodes`, `plan` and `status`, none of which may promise a replacement.
 fn screens(fleet: &Fleet) -> String {

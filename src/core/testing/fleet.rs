@@ -21,12 +21,8 @@ use crate::{
     view::{Answer, Need, PodEvent, Unreadable, Volume},
 };
 
-// The program's crate includes this file, too.
-#[path = "fleet/answers.rs"]
 mod answers;
-#[path = "fleet/stored.rs"]
 mod stored;
-#[path = "fleet/troubles.rs"]
 pub mod troubles;
 
 pub use stored::*;

@@ -1,7 +1,8 @@
 //! The place of a held node among the others, in a pass and on the screens.
 
+use noderotation_core::testing::fleet::{days, hours, losing, overdue};
+
 use super::*;
-use crate::fleet::{days, hours, losing, overdue};
 
 /// This is the last window of `a`. The free node `b` has later ones.
 fn last_window() -> Fleet {

@@ -1,12 +1,12 @@
 //! What `status` says in an ordinary night, and while a node with a bad AMI breaks two StatefulSets.
 
 use chrono::TimeDelta;
+use noderotation_core::{
+    rotation::report::problems,
+    testing::fleet::{CRASHED, Object, days, fleet, hours, losing, merged},
+};
 
 use super::*;
-use crate::{
-    fleet::{CRASHED, Object, days, fleet, hours, losing, merged},
-    rotation::report::problems,
-};
 
 const INDEFINITELY: &str = "9999-12-31T23:59:59Z";
 

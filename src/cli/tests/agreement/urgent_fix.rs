@@ -1,11 +1,12 @@
 //! What the commands say while a new AMI is applied in a hurry.
 
-use super::*;
-use crate::{
+use noderotation_core::{
     api::time::later,
-    cli::open::outlook::Outlook,
-    fleet::{days, fleet, hours},
+    testing::fleet::{days, fleet, hours},
 };
+
+use super::*;
+use crate::cli::open::outlook::Outlook;
 
 /// These nodes have drifted, and none is due by its age.
 fn drifted(names: &[&str]) -> Fleet {

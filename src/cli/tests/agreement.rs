@@ -2,19 +2,9 @@
 
 use std::{collections::BTreeSet, fmt::Write};
 
-use serde_json::{Value, json};
-
-use super::{
-    forecast::{self, Forecasts},
-    nodes, plan, rotate,
-    screen::Format,
-    status,
-};
-use crate::{
+use noderotation_core::{
     api::keys,
     effect::{Fresh, Kind, Target, Verdict, apply},
-    fleet::{Fleet, ago, config, due, mins, now, secs, surged, troubles},
-    pass::Look,
     rotation::{
         blocker_table::BlockerKind,
         context::{Config, LookAhead, Recording},
@@ -23,7 +13,14 @@ use crate::{
         report::estimate::{Basis, Holds},
         step::Action,
     },
+    testing::fleet::{Fleet, ago, config, due, mins, now, secs, surged, troubles},
     view::Need,
+};
+use serde_json::{Value, json};
+
+use crate::{
+    cli::{forecast, forecast::Forecasts, nodes, plan, rotate, screen::Format, status},
+    pass::Look,
 };
 
 mod incident;
@@ -234,7 +231,7 @@ fn status_names_the_pod_slots_that_a_failed_attempt_has_lacked() {
 
 #[test]
 fn during_rollouts_status_has_the_timeout_of_the_pass() {
-    let record = json!({"since": crate::fleet::ago(mins(2)), "node": "node-b", "deployments": ["shop/a"]});
+    let record = json!({"since": noderotation_core::testing::fleet::ago(mins(2)), "node": "node-b", "deployments": ["shop/a"]});
     let rolling = surged(mins(10)).opting_in("a").old_claim(|claim| claim.note(keys::ROLLOUTS, record.to_string()));
     let status: Value = serde_json::from_str(&status_in(Format::Json, &rolling)).unwrap();
     let flight = &status["inFlight"][0];

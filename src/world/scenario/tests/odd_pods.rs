@@ -4,36 +4,38 @@ use std::{cell::RefCell, collections::BTreeSet};
 
 use chrono::TimeDelta;
 use futures::FutureExt;
-use rand::{Rng, SeedableRng, seq::IndexedRandom};
-use rand_pcg::Pcg64Mcg;
-use serde_json::{Value, json};
-
-use super::{
-    Scenario,
-    invent::Numbers,
-    objects::{Fleet, LifetimeOverrides, Objects},
-    tests::{day, scenario},
-};
-use crate::{
+use noderotation_core::{
     api::{
         keys,
         pod::Pod,
         shared::Shared,
         time::{Time, to_annotation},
     },
-    cluster::{Cluster, Failure},
     effect::{Effect, Outcome},
-    fleet::{merged, typed},
-    pass::look,
     pods::{budgets::selects, is_ready, node_of, workload::Workload},
     rotation::{decide::ROUNDS, notice::Notice, report::estimate::Holds},
+    testing::fleet::{merged, typed},
     view::{Need, View, Volume},
+};
+use rand::{Rng, SeedableRng, seq::IndexedRandom};
+use rand_pcg::Pcg64Mcg;
+use serde_json::{Value, json};
+
+use super::{day, scenario};
+use crate::{
+    cluster::{Cluster, Failure},
+    pass::look,
     world::{
         client::FakeClient,
         fleet::desired_healthy,
         history::{Condition, Event},
         models::World,
         run::{run, run_reporting},
+        scenario::{
+            Scenario,
+            invent::Numbers,
+            objects::{Fleet, LifetimeOverrides, Objects},
+        },
     },
 };
 

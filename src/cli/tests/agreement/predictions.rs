@@ -3,24 +3,24 @@
 
 use std::fmt::Write;
 
-use serde_json::json;
-
-use super::{look, look_closely, stages};
-use crate::{
+use noderotation_core::{
     api::{
         keys,
         time::{Time, later},
     },
-    cli::{forecast::Forecasts, open::outlook::Outlook},
     effect::{Effect, Kind, PoolWrite},
-    fleet::{Fleet, ago, config, due, hours, losing, mins, now, secs, troubles},
     rotation::{
         blocker_table::{BlockerKind, Ends},
         context::Config,
         report::estimate::Fate,
         step::Step,
     },
+    testing::fleet::{Fleet, ago, config, due, hours, losing, mins, now, secs, troubles},
 };
+use serde_json::json;
+
+use super::{look, look_closely, stages};
+use crate::cli::{forecast::Forecasts, open::outlook::Outlook};
 
 /// The minutes of the window at which a pass runs. Its length is two hours.
 const PASSES: [i64; 7] = [0, 1, 6, 12, 25, 65, 115];

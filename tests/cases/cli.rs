@@ -1,14 +1,8 @@
 //! The command line as its users meet it: help, errors and exit codes of the built program.
 
-#![allow(clippy::unwrap_used, reason = "a test may panic anywhere")]
-
 use std::process::Command;
 
-#[allow(dead_code, reason = "the cases use the rest")]
-#[path = "cases/program.rs"]
-mod program;
-
-use program::{Ended, POLICY, PROGRAM, ended, fed, noderotation};
+use crate::program::{Ended, POLICY, PROGRAM, ended, fed, noderotation};
 
 fn run(line: &str) -> Ended {
     ended(&mut noderotation(line))

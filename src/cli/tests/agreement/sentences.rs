@@ -1,11 +1,12 @@
 //! Sentences that only appear where they are true.
 
-use super::*;
-use crate::{
-    cli::open::outlook::Outlook,
-    fleet::{days, hours},
+use noderotation_core::{
     rotation::blocker_table::BlockerKind,
+    testing::fleet::{days, hours},
 };
+
+use super::*;
+use crate::cli::open::outlook::Outlook;
 
 #[test]
 fn a_nodepool_that_has_just_begun_to_reconcile_keeps_its_gate_but_needs_no_action() {

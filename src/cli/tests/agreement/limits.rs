@@ -3,16 +3,18 @@
 use std::{cell::Cell, collections::BTreeSet};
 
 use futures::FutureExt;
+use noderotation_core::{
+    api::time::Time,
+    effect::{Effect, Outcome},
+    rotation::{decide::Allowance, notice::Notice},
+    testing::fleet::{Fleet, config, due, mins, now, surged},
+    view::{Need, Unread, View},
+};
 use serde_json::Value;
 
 use crate::{
-    api::time::Time,
     cli::{forecast, plan, preview, screen::Format, status},
     cluster::{Cluster, Failure},
-    effect::{Effect, Outcome},
-    fleet::{Fleet, config, due, mins, now, surged},
-    rotation::{decide::Allowance, notice::Notice},
-    view::{Need, Unread, View},
 };
 
 const LIMIT: &str = "the limit of the test was reached";

@@ -2,6 +2,7 @@
 
 use std::io::IsTerminal;
 
+use anstyle::{AnsiColor, Style};
 use clap::{Args, ValueEnum};
 use comfy_table::{Attribute, Cell, Color, ColumnConstraint, ContentArrangement, Table, Width, presets::NOTHING};
 use noderotation_core::api::{safe_text::for_screen, time::Time, zone::Zone};
@@ -176,15 +177,16 @@ impl Screen {
 
     /// Wraps text in the ANSI codes of a tone, or returns it unchanged if color is off.
     pub fn paint(self, text: &str, tone: Tone) -> String {
-        let code = match tone {
-            Tone::Plain => "",
-            Tone::Strong => "1",
-            Tone::Good => "32",
-            Tone::Warning => "33",
-            Tone::Bad => "31",
-            Tone::Faint => "2",
+        let style = match tone {
+            _ if !self.color => Style::new(),
+            Tone::Plain => Style::new(),
+            Tone::Strong => Style::new().bold(),
+            Tone::Good => AnsiColor::Green.on_default(),
+            Tone::Warning => AnsiColor::Yellow.on_default(),
+            Tone::Bad => AnsiColor::Red.on_default(),
+            Tone::Faint => Style::new().dimmed(),
         };
-        if self.color && !code.is_empty() { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.to_owned() }
+        format!("{style}{text}{style:#}")
     }
 
     /// Renders each item as its own colored paragraph, wrapped with a hanging indent.

@@ -20,6 +20,7 @@ use kube::{
 use secrecy::{ExposeSecret, SecretString};
 use tower::{BoxError, ServiceBuilder};
 use tower_http::decompression::DecompressionLayer;
+use wildmatch::WildMatchPattern;
 
 use super::{
     call::chain,
@@ -142,7 +143,7 @@ async fn configure(target: &Target) -> Result<(Config, Option<String>), ConnectE
         Some(config) => (config, None, None),
         None => from_kubeconfig(target).await.map(|(config, proxy, context)| (config, proxy, Some(context)))?,
     };
-    // The client library would compare NO_PROXY with the proxy's host, not with the server's.
+    // The client library reads neither HTTP_PROXY nor ALL_PROXY.
     let proxy = proxy.or_else(|| env_proxy(&config.cluster_url, |name| std::env::var(name).ok()));
     config.proxy_url = proxy.map(|proxy| proxy.parse().map_err(|_| ConnectError::Proxy)).transpose()?;
     Ok((config, context))
@@ -172,10 +173,8 @@ pub fn contexts(kubeconfig: Option<&Path>, names: &[String]) -> Result<BTreeSet<
 
 /// Whether `name` matches `pattern`, in which `*` matches any text.
 fn matches_pattern(pattern: &str, name: &str) -> bool {
-    let Some((head, tail)) = pattern.split_once('*') else { return pattern == name };
-    let (middle, last) = tail.rsplit_once('*').unwrap_or(("", tail));
-    let inner = name.strip_prefix(head).and_then(|rest| rest.strip_suffix(last));
-    inner.and_then(|inner| middle.split('*').try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))).is_some()
+    // No argument can contain the wildcard for a single character.
+    WildMatchPattern::<'*', '\0'>::new(pattern).matches(name)
 }
 
 /// Loads the client configuration from the kubeconfig. Returns it with the cluster's `proxy-url`, if any, and the

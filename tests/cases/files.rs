@@ -214,7 +214,7 @@ fn ambiguous_yaml_is_refused_with_its_place() {
         check(&broken).exits(1).prints(told);
     }
     assert_eq!(fed(CHECK, utf16(POLICY)), check(POLICY));
-    fed(CHECK, &utf16(POLICY)[2..]).exits(2).logs("the file is not UTF-8 text: save it as UTF-8");
+    fed(CHECK, &utf16(POLICY)[2..]).exits(1).prints("[InvalidYaml]");
 }
 
 #[test]

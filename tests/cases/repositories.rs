@@ -110,7 +110,7 @@ fn an_invalid_file_that_may_define_a_nodepool_or_policy_is_refused() {
     }
     Repository::new().with("other.yaml", POLICY.replace("01:00", "1:00")).is_refused("", "spec.maintenanceWindows[0].start");
     Repository::new().with("other.yaml", POLICY.replace("RotationPolicy", "Policy")).run(CHECK).exits(2).prints("[UnknownKind]");
-    Repository::new().with("other.yaml", &utf16(POOL)[2..]).run(CHECK).fails(2, "reading ./other.yaml: the file is not UTF-8");
+    Repository::new().with("other.yaml", &utf16(POOL)[2..]).run("check -o wide").prints("this file is skipped");
 }
 
 #[test]

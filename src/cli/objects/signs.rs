@@ -1,9 +1,9 @@
 //! Guesses from the words of a text which objects it defines, where no parser can tell: in templates, Terraform files,
 //! patches and invalid YAML.
 
-use std::{fs, path::Path};
+use std::{fs, io::Read, path::Path};
 
-use super::envelope;
+use super::{envelope, text::decoded};
 
 /// The size of the largest file that is searched. Only dumps of a cluster are larger.
 const MAX_BYTES: u64 = 16 << 20;
@@ -29,14 +29,15 @@ impl Reach {
     }
 }
 
-/// Returns the text of a file in any encoding that extends ASCII, or in UTF-16. Returns `None` if it is too large or
-/// can't be read.
+/// Returns the text of a file, or `None` if it is too large or can't be read.
 pub fn read(path: &Path) -> Option<String> {
     let metadata = fs::metadata(path).ok()?;
     if !metadata.is_file() || metadata.len() > MAX_BYTES {
         return None;
     }
-    Some(String::from_utf8_lossy(&fs::read(path).ok()?).replace('\0', ""))
+    let mut bytes = Vec::new();
+    decoded(fs::File::open(path).ok()?).read_to_end(&mut bytes).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into())
 }
 
 /// Returns the most important objects whose kind or API version the text has, or `None` if it has no kind at all.

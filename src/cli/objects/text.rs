@@ -20,6 +20,11 @@ const MAX_OBJECT_BYTES: u64 = 64 << 20;
 /// The number of bytes that are inspected to tell JSON from YAML.
 const HEAD: u64 = 1 << 20;
 
+/// Decodes UTF-8, or UTF-16 with a byte order mark as PowerShell's `>` writes it.
+pub fn decoded(bytes: impl Read) -> impl Read {
+    DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(bytes)
+}
+
 /// The decoded contents of a file, whose beginning is buffered.
 pub struct FileContents<'a> {
     head: Vec<u8>,
@@ -27,12 +32,11 @@ pub struct FileContents<'a> {
 }
 
 impl<'a> FileContents<'a> {
-    /// Decodes UTF-8, or UTF-16 with a byte order mark as PowerShell's `>` writes it. Fails on binary data.
     pub fn new(bytes: impl Read + 'a) -> io::Result<Self> {
-        let mut rest = Box::new(DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(bytes));
+        let mut rest = Box::new(decoded(bytes));
         let mut head = Vec::new();
         rest.by_ref().take(HEAD).read_to_end(&mut head)?;
-        if head.contains(&0) { Err(io::ErrorKind::InvalidData.into()) } else { Ok(Self { head, rest }) }
+        Ok(Self { head, rest })
     }
 
     /// Returns the file's first whitespace-separated word, or `None` if its beginning is blank.

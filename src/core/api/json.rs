@@ -30,8 +30,8 @@ pub fn from_value<T: DeserializeOwned>(value: &Value) -> Result<T, Unreadable> {
 /// Deserializes JSON text without an intermediate [`Value`]. This is faster but generates more code, so use it only for
 /// types that are read in bulk.
 pub fn direct<T: DeserializeOwned>(text: &[u8]) -> Result<T, Unreadable> {
-    // One check for UTF-8 is quicker than one for each string.
-    str::from_utf8(text).ok().and_then(|text| serde_json::from_str(text).ok()).map_or_else(|| from_slice(text), Ok)
+    // The second parse only names the invalid field.
+    serde_json::from_slice(text).or_else(|_| from_slice(text))
 }
 
 #[cfg(test)]

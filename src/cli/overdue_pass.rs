@@ -1,7 +1,7 @@
 //! Decides for all screens whether passes have stopped, and warns the user of a command that relies on them.
 
 use chrono::TimeDelta;
-use noderotation_core::api::time::{Time, later, parse_annotation};
+use noderotation_core::api::time::{Time, later};
 
 use super::{
     calendar::Calendar,
@@ -9,7 +9,10 @@ use super::{
 };
 use crate::{
     cluster::Cluster,
-    kube::{lease::Record, session::Session},
+    kube::{
+        lease::{LastPass, Record},
+        session::Session,
+    },
 };
 
 /// Passes are overdue after this many cadences. A single skipped or hanging pass is harmless, as the next one catches
@@ -25,7 +28,7 @@ pub struct Overdue {
 /// Returns since when the next pass is overdue, if it is. `abort` and passes that are killed renew the Lease too, so its
 /// own time only counts if no pass has ever ended.
 pub fn find(lease: &Record, now: Time, cadence: TimeDelta) -> Option<Overdue> {
-    let last = lease.last.as_ref().and_then(|last| parse_annotation(&last.ended_at)).or(lease.since)?;
+    let last = lease.last.as_ref().and_then(LastPass::ended).or(lease.since)?;
     let since = later(last, cadence * CADENCES);
     (since < now).then_some(Overdue { last, since })
 }

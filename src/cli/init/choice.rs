@@ -104,9 +104,7 @@ pub fn describe_concurrency(chosen: &[Chosen]) -> String {
 
 /// Returns how many nodes the NodePool's budgets for all reasons and hours allow at a time, but at least one.
 pub fn general_budget(pool: &NodePool, nodes: usize) -> usize {
-    let mut entries = budget::of_others(pool);
-    entries.retain(|entry| budget::has_all_reasons(entry) && entry["schedule"].is_null());
-    budget::allowed(&entries, nodes, Time::UNIX_EPOCH).max(1)
+    budget::allowed(&budget::general_of_others(pool), nodes, Time::UNIX_EPOCH).max(1)
 }
 
 /// Returns why placeholder Pods can't launch this NodePool's replacement nodes, or `None` if they can.

@@ -1,7 +1,7 @@
 //! Describes the safeguards that a NodePool gives up under its generated policy.
 
 use noderotation_core::{
-    api::budget::{forbidding, has_all_reasons, of_others},
+    api::budget::{forbidding, general_of_others},
     policy::{ReplacementMethod, drift::keeps_nodes},
 };
 
@@ -20,9 +20,7 @@ pub fn describe(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
                         workload on one node.";
     let by_drift = "Karpenter itself drains its nodes for a new node image (AMI). Only a PDB keeps those drains from overlapping, so a \
                     workload without one can have an outage.";
-    let mut general = of_others(&spec.pool);
-    general.retain(has_all_reasons);
-    let is_closed = forbidding(&general).is_some();
+    let is_closed = forbidding(&general_of_others(&spec.pool)).is_some();
     let despite_zero = "Its disruption budget of 0 nodes doesn't stop rotations. To stop them, freeze the NodePool.";
     let sentences = [
         (is_closed && !keeps_nodes(&spec.pool, settings)).then_some(despite_zero),

@@ -14,6 +14,7 @@ use noderotation_core::{
         blocker_table::BlockerKind,
         report::{
             estimate::{Fate, NodeEstimate, Obstacle},
+            next_start::advise_freeze,
             problems,
             problems::{Kind, Problem},
         },
@@ -74,7 +75,7 @@ fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     let mut notes = Vec::from_iter(preview::describe_unchecked(look).map(|message| Note::new("", Kind::NotChecked, message)));
     for (pool, Step { assessment, .. }) in &look.decision.steps {
         let is_frozen = assessment.gates.iter().any(|gate| gate.kind == BlockerKind::Frozen);
-        let advice = if is_frozen { String::new() } else { format!(". To stop further rotations: `noderotation freeze {pool}`") };
+        let advice = if is_frozen { String::new() } else { format!(". {}", advise_freeze("further rotations", pool)) };
         notes.extend(assessment.down_for_now.iter().map(|message| Note::new(pool, Kind::NoReadyPod, format!("{message}{advice}"))));
         let horizon = later(assessment.next_window.unwrap_or(look.now), SOON);
         let is_forced_soon = |node: &&NodeEstimate| describe::is_forced(node) && node.fate.start().is_some_and(|start| start < horizon);

@@ -2,11 +2,7 @@
 
 use std::fmt::Write;
 
-use noderotation_core::api::{
-    query::QueryResult,
-    state::State,
-    time::{Time, parse_annotation},
-};
+use noderotation_core::api::{query::QueryResult, state::State, time::Time};
 
 use super::{
     freezes,
@@ -138,7 +134,7 @@ fn time_cell(time: Option<Time>, now: Time, formatter: Option<TimeFormatter>) ->
 pub fn describe_passes(status: &Status, screen: Screen) -> String {
     let (passes, ago) = (&status.passes, |time| relative_to(time, status.now));
     let mut sentences = Vec::new();
-    let ended = passes.last.as_ref().and_then(|last| parse_annotation(&last.ended_at)).or(passes.released_at).map(ago);
+    let ended = passes.last.as_ref().and_then(LastPass::ended).or(passes.released_at).map(ago);
     match &passes.holder {
         Some(holder) => {
             let since = passes.since.map(|since| format!(", started {}", ago(since))).unwrap_or_default();

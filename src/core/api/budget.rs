@@ -89,6 +89,11 @@ pub fn has_all_reasons(entry: &Value) -> bool {
         .is_none_or(|listed| ["Underutilized", "Empty", DRIFTED].iter().all(|reason| listed.contains(&json!(reason))))
 }
 
+/// Returns the entries of others that apply to all reasons and hours.
+pub fn general_of_others(pool: &NodePool) -> Vec<Value> {
+    of_others(pool).into_iter().filter(|entry| has_all_reasons(entry) && entry["schedule"].is_null()).collect()
+}
+
 /// A parsed NodePool disruption budget.
 struct Budget {
     nodes: Nodes,

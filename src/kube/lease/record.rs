@@ -123,6 +123,11 @@ pub struct LastPass {
 }
 
 impl LastPass {
+    /// Returns when the pass ended; `None` if the stored time is invalid.
+    pub fn ended(&self) -> Option<Time> {
+        parse_annotation(&self.ended_at)
+    }
+
     /// Creates the record of a pass that ends `now`. Truncates `failed` (NodePool names) and `why`, because annotations
     /// have a size limit.
     pub fn new(now: Time, exit_code: u8, failed: impl Iterator<Item = String>, why: &str) -> Self {

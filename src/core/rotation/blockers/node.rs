@@ -153,7 +153,7 @@ pub fn drain_ends(claim: &NodeClaim, hold: &Blocker) -> bool {
 /// Whether a held node is replaced before the nodes that have a later window, once it is at its last chance: only its
 /// own Pods hold it, and its drain will end. A missing or broken workload gets all the time that is left to recover.
 pub fn moves_up_at_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    let is_of_pods = |kind: BlockerKind| kind.row().check == Some(Check::Pods) || kind == BlockerKind::PodPinned;
+    let is_of_pods = |kind: BlockerKind| kind.row().check == Some(Check::Pods) || kind.overridden_by().contains(&Urgency::LastChance);
     let is_own = |hold: &Blocker| is_of_pods(hold.kind) && drain_ends(claim, hold);
     Ok(all_holds(context, claim, Act::Start)?.iter().all(|hold| is_own(hold) || hold.kind.row().shown == Shown::Quiet))
 }

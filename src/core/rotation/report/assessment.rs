@@ -18,21 +18,12 @@ use crate::{
     stored::canary::Verdict,
 };
 
-/// Builds the NodePool's [`Assessment`], the report that commands and metrics show. The caller fills in the counts of
-/// drifted and held nodes.
-pub fn build(
-    context: &PoolContext<'_>,
-    state: &PoolState,
-    skipped: &[Blocker],
-    running: &[Command],
-    marked: Vec<InFlight>,
-    drift: Drift,
-) -> Assessment {
+/// Builds the NodePool's [`Assessment`], the report that commands and metrics show. The caller fills in the census, the
+/// findings, and the counts of drifted and held nodes.
+pub fn build(context: &PoolContext<'_>, state: &PoolState, running: &[Command], marked: Vec<InFlight>, drift: Drift) -> Assessment {
     let with_gate = |flight: &InFlight| InFlight { gate: gate_of(context, state, flight), ..flight.clone() };
     let (anchored, marked) = (Vec::from_iter(state.anchored.iter().map(with_gate)), Vec::from_iter(marked.iter().map(with_gate)));
     let problems = super::problems::undescribed(context, &state.unsolved);
-    let mut census = context.census.clone().unwrap_or_default();
-    reclassify_skipped(&mut census, skipped);
     let describe = |(flight, command): (InFlight, &Command)| InFlight {
         waiting_for: command.waiting_for.clone(),
         wait_kind: command.wait_kind,
@@ -48,23 +39,14 @@ pub fn build(
         policy: context.policy.map(|policy| policy.name.clone()),
         conflict: context.tied.iter().map(|policy| policy.name.clone()).collect(),
         governed: context.policy.is_some(),
-        unjudged: false,
-        census: census.buckets,
-        candidates: census.candidates,
         derivation: context.policy.map(|_| state.pace_limit.map_or(context.derivation, limited)),
-        findings: state.findings.clone(),
         gates: state.blockers.gates().cloned().collect(),
         window: state.window,
         next_window: state.next_window,
         freeze_until: context.pool.metadata.stamp(keys::FREEZE).time(),
-        short_lead: census.short_lead.len(),
-        next_deadline: census.next_deadline,
-        retry_count: census.retry_count,
-        next_change: census.next_change,
         drain: in_flight.iter().chain(&marked).map(|flight| flight.drain).max().unwrap_or_default(),
         in_flight,
         marked,
-        due: census.reasons,
         not_back: state.recovery.overdue().count(),
         down: state.recovery.overdue().filter(|absence| absence.is_down).count(),
         are_nodes_bad: state.recovery.canary.verdict.halt().is_some(),
@@ -79,15 +61,11 @@ pub fn build(
         down_by_force,
         down_for_now,
         is_mark_ignored: state.marks.ignored_at.is_some(),
-        limit_reached: None,
-        postponed_for: None,
         problems,
         drift,
-        drift_stalled: 0,
-        drifted: 0,
-        held: 0,
-        oldest_age: census.oldest.map(|created| context.now - created),
+        oldest_age: context.census.as_ref().and_then(|census| census.oldest).map(|created| context.now - created),
         totals: context.stored.totals.clone().unwrap_or_default(),
+        ..Assessment::default()
     }
 }
 
@@ -100,6 +78,22 @@ fn gate_of(context: &PoolContext<'_>, state: &PoolState, flight: &InFlight) -> O
             pool::first_blocking(context, claim, gates).ok()?.cloned()
         }
         ReplacementMethod::Karpenter => state.blockers.against_marks().cloned(),
+    }
+}
+
+/// Adds the census to an assessment, with the nodes that the search has `skipped` in their buckets.
+pub fn with_census(assessment: Assessment, mut census: Census, skipped: &[Blocker]) -> Assessment {
+    reclassify_skipped(&mut census, skipped);
+    let Census { buckets, candidates, short_lead, next_deadline, retry_count, next_change, reasons, .. } = census;
+    Assessment {
+        census: buckets,
+        candidates,
+        short_lead: short_lead.len(),
+        next_deadline,
+        retry_count,
+        next_change,
+        due: reasons,
+        ..assessment
     }
 }
 

@@ -1,6 +1,7 @@
 //! Finds the rollouts whose new Pods fail, for `status`. Their old Pods still serve, so nothing is down, but they may be
 //! the only sign of a bad AMI.
 
+use super::next_start::advise_freeze;
 use crate::{
     api::{karpenter::NodeClaim, meta::Stamp},
     rotation::{
@@ -51,7 +52,7 @@ fn describe_failed(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Optio
     let (name, node) = (&claim.metadata.name, claim.node().unwrap_or_default());
     let mut message = format!("a rollout from NodeClaim {name} has failed. {why}. After a fix, retry with `noderotation rotate {node}`.");
     if context.freeze() == Stamp::Absent {
-        message += &format!(" To stop further rotations: `noderotation freeze {}`.", context.name());
+        message += &format!(" {}.", advise_freeze("further rotations", context.name()));
     }
     Ok(Some(message))
 }

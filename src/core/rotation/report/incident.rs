@@ -114,7 +114,7 @@ fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment,
         Some(next) if halt.is_some() || !at_risk.is_empty() => format!("{} {next}", repair()),
         Some(next) => next.clone(),
         None if worst.is_overdue() || halt.is_some() || context.freeze() != Stamp::Absent => repair(),
-        None => format!("To stop further rotations: `noderotation freeze {}`.", context.name()),
+        None => next_start::advise_freeze("further rotations", context.name()) + ".",
     };
     let state = if halt.is_some() { " is halted" } else { "" };
     Some(Incident {

@@ -26,8 +26,13 @@ pub(super) fn describe(context: &PoolContext<'_>, recovery: &Recovery, assessmen
     describe_first_start(context, assessment, forecast)
 }
 
+/// Returns the sentence, without its period, on how to stop `what` in a NodePool.
+pub fn advise_freeze(what: &str, pool: &str) -> String {
+    format!("To stop {what}: `noderotation freeze {pool}`")
+}
+
 pub(super) fn how_to_stop(context: &PoolContext<'_>) -> String {
-    format!("To stop that: `noderotation freeze {}`.", context.name())
+    advise_freeze("that", context.name()) + "."
 }
 
 /// Whether a user has requested a node with failing Pods, or may have pinned an AMI after a halt.

@@ -49,7 +49,7 @@ pub struct Plan {
 }
 
 /// Plans the step of one NodePool. The error has what its rotations in flight and its safeguards still need.
-pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<Plan, Missing> {
+pub fn plan(mut context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<Plan, Missing> {
     let running = placeholder::next_commands(&context, &state, waits.queue());
     let taints = taints::plan(&context, &state);
     let followed = karpenter::follow(&context, &state, taints.as_ref().is_ok_and(|taints| taints.is_any_left));
@@ -111,8 +111,12 @@ pub fn plan(context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<
     let intents = Vec::from_iter(intents.iter().chain([&planning.intent]));
     let history = history::next_entry(&context, &state, &planning.skipped, &intents, events.iter().chain(of_start))?;
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
-    let mut assessment = assessment::build(&context, &state, &planning.skipped, &running, flights, budget.state);
+    let assessment = assessment::build(&context, &state, &running, flights, budget.state);
+    // Only the estimate for a broken workload reads the census again.
+    let census = if state.recovery.overdue().next().is_some() { context.census.clone() } else { context.census.take() };
+    let mut assessment = assessment::with_census(assessment, census.unwrap_or_default(), &planning.skipped);
     assessment.gates.extend(planning.gate);
+    assessment.findings = state.findings;
     assessment.findings.extend(planning.finding);
     next_start::add_to_events(&context, &state.recovery, &assessment, &mut events);
     let step = Step {

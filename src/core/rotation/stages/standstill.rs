@@ -66,12 +66,14 @@ fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postp
     let held = context.records.history_of(context.pool).map_or(0, |stored| history::count_held(&context, stored));
     bookkeeping.events.extend(running.iter().flat_map(|command| command.events.clone()));
     let wait = Wait::until(context.horizon());
+    let assessment = assessment::build(&context, &state, &running, marked, budget.state);
     let assessment = Assessment {
+        findings: state.findings,
         drift_stalled: stalled.nodes,
         drifted: stalled.drifted,
         held,
         postponed_for,
-        ..assessment::build(&context, &state, &[], &running, marked, budget.state)
+        ..assessment::with_census(assessment, context.census.unwrap_or_default(), &[])
     };
     let step = Step {
         history: None,

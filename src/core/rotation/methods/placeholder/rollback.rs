@@ -22,7 +22,7 @@ use crate::{
     effect::{ClaimWrite, Effect, End, PoolWrite},
     rotation::{
         blocker::Blocker,
-        blocker_table::{Act, BlockerKind, Check},
+        blocker_table::{Act, Check, Ends},
         blockers::{daemon_sets, node},
         context::PoolContext,
         recovery::advice::{ALLOW_ON_DEMAND, CHECK_CRONJOB},
@@ -172,8 +172,9 @@ fn awaited_workload(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Op
         Some(_) if rotation.rollouts().is_some() => return Ok(None),
         Some(_) | None => {}
     }
-    let is_for_workload =
-        |hold: &Blocker| hold.kind == BlockerKind::Work || matches!(hold.kind.row().check, Some(Check::Workloads | Check::Replicas));
+    let is_for_workload = |hold: &Blocker| {
+        hold.kind.row().ends == Ends::ByItself || matches!(hold.kind.row().check, Some(Check::Workloads | Check::Replicas))
+    };
     Ok(node::veto(context, claim, Act::Drain)?.filter(|hold| is_for_workload(hold) || node::is_brief(context, claim, hold)))
 }
 

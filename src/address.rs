@@ -7,11 +7,11 @@ use reqwest::Url;
 use crate::tls;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Address(Url);
+pub(crate) struct Address(Url);
 
 impl Address {
     /// Parses an HTTP(S) address and appends `path` to its path. `expected` describes the server in the error message.
-    pub fn new(address: &str, path: &str, expected: &str) -> Result<Self, String> {
+    pub(crate) fn new(address: &str, path: &str, expected: &str) -> Result<Self, String> {
         // The part before an @ may be a password: errors leave it out.
         let shown = address.rsplit_once('@').map_or(address, |(_, rest)| rest);
         let wrong = |why: &str| format!("{shown:?} is not the address of {expected}: {why}");
@@ -27,17 +27,17 @@ impl Address {
     }
 
     /// Returns the full URL, including its credentials.
-    pub fn url(&self) -> Url {
+    pub(crate) fn url(&self) -> Url {
         self.0.clone()
     }
 
-    pub fn has_credentials(&self) -> bool {
+    pub(crate) fn has_credentials(&self) -> bool {
         !self.0.username().is_empty() || self.0.password().is_some()
     }
 
     /// Whether requests travel over the network in plain text: the scheme is `http` and the host is not a loopback
     /// host.
-    pub fn is_unencrypted(&self) -> bool {
+    pub(crate) fn is_unencrypted(&self) -> bool {
         self.0.scheme() == "http" && !tls::is_loopback(self.0.host_str().unwrap_or_default())
     }
 }

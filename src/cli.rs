@@ -16,7 +16,7 @@ mod completion;
 #[cfg(feature = "cluster")]
 mod confirmation;
 #[cfg(feature = "cluster")]
-pub mod connection;
+pub(crate) mod connection;
 pub(crate) mod exit;
 #[cfg(feature = "cluster")]
 mod forecast;

@@ -28,7 +28,7 @@ const RESIZE_PENDING: &str = "PodResizePending";
 /// Reduces the memory that listed objects take: drops unused fields, and stores equal labels, sizes and containers only
 /// once.
 #[derive(Default)]
-pub struct Compactor {
+pub(crate) struct Compactor {
     labels: Interner<StringMap>,
     requirements: Interner<Vec<Requirement>>,
     resources: Interner<RawResources>,
@@ -38,7 +38,7 @@ pub struct Compactor {
 
 impl Compactor {
     /// Returns the NodeClaim without unused metadata, sharing equal values with earlier objects.
-    pub fn compact_claim(&self, mut claim: NodeClaim) -> NodeClaim {
+    pub(crate) fn compact_claim(&self, mut claim: NodeClaim) -> NodeClaim {
         // The hostname is unique, and would prevent sharing the labels.
         claim.metadata.labels.remove(keys::HOSTNAME_LABEL);
         (claim.metadata.finalizers, claim.metadata.owner_references) = Default::default();
@@ -53,7 +53,7 @@ impl Compactor {
     }
 
     /// Returns the Node without unused annotations, sharing equal values with earlier objects.
-    pub fn compact_node(&self, mut node: Node) -> Node {
+    pub(crate) fn compact_node(&self, mut node: Node) -> Node {
         drop_unused_annotations(&mut node.metadata);
         self.labels.share(&mut node.metadata.annotations);
         self.resources.share(&mut node.status.allocatable);
@@ -61,7 +61,7 @@ impl Compactor {
     }
 
     /// Returns the Pod without unused annotations, volumes and status, sharing equal values with earlier Pods.
-    pub fn compact_pod(&self, mut pod: Pod) -> Pod {
+    pub(crate) fn compact_pod(&self, mut pod: Pod) -> Pod {
         drop_unused_annotations(&mut pod.metadata);
         self.labels.share(&mut pod.metadata.labels);
         self.labels.share(&mut pod.metadata.annotations);

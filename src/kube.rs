@@ -9,23 +9,23 @@
 //! Objects are read into the partial structs of [`noderotation_core::api::karpenter`], so an unknown field can't break a pass.
 //! Writes are merge patches, creates and deletes, so an unknown field can't be lost either.
 
-pub mod call;
-pub mod clock;
+pub(crate) mod call;
+pub(crate) mod clock;
 pub mod connect;
 mod dry_run;
-pub mod events;
+pub(crate) mod events;
 mod execute;
 mod facts;
-pub mod fleet;
-pub mod lease;
+pub(crate) mod fleet;
+pub(crate) mod lease;
 mod limits;
 mod list;
 mod load;
 mod namespaces;
-pub mod operator;
+pub(crate) mod operator;
 mod plugin;
-pub mod preflight;
-pub mod prometheus;
+pub(crate) mod preflight;
+pub(crate) mod prometheus;
 mod resource;
 pub mod session;
 pub mod stop;

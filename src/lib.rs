@@ -9,6 +9,7 @@
 //! [`pass`] runs them against any [`cluster::Cluster`]. [`kube`] connects
 //! to a real cluster, and [`world`] simulates one in memory.
 
+#![cfg_attr(not(test), warn(unreachable_pub))]
 #![cfg_attr(not(feature = "cluster"), allow(dead_code, reason = "commands that need a cluster use the rest"))]
 
 // The fuzzer shares files with the tests of `tests/world`.

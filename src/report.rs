@@ -1,11 +1,11 @@
 //! Reports the result of a pass as metrics, log lines and webhook messages. A failure here never fails the pass.
 
 #[cfg(feature = "cluster")]
-pub mod grouping;
+pub(crate) mod grouping;
 #[cfg(feature = "cluster")]
 pub mod log;
 pub mod metrics;
 #[cfg(feature = "cluster")]
 pub mod push;
 #[cfg(feature = "cluster")]
-pub mod webhook;
+pub(crate) mod webhook;

@@ -8,5 +8,5 @@ pub mod fleet;
 pub mod history;
 pub mod models;
 pub mod run;
-pub mod scenario;
+pub(crate) mod scenario;
 pub mod size;

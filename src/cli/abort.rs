@@ -44,7 +44,7 @@ Examples:
 /// continue. If a pass is running, this command waits for it to finish.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub struct AbortArgs {
+pub(super) struct AbortArgs {
     /// The NodePool whose rotations are rolled back
     #[arg(value_name = "POOL")]
     pool: String,
@@ -57,7 +57,7 @@ pub struct AbortArgs {
 ///
 /// The request is first written to the NodePool, so that any later pass completes the rollback. The command then takes
 /// the Lease and performs the step itself, so that it also works while no passes run.
-pub async fn abort(args: &AbortArgs, connection: &Connection) -> Result<String, CommandError> {
+pub(super) async fn abort(args: &AbortArgs, connection: &Connection) -> Result<String, CommandError> {
     let first = connection.session().await?;
     let config = Config { rollouts: connection.config(&first).await.rollouts, rehearse: true, ..connection.setup.config() };
     let view = first.load().await?;

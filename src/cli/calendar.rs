@@ -21,53 +21,53 @@ const EMERGENCY_FREEZE_END: &str = "2099-01-01T00:00:00Z";
 
 /// Formats times in one time zone. `now` determines whether a date needs its year.
 #[derive(Debug, Clone, Copy)]
-pub struct Calendar {
+pub(super) struct Calendar {
     pub now: Time,
     pub zone: Zone,
 }
 
 impl Calendar {
     /// Returns a date formatter for the time zone of the NodePool's windows, or for UTC if it has no policy.
-    pub fn for_pool(view: &View, pool: &str, now: Time) -> Self {
+    pub(super) fn for_pool(view: &View, pool: &str, now: Time) -> Self {
         let policy = view.pools.get(pool).and_then(|pool| governing(&view.policies, &pool.metadata.labels).first().copied());
         Self { now, zone: policy.map(|policy| policy.settings.zone()).unwrap_or_default() }
     }
 
     /// Formats a date, such as `Sat 26 Dec`. The year is added if the date is far from now.
-    pub fn day(self, time: Time) -> String {
+    pub(super) fn day(self, time: Time) -> String {
         self.zone.local(time).format(if (time - self.now).abs() > NEAR { "%a %-d %b %Y" } else { "%a %-d %b" }).to_string()
     }
 
     /// Formats a time of day, such as `01:00`.
-    pub fn time_of_day(self, time: Time) -> String {
+    pub(super) fn time_of_day(self, time: Time) -> String {
         self.zone.local(time).format("%H:%M").to_string()
     }
 
     /// Formats a date and time, such as `Sat 26 Dec 01:00`.
-    pub fn date_time(self, time: Time) -> String {
+    pub(super) fn date_time(self, time: Time) -> String {
         format!("{} {}", self.day(time), self.time_of_day(time))
     }
 
     /// Formats a date and time with the zone, such as `Sat 26 Dec 01:00 Europe/Berlin`. Each screen names its zone
     /// once.
-    pub fn date_time_with_zone(self, time: Time) -> String {
+    pub(super) fn date_time_with_zone(self, time: Time) -> String {
         format!("{} {}", self.date_time(time), self.zone)
     }
 
     /// Drops today's date from the times in a text. They must follow a word such as `at`, `since` or `until`.
-    pub fn without_today(self, text: &str) -> String {
+    pub(super) fn without_today(self, text: &str) -> String {
         text.replace(&format!("{} ", self.day(self.now)), "")
     }
 
     /// Formats a time range, such as `Sat 26 Dec 01:00 to 05:00`.
-    pub fn time_range(self, from: Time, to: Time) -> String {
+    pub(super) fn time_range(self, from: Time, to: Time) -> String {
         let end = if self.day(from) == self.day(to) { self.time_of_day(to) } else { self.date_time(to) };
         format!("{} to {end}", self.date_time(from))
     }
 
     /// Rewrites the RFC 3339 timestamps in a message as local dates. The end of an indefinite freeze becomes `further
     /// notice`.
-    pub fn localize_timestamps(self, message: &str) -> String {
+    pub(super) fn localize_timestamps(self, message: &str) -> String {
         let mut text = String::new();
         let mut rest = message;
         while let Some(letter) = rest.chars().next() {
@@ -88,7 +88,7 @@ impl Calendar {
 }
 
 /// Returns whether a freeze with this end time is meant to last until a user removes it.
-pub fn is_indefinite(freeze: Time) -> bool {
+pub(super) fn is_indefinite(freeze: Time) -> bool {
     freeze.year() >= LAST_YEAR || parse_annotation(EMERGENCY_FREEZE_END) == Some(freeze)
 }
 

@@ -31,7 +31,7 @@ use validate::{CheckOptions, validate_all};
 /// a NodePool with --expire-after and --tgp.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub struct CheckArgs {
+pub(super) struct CheckArgs {
     /// Files or directories to read; - is standard input
     #[arg(required_unless_present = "filenames", value_name = "FILE")]
     files: Vec<PathBuf>,
@@ -92,7 +92,7 @@ enum Format {
 }
 
 /// Validates the files, prints the result in the requested format, and returns the exit code.
-pub fn run(args: CheckArgs) -> ExitCode {
+pub(super) fn run(args: CheckArgs) -> ExitCode {
     let mut input = match Input::default().read(&[args.files, args.filenames].concat()) {
         Ok(input) => input,
         Err(why) => return fail(ExitCode::Usage, &why).report(),

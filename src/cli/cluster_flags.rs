@@ -11,27 +11,27 @@ static GIVEN: OnceLock<ClusterFlags> = OnceLock::new();
 
 /// The values of the flags, each quoted for a shell.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct ClusterFlags {
+pub(super) struct ClusterFlags {
     pub kubeconfig: Option<String>,
     pub context: Option<String>,
     pub namespace: Option<String>,
 }
 
 impl ClusterFlags {
-    pub const NONE: &Self = &Self { kubeconfig: None, context: None, namespace: None };
+    pub(super) const NONE: &Self = &Self { kubeconfig: None, context: None, namespace: None };
 
     /// Returns the flags of this process, once it has chosen a single cluster.
-    pub fn given() -> &'static Self {
+    pub(super) fn given() -> &'static Self {
         GIVEN.get().unwrap_or(Self::NONE)
     }
 
     #[cfg(feature = "cluster")]
-    pub fn set_as_given(self) {
+    pub(super) fn set_as_given(self) {
         GIVEN.get_or_init(|| self);
     }
 
     /// Inserts the flags after the subcommand of each command in the text, unless it has them.
-    pub fn add_to(&self, text: &str) -> String {
+    pub(super) fn add_to(&self, text: &str) -> String {
         let of_both = [(&["--kubeconfig"][..], &self.kubeconfig), (&["--context"], &self.context)];
         // For kubectl, a namespace is that of the object.
         let of_ours = [of_both[0], of_both[1], (&["--namespace", "-n"], &self.namespace)];

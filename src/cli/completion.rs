@@ -25,14 +25,14 @@ COMPLETE=fish kubectl-noderotation -- kubectl-noderotation "$@" && echo :4
 /// Print a shell completion script
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub struct CompletionArgs {
+pub(super) struct CompletionArgs {
     /// Your shell, or kubectl for the kubectl plugin
     #[arg(value_name = "SHELL", value_parser = ["bash", "elvish", "fish", "kubectl", "powershell", "zsh"])]
     shell: String,
 }
 
 /// Prints the completion script for the selected shell, or for the kubectl plugin.
-pub fn run(args: CompletionArgs) -> ExitCode {
+pub(super) fn run(args: CompletionArgs) -> ExitCode {
     let Ok(shell) = args.shell.parse::<Shell>() else { return super::exit::print(FOR_KUBECTL) };
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), PROGRAM, &mut script);
@@ -43,17 +43,17 @@ pub fn run(args: CompletionArgs) -> ExitCode {
 ///
 /// The kubectl script sends it as `COMPLETE=SHELL noderotation -- noderotation WORD…`.
 #[derive(Debug)]
-pub struct CompletionRequest(Vec<String>);
+pub(super) struct CompletionRequest(Vec<String>);
 
 impl CompletionRequest {
     /// Returns the completion request in the process's arguments, or `None` for an ordinary invocation.
-    pub fn from_arguments(arguments: &[OsString]) -> Option<Self> {
+    pub(super) fn from_arguments(arguments: &[OsString]) -> Option<Self> {
         let is_asked = std::env::var_os("COMPLETE").is_some() && arguments.get(1)? == "--";
         is_asked.then(|| Self(arguments.iter().skip(3).map(|word| word.to_string_lossy().into()).collect()))
     }
 
     /// Prints the commands or long flags that complete the last word, one per line.
-    pub fn print_matches(self) -> ExitCode {
+    pub(super) fn print_matches(self) -> ExitCode {
         let program = Cli::command();
         let mut words: Vec<String> = match &self.0[..] {
             [] | [_] => program.get_subcommands().map(|command| command.get_name().into()).collect(),

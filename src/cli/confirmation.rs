@@ -23,7 +23,7 @@ const TRIES: usize = 5;
 
 /// The flags shared by all commands that ask for confirmation.
 #[derive(Debug, Args)]
-pub struct ConfirmArgs {
+pub(super) struct ConfirmArgs {
     /// Apply the change without asking for confirmation
     #[arg(short, long)]
     yes: bool,
@@ -34,7 +34,7 @@ pub struct ConfirmArgs {
 
 impl ConfirmArgs {
     /// Connects to the cluster, runs `command`, and prints the result message that it returns.
-    pub fn run(&self, command: impl AsyncFnOnce(&Connection) -> Result<String, CommandError>) -> ExitCode {
+    pub(super) fn run(&self, command: impl AsyncFnOnce(&Connection) -> Result<String, CommandError>) -> ExitCode {
         self.access.run(async |connection| Ok(print(&(ClusterFlags::given().add_to(&command(connection).await?) + "\n"))))
     }
 
@@ -42,7 +42,7 @@ impl ConfirmArgs {
     /// removes it.
     ///
     /// Fails if the user declines, if the object no longer exists, or if another client has changed the annotation.
-    pub async fn confirm_and_annotate(
+    pub(super) async fn confirm_and_annotate(
         &self,
         connection: &Connection,
         change: &str,
@@ -56,7 +56,7 @@ impl ConfirmArgs {
     /// Prints the cluster's name and the change, and asks the user to confirm it unless `--yes` is set.
     ///
     /// Fails if the user declines, or if there is no terminal. The name comes from the connection, so no caller can omit it.
-    pub fn confirm(&self, connection: &Connection, change: &str) -> Result<(), CommandError> {
+    pub(super) fn confirm(&self, connection: &Connection, change: &str) -> Result<(), CommandError> {
         let cluster = printable(&connection.cluster_label());
         print_to_stderr(&format!("Cluster: {cluster}\n{}", ClusterFlags::given().add_to(change)));
         if self.yes {
@@ -78,7 +78,7 @@ impl ConfirmArgs {
 /// Sets or removes annotations on a NodePool or NodeClaim in one patch, and returns the API session that wrote them.
 ///
 /// A conflict is retried only while the object's UID, deletion timestamp and these annotations are still as in `shown`.
-pub async fn annotate(
+pub(super) async fn annotate(
     connection: &Connection,
     (kind, shown): (Kind, &Meta),
     annotations: &[(&str, Option<&str>)],
@@ -109,6 +109,6 @@ pub async fn annotate(
 }
 
 /// Appends "nothing was changed" to an error message.
-pub fn with_nothing_changed(why: String) -> String {
+pub(super) fn with_nothing_changed(why: String) -> String {
     why + "; nothing was changed"
 }

@@ -51,7 +51,7 @@ const NOT_INSTALLED: &str = "noderotation is not installed: the cluster has no R
 
 /// The flags that select a cluster and describe how its passes are configured.
 #[derive(Debug, Clone, Args)]
-pub struct ClusterAccessArgs {
+pub(crate) struct ClusterAccessArgs {
     #[command(flatten)]
     pub setup: SetupArgs,
 
@@ -60,7 +60,7 @@ pub struct ClusterAccessArgs {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct ConnectionArgs {
+pub(crate) struct ConnectionArgs {
     /// The kubeconfig to use instead of $KUBECONFIG or ~/.kube/config
     ///
     /// Inside a Pod, the Pod's ServiceAccount is used unless you set --kubeconfig, --context or $KUBECONFIG.
@@ -82,7 +82,7 @@ pub struct ConnectionArgs {
 
 /// A client for one cluster, from which a command opens sessions. Creating it sends no request.
 #[derive(Clone)]
-pub struct Connection {
+pub(crate) struct Connection {
     client: kube::Client,
     /// The API server's URL, for messages.
     server: Uri,
@@ -98,19 +98,19 @@ pub struct Connection {
 }
 
 /// The clock for log timestamps. While it is unset, the local time is used.
-pub type LogClock = Arc<OnceLock<Arc<Clock>>>;
+pub(crate) type LogClock = Arc<OnceLock<Arc<Clock>>>;
 
 /// The result of reading the Lease. `Ok(None)` means that it doesn't exist.
-pub type Lease = Result<Option<Record>, Failure>;
+pub(crate) type Lease = Result<Option<Record>, Failure>;
 
 impl ClusterAccessArgs {
     /// Builds a client from the kubeconfig, and returns it with the API server's URL.
-    pub async fn connect(&self) -> Result<(kube::Client, Uri), ConnectError> {
+    pub(crate) async fn connect(&self) -> Result<(kube::Client, Uri), ConnectError> {
         connect(&self.target()).await.map(|(client, server, _)| (client, server))
     }
 
     /// Returns the kubeconfig, context and impersonated user that the flags select.
-    pub fn target(&self) -> Target {
+    pub(crate) fn target(&self) -> Target {
         let ConnectionArgs { kubeconfig, mut context, impersonate, .. } = self.connection.clone();
         Target { kubeconfig, context: context.pop(), impersonate }
     }
@@ -128,13 +128,13 @@ impl ClusterAccessArgs {
     }
 
     /// Connects to the cluster, runs `command` with logging and signal handling, and returns its exit code.
-    pub fn run(&self, command: impl AsyncFnOnce(&Connection) -> Result<ExitCode, CommandError>) -> ExitCode {
+    pub(crate) fn run(&self, command: impl AsyncFnOnce(&Connection) -> Result<ExitCode, CommandError>) -> ExitCode {
         self.cluster_flags().set_as_given();
         run_interactive(async |stop| command(&self.reach(stop).await?).await)
     }
 
     /// Builds the client for the selected cluster, without sending a request. A failure has exit code 3.
-    pub async fn reach(&self, stop: &Stop) -> Result<Connection, CommandError> {
+    pub(crate) async fn reach(&self, stop: &Stop) -> Result<Connection, CommandError> {
         let (client, server, context) = connect(&self.target()).await.map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
         Ok(Connection {
             client,
@@ -148,7 +148,7 @@ impl ClusterAccessArgs {
     }
 
     /// Returns the namespace and timeouts for an API session, from the flags and the given time limit and stop signal.
-    pub fn settings(&self, deadline: Duration, stop: &Stop) -> SessionSettings {
+    pub(crate) fn settings(&self, deadline: Duration, stop: &Stop) -> SessionSettings {
         let request_timeout = self.connection.request_timeout;
         SessionSettings { namespace: self.setup.namespace.clone(), deadline, request_timeout, apart: TRUSTED, stop: stop.clone() }
     }
@@ -172,13 +172,13 @@ impl Connection {
 
     /// Opens a session after checking that the required APIs are readable. The check also sets its clock to the
     /// server's time.
-    pub async fn session(&self) -> Result<Session, CommandError> {
+    pub(crate) async fn session(&self) -> Result<Session, CommandError> {
         Session::open(self.client.clone(), self.settings.clone()).await.map_err(|error| self.preflight_error(&error))
     }
 
     /// Returns the pass settings that the CronJob recorded on the Lease, overridden by this command's flags. If the
     /// Lease is missing or unreadable, only the flags apply.
-    pub async fn config(&self, session: &Session) -> Config {
+    pub(crate) async fn config(&self, session: &Session) -> Config {
         self.setup.config_over(session.lease().await.ok().flatten().and_then(|record| record.setup()))
     }
 
@@ -186,7 +186,7 @@ impl Connection {
     /// the objects and steps, the result of reading the Lease, and the pass settings after `adjust` has changed them.
     ///
     /// The preflight check runs in parallel with the first reads, which saves one round trip.
-    pub async fn look(
+    pub(crate) async fn look(
         &self,
         filter: &PoolFilterArgs,
         adjust: impl FnOnce(Config) -> Config,
@@ -203,14 +203,14 @@ impl Connection {
     }
 
     /// Returns a new API session without the preflight check that the required APIs are readable.
-    pub fn unchecked_session(&self) -> Session {
+    pub(crate) fn unchecked_session(&self) -> Session {
         Session::begin(self.client.clone(), self.settings.clone())
             .with_clock(Arc::clone(&self.clock))
             .with_implicit_rollouts(self.are_rollouts_implicit)
     }
 
     /// Converts a failed preflight check or first read into a command error with exit code 3 and the server's URL.
-    pub fn preflight_error(&self, error: &Failure) -> CommandError {
+    pub(crate) fn preflight_error(&self, error: &Failure) -> CommandError {
         let is_not_installed = matches!(error, Failure::NotInstalled(_));
         let why = if is_not_installed { NOT_INSTALLED.into() } else { chain(error) };
         let mut command_error = fail(ExitCode::NotConnected, &format!("{}: {why}", self.server));
@@ -220,7 +220,7 @@ impl Connection {
 }
 
 /// Runs a command that makes its own connections, and prints its error if it fails. A signal overrides the exit code.
-pub fn run_interactive(command: impl AsyncFnOnce(&Stop) -> Result<ExitCode, CommandError>) -> ExitCode {
+pub(crate) fn run_interactive(command: impl AsyncFnOnce(&Stop) -> Result<ExitCode, CommandError>) -> ExitCode {
     start(if wants_json() { LogFormat::Json } else { LogFormat::Text }, FILTER, async |stop, _| {
         let code = command(stop).await.unwrap_or_else(CommandError::report);
         stop.requested().map_or(code, ExitCode::from)
@@ -229,7 +229,7 @@ pub fn run_interactive(command: impl AsyncFnOnce(&Stop) -> Result<ExitCode, Comm
 
 /// Sets up logging, the async runtime and signal handlers, and runs `command` to completion. `filter` is the log filter
 /// unless `NODEROTATION_LOG` is set.
-pub fn start(format: LogFormat, filter: &str, command: impl AsyncFnOnce(&Stop, &LogClock) -> ExitCode) -> ExitCode {
+pub(crate) fn start(format: LogFormat, filter: &str, command: impl AsyncFnOnce(&Stop, &LogClock) -> ExitCode) -> ExitCode {
     let clock = LogClock::default();
     let (local, server_clock) = (Clock::local(), Arc::clone(&clock));
     let now = move || server_clock.get().map_or_else(|| local.now(), |clock| clock.now());

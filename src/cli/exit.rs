@@ -35,7 +35,7 @@ impl From<ExitCode> for std::process::ExitCode {
 
 /// The error that ends a command early, with its exit code. [`CommandError::report`] prints it.
 #[derive(Debug)]
-pub struct CommandError {
+pub(crate) struct CommandError {
     code: ExitCode,
     pub why: String,
     /// Whether the cause is that the cluster lacks the RotationPolicy CRD.
@@ -45,7 +45,7 @@ pub struct CommandError {
 
 impl CommandError {
     /// Prints the error to standard error, as JSON if `-o json` was given, and returns its exit code.
-    pub fn report(self) -> ExitCode {
+    pub(crate) fn report(self) -> ExitCode {
         print_to_stderr(&match wants_json() {
             true => json!({"error": self.why.replace(char::is_control, " "), "exitCode": self.code as u8}).to_string(),
             false => format!("error: {}", ClusterFlags::given().add_to(&self.why)),
@@ -67,12 +67,12 @@ impl From<String> for CommandError {
 }
 
 /// Writes a command's result to standard output, with control characters escaped. A closed pipe is not an error.
-pub fn print(text: &str) -> ExitCode {
+pub(crate) fn print(text: &str) -> ExitCode {
     write(&printable(text))
 }
 
 /// Writes GitHub Actions workflow commands to standard output, adding the `::` prefix to each.
-pub fn print_workflow_commands(commands: &[String]) -> ExitCode {
+pub(crate) fn print_workflow_commands(commands: &[String]) -> ExitCode {
     write(&String::from_iter(commands.iter().map(|command| format!("::{}\n", printable(command)))))
 }
 
@@ -90,17 +90,17 @@ fn write(text: &str) -> ExitCode {
 }
 
 /// Writes a line to standard error, with control characters escaped.
-pub fn print_to_stderr(text: &str) {
+pub(crate) fn print_to_stderr(text: &str) {
     eprintln!("{}", printable(text));
 }
 
 /// Builds the error that ends a command with this exit code and message.
-pub fn fail(code: ExitCode, why: &str) -> CommandError {
+pub(crate) fn fail(code: ExitCode, why: &str) -> CommandError {
     CommandError { code, why: why.into(), is_not_installed: false }
 }
 
 /// Prints the help, version or usage error that clap returned, and exits. With `-o json`, errors are printed as JSON.
-pub fn exit_with_usage(error: &clap::Error) -> ! {
+pub(crate) fn exit_with_usage(error: &clap::Error) -> ! {
     if !(error.use_stderr() && wants_json()) {
         error.exit();
     }
@@ -111,7 +111,7 @@ pub fn exit_with_usage(error: &clap::Error) -> ! {
 
 /// Returns whether the command line contains `-o json`. This reads the raw arguments, because clap returns no values
 /// for an invalid command line.
-pub fn wants_json() -> bool {
+pub(crate) fn wants_json() -> bool {
     let arguments: Vec<_> = std::env::args_os().collect();
     arguments.iter().any(|word| ["-ojson", "-o=json", "--output=json"].iter().any(|flag| word == flag))
         || arguments.windows(2).any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json")

@@ -19,7 +19,7 @@ use noderotation_core::{
 use super::{calendar::Calendar, connection::Connection};
 use crate::{cluster::Cluster, pass::Look};
 
-pub mod describe;
+pub(crate) mod describe;
 
 /// The number of nodes whose Pods are read in one session. A session has the request limits of a pass.
 const BATCH: usize = 32;
@@ -27,11 +27,11 @@ const BATCH: usize = 32;
 const IN_MEMORY: usize = 2000;
 
 /// Forecasts by NodePool name.
-pub type Forecasts = BTreeMap<String, Estimate>;
+pub(super) type Forecasts = BTreeMap<String, Estimate>;
 
 /// Selects the nodes of a NodePool whose Pods are read. Each node costs two requests.
 #[derive(Clone, Copy)]
-pub enum Depth<'a> {
+pub(super) enum Depth<'a> {
     All,
     /// This many nodes: requested ones, then by deadline.
     First(usize),
@@ -42,7 +42,7 @@ pub enum Depth<'a> {
 
 /// Returns each NodePool's forecast of when its nodes are replaced. It first reads the Nodes and Pods that `depth`
 /// selects, to find the nodes that can't be drained (held nodes).
-pub async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Forecasts {
+pub(super) async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Forecasts {
     let Look { view, decision, .. } = look;
     let governed = decision.steps.iter().filter(|(_, step)| step.assessment.governed).map(|(pool, _)| pool);
     let pools: Vec<&String> = governed.filter(|pool| !matches!(depth(pool), Depth::None)).collect();
@@ -160,13 +160,13 @@ fn compute(basis: Basis<'_>, decision: &Decision, holds: &Holds) -> Forecasts {
 }
 
 /// Returns a date formatter for the time zone of the first NodePool that has a policy, or for UTC if none has.
-pub fn calendar(Look { view, decision, now, .. }: &Look) -> Calendar {
+pub(super) fn calendar(Look { view, decision, now, .. }: &Look) -> Calendar {
     let policy = decision.steps.values().find_map(|step| view.policies.get(step.assessment.policy.as_ref()?));
     Calendar { now: *now, zone: policy.map(|policy| policy.settings.zone()).unwrap_or_default() }
 }
 
 /// Returns the forecasts from the Nodes and Pods that the View already contains.
-pub fn from_complete_view(look: &Look, config: &Config) -> Forecasts {
+pub(super) fn from_complete_view(look: &Look, config: &Config) -> Forecasts {
     let basis = look.basis(config);
     compute(basis, &look.decision, &known_holds(basis))
 }

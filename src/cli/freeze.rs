@@ -33,7 +33,7 @@ use crate::{
 };
 
 mod effects;
-pub mod reason;
+pub(crate) mod reason;
 
 /// The patch of `unfreeze`.
 const NO_FREEZE: [(&str, Option<&str>); 2] = [(keys::FREEZE, None), (keys::FREEZE_REASON, None)];
@@ -62,7 +62,7 @@ Examples:
 /// budget blocks drift.
 #[derive(Debug, Args)]
 #[command(after_help = FREEZE_EXAMPLES)]
-pub struct FreezeArgs {
+pub(super) struct FreezeArgs {
     /// The NodePool to pause
     #[arg(value_name = "POOL", required_unless_present = "all")]
     pool: Option<String>,
@@ -90,7 +90,7 @@ pub struct FreezeArgs {
 /// Resume rotations after a freeze
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  noderotation unfreeze web\n  noderotation unfreeze --all")]
-pub struct UnfreezeArgs {
+pub(super) struct UnfreezeArgs {
     /// The NodePool to resume
     #[arg(value_name = "POOL", required_unless_present = "all")]
     pool: Option<String>,
@@ -125,7 +125,7 @@ impl FreezeArgs {
 }
 
 /// Freezes one NodePool, or all of them, after confirmation. Returns the message to print.
-pub async fn freeze(args: &FreezeArgs, connection: &Connection) -> Result<String, CommandError> {
+pub(super) async fn freeze(args: &FreezeArgs, connection: &Connection) -> Result<String, CommandError> {
     let Some(name) = &args.pool else { return freeze_all(args, connection).await };
     let session = connection.session().await?;
     let until = args.end(session.now())?;
@@ -180,7 +180,7 @@ async fn freeze_all(args: &FreezeArgs, connection: &Connection) -> Result<String
 }
 
 /// Removes the freeze of one NodePool, or the cluster-wide freeze, after confirmation. Returns the message to print.
-pub async fn unfreeze(args: &UnfreezeArgs, connection: &Connection) -> Result<String, CommandError> {
+pub(super) async fn unfreeze(args: &UnfreezeArgs, connection: &Connection) -> Result<String, CommandError> {
     let Some(name) = &args.pool else { return Ok(unfreeze_all(args, connection).await?.into()) };
     let session = connection.session().await?;
     let (view, pool) = load_pool(&session, name).await?;

@@ -57,7 +57,7 @@ use policies::PolicyInput;
 /// output is ready for `kubectl apply`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub struct InitArgs {
+pub(super) struct InitArgs {
     /// A maintenance window, such as "daily 01:00-05:00 Europe/Berlin"; can be repeated
     #[arg(long = "window", value_name = "WINDOW", value_parser = whatif::parse_window, required = true)]
     windows: Vec<Value>,
@@ -110,7 +110,7 @@ Exit codes:
   3  the cluster is unreachable, or required objects can't be read";
 
 /// Reads the fleet, chooses its policies, prints them with the report, and returns the exit code.
-pub fn run(args: &InitArgs) -> ExitCode {
+pub(super) fn run(args: &InitArgs) -> ExitCode {
     let found = match read_cluster(args) {
         Ok(found) => found,
         Err(code) => return code,

@@ -6,7 +6,7 @@ use noderotation_core::{api::time::duration_in_words, schedule::derive::Derivati
 use super::screen::counted;
 
 /// Returns sentences that state the nodes' lifetime, the age at which they are replaced, and how many fit in a window.
-pub fn describe(derivation: &Derivation, is_always_open: bool) -> String {
+pub(super) fn describe(derivation: &Derivation, is_always_open: bool) -> String {
     let life =
         derivation.expire_after.map_or("Nodes never expire".into(), |life| format!("Nodes expire after {}", duration_in_words(life)));
     let Some(age) = derivation.age_threshold else { return format!("{life}, and are not replaced because of their age.") };

@@ -37,7 +37,7 @@ use model::NodeList;
 /// shows when and why that node was drained. This command is read-only, and works without noderotation in the cluster.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub struct NodesArgs {
+pub(super) struct NodesArgs {
     /// Show only this Node, NodeClaim or NodePool. The node may be gone already
     #[arg(value_name = "NAME")]
     name: Option<String>,
@@ -87,7 +87,7 @@ Examples:
   noderotation nodes --max-age 21d -o csv > nodes.csv";
 
 /// Connects to the cluster, prints the list of nodes, and returns the exit code.
-pub fn run(args: NodesArgs) -> ExitCode {
+pub(super) fn run(args: NodesArgs) -> ExitCode {
     args.access.run(async |connection| nodes(&args, connection).await)
 }
 

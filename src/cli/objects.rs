@@ -26,33 +26,33 @@ use crate::{
     world::scenario::objects::Objects,
 };
 
-pub mod diagnostic;
-pub mod envelope;
+pub(crate) mod diagnostic;
+pub(crate) mod envelope;
 mod files;
 mod json;
-pub mod kustomization;
+pub(crate) mod kustomization;
 mod nodepool;
 mod paths;
 mod policy;
 mod signs;
 mod text;
 mod tree;
-pub mod unread;
+pub(crate) mod unread;
 mod variables;
 mod yaml;
 
 use diagnostic::{Diagnostic, FileObject, Severity};
-pub use paths::names;
+pub(super) use paths::names;
 use signs::Reach;
-pub use text::FileContents;
+pub(super) use text::FileContents;
 use tree::ParseError;
-pub use tree::Position;
+pub(super) use tree::Position;
 
 const INVALID_YAML: &str = "InvalidYaml";
 
 /// The objects and problems found in all files.
 #[derive(Default)]
-pub struct Input {
+pub(super) struct Input {
     pub first_file: Option<String>,
     /// The policies, including invalid ones.
     pub policies: Vec<(Policy, FileObject)>,
@@ -78,12 +78,12 @@ type Problems = Vec<Problem>;
 
 impl Input {
     /// Returns an empty input that also collects Nodes, Pods and the other objects that a forecast needs.
-    pub fn with_fleet() -> Self {
+    pub(super) fn with_fleet() -> Self {
         Self { fleet: Some(Objects::default()), ..Self::default() }
     }
 
     /// Adds the objects in these files and directories, where `-` is standard input. Fails if a file can't be read.
-    pub fn read(mut self, arguments: &[PathBuf]) -> Result<Self, String> {
+    pub(super) fn read(mut self, arguments: &[PathBuf]) -> Result<Self, String> {
         files::add_all(&mut self, arguments)?;
         variables::report(&mut self);
         let bound = |(claim, name): (_, String)| Some((claim, self.volumes.get(&name)?.clone()));
@@ -97,7 +97,7 @@ impl Input {
     }
 
     /// Adds the objects in one file. A syntax error becomes a diagnostic, and only an I/O or size error fails.
-    pub fn add(&mut self, file: &str, text: FileContents<'_>) -> io::Result<()> {
+    pub(super) fn add(&mut self, file: &str, text: FileContents<'_>) -> io::Result<()> {
         self.first_file.get_or_insert_with(|| file.into());
         match text.for_each_object(&mut |node| self.add_object(&FileObject { file: file.into(), node })) {
             Ok(()) => {}

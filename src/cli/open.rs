@@ -52,7 +52,7 @@ Examples:
 /// node's guaranteed windows, and needs no cleanup afterward.
 #[derive(Debug, Args)]
 #[command(after_help = OPEN_EXAMPLES)]
-pub struct OpenArgs {
+pub(super) struct OpenArgs {
     #[command(flatten)]
     pools: PoolSelection,
 
@@ -70,7 +70,7 @@ pub struct OpenArgs {
 /// those.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  noderotation close web\n  noderotation close --all")]
-pub struct CloseArgs {
+pub(super) struct CloseArgs {
     #[command(flatten)]
     pools: PoolSelection,
 
@@ -112,7 +112,7 @@ impl PoolSelection {
 
 /// Opens a one-off window in the selected NodePools that have a policy, after confirmation. Returns the message to
 /// print.
-pub async fn open(args: &OpenArgs, connection: &Connection) -> Result<String, CommandError> {
+pub(super) async fn open(args: &OpenArgs, connection: &Connection) -> Result<String, CommandError> {
     let session = connection.session().await?;
     let (view, now) = (session.load().await?, session.now().trunc_subsecs(0));
     let mut pools = args.pools.select(&view)?;
@@ -145,7 +145,7 @@ pub async fn open(args: &OpenArgs, connection: &Connection) -> Result<String, Co
 }
 
 /// Ends the open one-off windows of the selected NodePools now, after confirmation. Returns the message to print.
-pub async fn close(args: &CloseArgs, connection: &Connection) -> Result<String, CommandError> {
+pub(super) async fn close(args: &CloseArgs, connection: &Connection) -> Result<String, CommandError> {
     let session = connection.session().await?;
     let (view, now) = (session.load().await?, session.now().trunc_subsecs(0));
     let mut pools = args.pools.select(&view)?;

@@ -14,7 +14,7 @@ use crate::cli::screen::counted;
 const NAMED: usize = 5;
 
 /// The outcomes of one NodePool, and the number of its held nodes.
-pub struct PoolOutcomes<'a> {
+pub(super) struct PoolOutcomes<'a> {
     pub pool: &'a str,
     pub tally: &'a Tally,
     pub held: u32,
@@ -22,14 +22,14 @@ pub struct PoolOutcomes<'a> {
 
 /// Whether a summary lists the broken workloads and the overridden safeguards, or only says that there were some.
 #[derive(Clone, Copy)]
-pub enum Names {
+pub(super) enum Names {
     Listed,
     Omitted,
 }
 
 /// Summarizes the outcomes, such as `11 nodes replaced (web), 2 nodes expired (jobs)`. Returns `None` if nothing
 /// happened.
-pub fn summarize(pools: &[PoolOutcomes<'_>], names: Names) -> Option<String> {
+pub(super) fn summarize(pools: &[PoolOutcomes<'_>], names: Names) -> Option<String> {
     let part = |count: fn(&PoolOutcomes<'_>) -> u32, one: &str, more: &str| {
         let named: Vec<&str> = pools.iter().filter(|pool| count(pool) > 0).map(|pool| pool.pool).collect();
         let sum = pools.iter().map(|pool| count(pool) as usize).sum();
@@ -77,6 +77,6 @@ fn label(name: &str) -> &str {
 
 /// Returns the tallies of expired nodes: those that a pass saw expire, and those that probably expired during missed
 /// passes.
-pub fn expired_nodes(tally: &Tally) -> [&Nodes; 2] {
+pub(super) fn expired_nodes(tally: &Tally) -> [&Nodes; 2] {
     [&tally.expired, &tally.unseen]
 }

@@ -19,7 +19,7 @@ use crate::{
 /// up.
 const CADENCES: i32 = 3;
 
-pub struct Overdue {
+pub(super) struct Overdue {
     /// When the last pass ended.
     last: Time,
     pub since: Time,
@@ -27,7 +27,7 @@ pub struct Overdue {
 
 /// Returns since when the next pass is overdue, if it is. `abort` and passes that are killed renew the Lease too, so its
 /// own time only counts if no pass has ever ended.
-pub fn find(lease: &Record, now: Time, cadence: TimeDelta) -> Option<Overdue> {
+pub(super) fn find(lease: &Record, now: Time, cadence: TimeDelta) -> Option<Overdue> {
     let last = lease.last.as_ref().and_then(LastPass::ended).or(lease.since)?;
     let since = later(last, cadence * CADENCES);
     (since < now).then_some(Overdue { last, since })
@@ -35,7 +35,7 @@ pub fn find(lease: &Record, now: Time, cadence: TimeDelta) -> Option<Overdue> {
 
 /// Returns lines that state this `consequence` and how to run a pass, each after a line break. It is empty unless the
 /// next pass is overdue.
-pub async fn warning(connection: &Connection, session: &Session, calendar: Calendar, consequence: &str) -> String {
+pub(super) async fn warning(connection: &Connection, session: &Session, calendar: Calendar, consequence: &str) -> String {
     let Ok(Some(lease)) = session.lease().await else { return String::new() };
     let cadence = connection.setup.config_over(lease.setup()).cadence;
     let Some(Overdue { last, .. }) = find(&lease, session.now(), cadence) else { return String::new() };
@@ -46,7 +46,7 @@ pub async fn warning(connection: &Connection, session: &Session, calendar: Calen
 }
 
 /// Returns a warning for a forecast if no pass has ever run, or if the next one is overdue.
-pub fn missed_passes_warning(lease: &Lease, now: Time, cadence: TimeDelta, calendar: Calendar) -> Option<String> {
+pub(super) fn missed_passes_warning(lease: &Lease, now: Time, cadence: TimeDelta, calendar: Calendar) -> Option<String> {
     let since = match lease.as_ref().ok()? {
         None => "in this cluster yet".into(),
         Some(record) => format!("since {}", calendar.date_time(find(record, now, cadence)?.last)),

@@ -38,7 +38,7 @@ const CHECKED: usize = 20;
 /// doesn't acquire the Lease.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub struct PlanArgs {
+pub(super) struct PlanArgs {
     #[command(flatten)]
     only: PoolFilterArgs,
 
@@ -79,7 +79,7 @@ Examples:
   noderotation plan -o json | jq '.pools[] | select(.due > 0) | .name'";
 
 /// Prints the plan for the selected NodePools, using the scheduled passes' settings as overridden by the flags.
-pub fn run(args: PlanArgs) -> ExitCode {
+pub(super) fn run(args: PlanArgs) -> ExitCode {
     let adjust = |mut config: Config| {
         config.rehearse = args.rehearse;
         config.max_in_flight = args.max_in_flight.map(NonZeroUsize::get).or(config.max_in_flight);
@@ -122,7 +122,7 @@ async fn print_plan(
 }
 
 /// Renders the plan in the requested output format. `deep` selects the detailed view of a single NodePool.
-pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, formatter: TimeFormatter) -> String {
+pub(super) fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, formatter: TimeFormatter) -> String {
     let headline = if screen.headers { summary::headline(plan, screen) } else { String::new() };
     match format {
         Format::Json => to_json_or_yaml(plan, false),

@@ -16,7 +16,7 @@ const NAMED: usize = 20;
 
 /// The arguments that select NodePools. Without them, all NodePools are selected.
 #[derive(Debug, Default, Args)]
-pub struct PoolFilterArgs {
+pub(crate) struct PoolFilterArgs {
     /// Show only this NodePool. `plan` also lists its nodes and blockers
     #[arg(value_name = "POOL")]
     pub pool: Option<String>,
@@ -29,7 +29,7 @@ pub struct PoolFilterArgs {
 impl PoolFilterArgs {
     /// Restricts a pass's decision (`look`) to the selected NodePools. Fails if the named NodePool or policy doesn't
     /// exist.
-    pub fn select(&self, mut look: Look) -> Result<Look, String> {
+    pub(crate) fn select(&self, mut look: Look) -> Result<Look, String> {
         let Look { view, decision, .. } = &mut look;
         if let Some(pool) = &self.pool {
             ensure_exists(view, "NodePool", pool, &view.pools)?;
@@ -61,7 +61,7 @@ fn is_governed_by(view: &View, pool: &str, policy: &str) -> bool {
 }
 
 /// Checks that an object of this kind and name exists, even if it is unreadable. The error lists the known names.
-pub fn ensure_exists<T>(view: &View, kind: &str, name: &str, known: &BTreeMap<String, T>) -> Result<(), String> {
+pub(super) fn ensure_exists<T>(view: &View, kind: &str, name: &str, known: &BTreeMap<String, T>) -> Result<(), String> {
     if known.contains_key(name) || view.why_unreadable(kind, name).is_some() {
         return Ok(());
     }

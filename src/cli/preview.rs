@@ -15,7 +15,7 @@ use crate::{
 const NAMED: usize = 5;
 
 /// Decides what a pass would do. NodePools that aren't selected only matter for the limits of the cluster.
-pub async fn decide(cluster: &impl Cluster, view: View, config: &Config, is_selected: impl Fn(&str) -> bool + Sync) -> Look {
+pub(super) async fn decide(cluster: &impl Cluster, view: View, config: &Config, is_selected: impl Fn(&str) -> bool + Sync) -> Look {
     let schedules = schedules(&view, cluster.now());
     let mut look = decide_for(cluster, view, config, &schedules, &is_selected).await;
     // Later reads of the command have limits of their own, and can try these again.
@@ -32,7 +32,7 @@ pub async fn decide(cluster: &impl Cluster, view: View, config: &Config, is_sele
 }
 
 /// Returns the sentence about what the command has not checked because of its limits, if there is anything.
-pub fn describe_unchecked(Look { view, decision, .. }: &Look) -> Option<String> {
+pub(super) fn describe_unchecked(Look { view, decision, .. }: &Look) -> Option<String> {
     let limited = Vec::from_iter(decision.steps.iter().filter_map(|(pool, step)| Some((pool, step.assessment.limit_reached.as_ref()?))));
     let (what, limit) = match limited.first() {
         Some((_, limit)) => (format!("some nodes of {}", list_first(limited.iter().map(|(pool, _)| pool), NAMED)), (*limit).clone()),

@@ -5,7 +5,7 @@ use noderotation_core::api::{time::Time, zone::Zone};
 
 /// Formats times relative to the current time and the user's time zone.
 #[derive(Clone, Copy)]
-pub struct TimeFormatter {
+pub(super) struct TimeFormatter {
     pub now: Time,
     /// The user's time zone. `None` means that of this machine.
     pub zone: Option<Zone>,
@@ -13,13 +13,13 @@ pub struct TimeFormatter {
 
 impl TimeFormatter {
     /// Returns a formatter for this machine's time zone.
-    pub fn at(now: Time) -> Self {
+    pub(super) fn at(now: Time) -> Self {
         Self { now, zone: None }
     }
 
     /// Returns whether a window that closes at `closes` is in fact always open. Schedules cover 400 days, so a window
     /// that lasts nearly that long never closes.
-    pub fn is_always_open(self, closes: Time) -> bool {
+    pub(super) fn is_always_open(self, closes: Time) -> bool {
         closes - self.now >= TimeDelta::days(390)
     }
 
@@ -31,12 +31,12 @@ impl TimeFormatter {
 
     /// Formats a time in `zone`, in the user's zone and relative to now: `Sat 02:00 Europe/Berlin (Sat 08:00 here), in
     /// 3h`.
-    pub fn zoned_time(self, time: Time, zone: Zone) -> String {
+    pub(super) fn zoned_time(self, time: Time, zone: Zone) -> String {
         self.in_both_zones(time, zone, zone.name(), [" ", ", "])
     }
 
     /// Formats a time like [`Self::zoned_time`], but on up to three short lines, and with only the city of the zone.
-    pub fn zoned_time_in_lines(self, time: Time, zone: Zone) -> String {
+    pub(super) fn zoned_time_in_lines(self, time: Time, zone: Zone) -> String {
         self.in_both_zones(time, zone, zone.name().rsplit('/').next().unwrap_or_default(), ["\n"; 2])
     }
 
@@ -49,13 +49,13 @@ impl TimeFormatter {
     }
 
     /// Formats a time in the user's zone and relative to now, such as `Sat 08:00 (in 3h)`.
-    pub fn local_time(self, time: Time) -> String {
+    pub(super) fn local_time(self, time: Time) -> String {
         format!("{} ({})", self.day_and_time(time, self.zone), relative_to(time, self.now))
     }
 }
 
 /// Formats a time relative to `now`: `in 3h`, `5m ago` or `now`.
-pub fn relative_to(time: Time, now: Time) -> String {
+pub(super) fn relative_to(time: Time, now: Time) -> String {
     let span = time - now;
     if span.abs() < TimeDelta::seconds(1) {
         return "now".into();
@@ -64,7 +64,7 @@ pub fn relative_to(time: Time, now: Time) -> String {
 }
 
 /// Formats a duration with at most its two largest units, such as `2d4h`, `3h`, `45m` or `30s`.
-pub fn short_duration(span: TimeDelta) -> String {
+pub(super) fn short_duration(span: TimeDelta) -> String {
     let seconds = span.num_seconds();
     let (sign, seconds) = (if seconds < 0 { "-" } else { "" }, seconds.unsigned_abs());
     let (days, hours, minutes) = (seconds / 86400, seconds / 3600 % 24, seconds / 60 % 60);

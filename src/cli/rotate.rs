@@ -52,7 +52,7 @@ Examples:
 /// volumes is lost. This command only annotates the NodeClaim or NodePool, and the next passes carry out the request.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub struct RotateArgs {
+pub(super) struct RotateArgs {
     /// The name of a Node or its NodeClaim
     #[arg(value_name = "NODE|NODECLAIM", required_unless_present = "pool", conflicts_with = "pool")]
     name: Option<String>,
@@ -68,7 +68,7 @@ pub struct RotateArgs {
 }
 
 /// Requests or cancels the rotation of a node or a whole NodePool, after confirmation. Returns the message to print.
-pub async fn rotate(args: &RotateArgs, connection: &Connection) -> Result<String, CommandError> {
+pub(super) async fn rotate(args: &RotateArgs, connection: &Connection) -> Result<String, CommandError> {
     if let Some(name) = &args.pool {
         return pool::restart(args, connection, name).await;
     }

@@ -40,7 +40,7 @@ mod webhook_message;
 /// variable counts as unset.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXIT_CODES)]
-pub struct RunArgs {
+pub(super) struct RunArgs {
     /// Print the plan, as `noderotation plan` does, and change nothing in the cluster
     #[arg(long, env = "NODEROTATION_DRY_RUN", value_parser = BoolishValueParser::new())]
     dry_run: bool,
@@ -178,7 +178,7 @@ fn at_least_one(text: &str) -> Result<NonZeroUsize, &'static str> {
 }
 
 /// Runs one pass, or prints its plan with `--dry-run`. An invalid Pushgateway or Prometheus setting is a usage error.
-pub fn run(args: RunArgs) -> ExitCode {
+pub(super) fn run(args: RunArgs) -> ExitCode {
     if args.dry_run {
         return args.access.run(async |connection| {
             let mut connection = connection.with_implicit_rollouts(args.are_rollouts_implicit());

@@ -21,13 +21,13 @@ const GAP: u16 = 2;
 const COLORS: [&str; 10] = ["0", "1", "2", "31", "32", "33", "38;5;1", "38;5;2", "38;5;3", "39"];
 
 /// The ANSI sequence that moves the cursor home and clears the screen from there, which avoids flicker.
-pub const CLEAR: &str = "\u{1b}[H\u{1b}[J";
+pub(super) const CLEAR: &str = "\u{1b}[H\u{1b}[J";
 
 /// The terminal width below which tables use shorter cells.
 const NARROW_BELOW: u16 = 130;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
-pub enum Format {
+pub(super) enum Format {
     /// A summary that fits the terminal
     #[default]
     Table,
@@ -43,7 +43,7 @@ pub enum Format {
 
 #[derive(Debug, Clone, Copy, Default, Args)]
 #[command(next_help_heading = "Output")]
-pub struct OutputArgs {
+pub(super) struct OutputArgs {
     /// The output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     pub output: Format,
@@ -55,7 +55,7 @@ pub struct OutputArgs {
 
 /// The size and capabilities of an output stream, which determine how text is laid out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Screen {
+pub(super) struct Screen {
     /// The terminal's width in columns. `None` for a pipe or file, where nothing is wrapped.
     pub width: Option<u16>,
     /// The terminal's height in lines.
@@ -69,33 +69,33 @@ pub struct Screen {
 impl Screen {
     /// A pipe or a file.
     #[cfg(any(test, feature = "cluster"))]
-    pub const PIPE: Self = Self { width: None, height: None, color: false, headers: true, flags: ClusterFlags::NONE };
+    pub(super) const PIPE: Self = Self { width: None, height: None, color: false, headers: true, flags: ClusterFlags::NONE };
 
     /// Detects the size and color support of standard output. `headers` says whether tables get a header row.
-    pub fn stdout(headers: bool) -> Self {
+    pub(super) fn stdout(headers: bool) -> Self {
         let size = std::io::stdout().is_terminal().then(terminal_size::terminal_size).flatten();
         let (width, height) = size.map(|(width, height)| (width.0, height.0)).unzip();
         Self { width, height, color: has_color(&std::io::stdout()), headers, flags: ClusterFlags::given() }
     }
 
     /// Detects the size and color support of standard error.
-    pub fn stderr() -> Self {
+    pub(super) fn stderr() -> Self {
         let (width, height) = terminal_size::terminal_size_of(std::io::stderr()).map(|(width, height)| (width.0, height.0)).unzip();
         Self { width, height, color: has_color(&std::io::stderr()), headers: true, flags: ClusterFlags::given() }
     }
 
     /// Returns whether the terminal is narrow enough that tables should use shorter cells.
-    pub fn is_narrow(self) -> bool {
+    pub(super) fn is_narrow(self) -> bool {
         self.width.is_some_and(|width| width < NARROW_BELOW)
     }
 
     /// Renders a table that fits the terminal. Returns an empty string if there are no rows.
-    pub fn table(self, headers: &[&str], rows: Vec<Vec<Styled>>) -> String {
+    pub(super) fn table(self, headers: &[&str], rows: Vec<Vec<Styled>>) -> String {
         self.table_with_optional_columns(headers, rows, &[])
     }
 
     /// Renders a table, dropping the columns named in `spare`, in that order, until no word has to be broken.
-    pub fn table_with_optional_columns(self, headers: &[&str], mut rows: Vec<Vec<Styled>>, spare: &[&str]) -> String {
+    pub(super) fn table_with_optional_columns(self, headers: &[&str], mut rows: Vec<Vec<Styled>>, spare: &[&str]) -> String {
         if rows.is_empty() {
             return String::new();
         }
@@ -144,7 +144,7 @@ impl Screen {
     /// Renders a table like [`Self::table_with_optional_columns`]. If it would still have to break a word, such as a
     /// long node name, renders a list instead: each row's first cell, and below it an indented line for each other
     /// cell.
-    pub fn table_or_list(self, headers: &[&str], rows: Vec<Vec<Styled>>, spare: &[&str]) -> String {
+    pub(super) fn table_or_list(self, headers: &[&str], rows: Vec<Vec<Styled>>, spare: &[&str]) -> String {
         let required = headers.iter().zip(min_column_widths(headers, &rows)).filter(|(header, _)| !spare.contains(header));
         let needed: usize = required.map(|(_, width)| usize::from(width)).sum();
         if self.width.is_none_or(|width| needed <= usize::from(width)) {
@@ -166,7 +166,7 @@ impl Screen {
     }
 
     /// Truncates text to the terminal's height, and ends it with the number of omitted lines.
-    pub fn truncate_to_height(self, text: &str) -> String {
+    pub(super) fn truncate_to_height(self, text: &str) -> String {
         let (lines, room) = (text.lines().count(), self.height.map_or(usize::MAX, usize::from).saturating_sub(1).max(1));
         if lines <= room {
             return text.to_owned();
@@ -176,7 +176,7 @@ impl Screen {
     }
 
     /// Wraps text in the ANSI codes of a tone, or returns it unchanged if color is off.
-    pub fn paint(self, text: &str, tone: Tone) -> String {
+    pub(super) fn paint(self, text: &str, tone: Tone) -> String {
         let style = match tone {
             _ if !self.color => Style::new(),
             Tone::Plain => Style::new(),
@@ -190,7 +190,7 @@ impl Screen {
     }
 
     /// Renders each item as its own colored paragraph, wrapped with a hanging indent.
-    pub fn lines(self, lines: &[Styled]) -> String {
+    pub(super) fn lines(self, lines: &[Styled]) -> String {
         let wrapped = |text: &str| match self.width.map(usize::from).filter(|width| *width > 20) {
             Some(width) => textwrap::fill(text, wrap_options(width).subsequent_indent("  ")),
             None => text.to_owned(),
@@ -200,7 +200,7 @@ impl Screen {
 
     /// Wraps text at the terminal's width, and indents all lines but the first. The caller has already printed `indent`
     /// columns of the first line.
-    pub fn wrap(self, text: &str, indent: usize) -> String {
+    pub(super) fn wrap(self, text: &str, indent: usize) -> String {
         let text = self.flags.add_to(text);
         let Some(width) = self.width.map(usize::from).filter(|width| *width > indent + 20) else { return text };
         let spaces = " ".repeat(indent);
@@ -225,7 +225,7 @@ fn split_words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
 }
 
 /// Returns whether a stream gets colors: it must be a terminal, and `NO_COLOR` must be unset or empty.
-pub fn has_color(stream: &impl IsTerminal) -> bool {
+pub(super) fn has_color(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
@@ -239,7 +239,7 @@ fn min_column_widths(headers: &[&str], rows: &[Vec<Styled>]) -> Vec<u16> {
 
 /// Escapes anything in the text that a terminal or a CI runner would interpret as a command. The program's own color
 /// codes are kept, and so is a leading [`CLEAR`].
-pub fn printable(text: &str) -> String {
+pub(super) fn printable(text: &str) -> String {
     let (clear, text) = text.split_at(if text.starts_with(CLEAR) { CLEAR.len() } else { 0 });
     let is_colour =
         |rest: &str| rest.strip_prefix("\u{1b}[").and_then(|rest| rest.split_once('m')).is_some_and(|(codes, _)| COLORS.contains(&codes));
@@ -249,7 +249,7 @@ pub fn printable(text: &str) -> String {
 /// The emphasis or severity of a text, shown as a color and ordered by severity. The text must convey it without color,
 /// too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Tone {
+pub(super) enum Tone {
     /// Text that is less important than its surroundings.
     Faint,
     Plain,
@@ -264,16 +264,16 @@ pub enum Tone {
 
 /// A text and the tone in which it is shown.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Styled(pub String, pub Tone);
+pub(super) struct Styled(pub String, pub Tone);
 
 impl Styled {
     /// Returns the text without any color or emphasis.
-    pub fn plain(text: impl ToString) -> Self {
+    pub(super) fn plain(text: impl ToString) -> Self {
         Self(text.to_string(), Tone::Plain)
     }
 
     /// Formats a count of problems, in `tone` if it is above zero and plain otherwise.
-    pub fn count(count: u64, tone: Tone) -> Self {
+    pub(super) fn count(count: u64, tone: Tone) -> Self {
         Self(count.to_string(), if count > 0 { tone } else { Tone::Plain })
     }
 
@@ -292,22 +292,22 @@ impl Styled {
 }
 
 /// Returns a plain table cell with the value, or `-` if there is none.
-pub fn or_dash(text: Option<impl ToString>) -> Styled {
+pub(super) fn or_dash(text: Option<impl ToString>) -> Styled {
     text.map_or(Styled::plain("-"), Styled::plain)
 }
 
 /// Formats a time to the minute in the given zone, such as `Sat 2030-01-05 02:00`.
-pub fn format_minute(zone: Zone, time: Time) -> String {
+pub(super) fn format_minute(zone: Zone, time: Time) -> String {
     zone.local(time).format("%a %Y-%m-%d %H:%M").to_string()
 }
 
 /// Formats a count with the singular or plural text, such as `1 node` or `2 nodes`.
-pub fn counted(count: usize, one: &str, more: &str) -> String {
+pub(super) fn counted(count: usize, one: &str, more: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { more })
 }
 
 /// Serializes a value as YAML if `yaml` is set, and as indented JSON otherwise.
-pub fn to_json_or_yaml(value: &impl Serialize, yaml: bool) -> String {
+pub(super) fn to_json_or_yaml(value: &impl Serialize, yaml: bool) -> String {
     // All maps have string keys, so serialization can't fail.
     if yaml { serde_saphyr::to_string(value).unwrap_or_default() } else { serde_json::to_string_pretty(value).unwrap_or_default() + "\n" }
 }

@@ -58,7 +58,7 @@ use whatif::WhatIfPeriod;
 /// the same output.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub struct SimulateArgs {
+pub(super) struct SimulateArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
 
@@ -259,7 +259,7 @@ fn parse_days(text: &str) -> Result<i64, &'static str> {
 }
 
 /// Reads the fleet, runs the forecast, prints the report, and returns the exit code.
-pub fn run(args: SimulateArgs) -> ExitCode {
+pub(super) fn run(args: SimulateArgs) -> ExitCode {
     #[cfg(feature = "cluster")]
     let found = match cluster::read_fleet(&args.cluster.clone().or_named_cluster()) {
         Ok(found) => found,

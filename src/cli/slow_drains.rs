@@ -11,7 +11,7 @@ use super::{connection::Connection, forecast::Forecasts};
 use crate::{cluster::Cluster, pass::Look};
 
 /// Reads the Pods of the nodes whose drains are stuck, and records in `forecasts` which Pods block each drain.
-pub async fn read_blocking_pods(connection: &Connection, look: &mut Look, config: &Config, forecasts: &mut Forecasts) {
+pub(super) async fn read_blocking_pods(connection: &Connection, look: &mut Look, config: &Config, forecasts: &mut Forecasts) {
     let session = connection.unchecked_session();
     for _ in 0..ROUNDS {
         let needs = add_known(look, config, forecasts);
@@ -23,7 +23,7 @@ pub async fn read_blocking_pods(connection: &Connection, look: &mut Look, config
 }
 
 /// Records the stuck drains in `forecasts` without a request. Returns what must be read to name their Pods.
-pub fn add_known(look: &Look, config: &Config, forecasts: &mut Forecasts) -> BTreeSet<Need> {
+pub(super) fn add_known(look: &Look, config: &Config, forecasts: &mut Forecasts) -> BTreeSet<Need> {
     let basis = look.basis(config);
     forecasts.iter_mut().flat_map(|(pool, forecast)| basis.add_hanging(pool, forecast)).collect()
 }

@@ -75,7 +75,7 @@ Examples:
 /// serious first. The exit code is then 3 if a cluster doesn't respond or doesn't have noderotation installed.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, mut_arg("context", |flag| flag.action(ArgAction::Append).help(CONTEXT)))]
-pub struct StatusArgs {
+pub(super) struct StatusArgs {
     #[command(flatten)]
     only: PoolFilterArgs,
 
@@ -95,7 +95,7 @@ pub struct StatusArgs {
 }
 
 /// Prints the status of one cluster, or of several if `--context` is repeated or has a pattern.
-pub fn run(args: StatusArgs) -> ExitCode {
+pub(super) fn run(args: StatusArgs) -> ExitCode {
     let contexts = &args.access.connection.context;
     if contexts.len() > 1 || contexts.iter().any(|name| name.contains('*')) {
         return connection::run_interactive(async |stop| show_clusters(&args, stop).await);
@@ -183,7 +183,7 @@ async fn wait_for_refresh(stop: &Stop) -> bool {
 }
 
 /// Renders the status in the requested output format.
-pub fn render(status: &Status, format: Format, screen: Screen, formatter: TimeFormatter) -> String {
+pub(super) fn render(status: &Status, format: Format, screen: Screen, formatter: TimeFormatter) -> String {
     match format {
         Format::Json => to_json_or_yaml(status, false),
         Format::Yaml => to_json_or_yaml(status, true),

@@ -9,7 +9,7 @@ use noderotation_core::api::{
 
 use crate::clock::wall;
 
-pub mod window;
+pub(crate) mod window;
 
 /// The names of each duration unit, and its length in seconds. Months and years have no fixed length.
 const UNITS: [(&[&str], i32); 5] = [
@@ -21,7 +21,7 @@ const UNITS: [(&[&str], i32); 5] = [
 ];
 
 /// Parses a positive duration of whole seconds, such as `50s`, `1h30m`, `1.5h`, `3w` or `11 days 20 hours`.
-pub fn parse_span(text: &str) -> Result<TimeDelta, &'static str> {
+pub(super) fn parse_span(text: &str) -> Result<TimeDelta, &'static str> {
     let span = sum_of_parts(text).filter(|span| span.subsec_nanos() == 0 && span.num_nanoseconds().is_some());
     let span = span.ok_or("use a duration with the units s, m, h, d or w, such as 50s, 1h30m or 21d")?;
     if span.is_zero() { Err("it must be longer than 0s") } else { Ok(span) }
@@ -46,12 +46,12 @@ fn sum_of_parts(text: &str) -> Option<TimeDelta> {
 }
 
 /// Parses a duration like [`parse_span`], but returns the standard library's type, for timers.
-pub fn parse_timeout(text: &str) -> Result<std::time::Duration, &'static str> {
+pub(super) fn parse_timeout(text: &str) -> Result<std::time::Duration, &'static str> {
     Ok(parse_span(text)?.to_std().unwrap_or_default())
 }
 
 /// Parses a time that has a UTC offset or a time zone. A date alone means 00:00 UTC.
-pub fn parse_time(text: &str) -> Result<Time, &'static str> {
+pub(super) fn parse_time(text: &str) -> Result<Time, &'static str> {
     parse_time_near(text.trim(), wall().year()).map(|time| time.trunc_subsecs(0))
 }
 
@@ -82,7 +82,7 @@ fn parse_local_time(text: &str, year: i32) -> Option<NaiveDateTime> {
 }
 
 /// Parses a value for `expireAfter` (a duration or `Never`), and returns it in a form that Karpenter accepts.
-pub fn parse_expire_after(text: &str) -> Result<String, &'static str> {
+pub(super) fn parse_expire_after(text: &str) -> Result<String, &'static str> {
     if text.eq_ignore_ascii_case("never") {
         return Ok("Never".into());
     }
@@ -90,7 +90,7 @@ pub fn parse_expire_after(text: &str) -> Result<String, &'static str> {
 }
 
 /// Parses a value for `terminationGracePeriod`, and returns it in a form that Karpenter accepts: days become hours.
-pub fn parse_grace_period(text: &str) -> Result<String, &'static str> {
+pub(super) fn parse_grace_period(text: &str) -> Result<String, &'static str> {
     if parse_duration(text).is_some_and(|span| span > TimeDelta::zero()) {
         return Ok(text.into());
     }

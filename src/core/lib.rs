@@ -1,6 +1,8 @@
 //! The rules of a rotation. They compute the next steps from the cluster's state and the current time, and use no API
 //! client, clock, logging or randomness.
 
+#![cfg_attr(not(test), warn(unreachable_pub))]
+
 pub mod api;
 pub mod candidates;
 pub mod effect;

@@ -12,12 +12,12 @@ use crate::api::{
 };
 
 pub mod budgets;
-pub mod daemons;
+pub(crate) mod daemons;
 pub mod eviction;
 pub mod fit;
-pub mod limits;
-pub mod on_node;
-pub mod preferences;
+pub(crate) mod limits;
+pub(crate) mod on_node;
+pub(crate) mod preferences;
 pub mod requests;
 pub mod template;
 pub mod workload;

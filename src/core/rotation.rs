@@ -4,14 +4,14 @@
 
 pub mod blocker;
 pub mod blocker_table;
-pub mod blockers;
+pub(crate) mod blockers;
 pub mod context;
-pub mod deadline;
+pub(crate) mod deadline;
 pub mod decide;
 mod drain;
 pub mod methods;
 pub mod notice;
-pub mod postponement;
+pub(crate) mod postponement;
 mod problem_table;
 pub mod records;
 mod recovery;

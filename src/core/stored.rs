@@ -3,16 +3,16 @@
 
 pub mod anchors;
 pub mod canary;
-pub mod drift;
+pub(crate) mod drift;
 mod earlier;
-pub mod encoded;
-pub mod failed_attempt;
+pub(crate) mod encoded;
+pub(crate) mod failed_attempt;
 pub mod history;
 pub mod last_failure;
 pub mod marks;
 pub mod moved;
-pub mod rejections;
+pub(crate) mod rejections;
 pub mod rollouts;
-pub mod shortage;
+pub(crate) mod shortage;
 pub mod totals;
-pub mod watch;
+pub(crate) mod watch;

@@ -31,9 +31,9 @@ use super::{
 use crate::cluster::Failure;
 
 const READ_LIMIT: Duration = Duration::from_secs(15);
-pub const WRITE_LIMIT: Duration = Duration::from_secs(10);
+pub(crate) const WRITE_LIMIT: Duration = Duration::from_secs(10);
 /// The maximum size of a response, in bytes. A page of NodeClaims is about a tenth of it.
-pub const ANSWER_BYTES: usize = 64 << 20;
+pub(crate) const ANSWER_BYTES: usize = 64 << 20;
 const TRIES: u32 = 3;
 /// The delay before a retry, multiplied by the number of attempts so far. The server's `Retry-After` takes precedence.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -41,7 +41,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const QUOTED: usize = 300;
 
 /// The result of building a request with the crate `kube`.
-pub type Built = Result<Request<Vec<u8>>, kube::core::request::Error>;
+pub(crate) type Built = Result<Request<Vec<u8>>, kube::core::request::Error>;
 
 /// The settings of a session: its namespace, time limits and signal handler.
 #[derive(Debug, Clone)]
@@ -60,7 +60,7 @@ pub struct SessionSettings {
 }
 
 /// The API server client of one pass, with its clock, deadline and size limits.
-pub struct Api {
+pub(crate) struct Api {
     client: kube::Client,
     /// The API server's clock, updated from the `Date` header of every response.
     pub clock: Arc<Clock>,
@@ -81,7 +81,7 @@ pub struct Api {
 
 /// The reason why one request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CallError {
+pub(crate) enum CallError {
     /// The server returned an error status. `words` is its message.
     #[error("HTTP {code}: {words}")]
     Status { code: u16, words: String, retry_after: Option<Duration> },
@@ -113,17 +113,17 @@ pub enum CallError {
 
 impl CallError {
     /// Returns the HTTP status code, if the server responded with an error status.
-    pub fn code(&self) -> Option<u16> {
+    pub(crate) fn code(&self) -> Option<u16> {
         if let Self::Status { code, .. } = self { Some(*code) } else { None }
     }
 
     /// Whether a write that failed with this error may have been stored anyway.
-    pub fn is_unclear(&self) -> bool {
+    pub(crate) fn is_unclear(&self) -> bool {
         matches!(self, Self::Status { code: 408 | 500.., .. } | Self::Hung(_) | Self::Broken(_) | Self::TooLarge(_))
     }
 
     /// Converts this error to a [`Failure`]. `attempted` describes the request, such as "get Node a".
-    pub fn failure(self, attempted: &str) -> Failure {
+    pub(crate) fn failure(self, attempted: &str) -> Failure {
         match self {
             Self::Deadline => Failure::Deadline(attempted.into()),
             Self::Interrupted => Failure::Interrupted(attempted.into()),
@@ -160,7 +160,7 @@ impl From<Exceeded> for CallError {
 impl Api {
     /// Fails once two thirds of the deadline have passed. Reads of tenants' objects, such as Pods, then stop, to leave
     /// time for writes.
-    pub fn has_time_for_tenants(&self) -> Result<(), Unread> {
+    pub(crate) fn has_time_for_tenants(&self) -> Result<(), Unread> {
         if self.time_used() >= 1.0 { Err(Unread::Postponed(self.describe_time_limit())) } else { Ok(()) }
     }
 
@@ -198,7 +198,7 @@ impl Api {
     }
 
     /// Creates the API access for a pass that starts now and does not hold the Lease yet.
-    pub fn new(client: kube::Client, settings: SessionSettings) -> Self {
+    pub(crate) fn new(client: kube::Client, settings: SessionSettings) -> Self {
         Self {
             client,
             clock: Arc::new(Clock::local()),
@@ -213,13 +213,13 @@ impl Api {
     }
 
     /// Sends a read request, with retries, and returns the response body. Fails at the deadline or on a signal.
-    pub async fn read(&self, request: Built) -> Result<Bytes, CallError> {
+    pub(crate) async fn read(&self, request: Built) -> Result<Bytes, CallError> {
         self.read_up_to(request, ANSWER_BYTES, |body| Ok(body.clone())).await
     }
 
     /// Sends a read request and parses its response, which may have at most `bytes` bytes. Retries transient errors and
     /// truncated responses.
-    pub async fn read_up_to<T>(
+    pub(crate) async fn read_up_to<T>(
         &self,
         request: Built,
         bytes: usize,
@@ -242,7 +242,7 @@ impl Api {
     }
 
     /// Sends a write request, but only while the pass holds the Lease. Retries only if the server was too busy (429).
-    pub async fn write(&self, request: Built) -> Result<Bytes, CallError> {
+    pub(crate) async fn write(&self, request: Built) -> Result<Bytes, CallError> {
         let (request, mut tries) = (request?, 1);
         loop {
             match self.writable_until {
@@ -259,7 +259,7 @@ impl Api {
 
     /// Sends a write that needs no Lease: to the Lease itself, or an annotation that a user's command sets. Once sent,
     /// it is awaited despite a signal or the deadline, because it may be stored.
-    pub async fn write_without_lease(&self, request: Built) -> Result<Bytes, CallError> {
+    pub(crate) async fn write_without_lease(&self, request: Built) -> Result<Bytes, CallError> {
         self.check_signal_and_deadline()?;
         let apart = self.clock.skew();
         if apart > self.settings.apart {
@@ -284,7 +284,7 @@ impl Api {
     }
 
     /// Sends a request once, with the timeout `limit`, ignoring the deadline and signals. Returns the response body.
-    pub async fn send(&self, request: &Request<Vec<u8>>, limit: Duration) -> Result<Bytes, CallError> {
+    pub(crate) async fn send(&self, request: &Request<Vec<u8>>, limit: Duration) -> Result<Bytes, CallError> {
         self.exchange(request, limit, ANSWER_BYTES).await
     }
 
@@ -307,7 +307,7 @@ impl Api {
     }
 
     /// Sleeps for `pause`. Returns `false` if a signal interrupts it, or immediately if the deadline would pass first.
-    pub async fn pause(&self, pause: Duration) -> bool {
+    pub(crate) async fn pause(&self, pause: Duration) -> bool {
         if pause >= self.deadline.saturating_duration_since(Instant::now()) {
             return false;
         }
@@ -337,13 +337,13 @@ async fn collect(mut body: kube::client::Body, limit: usize) -> Result<Bytes, Ca
 }
 
 /// Formats an error with all its causes, omitting causes that the message already contains.
-pub fn chain(error: &dyn StdError) -> String {
+pub(crate) fn chain(error: &dyn StdError) -> String {
     let causes = std::iter::successors(error.source(), |&cause| cause.source()).map(ToString::to_string);
     causes.fold(error.to_string(), |message, cause| if message.contains(&cause) { message } else { format!("{message}: {cause}") })
 }
 
 /// Returns the instant that is `span` from now, capped at one year.
-pub fn after(span: Duration) -> Instant {
+pub(crate) fn after(span: Duration) -> Instant {
     const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
     Instant::now() + span.min(YEAR)
 }

@@ -16,7 +16,7 @@ use crate::clock::wall;
 const SKEW: TimeDelta = TimeDelta::seconds(30);
 
 /// The maximum skew between the server's clock and the local one. Beyond it, neither is trusted.
-pub const TRUSTED: TimeDelta = TimeDelta::minutes(5);
+pub(crate) const TRUSTED: TimeDelta = TimeDelta::minutes(5);
 
 /// A clock that follows the time of the API server.
 #[derive(Debug)]

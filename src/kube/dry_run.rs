@@ -23,7 +23,7 @@ const TRIES: u32 = 3;
 
 /// Sends a write as a dry run, and returns whether the API server would accept it. `pass` is the ID of this pass. A
 /// `known` copy of the object saves a read; if it is outdated, the object is read again.
-pub async fn dry_run(api: &Api, pass: &str, effect: &Effect, mut known: Option<Fresh>) -> Answer {
+pub(super) async fn dry_run(api: &Api, pass: &str, effect: &Effect, mut known: Option<Fresh>) -> Answer {
     let target = effect.target();
     let mut last = String::new();
     for attempt in 0..TRIES {

@@ -39,7 +39,7 @@ const AT_ONCE: usize = 4;
 
 /// Publishes the Events of one pass.
 #[derive(Debug, Default)]
-pub struct EventPublisher {
+pub(crate) struct EventPublisher {
     /// The `reportingInstance` of Events.
     instance: String,
     pass: String,
@@ -50,13 +50,13 @@ pub struct EventPublisher {
 }
 
 impl EventPublisher {
-    pub fn new(instance: &str, pass: &str) -> Self {
+    pub(crate) fn new(instance: &str, pass: &str) -> Self {
         Self { instance: instance.into(), pass: pass.into(), ..Self::default() }
     }
 
     /// Logs all notices, and creates the Events that don't exist yet. Logging does not depend on Events, because
     /// another client could create an Event with the same name.
-    pub async fn publish(&self, api: &Api, notices: &[Notice]) {
+    pub(crate) async fn publish(&self, api: &Api, notices: &[Notice]) {
         let now = api.clock.now();
         let named = notices.iter().enumerate().map(|(index, notice)| (event_name(notice, &self.pass, now, index), notice));
         let named: BTreeMap<String, &Notice> = named.collect();
@@ -85,7 +85,7 @@ impl EventPublisher {
     /// Returns the API server's error message if it forbids creating Events. If they were forbidden in the last pass
     /// (`before`), checks again with a dry run, since most passes write none. Its Event is empty, because RBAC is
     /// checked first.
-    pub async fn refusal(&self, api: &Api, before: bool) -> Option<String> {
+    pub(crate) async fn refusal(&self, api: &Api, before: bool) -> Option<String> {
         if before && !self.refusal.initialized() {
             let request = Request::new(events(NAMESPACE)).create(&PostParams { dry_run: true, field_manager: None }, b"{}".into());
             api.write(request).await.err().inspect(|error| self.remember_if_forbidden(error));
@@ -111,7 +111,7 @@ fn log(Notice { regarding, pool, reason, kind, message, .. }: &Notice) {
 
 /// Returns a request for the Events about cluster-scoped objects that match the field selector `fields`. Its size is
 /// limited, because tenants may write Events in that namespace too.
-pub fn list(fields: String) -> List {
+pub(crate) fn list(fields: String) -> List {
     List::new("Event", events(NAMESPACE)).with_field_selector(fields).limited(format!("namespace {NAMESPACE}"), PAGE)
 }
 

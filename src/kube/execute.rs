@@ -48,7 +48,7 @@ struct UncertainWrite {
 
 /// Performs one write for the pass with the ID `pass`, retrying on conflicts. Five conflicts in a row count as a lost
 /// race, not as a failure.
-pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, Failure> {
+pub(super) async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, Failure> {
     let target = &effect.target();
     let mut uncertain: Option<UncertainWrite> = None;
     for _ in 0..MAX_ATTEMPTS {
@@ -105,7 +105,7 @@ async fn write_with_label_fallback(api: &Api, target: &Target, verdict: Verdict,
 
 /// Returns the patch without its label change, to try if the full patch is rejected. Returns `None` if there is no such
 /// fallback.
-pub fn without_label(verdict: &Verdict) -> Option<Verdict> {
+pub(super) fn without_label(verdict: &Verdict) -> Option<Verdict> {
     if let Verdict::Patch(patch) = verdict { patch.without_label().map(Verdict::from) } else { None }
 }
 
@@ -182,7 +182,7 @@ impl UncertainWrite {
 }
 
 /// Gets the object that a write targets. Returns `None` if it does not exist.
-pub async fn read(api: &Api, target: &Target) -> Result<Option<Fresh>, Failure> {
+pub(super) async fn read(api: &Api, target: &Target) -> Result<Option<Fresh>, Failure> {
     // A tenant controls a Pod's owner references, and therefore the name of its Deployment.
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '.');
     let is_name = target.name.starts_with(|first: char| first.is_ascii_alphanumeric()) && target.name.chars().all(is_plain);
@@ -198,7 +198,7 @@ pub async fn read(api: &Api, target: &Target) -> Result<Option<Fresh>, Failure> 
 }
 
 /// Parses a response body as an object of the given kind.
-pub fn parse_object(kind: Kind, body: &Bytes) -> Result<Fresh, Unreadable> {
+pub(super) fn parse_object(kind: Kind, body: &Bytes) -> Result<Fresh, Unreadable> {
     Ok(match kind {
         Kind::NodePool => Fresh::NodePool(json::direct(body)?),
         Kind::NodeClaim => Fresh::NodeClaim(json::direct(body)?),
@@ -209,7 +209,7 @@ pub fn parse_object(kind: Kind, body: &Bytes) -> Result<Fresh, Unreadable> {
 }
 
 /// Whether a write is real or a dry run.
-pub enum Mode {
+pub(super) enum Mode {
     /// The write is stored. A delete is conditional on `version`, that of the object as it was evaluated.
     Real { version: Option<String> },
     /// The API server checks it, and stores nothing.
@@ -218,7 +218,7 @@ pub enum Mode {
 
 /// Builds the API request that carries out a verdict (patch, create or delete), and returns it with its verb for
 /// messages.
-pub fn request(target: &Target, verdict: &Verdict, mode: Mode) -> (&'static str, Built) {
+pub(super) fn request(target: &Target, verdict: &Verdict, mode: Mode) -> (&'static str, Built) {
     let (dry_run, version) = match mode {
         Mode::Real { version } => (false, version),
         Mode::DryRun => (true, None),

@@ -46,7 +46,7 @@ const AT_ONCE: usize = 8;
 /// The same for a command. A laptop is farther from the API server, and has memory for more responses.
 const AT_ONCE_IN_COMMANDS: usize = 24;
 /// The initial page size for lists of tenants' objects.
-pub const SMALL_PAGE: u32 = 64;
+pub(super) const SMALL_PAGE: u32 = 64;
 /// The initial page size for the Pods of a node.
 const NODE_PAGE: u32 = 256;
 /// The maximum number of volumes that one pass reads in a namespace. Each costs two requests.
@@ -59,7 +59,7 @@ type Store = Box<dyn FnOnce(&mut Facts)>;
 
 /// Reads the data that `needs` asks for into `view.facts`, and records failures in `view.facts.failed`. Skips
 /// Prometheus queries.
-pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>) {
+pub(super) async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>) {
     let known = &*view;
     let mut volumes: BTreeMap<&str, usize> = BTreeMap::new();
     known.facts.volumes.keys().for_each(|(namespace, _)| *volumes.entry(namespace).or_default() += 1);

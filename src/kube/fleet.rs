@@ -10,7 +10,7 @@ use super::{facts::SMALL_PAGE, load, resource::POLICIES, session::Session, workl
 use crate::cluster::Failure;
 
 /// Lists the NodePools and NodeClaims, and the RotationPolicies if their CRD is installed.
-pub async fn fleet(session: &Session) -> Result<View, Failure> {
+pub(crate) async fn fleet(session: &Session) -> Result<View, Failure> {
     let api = &session.api;
     let mut view = load::karpenter(api).await?;
     let Err(failure) = load::policies(api).await.map(|policies| load::add_policies(&mut view, policies)) else { return Ok(view) };
@@ -23,7 +23,7 @@ pub async fn fleet(session: &Session) -> Result<View, Failure> {
 }
 
 /// Lists the Deployments of a namespace. Returns none without the permission to list them.
-pub async fn deployments(session: &Session, namespace: &str) -> Result<Vec<Deployment>, Unread> {
+pub(crate) async fn deployments(session: &Session, namespace: &str) -> Result<Vec<Deployment>, Unread> {
     let list = list_of_apps_kind("Deployment", namespace).limited(format!("namespace {namespace}"), SMALL_PAGE);
     Ok(list.read_if_allowed(&session.api, json::direct).await?)
 }

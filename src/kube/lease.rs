@@ -23,12 +23,12 @@ use super::{
 };
 use crate::cluster::Failure;
 
-pub mod freezes;
+pub(crate) mod freezes;
 mod record;
 mod setup;
 
-pub use record::{Held, LONGEST_HOLD, LastPass, Record};
-pub use setup::Setup;
+pub(crate) use record::{Held, LONGEST_HOLD, LastPass, Record};
+pub(crate) use setup::Setup;
 
 /// The interval at which a waiting pass checks the Lease again.
 const POLL: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ const TRIES: u32 = 5;
 const RELEASE_LIMIT: Duration = Duration::from_secs(4);
 
 /// This process's handle on the Lease.
-pub struct Lease {
+pub(crate) struct Lease {
     /// The holder identity, which is unique to this process.
     pub identity: String,
     /// The resource version that this process wrote; `None` if it doesn't hold the Lease.
@@ -48,7 +48,7 @@ pub struct Lease {
 }
 
 /// The result of trying to acquire the Lease.
-pub enum Taken {
+pub(crate) enum Taken {
     /// This process holds it, and must stop writing at the server time `until`. `found` is the Lease as last read.
     Ours { until: Time, found: Option<Box<Record>> },
     /// Another process holds it.
@@ -57,7 +57,7 @@ pub enum Taken {
 
 impl Lease {
     /// Creates a unique holder identity for this process, without acquiring the Lease.
-    pub fn untaken() -> Self {
+    pub(crate) fn untaken() -> Self {
         let host = gethostname::gethostname().to_string_lossy().into_owned();
         let identity = format!("{host}_{}_{:08x}", std::process::id(), OsRng.unwrap_err().next_u32());
         Self { identity, version: None }
@@ -65,7 +65,7 @@ impl Lease {
 
     /// Acquires the Lease for a pass that lasts `length`, waiting up to `patience` while another process holds it. With
     /// any nonzero `patience`, it waits out the first holder completely, because that pass may have been killed.
-    pub async fn take(&mut self, api: &Api, length: Duration, patience: Duration) -> Result<Taken, Failure> {
+    pub(crate) async fn take(&mut self, api: &Api, length: Duration, patience: Duration) -> Result<Taken, Failure> {
         let (patient_until, mut first, mut tries) = (after(patience), None, 1);
         let stop = |begin| later(begin, TimeDelta::from_std(length).unwrap_or(TimeDelta::MAX));
         loop {
@@ -100,7 +100,7 @@ impl Lease {
 
     /// Releases the Lease if this process holds it, and records `last`, the result of the pass, on it. If that fails,
     /// the Lease expires by itself.
-    pub async fn release(self, api: &Api, last: Option<LastPass>) {
+    pub(crate) async fn release(self, api: &Api, last: Option<LastPass>) {
         let Some(version) = &self.version else { return };
         let given = async {
             match self.send_release(api, version, last.as_ref()).await {
@@ -148,7 +148,7 @@ impl Lease {
 }
 
 /// Gets the Lease without acquiring it. Returns `None` if it does not exist.
-pub async fn look(api: &Api) -> Result<Option<Record>, Failure> {
+pub(crate) async fn look(api: &Api) -> Result<Option<Record>, Failure> {
     match api.read(get(api)).await.and_then(|body| parse_lease(&body)) {
         Err(error) if error.code() == Some(404) => Ok(None),
         answer => answer.map(Some).map_err(|error| error.failure(&describe_request(api, "get"))),
@@ -156,7 +156,7 @@ pub async fn look(api: &Api) -> Result<Option<Record>, Failure> {
 }
 
 /// Sets an annotation on the Lease (`None` removes it), even while another process holds it. Returns the updated Lease.
-pub async fn annotate(api: &Api, key: &str, value: Option<&str>) -> Result<Record, Failure> {
+pub(crate) async fn annotate(api: &Api, key: &str, value: Option<&str>) -> Result<Record, Failure> {
     annotate_all(api, &[(key, value)]).await
 }
 

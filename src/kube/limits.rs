@@ -14,45 +14,45 @@ use serde::Serialize;
 
 const MIB: usize = 1 << 20;
 /// The maximum size of one page, in bytes. The largest object that etcd stores fits.
-pub const PAGE_BYTES: usize = 4 * MIB;
+pub(super) const PAGE_BYTES: usize = 4 * MIB;
 /// The limits on response bytes, for one list and for a pass. They bound the time that reads take.
-pub const RECEIVED: Limit = Limit { of: "API responses", list: 16 * MIB, pass: 384 * MIB };
+pub(super) const RECEIVED: Limit = Limit { of: "API responses", list: 16 * MIB, pass: 384 * MIB };
 /// The limits on the memory of retained objects, as estimated by [`estimate_memory`].
-pub const KEPT: Limit = Limit { of: "retained object data", list: 4 * MIB, pass: 64 * MIB };
+pub(super) const KEPT: Limit = Limit { of: "retained object data", list: 4 * MIB, pass: 64 * MIB };
 
 /// From this fraction on, a limit of the pass is reserved for one search.
-pub const RESERVED: f64 = 0.8;
+pub(super) const RESERVED: f64 = 0.8;
 /// From this fraction on, too little of a limit is left for a search.
-pub const SPENT: f64 = 0.98;
+pub(super) const SPENT: f64 = 0.98;
 
 /// The limit that a read has exceeded, with a message. Only that of a list says anything about its objects.
 #[derive(Debug)]
-pub enum Exceeded {
+pub(crate) enum Exceeded {
     List(String),
     Pass(String),
 }
 
 /// A limit in bytes for one list and for a whole pass. `of` describes what is counted.
-pub struct Limit {
+pub(super) struct Limit {
     of: &'static str,
     list: usize,
     pass: usize,
 }
 
 /// Tracks the bytes that a pass has used under one limit, by owner: a namespace or a NodePool.
-pub struct Ledger {
+pub(super) struct Ledger {
     limit: Limit,
     used: Mutex<BTreeMap<String, usize>>,
 }
 
 impl Ledger {
-    pub fn new(limit: Limit) -> Self {
+    pub(super) fn new(limit: Limit) -> Self {
         Self { limit, used: Mutex::default() }
     }
 
     /// Adds `bytes` to the usage of `owner` and to the list's total `of_list`, and fails if either exceeds its limit.
     /// An owner may use no more than what remains free, so there is always room for the others.
-    pub fn charge(&self, owner: &str, of_list: &mut usize, bytes: usize) -> Result<(), Exceeded> {
+    pub(super) fn charge(&self, owner: &str, of_list: &mut usize, bytes: usize) -> Result<(), Exceeded> {
         let Limit { of, list, pass } = self.limit;
         let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
         let free = pass.saturating_sub(used.values().sum());
@@ -69,19 +69,19 @@ impl Ledger {
     }
 
     /// Returns the fraction of its limit that the pass has used.
-    pub fn used(&self) -> f64 {
+    pub(super) fn used(&self) -> f64 {
         let used: usize = self.used.lock().unwrap_or_else(PoisonError::into_inner).values().sum();
         used as f64 / self.limit.pass as f64
     }
 
     /// Says that the pass has reached this limit.
-    pub fn describe(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         format!("the limit of {} MiB of {} was reached", self.limit.pass / MIB, self.limit.of)
     }
 }
 
 /// Estimates the bytes of memory that a value takes. A short field or an empty object takes much more than its JSON.
-pub fn estimate_memory(value: &impl Serialize) -> usize {
+pub(super) fn estimate_memory(value: &impl Serialize) -> usize {
     struct Scale(usize);
     impl io::Write for Scale {
         fn write(&mut self, json: &[u8]) -> io::Result<usize> {

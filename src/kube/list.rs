@@ -28,7 +28,7 @@ const STARTS: u32 = 4;
 
 /// A list request that has not been sent yet.
 #[derive(Debug, Clone)]
-pub struct List {
+pub(crate) struct List {
     kind: &'static str,
     path: String,
     params: ListParams,
@@ -42,7 +42,7 @@ type Weigh<T> = fn(&T) -> Option<(&str, usize)>;
 
 /// The result of a list: the parsed items, and those that could not be parsed.
 #[derive(Debug, PartialEq)]
-pub struct Listed<T> {
+pub(crate) struct Listed<T> {
     pub items: Vec<T>,
     pub unreadable: Vec<Unreadable>,
 }
@@ -78,36 +78,36 @@ impl<'a> Page<'a> {
 
 impl List {
     /// Creates a request that lists all objects of `kind` at an API path.
-    pub fn new(kind: &'static str, path: impl Into<String>) -> Self {
+    pub(crate) fn new(kind: &'static str, path: impl Into<String>) -> Self {
         Self { kind, path: path.into(), params: ListParams::default().limit(PAGE), metadata_only: false, owner: None }
     }
 
     /// Sets the label selector.
-    pub fn with_label_selector(mut self, selector: impl Into<String>) -> Self {
+    pub(crate) fn with_label_selector(mut self, selector: impl Into<String>) -> Self {
         self.params.label_selector = Some(selector.into());
         self
     }
 
     /// Sets the field selector.
-    pub fn with_field_selector(mut self, selector: impl Into<String>) -> Self {
+    pub(crate) fn with_field_selector(mut self, selector: impl Into<String>) -> Self {
         self.params.field_selector = Some(selector.into());
         self
     }
 
     /// Requests only the metadata of the objects.
-    pub fn metadata_only(mut self) -> Self {
+    pub(crate) fn metadata_only(mut self) -> Self {
         self.metadata_only = true;
         self
     }
 
     /// Applies the size limits of [`super::limits`], charged to `owner`, and starts with `page` items per page.
-    pub fn limited(mut self, owner: String, page: u32) -> Self {
+    pub(crate) fn limited(mut self, owner: String, page: u32) -> Self {
         (self.params.limit, self.owner) = (Some(page), Some(owner));
         self
     }
 
     /// Describes the request for error messages, such as "list Pods (app=web)".
-    pub fn description(&self) -> String {
+    pub(crate) fn description(&self) -> String {
         let selector = self.params.label_selector.as_ref().or(self.params.field_selector.as_ref());
         let list = format!("list {}s", self.kind).replace("Policys", "Policies");
         selector.map(|selector| format!("{list} ({selector})")).unwrap_or(list)
@@ -115,13 +115,17 @@ impl List {
 
     /// Lists all pages, parsing each item with `parse`. If the continue token expires, starts over, so that pages of
     /// two lists are never mixed.
-    pub async fn read<T>(&self, api: &Api, parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>) -> Result<Listed<T>, Failure> {
+    pub(crate) async fn read<T>(&self, api: &Api, parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>) -> Result<Listed<T>, Failure> {
         self.read_weighed(api, parse, |_| None).await
     }
 
     /// Lists all pages, but returns no items if the permission or the API is missing (403 or 404). Skips items that
     /// can't be parsed.
-    pub async fn read_if_allowed<T>(&self, api: &Api, parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>) -> Result<Vec<T>, Failure> {
+    pub(crate) async fn read_if_allowed<T>(
+        &self,
+        api: &Api,
+        parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>,
+    ) -> Result<Vec<T>, Failure> {
         match self.pages(api, &parse, |_| None).await {
             Err(CallError::Status { code: 403 | 404, .. }) => Ok(Vec::new()),
             answer => answer.map(|listed| listed.items).map_err(|error| error.failure(&self.description())),
@@ -130,7 +134,7 @@ impl List {
 
     /// Lists all pages like [`Self::read`], and fails if the items exceed the memory limit. `weigh` estimates the size
     /// of each.
-    pub async fn read_weighed<T>(
+    pub(crate) async fn read_weighed<T>(
         &self,
         api: &Api,
         parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>,

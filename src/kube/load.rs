@@ -24,7 +24,7 @@ use crate::{cluster::Failure, compact::Compactor};
 /// Lists the policies, NodePools, NodeClaims, placeholders and marked Nodes. Objects that can't be parsed go into
 /// `view.unreadable`. If several lists fail, returns the first failure in preflight's order, so that every pass reports
 /// the same error.
-pub async fn load(api: &Api) -> Result<View, Failure> {
+pub(super) async fn load(api: &Api) -> Result<View, Failure> {
     let placeholders = List::new("Pod", pods(&api.settings.namespace)).with_label_selector(keys::SURGE_FOR);
     let marked = List::new("Node", NODES).with_label_selector(keys::MARKED).metadata_only();
     let (policies, view, placeholders, marked) = futures::join!(
@@ -41,7 +41,7 @@ pub async fn load(api: &Api) -> Result<View, Failure> {
 }
 
 /// Lists the NodePools and NodeClaims, and returns a View that contains only those.
-pub async fn karpenter(api: &Api) -> Result<View, Failure> {
+pub(super) async fn karpenter(api: &Api) -> Result<View, Failure> {
     let (pools, claims, compactor) = (List::new("NodePool", NODEPOOLS), List::new("NodeClaim", NODECLAIMS), Compactor::default());
     let claim = |raw: &[u8]| json::direct::<NodeClaim>(raw).map(|claim| Shared::from(compactor.compact_claim(claim)));
     let (pools, claims) = futures::join!(pools.read(api, json::direct::<Shared<NodePool>>), claims.read(api, claim));
@@ -55,11 +55,11 @@ pub async fn karpenter(api: &Api) -> Result<View, Failure> {
 }
 
 /// Lists and parses the RotationPolicies.
-pub async fn policies(api: &Api) -> Result<Listed<Policy>, Failure> {
+pub(super) async fn policies(api: &Api) -> Result<Listed<Policy>, Failure> {
     List::new("RotationPolicy", POLICIES).read(api, |raw| json::direct(raw).map(|object| read::policy(&object))).await
 }
 
-pub fn add_policies(view: &mut View, policies: Listed<Policy>) {
+pub(super) fn add_policies(view: &mut View, policies: Listed<Policy>) {
     view.policies = by_name(policies, &mut view.unreadable, |policy| policy.name.clone());
 }
 

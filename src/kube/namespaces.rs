@@ -16,7 +16,7 @@ struct Namespace {
 /// Returns the namespaces whose label opts in to rollouts. Returns none without the permission to list namespaces, so
 /// that opting in by annotation still works. A pass that took `--rollouts` from the Lease gets an error instead, because
 /// scheduled passes may have that permission.
-pub async fn opted_in(api: &Api) -> Result<BTreeSet<String>, Failure> {
+pub(super) async fn opted_in(api: &Api) -> Result<BTreeSet<String>, Failure> {
     let list =
         List::new("Namespace", "/api/v1/namespaces").with_label_selector(format!("{}={}", keys::MOVE, keys::BY_ROLLOUT)).metadata_only();
     let name = |raw: &[u8]| json::direct(raw).map(|namespace: Namespace| namespace.metadata.name);

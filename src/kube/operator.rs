@@ -17,7 +17,7 @@ use crate::cluster::Failure;
 
 /// The result of an operator's write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Written {
+pub(crate) enum Written {
     Landed,
     /// The object has changed since it was shown.
     Changed,

@@ -61,7 +61,7 @@ struct Credentials {
 
 /// Runs the user's exec plugin, if any, and replaces it with the credentials that it returns. As in kubectl, an
 /// existing token, password or certificate takes precedence.
-pub async fn resolve(user: &mut AuthInfo) -> Result<(), PluginError> {
+pub(super) async fn resolve(user: &mut AuthInfo) -> Result<(), PluginError> {
     let Some(exec) = user.exec.take() else { return Ok(()) };
     if user.token.is_some() || user.token_file.is_some() || user.username.is_some() || has_certificate(user) {
         return Ok(());
@@ -76,7 +76,7 @@ pub async fn resolve(user: &mut AuthInfo) -> Result<(), PluginError> {
 }
 
 /// Whether the kubeconfig user has both a client certificate and its key.
-pub fn has_certificate(user: &AuthInfo) -> bool {
+pub(super) fn has_certificate(user: &AuthInfo) -> bool {
     let has_key = user.client_key.is_some() || user.client_key_data.is_some();
     has_key && [&user.client_certificate, &user.client_certificate_data].into_iter().flatten().any(|given| !given.is_empty())
 }

@@ -18,7 +18,7 @@ const NEEDED: [(&str, &str, &str); 3] = [
 
 /// Checks that NodePools, NodeClaims and RotationPolicies are served and may be listed. The responses also set the
 /// clock.
-pub async fn preflight(api: &Api) -> Result<(), Failure> {
+pub(crate) async fn preflight(api: &Api) -> Result<(), Failure> {
     let proofs = NEEDED.map(|(path, resource, _)| async move {
         let request = Resource::new(path).list_metadata(&ListParams::default().limit(1));
         let unreachable = |error: CallError| Failure::Preflight(format!("list {resource}: {error}"));
@@ -31,7 +31,7 @@ pub async fn preflight(api: &Api) -> Result<(), Failure> {
 
 /// Returns a failure with advice if `error` shows that a required resource is missing, forbidden, or that the
 /// credentials are invalid. Returns `None` for other errors, and for resources that are optional.
-pub fn verdict(path: &str, error: &CallError) -> Option<Failure> {
+pub(crate) fn verdict(path: &str, error: &CallError) -> Option<Failure> {
     let (_, resource, hint) = NEEDED.into_iter().find(|(needed, ..)| *needed == path)?;
     let CallError::Status { code, words: message, .. } = error else { return None };
     let kind = if path == POLICIES && *code == 404 { Failure::NotInstalled } else { Failure::Preflight };

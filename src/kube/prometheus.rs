@@ -22,7 +22,7 @@ use super::call::chain;
 use crate::{address::Address, tls};
 
 /// How long a query may take.
-pub const TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 const ANSWER_BYTES: usize = 1 << 20;
 /// The maximum number of alert or metric names in a result.
 const NAMED: usize = 3;

@@ -12,35 +12,35 @@ use serde_json::Value;
 
 use super::call::Built;
 
-pub const NODEPOOLS: &str = "/apis/karpenter.sh/v1/nodepools";
-pub const NODECLAIMS: &str = "/apis/karpenter.sh/v1/nodeclaims";
-pub const POLICIES: &str = "/apis/noderotation.io/v1alpha1/rotationpolicies";
-pub const NODES: &str = "/api/v1/nodes";
+pub(super) const NODEPOOLS: &str = "/apis/karpenter.sh/v1/nodepools";
+pub(super) const NODECLAIMS: &str = "/apis/karpenter.sh/v1/nodeclaims";
+pub(super) const POLICIES: &str = "/apis/noderotation.io/v1alpha1/rotationpolicies";
+pub(super) const NODES: &str = "/api/v1/nodes";
 /// Pods of all namespaces.
-pub const PODS: &str = "/api/v1/pods";
+pub(super) const PODS: &str = "/api/v1/pods";
 
 /// Returns the URL path of the Pods in a namespace.
-pub fn pods(namespace: &str) -> String {
+pub(super) fn pods(namespace: &str) -> String {
     format!("/api/v1/namespaces/{namespace}/pods")
 }
 
 /// Returns the URL path of the Leases in a namespace.
-pub fn leases(namespace: &str) -> String {
+pub(super) fn leases(namespace: &str) -> String {
     format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases")
 }
 
 /// Returns the URL path of the PodDisruptionBudgets in a namespace.
-pub fn pod_disruption_budgets(namespace: &str) -> String {
+pub(super) fn pod_disruption_budgets(namespace: &str) -> String {
     format!("/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets")
 }
 
 /// Returns the URL path of the Events in a namespace.
-pub fn events(namespace: &str) -> String {
+pub(super) fn events(namespace: &str) -> String {
     format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events")
 }
 
 /// Returns the URL path of the collection that contains the target object.
-pub fn collection(target: &Target) -> String {
+pub(super) fn collection(target: &Target) -> String {
     match target.kind {
         Kind::NodePool => NODEPOOLS.into(),
         Kind::NodeClaim => NODECLAIMS.into(),
@@ -51,26 +51,26 @@ pub fn collection(target: &Target) -> String {
 }
 
 /// Builds a request that gets an object from the collection at this URL path.
-pub fn get(collection: &str, name: &str) -> Built {
+pub(super) fn get(collection: &str, name: &str) -> Built {
     Request::new(collection).get(name, &GetParams::default())
 }
 
 /// Builds a request that creates an object in the collection at this URL path.
-pub fn create(collection: &str, object: &Value) -> Built {
+pub(super) fn create(collection: &str, object: &Value) -> Built {
     Request::new(collection).create(&post_params(false), object.to_string().into_bytes())
 }
 
 /// Builds a request that applies a JSON merge patch to an object.
-pub fn merge(collection: &str, name: &str, patch: &Value) -> Built {
+pub(super) fn merge(collection: &str, name: &str, patch: &Value) -> Built {
     Request::new(collection).patch(name, &patch_params(false), &Patch::Merge(patch))
 }
 
 /// Returns the options for a create, with noderotation as the field manager.
-pub fn post_params(dry_run: bool) -> PostParams {
+pub(super) fn post_params(dry_run: bool) -> PostParams {
     PostParams { dry_run, field_manager: Some(PROGRAM.into()) }
 }
 
 /// Returns the options for a patch, with noderotation as the field manager.
-pub fn patch_params(dry_run: bool) -> PatchParams {
+pub(super) fn patch_params(dry_run: bool) -> PatchParams {
     PatchParams { dry_run, field_manager: Some(PROGRAM.into()), ..PatchParams::default() }
 }

@@ -15,7 +15,7 @@ struct Object {
 }
 
 /// Reads the PersistentVolume that is bound to a claim. A 403 is returned as `Forbidden`, and a 404 as `Unbound`.
-pub async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volume, Unread> {
+pub(super) async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volume, Unread> {
     match read_bound_volume(api, namespace, claim).await {
         Ok(volume) => Ok(volume),
         Err(CallError::Status { code: 403, .. }) => Ok(Volume::Forbidden),

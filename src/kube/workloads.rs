@@ -26,7 +26,7 @@ const VALUES: usize = 50;
 const AT_ONCE: usize = 4;
 
 /// Groups workloads so that one list request serves each group: same namespace, and same key of the identifying label.
-pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a Workload>> {
+pub(super) fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a Workload>> {
     let mut alike: BTreeMap<_, Vec<&Workload>> = BTreeMap::new();
     for workload in workloads {
         let key = workload.label().map(|(key, _)| key);
@@ -40,7 +40,7 @@ pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a
 }
 
 /// The Pods of one workload.
-pub enum ListedPods {
+pub(super) enum ListedPods {
     All(Replicas),
     /// The Pods that were read before the list failed, and the reason.
     Some(Replicas, Unread),
@@ -48,7 +48,7 @@ pub enum ListedPods {
 
 /// Lists the Pods of a batch of workloads with one request. If that exceeds a size limit, lists each workload
 /// separately, so that a large one does not fail the others.
-pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Vec<(Workload, ListedPods)> {
+pub(super) async fn read(api: &Api, batch: &[&Workload], page: u32) -> Vec<(Workload, ListedPods)> {
     let Some(first) = batch.first() else { return Vec::new() };
     let values: BTreeSet<&str> = batch.iter().filter_map(|workload| Some(workload.label()?.1)).collect();
     let selector = first.label().map(|(key, _)| format!("{key} in ({})", Vec::from_iter(values).join(",")));
@@ -108,7 +108,7 @@ async fn list_and_tally(api: &Api, batch: &[&Workload], selector: Option<String>
 
 /// Gets the workload's Deployment, ReplicaSet or StatefulSet. Returns `None` for other kinds, if it is missing, or
 /// without the permission to list it.
-pub async fn controller(api: &Api, workload: &Workload) -> Result<Option<Scalable>, Unread> {
+pub(super) async fn controller(api: &Api, workload: &Workload) -> Result<Option<Scalable>, Unread> {
     let Some(kind) = ["Deployment", "ReplicaSet", "StatefulSet"].into_iter().find(|kind| *kind == workload.kind()) else { return Ok(None) };
     api.has_time_for_tenants()?;
     let name = workload.name().replace(',', "\\,").replace('=', "\\=");
@@ -123,14 +123,14 @@ fn limit_owner(workload: &Workload) -> String {
 }
 
 /// Returns a list request for one kind of the `apps/v1` API group in a namespace.
-pub fn list_of_apps_kind(kind: &'static str, namespace: &str) -> List {
+pub(super) fn list_of_apps_kind(kind: &'static str, namespace: &str) -> List {
     List::new(kind, format!("/apis/apps/v1/namespaces/{namespace}/{}s", kind.to_lowercase()))
 }
 
 /// Returns the desired replicas and the `minReadySeconds` of a namespace's workloads whose Pods have this kind of controller.
 ///
 /// Kubernetes keeps ten old ReplicaSets of each Deployment, so those are only listed if the Deployments can't be.
-pub async fn scales(api: &Api, namespace: &str, controller: Controller, page: u32) -> Result<(Scales, MinReady), Unread> {
+pub(super) async fn scales(api: &Api, namespace: &str, controller: Controller, page: u32) -> Result<(Scales, MinReady), Unread> {
     let list_of = |kind| list_of_apps_kind(kind, namespace).limited(format!("namespace {namespace}"), page);
     let (scales, min_ready) = (RefCell::new(Scales::new()), RefCell::new(MinReady::default()));
     let mut list = list_of(controller.kind());

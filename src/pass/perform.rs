@@ -46,7 +46,7 @@ impl Performed {
 }
 
 /// The result of writing a NodePool's history.
-pub enum HistoryWrite {
+pub(super) enum HistoryWrite {
     Landed,
     /// There was nothing to add, or the API server rejected the write.
     Nothing,
@@ -55,7 +55,7 @@ pub enum HistoryWrite {
 
 /// Writes a NodePool's history annotation, then performs its step, and returns both results. In the other order, the
 /// step would change the history that was read. A failure to write the history blocks no rotation.
-pub async fn write_history_and_apply_step(cluster: &impl Cluster, step: &Step) -> (HistoryWrite, Performed) {
+pub(super) async fn write_history_and_apply_step(cluster: &impl Cluster, step: &Step) -> (HistoryWrite, Performed) {
     let Some((entry, write)) = step.history.as_ref().and_then(|entry| Some((entry, entry.write.as_ref()?))) else {
         return (HistoryWrite::Nothing, take_step(cluster, step).await);
     };

@@ -37,7 +37,7 @@ impl FromStr for Grouping {
 }
 
 /// Returns the value of the grouping label `cluster`, if it is set.
-pub fn cluster(labels: &[Grouping]) -> Option<&str> {
+pub(crate) fn cluster(labels: &[Grouping]) -> Option<&str> {
     labels.iter().find(|label| label.name == "cluster").map(|label| label.value.as_str())
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn without_conflicts(labels: &[Grouping], text: String) -> String {
 }
 
 /// Encodes the grouping labels as the URL path that follows `/metrics/job/NAME`. Fails if a label is given twice.
-pub fn path(labels: &[Grouping]) -> Result<String, String> {
+pub(crate) fn path(labels: &[Grouping]) -> Result<String, String> {
     let (mut seen, reserved) = (BTreeSet::new(), reserved_labels().join(", "));
     let parts = labels.iter().map(|Grouping { name, value }| match value.as_str() {
         _ if !seen.insert(name) => {

@@ -15,10 +15,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// No message is started later than this after the first, because the next pass waits for this one.
 const LAST_START: Duration = Duration::from_secs(25);
 
-pub struct Webhook(Url);
+pub(crate) struct Webhook(Url);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     #[error("--webhook is not a valid URL: it must start with https:// or http://")]
     Address,
     #[error("failed to create a client for the webhook: check the proxy settings")]
@@ -35,13 +35,13 @@ pub enum Error {
 
 impl Webhook {
     /// Parses the webhook's HTTP(S) URL. Trims whitespace, because the value of a Secret often ends with a line break.
-    pub fn new(address: &str) -> Result<Self, Error> {
+    pub(crate) fn new(address: &str) -> Result<Self, Error> {
         Url::parse(address.trim()).ok().filter(|url| matches!(url.scheme(), "http" | "https")).map(Self).ok_or(Error::Address)
     }
 
     /// Posts the messages in order, and returns the result of each. A failed one is not retried, because it may have
     /// arrived.
-    pub async fn post(&self, messages: &[Value]) -> Vec<Result<(), Error>> {
+    pub(crate) async fn post(&self, messages: &[Value]) -> Vec<Result<(), Error>> {
         // The libraries would log the host. The runtime has one thread, so this also silences their tasks.
         let _silence = set_default(NoSubscriber::default());
         let Ok(client) = tls::client(Client::builder().timeout(TIMEOUT).redirect(Policy::none())) else { return vec![Err(Error::Client)] };

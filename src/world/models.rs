@@ -40,7 +40,7 @@ mod merge;
 mod outages;
 mod placeholders;
 pub mod pod_fault;
-pub mod pod_template;
+pub(crate) mod pod_template;
 pub mod pods;
 pub mod pool;
 mod protection;

@@ -31,22 +31,22 @@ use super::{
     run::{Passes, run_reporting},
 };
 
-pub mod budgets;
-pub mod forecast;
-pub mod invent;
-pub mod objects;
-pub mod outages;
-pub mod periods;
-pub mod verdict;
+pub(crate) mod budgets;
+pub(crate) mod forecast;
+pub(crate) mod invent;
+pub(crate) mod objects;
+pub(crate) mod outages;
+pub(crate) mod periods;
+pub(crate) mod verdict;
 
 use forecast::{Daily, Drifted, Fate, Forecast, PoolForecast};
 
 /// A progress callback, which gets the number of simulated days each time it grows.
-pub type OnDay<'a> = &'a (dyn Fn(usize) + Sync);
+pub(crate) type OnDay<'a> = &'a (dyn Fn(usize) + Sync);
 
 /// The complete input of a forecast.
 #[derive(Debug, Clone)]
-pub struct Scenario {
+pub(crate) struct Scenario {
     /// The NodePools, sorted by name.
     pub pools: Vec<PoolSpec>,
     pub given: Given,
@@ -66,7 +66,7 @@ pub struct Scenario {
 
 /// The result of simulating one NodePool, with or without passes.
 #[derive(Clone, Default)]
-pub struct Played {
+pub(crate) struct Played {
     pub history: Vec<Entry>,
     pub conditions: BTreeMap<&'static str, Condition>,
     pub pace: Vec<Finding>,
@@ -79,7 +79,7 @@ pub struct Played {
 }
 
 /// A NodePool with its policy and its schedule.
-pub struct Rule<'a> {
+pub(crate) struct Rule<'a> {
     pub pool: &'a PoolSpec,
     /// The policies that match it with equal specificity, if there are several.
     pub tied: Vec<&'a Policy>,
@@ -113,17 +113,17 @@ impl Played {
 
 impl Scenario {
     /// Simulates the NodePools with and without noderotation, and returns the comparison. The result is deterministic.
-    pub fn play(&self, on_day: OnDay<'_>) -> Forecast {
+    pub(crate) fn play(&self, on_day: OnDay<'_>) -> Forecast {
         self.forecast(self.play_with_passes(on_day), self.play_without_passes())
     }
 
     /// Simulates the cluster with noderotation, and returns the result of each NodePool.
-    pub fn play_with_passes(&self, on_day: OnDay<'_>) -> Vec<Played> {
+    pub(crate) fn play_with_passes(&self, on_day: OnDay<'_>) -> Vec<Played> {
         self.play_pools(&self.rules(), Some(&self.passes()), on_day)
     }
 
     /// Simulates the cluster without noderotation, and returns the result of each NodePool.
-    pub fn play_without_passes(&self) -> Vec<Played> {
+    pub(crate) fn play_without_passes(&self) -> Vec<Played> {
         self.play_pools(&self.rules(), None, &|_| ())
     }
 
@@ -138,12 +138,12 @@ impl Scenario {
 
     /// Builds a forecast from the run with noderotation alone, which decides the verdicts. All figures of the other run
     /// are zero.
-    pub fn one_sided_forecast(&self, with: Vec<Played>) -> Forecast {
+    pub(crate) fn one_sided_forecast(&self, with: Vec<Played>) -> Forecast {
         self.forecast(with, vec![Played::default(); self.pools.len()])
     }
 
     /// Builds the forecast from the results of the runs with and without noderotation.
-    pub fn forecast(&self, with: Vec<Played>, without: Vec<Played>) -> Forecast {
+    pub(crate) fn forecast(&self, with: Vec<Played>, without: Vec<Played>) -> Forecast {
         let rules = self.rules();
         let drift = Vec::from_iter(self.count_drifted(&rules, &with));
         let played = rules.iter().zip(with.into_iter().zip(without));
@@ -153,7 +153,7 @@ impl Scenario {
 
     /// Simulates the scenario with every window open daily, and returns how many nodes end and expire. Returns `None`
     /// if the windows are already daily.
-    pub fn with_daily_windows(&self, on_day: OnDay<'_>) -> Option<Daily> {
+    pub(crate) fn with_daily_windows(&self, on_day: OnDay<'_>) -> Option<Daily> {
         let mut daily = self.clone();
         let windows = daily.policies.values_mut().flat_map(|policy| &mut policy.settings.windows);
         windows.for_each(|window| window.days = WeekdaySet::ALL);
@@ -167,7 +167,7 @@ impl Scenario {
 
     /// Compares when drifted nodes are replaced after a template change: without `driftInWindows`, with it, and with
     /// the policies unchanged if one has `replaceDrifted`. `forecast` must be that of this scenario.
-    pub fn drift(&self, forecast: &Forecast, on_day: OnDay<'_>) -> Vec<Drifted> {
+    pub(crate) fn drift(&self, forecast: &Forecast, on_day: OnDay<'_>) -> Vec<Drifted> {
         let Some(&as_they_are) = forecast.drift.first() else { return Vec::new() };
         let by_karpenter = [false, true].map(|drift_in_windows| {
             let mut other = self.clone();
@@ -206,7 +206,7 @@ impl Scenario {
 
     /// Returns the cluster-wide limit on concurrent rotations, or `None` if it is unset or the NodePools could never
     /// exceed it.
-    pub fn limit(&self) -> Option<usize> {
+    pub(crate) fn limit(&self) -> Option<usize> {
         let has_several = |policy: &Policy| policy.settings.uses_drift() || policy.settings.allows_several();
         self.config.max_in_flight.filter(|max| *max < self.pools.len() || self.policies.values().any(has_several))
     }
@@ -251,7 +251,7 @@ impl Scenario {
     }
 
     /// Returns sentences that state the assumed node startup and drain times. NodePools with the same times share one.
-    pub fn expected_times(&self) -> Vec<String> {
+    pub(crate) fn expected_times(&self) -> Vec<String> {
         let mut pools: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for Rule { pool, derivation, .. } in self.rules() {
             let (start, source) = match pool.start {
@@ -267,7 +267,7 @@ impl Scenario {
     }
 
     /// Returns each NodePool together with its governing policy and its windows.
-    pub fn rules(&self) -> Vec<Rule<'_>> {
+    pub(crate) fn rules(&self) -> Vec<Rule<'_>> {
         let schedule = |policy: &Policy| Arc::new(Schedule::from_settings(&policy.settings, self.from));
         let schedules: BTreeMap<&str, Arc<Schedule>> =
             self.policies.values().map(|policy| (policy.name.as_str(), schedule(policy))).collect();
@@ -293,7 +293,7 @@ impl Scenario {
     }
 
     /// Returns the time zone of the first window of the first policy, or UTC if there is no window.
-    pub fn zone(&self) -> Zone {
+    pub(crate) fn zone(&self) -> Zone {
         self.policies.values().find_map(|policy| policy.settings.windows.first()).map_or(Zone::UTC, |window| window.timezone)
     }
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::cli::objects::diagnostic::{Diagnostic, Severity};
 
 /// Returns a GitHub Actions workflow command for each diagnostic, without the leading `::`.
-pub fn github(diagnostics: &[Diagnostic]) -> Vec<String> {
+pub(super) fn github(diagnostics: &[Diagnostic]) -> Vec<String> {
     // A newline would end the command, and `,` or `:` would end a property.
     let escaped = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     let command = |diagnostic: &Diagnostic| {
@@ -25,7 +25,7 @@ pub fn github(diagnostics: &[Diagnostic]) -> Vec<String> {
 }
 
 /// Renders the diagnostics as a SARIF 2.1.0 log, for code scanning.
-pub fn sarif(diagnostics: &[Diagnostic]) -> String {
+pub(super) fn sarif(diagnostics: &[Diagnostic]) -> String {
     let codes: BTreeSet<&str> = diagnostics.iter().map(|diagnostic| diagnostic.code).collect();
     let rules: Value = codes.into_iter().map(sarif_rule).collect();
     let log = json!({

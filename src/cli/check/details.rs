@@ -19,7 +19,7 @@ use crate::cli::{
 const UPCOMING: usize = 3;
 
 /// Renders `-o wide`: the diagnostics, then each policy's next windows and blackouts and its figures per NodePool.
-pub fn text(result: &CheckResult, options: &CheckOptions, screen: Screen) -> String {
+pub(super) fn text(result: &CheckResult, options: &CheckOptions, screen: Screen) -> String {
     let mut text = headline(result, screen);
     for checked in &result.policies {
         let _ = writeln!(text, "\n{}", screen.wrap(&format!("{}: {}", checked.policy.name, describe_schedule(checked)), 2));
@@ -40,7 +40,7 @@ pub fn text(result: &CheckResult, options: &CheckOptions, screen: Screen) -> Str
 }
 
 /// Renders the line that says whether the policies are ready to apply, followed by each diagnostic.
-pub fn headline(result: &CheckResult, screen: Screen) -> String {
+pub(super) fn headline(result: &CheckResult, screen: Screen) -> String {
     let count = |severity| result.diagnostics.iter().filter(|diagnostic| diagnostic.severity == severity).count();
     let (answer, tone) = match (count(Severity::Error), count(Severity::Warning)) {
         (0, 0) => ("Ready to apply", Tone::Good),
@@ -87,7 +87,7 @@ fn describe_schedule(checked: &CheckedPolicy) -> String {
 
 /// Returns the open and next windows of a policy, minus blackouts. Returns none if the policy is invalid, suspended or
 /// always open.
-pub fn upcoming_windows(checked: &CheckedPolicy, now: Time) -> impl Iterator<Item = Occurrence> + '_ {
+pub(super) fn upcoming_windows(checked: &CheckedPolicy, now: Time) -> impl Iterator<Item = Occurrence> + '_ {
     let (policy, schedule) = (&checked.policy, &checked.schedule);
     let is_shown = policy.is_valid() && !policy.settings.suspend && !schedule.always_open;
     let occurrences = if is_shown { schedule.occurrences.as_slice() } else { &[] };
@@ -117,7 +117,7 @@ fn format_figures(on: &PolicyOnPool) -> String {
 }
 
 /// Renders `-o json`: the policies, NodePools and diagnostics, as described in `docs/json.md`.
-pub fn json(result: &CheckResult, options: &CheckOptions) -> String {
+pub(super) fn json(result: &CheckResult, options: &CheckOptions) -> String {
     let policies: Vec<Value> = result.policies.iter().map(|checked| policy_json(checked, options.now)).collect();
     let pools: Vec<Value> = result.pools.iter().map(pool_json).collect();
     let whole = json!({"policies": policies, "pools": pools, "diagnostics": result.diagnostics});

@@ -21,7 +21,7 @@ use crate::cli::{
 const NAMED: usize = 3;
 
 /// Renders the diagnostics, then each policy's windows and when the nodes of its NodePools are replaced.
-pub fn text(result: &CheckResult, options: &CheckOptions, screen: Screen) -> String {
+pub(super) fn text(result: &CheckResult, options: &CheckOptions, screen: Screen) -> String {
     let mut text = details::headline(result, screen);
     for checked in &result.policies {
         text += "\n";

@@ -30,7 +30,7 @@ const BUDGETS: &str = "spec.disruption.budgets";
 
 /// The flags of `check` that affect the result.
 #[derive(Debug, Clone, PartialEq)]
-pub struct CheckOptions {
+pub(super) struct CheckOptions {
     pub now: Time,
     pub cadence: TimeDelta,
     /// The number of nodes in each NodePool.
@@ -41,7 +41,7 @@ pub struct CheckOptions {
 
 /// The result of `check`.
 #[derive(Debug)]
-pub struct CheckResult {
+pub(super) struct CheckResult {
     /// The problems found, sorted by file and position.
     pub diagnostics: Vec<Diagnostic>,
     pub policies: Vec<CheckedPolicy>,
@@ -51,7 +51,7 @@ pub struct CheckResult {
 
 /// A policy that was read from a file, with the schedule of its windows.
 #[derive(Debug)]
-pub struct CheckedPolicy {
+pub(super) struct CheckedPolicy {
     pub policy: Policy,
     pub schedule: Schedule,
     object: FileObject,
@@ -59,7 +59,7 @@ pub struct CheckedPolicy {
 
 /// The derived figures and the findings of one policy on one NodePool.
 #[derive(Debug)]
-pub struct PolicyOnPool {
+pub(super) struct PolicyOnPool {
     /// The NodePool's name, or `None` for the NodePool from the flags.
     pub pool: Option<String>,
     pub policy: String,
@@ -71,7 +71,7 @@ pub struct PolicyOnPool {
 
 impl CheckResult {
     /// Returns 0 without errors, 2 if policies are missing, in conflict or of an unknown kind, and otherwise 1.
-    pub fn exit_code(&self) -> ExitCode {
+    pub(super) fn exit_code(&self) -> ExitCode {
         let errors: Vec<&str> =
             self.diagnostics.iter().filter(|diagnostic| diagnostic.severity == Severity::Error).map(|diagnostic| diagnostic.code).collect();
         match errors.as_slice() {
@@ -83,7 +83,7 @@ impl CheckResult {
 }
 
 /// Validates each policy on its own and on the NodePools that it selects, and collects all diagnostics.
-pub fn validate_all(input: Input, options: &CheckOptions) -> CheckResult {
+pub(super) fn validate_all(input: Input, options: &CheckOptions) -> CheckResult {
     let Input { first_file, policies, pools, errors: mut diagnostics, flaws, .. } = input;
     let checked = |(policy, object): (Policy, FileObject)| CheckedPolicy {
         schedule: Schedule::from_settings(&policy.settings, options.now),

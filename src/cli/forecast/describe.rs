@@ -28,12 +28,12 @@ use crate::{
 };
 
 /// Returns the name of the Node, or that of its NodeClaim if it has no Node.
-pub fn display_name(node: &NodeEstimate) -> &str {
+pub(crate) fn display_name(node: &NodeEstimate) -> &str {
     node.node.as_ref().unwrap_or(&node.claim)
 }
 
 /// Returns the table cell that says when a node is replaced or expires.
-pub fn replacement_time(node: &NodeEstimate, calendar: Calendar) -> Styled {
+pub(crate) fn replacement_time(node: &NodeEstimate, calendar: Calendar) -> Styled {
     match node.fate {
         Fate::Leaving if node.hangs_on().is_some() => Styled("its drain is blocked".into(), Tone::Bad),
         Fate::Leaving => Styled("now".into(), Tone::Good),
@@ -49,12 +49,12 @@ pub fn replacement_time(node: &NodeEstimate, calendar: Calendar) -> Styled {
 }
 
 /// Returns when a node is replaced or expires, as the rest of a sentence that starts with the node. Times are in RFC 3339.
-pub fn outlook(node: &NodeEstimate, now: Time) -> String {
+pub(crate) fn outlook(node: &NodeEstimate, now: Time) -> String {
     outlook_with(node, now, to_annotation)
 }
 
 /// The same with times in another format.
-pub fn outlook_with(node: &NodeEstimate, now: Time, format_time: impl Fn(Time) -> String) -> String {
+pub(crate) fn outlook_with(node: &NodeEstimate, now: Time, format_time: impl Fn(Time) -> String) -> String {
     let ignores_requests = matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::OnlyBeforeExpiration, .. })));
     let is_requested = matches!(node.due, Some((Due::Asked, _))) && !ignores_requests;
     let when = |at: Time| if at <= now { "now".into() } else { format!("on {}", format_time(at)) };
@@ -77,7 +77,7 @@ pub fn outlook_with(node: &NodeEstimate, now: Time, format_time: impl Fn(Time) -
 }
 
 /// Returns the rest of a sentence about a requested node that only a freeze keeps from being replaced.
-pub fn after_freeze(look: &Look, pool: &str, node: &NodeEstimate) -> Option<String> {
+pub(crate) fn after_freeze(look: &Look, pool: &str, node: &NodeEstimate) -> Option<String> {
     let is_frozen = look.decision.steps.get(pool)?.assessment.gates.iter().any(|gate| gate.kind == BlockerKind::Frozen);
     let could_start = match &node.obstacle {
         Some(Obstacle::Gate(gate)) => gate.kind == BlockerKind::Frozen,
@@ -91,17 +91,17 @@ pub fn after_freeze(look: &Look, pool: &str, node: &NodeEstimate) -> Option<Stri
 }
 
 /// Returns whether Pods block the node's drain, and Karpenter would end that drain by deleting them.
-pub fn is_forced(node: &NodeEstimate) -> bool {
+pub(crate) fn is_forced(node: &NodeEstimate) -> bool {
     matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::Forced(_), .. })))
 }
 
 /// Returns the node's obstacle, unless that is the routine wait after each drain.
-pub fn shown_obstacle(node: &NodeEstimate) -> Option<&Obstacle> {
+pub(crate) fn shown_obstacle(node: &NodeEstimate) -> Option<&Obstacle> {
     if node.awaits_settling() { None } else { node.obstacle.as_ref() }
 }
 
 /// Returns a phrase that says what blocks a node's replacement, or else why the node is or isn't due.
-pub fn explain(node: &NodeEstimate, calendar: Calendar) -> String {
+pub(crate) fn explain(node: &NodeEstimate, calendar: Calendar) -> String {
     let reason = node.due.map(|(due, _)| if due == Due::Blackout { "before a blackout".into() } else { due.to_string() });
     match (shown_obstacle(node), node.fate, reason) {
         (Some(obstacle), ..) => describe_obstacle(obstacle, calendar),
@@ -137,7 +137,7 @@ fn describe_obstacle(obstacle: &Obstacle, calendar: Calendar) -> String {
 }
 
 /// Returns one sentence for each kind of problem among these nodes, with the date and cause of its first node.
-pub fn summarize_problems<'a>(nodes: impl IntoIterator<Item = &'a NodeEstimate>, calendar: Calendar) -> Vec<Styled> {
+pub(crate) fn summarize_problems<'a>(nodes: impl IntoIterator<Item = &'a NodeEstimate>, calendar: Calendar) -> Vec<Styled> {
     let mut groups: Vec<(&NodeEstimate, usize)> = Vec::new();
     let kind = |node: &NodeEstimate| (std::mem::discriminant(&node.fate), node.obstacle.as_ref().map(std::mem::discriminant));
     for node in nodes {
@@ -185,7 +185,7 @@ fn describe_problem(first: &NodeEstimate, count: usize, calendar: Calendar) -> O
 
 /// Returns the headline that says how many nodes will expire. Nodes without a policy are counted separately, because
 /// that may be intended.
-pub fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Estimate>, calendar: Calendar) -> Styled {
+pub(crate) fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Estimate>, calendar: Calendar) -> Styled {
     let nodes: Vec<&NodeEstimate> = forecasts.into_iter().flat_map(|forecast| &forecast.nodes).collect();
     let (alone, governed): (Vec<&NodeEstimate>, Vec<&NodeEstimate>) =
         nodes.iter().partition(|node| node.obstacle == Some(Obstacle::NoPolicy));
@@ -213,13 +213,13 @@ pub fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Estimat
 
 /// Counts the nodes that are forecast to be replaced although their Pods weren't read, and so may still block the
 /// drain.
-pub fn count_unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Estimate>) -> usize {
+pub(crate) fn count_unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Estimate>) -> usize {
     let nodes = forecasts.into_iter().flat_map(|forecast| &forecast.nodes);
     nodes.filter(|node| matches!(node.fate, Fate::Replaced(_)) && !node.is_checked).count()
 }
 
 /// Returns a warning if a request has failed or was left out, because the objects that it would have listed may hold a node.
-pub fn incomplete_warning(look: &Look) -> Option<String> {
+pub(crate) fn incomplete_warning(look: &Look) -> Option<String> {
     match look.view.facts.failed.iter().find(|(_, why)| matches!(why, Unread::Failed(_))) {
         Some((need, why)) => Some(format!("This answer is incomplete, because {need} can't be read: {why}.")),
         None => preview::describe_unchecked(look),

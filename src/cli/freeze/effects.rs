@@ -19,7 +19,7 @@ use crate::cli::{
 };
 
 /// Returns the lines about these NodePools, each after a line break.
-pub fn describe(view: &View, pools: &[&NodePool], until: Time, calendar: Calendar) -> String {
+pub(super) fn describe(view: &View, pools: &[&NodePool], until: Time, calendar: Calendar) -> String {
     let mut lines = Vec::from_iter(pools.iter().flat_map(|pool| describe_rotations(view, pool)));
     if lines.is_empty() {
         lines.push("No rotation is in flight.".into());

@@ -10,12 +10,12 @@ use noderotation_core::api::{
 const LONGEST: usize = 200;
 
 /// Returns the value of the annotation. A long text is shortened, because nothing may fail an emergency stop.
-pub fn write(reason: &str, until: Time) -> String {
+pub(crate) fn write(reason: &str, until: Time) -> String {
     format!("{} {}", to_annotation(until), shorten(reason))
 }
 
 /// Returns the reason in the annotation, if it belongs to the freeze that ends at `until`.
-pub fn read(stored: &str, until: Time) -> Option<String> {
+pub(crate) fn read(stored: &str, until: Time) -> Option<String> {
     let (end, reason) = stored.split_once(' ')?;
     (parse_annotation(end)? == until).then(|| shorten(reason)).filter(|reason| !reason.is_empty())
 }

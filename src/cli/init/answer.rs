@@ -22,7 +22,7 @@ use crate::{
 /// The generated policies, the NodePool changes that they need, and their forecast.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct InitResult {
+pub(super) struct InitResult {
     /// Whether every node is safe, apart from `exceptions`.
     #[serde(rename = "safe")]
     pub is_safe: bool,
@@ -50,7 +50,7 @@ pub struct InitResult {
 
 /// The output of `-o json`.
 #[derive(Serialize)]
-pub struct InitJson<'a> {
+pub(super) struct InitJson<'a> {
     #[serde(flatten)]
     pub answer: &'a InitResult,
     /// The verdict, the cost and the next steps of the report.
@@ -59,7 +59,7 @@ pub struct InitJson<'a> {
 
 /// A problem in a NodePool that no policy can solve.
 #[derive(Serialize)]
-pub struct PoolException {
+pub(super) struct PoolException {
     pub pool: String,
     pub kind: verdict::Exception,
     pub message: String,
@@ -67,7 +67,7 @@ pub struct PoolException {
 
 /// An existing policy that interferes with the generated ones.
 #[derive(Serialize)]
-pub struct InterferingPolicy {
+pub(super) struct InterferingPolicy {
     pub policy: String,
     pub outcome: Interference,
     pub pools: Vec<String>,
@@ -79,7 +79,7 @@ pub struct InterferingPolicy {
 /// What happens to an existing policy when the generated ones are applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Interference {
+pub(super) enum Interference {
     /// It is more specific, so it still applies.
     Wins,
     /// It is equally specific, so the two conflict.
@@ -90,12 +90,12 @@ pub enum Interference {
 
 impl InitResult {
     /// Returns success if the generated policies keep every node safe, and failure otherwise.
-    pub fn exit_code(&self) -> ExitCode {
+    pub(super) fn exit_code(&self) -> ExitCode {
         if self.is_safe { ExitCode::Done } else { ExitCode::Failed }
     }
 
     /// Assembles the result from the best candidate and its forecast. `existing` are the policies that were read.
-    pub fn new(
+    pub(super) fn new(
         best: EvaluatedCandidate,
         forecast: Forecast,
         better_windows: Option<Vec<Value>>,

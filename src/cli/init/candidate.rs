@@ -35,10 +35,10 @@ const DAYS: (i64, i64) = (30, 70);
 const IMAGE_DAYS: (i64, i64) = (3, 30);
 
 /// A callback that displays a line of progress.
-pub type SearchProgress<'a> = &'a (dyn Fn(&str) + Sync);
+pub(super) type SearchProgress<'a> = &'a (dyn Fn(&str) + Sync);
 
 /// A candidate before its forecasts.
-pub struct Candidate {
+pub(super) struct Candidate {
     policies: Vec<GeneratedPolicy>,
     changes: Vec<PoolChange>,
     /// The names of the suspended policies, which the scenario resumes.
@@ -48,7 +48,7 @@ pub struct Candidate {
 }
 
 /// A candidate's policies, the NodePool changes that they need, and their forecast results.
-pub struct EvaluatedCandidate {
+pub(super) struct EvaluatedCandidate {
     pub policies: Vec<GeneratedPolicy>,
     pub changes: Vec<PoolChange>,
     /// The changed fleet under these policies. It has a new node image, unless it is only unsafe without one.
@@ -61,7 +61,7 @@ pub struct EvaluatedCandidate {
 
 /// The result for one NodePool, combined from the forecasts with and without a new node image.
 #[derive(Clone)]
-pub struct Score {
+pub(super) struct Score {
     pub verdict: Verdict,
     /// The number of nodes that make the NodePool unsafe.
     pub unsafe_nodes: usize,
@@ -73,13 +73,13 @@ pub struct Score {
 
 impl EvaluatedCandidate {
     /// Returns whether no NodePool has a problem that other settings or windows could solve, such as expiring nodes.
-    pub fn is_safe(&self) -> bool {
+    pub(super) fn is_safe(&self) -> bool {
         self.scores.iter().all(|score| score.verdict.trouble.is_none())
     }
 
     /// Returns the complete forecast, with this run without noderotation. Its verdicts cover the cases
     /// with and without a new node image.
-    pub fn complete_forecast(&self, baseline: Vec<Played>) -> Forecast {
+    pub(super) fn complete_forecast(&self, baseline: Vec<Played>) -> Forecast {
         let mut forecast = self.scenario.forecast(self.played.clone(), baseline);
         // Other settings for drift are not compared.
         forecast.drift.clear();
@@ -104,7 +104,7 @@ impl SimulatedScenario {
 }
 
 /// Simulates the scenario with noderotation, and reports each day to `progress`.
-pub fn play_with_progress(scenario: &Scenario, progress: SearchProgress<'_>) -> Vec<Played> {
+pub(super) fn play_with_progress(scenario: &Scenario, progress: SearchProgress<'_>) -> Vec<Played> {
     let days = (scenario.until - scenario.from).num_days();
     let on_day = |day: usize| progress(&format!("day {day} of {days}"));
     on_day(0);
@@ -112,7 +112,7 @@ pub fn play_with_progress(scenario: &Scenario, progress: SearchProgress<'_>) -> 
 }
 
 /// Generates the policies for `chosen`, and their scenario with a new node image.
-pub fn prepare(fleet: &Scenario, chosen: &[Chosen], input: &PolicyInput) -> Result<Candidate, String> {
+pub(super) fn prepare(fleet: &Scenario, chosen: &[Chosen], input: &PolicyInput) -> Result<Candidate, String> {
     let policies = policies::generate(&Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool)), chosen, input);
     let mut scenario = Scenario { policies: policies.iter().map(parse_policy).collect::<Result<_, _>>()?, ..fleet.clone() };
     let resume = |policy: &mut Policy| std::mem::take(&mut policy.settings.suspend).then(|| policy.name.clone());
@@ -126,7 +126,7 @@ pub fn prepare(fleet: &Scenario, chosen: &[Chosen], input: &PolicyInput) -> Resu
 }
 
 /// Generates the policies for `chosen`, forecasts them with and without a new node image, and scores each NodePool.
-pub fn evaluate(
+pub(super) fn evaluate(
     fleet: &Scenario,
     chosen: &[Chosen],
     input: &PolicyInput,
@@ -187,12 +187,12 @@ fn is_image_rollout_slow(forecast: &Forecast, pool: &PoolForecast, image_at: Tim
 }
 
 /// Parses a generated policy's YAML into a JSON object.
-pub fn parse_yaml(policy: &GeneratedPolicy) -> Result<Value, String> {
+pub(super) fn parse_yaml(policy: &GeneratedPolicy) -> Result<Value, String> {
     serde_saphyr::from_str(&policy.yaml).map_err(|error| format!("the generated policy {} is not valid YAML: {error}", policy.name))
 }
 
 /// Parses a generated policy as a pass would read it, and returns it with its name.
-pub fn parse_policy(written: &GeneratedPolicy) -> Result<(String, Policy), String> {
+pub(super) fn parse_policy(written: &GeneratedPolicy) -> Result<(String, Policy), String> {
     Ok((written.name.clone(), Policy { uid: written.name.clone(), generation: 1, ..read::policy(&parse_yaml(written)?) }))
 }
 

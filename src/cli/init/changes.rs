@@ -32,7 +32,7 @@ use crate::world::{
 /// A change to one NodePool, as manifest lines and as patches.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct PoolChange {
+pub(super) struct PoolChange {
     pub pool: String,
     /// The YAML lines for the NodePool's manifest.
     pub manifest: String,
@@ -53,7 +53,7 @@ pub struct PoolChange {
 
 /// The reason for a change. The variants are in the order of the report's steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Purpose {
+pub(super) enum Purpose {
     Labels,
     BlockDrift,
     HandOverBudgets,
@@ -82,12 +82,12 @@ impl PoolChange {
 
 /// Records that another tool owns the NodePool's disruption budgets, for an exported NodePool without `managedFields`.
 /// Any list other than the default has an owner.
-pub fn assume_owner(pool: &mut NodePool) {
+pub(super) fn assume_owner(pool: &mut NodePool) {
     pool.budget_managers = vec![("a tool".into(), false)];
 }
 
 /// Adds the label by which `policy` selects the NodePool, and returns that change.
-pub fn add_policy_label(pool: &mut NodePool, policy: &str) -> PoolChange {
+pub(super) fn add_policy_label(pool: &mut NodePool, policy: &str) -> PoolChange {
     pool.metadata.labels.insert(LABEL.into(), policy.into());
     let (manifest, patch) = (format!("metadata:\n  labels:\n    {LABEL}: {policy}"), json!({"metadata": {"labels": {LABEL: policy}}}));
     PoolChange::new(pool, Purpose::Labels, manifest, patch, "Its policy selects it by this label. The change causes no drift.".into())
@@ -96,7 +96,7 @@ pub fn add_policy_label(pool: &mut NodePool, policy: &str) -> PoolChange {
 /// Removes the label of the built-in EKS NodePools from user-made copies of them, and returns those changes.
 ///
 /// Built-in NodePools can't be labeled, so their policy selects them by this label and would select the copies too.
-pub fn unlabel_copies(pools: &mut [PoolSpec]) -> Vec<PoolChange> {
+pub(super) fn unlabel_copies(pools: &mut [PoolSpec]) -> Vec<PoolChange> {
     let (key, value) = BUILT_IN_LABEL;
     let has_built_in = pools.iter().any(|spec| is_built_in(&spec.pool));
     let copies = pools.iter_mut().filter(|spec| has_built_in && spec.pool.metadata.label(key) == Some(value) && !is_built_in(&spec.pool));
@@ -111,7 +111,7 @@ pub fn unlabel_copies(pools: &mut [PoolSpec]) -> Vec<PoolChange> {
 
 /// Sets the disruption budgets that `settings` need on the NodePool, and returns that change. Returns `None` if none is
 /// needed, or if the list has no room for more entries.
-pub fn adjust_budgets(pool: &mut NodePool, nodes: usize, settings: &Settings, schedule: &Schedule) -> Option<PoolChange> {
+pub(super) fn adjust_budgets(pool: &mut NodePool, nodes: usize, settings: &Settings, schedule: &Schedule) -> Option<PoolChange> {
     if settings.replace_drifted {
         return (!is_forbidden(pool)).then(|| forbid_drift(pool));
     }
@@ -140,7 +140,7 @@ fn forbid_drift(pool: &mut NodePool) -> PoolChange {
 }
 
 /// Returns an optional change that has the drifted nodes of a NodePool replaced, although they are otherwise meant to stay.
-pub fn replace_kept_nodes(pool: &NodePool, nodes: usize, settings: &Settings) -> Option<PoolChange> {
+pub(super) fn replace_kept_nodes(pool: &NodePool, nodes: usize, settings: &Settings) -> Option<PoolChange> {
     let can_work = settings.replace_drifted && can_replace(pool, settings) && headroom::full(pool, nodes).is_none();
     let cost = "Without this entry they stay, because they never expire and a disruption budget of 0 nodes forbids every disruption.";
     (can_work && keeps_nodes(pool, settings)).then(|| PoolChange {
@@ -188,7 +188,7 @@ fn without_drift_reason(mut entry: Value) -> Option<Value> {
 ///
 /// Returns `None` for a built-in NodePool, a full list, or a NodePool that already schedules its consolidation: two
 /// schedules together might leave no time for it.
-pub fn restrict_consolidation(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time) -> Option<PoolChange> {
+pub(super) fn restrict_consolidation(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time) -> Option<PoolChange> {
     let new = weekly(schedule, now, UNDERUTILIZED);
     let all = [budget::of_others(pool), new.clone()].concat();
     let has_own_schedule = budget::of_others(pool).iter().any(|entry| is_about(entry, UNDERUTILIZED) && !entry["schedule"].is_null());
@@ -209,7 +209,7 @@ pub fn restrict_consolidation(pool: &NodePool, settings: &Settings, schedule: &S
 
 /// Returns an optional change that gives a full NodePool room for one more node of its average size. Returns `None` if its
 /// Pods overflow to another NodePool, because they would take that room.
-pub fn raise_limits(pool: &NodePool, nodes: usize, pools: &[&NodePool]) -> Option<PoolChange> {
+pub(super) fn raise_limits(pool: &NodePool, nodes: usize, pools: &[&NodePool]) -> Option<PoolChange> {
     if headroom::full(pool, nodes).is_none() || headroom::overflow(pool, pools).is_some() {
         return None;
     }

@@ -27,14 +27,14 @@ const AT_ONCE_PERCENTAGES: [u8; 3] = [10, 25, 50];
 
 /// The settings that distinguish the generated policies. NodePools with equal settings share a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct MethodChoice {
+pub(super) struct MethodChoice {
     pub drift: Setting,
     pub concurrency: Concurrency,
 }
 
 /// The replacement method, with the number of nodes that it replaces at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Concurrency {
+pub(super) enum Concurrency {
     /// The number of nodes that placeholders replace at a time.
     MaxSurge(u32),
     /// The percentage of nodes that Karpenter replaces at a time.
@@ -43,7 +43,7 @@ pub enum Concurrency {
 
 /// The reason why a NodePool can't be rotated with placeholders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NoPlaceholderReason {
+pub(super) enum NoPlaceholderReason {
     /// `spec.limits` leaves no room for a replacement node.
     Full,
     /// Its Pods overflow to another NodePool, and the input doesn't say how much of its limits it uses.
@@ -54,7 +54,7 @@ pub enum NoPlaceholderReason {
 
 /// A choice for one NodePool, with the facts that its policy is written from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Chosen {
+pub(super) struct Chosen {
     pub choice: MethodChoice,
     pub why: Option<NoPlaceholderReason>,
     /// The needed and the highest acceptable `minRotationChances`. Only set for placeholders.
@@ -63,7 +63,7 @@ pub struct Chosen {
 
 /// Returns the methods and concurrencies to try for a NodePool, least disruptive first. `rule` is the NodePool under a
 /// default policy with the requested windows. `pools` are all NodePools, because another one might take its placeholder.
-pub fn settings_to_try(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
+pub(super) fn settings_to_try(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
     let Rule { pool: spec, policy, schedule, derivation, .. } = rule;
     let (pool, nodes) = (&*spec.pool, spec.size());
     // Any other setting would require loosening the disruption budget that keeps these nodes.
@@ -90,7 +90,7 @@ pub fn settings_to_try(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
 }
 
 /// Formats the distinct concurrency settings as policy fields, such as `maxSurge 1/3, atOnce 10%`.
-pub fn describe_concurrency(chosen: &[Chosen]) -> String {
+pub(super) fn describe_concurrency(chosen: &[Chosen]) -> String {
     let (mut surges, mut shares) = (Vec::new(), Vec::new());
     for pace in BTreeSet::from_iter(chosen.iter().map(|chosen| chosen.choice.concurrency)) {
         match pace {
@@ -103,7 +103,7 @@ pub fn describe_concurrency(chosen: &[Chosen]) -> String {
 }
 
 /// Returns how many nodes the NodePool's budgets for all reasons and hours allow at a time, but at least one.
-pub fn general_budget(pool: &NodePool, nodes: usize) -> usize {
+pub(super) fn general_budget(pool: &NodePool, nodes: usize) -> usize {
     budget::allowed(&budget::general_of_others(pool), nodes, Time::UNIX_EPOCH).max(1)
 }
 
@@ -123,7 +123,7 @@ fn why_no_placeholder(pool: &NodePool, nodes: usize, settings: &Settings, pools:
 }
 
 /// Returns the resources of the average node, or `None` if the NodePool's status has no usage.
-pub fn average_node(pool: &NodePool, nodes: usize) -> Option<Resources> {
+pub(super) fn average_node(pool: &NodePool, nodes: usize) -> Option<Resources> {
     let mut node = Resources::from_raw(&pool.status.resources).ok().filter(|used| !used.0.is_empty())?;
     let nodes = i128::try_from(nodes.max(1)).ok()?;
     node.0.values_mut().for_each(|used| used.0 /= nodes);
@@ -144,7 +144,7 @@ fn at_once_settings(pool: &NodePool, nodes: usize, needed: usize, why: NoPlaceho
 
 impl MethodChoice {
     /// Returns whether placeholders or Karpenter replace the nodes.
-    pub fn method(self) -> ReplacementMethod {
+    pub(super) fn method(self) -> ReplacementMethod {
         match self.concurrency {
             Concurrency::MaxSurge(_) => ReplacementMethod::Placeholder,
             Concurrency::AtOnce(_) => ReplacementMethod::Karpenter,
@@ -153,7 +153,7 @@ impl MethodChoice {
 
     /// Returns the name of the policy with these settings. The name of the policy that selects all NodePools omits
     /// `maxSurge`, so it stays the same when they grow.
-    pub fn policy_name(self, selects_all: bool) -> String {
+    pub(super) fn policy_name(self, selects_all: bool) -> String {
         match (self.drift, self.concurrency) {
             (Setting::None, _) => "built-in-pools".into(),
             (Setting::ReplaceDrifted, Concurrency::MaxSurge(slots)) if !selects_all => format!("by-placeholder-{slots}"),

@@ -20,14 +20,14 @@ use super::{
 use crate::cli::objects::envelope::is_subdomain;
 
 /// The label that `init` adds to NodePools which no existing label can select.
-pub const LABEL: &str = "rotation-policy";
+pub(super) const LABEL: &str = "rotation-policy";
 const READY_TIMEOUT: TimeDelta = TimeDelta::minutes(20);
 /// The maximum number of NodePools that a comment lists.
 const NAMED: usize = 10;
 
 /// The user's input to every generated policy.
 #[derive(Clone)]
-pub struct PolicyInput {
+pub(super) struct PolicyInput {
     pub windows: Vec<Value>,
     pub max_age: Option<TimeDelta>,
     /// The existing policies, by name.
@@ -35,7 +35,7 @@ pub struct PolicyInput {
 }
 
 /// A generated policy, with the NodePools that it is for.
-pub struct GeneratedPolicy {
+pub(super) struct GeneratedPolicy {
     pub name: String,
     pub pools: Vec<String>,
     pub yaml: String,
@@ -47,7 +47,7 @@ pub struct GeneratedPolicy {
 ///
 /// The least disruptive placeholder policy selects all NodePools, so it also covers future ones. If there is no such
 /// policy, the one with the most NodePools does.
-pub fn generate(pools: &[&NodePool], chosen: &[Chosen], input: &PolicyInput) -> Vec<GeneratedPolicy> {
+pub(super) fn generate(pools: &[&NodePool], chosen: &[Chosen], input: &PolicyInput) -> Vec<GeneratedPolicy> {
     // No selector can tell the built-in NodePools apart, so they share the fastest setting among them.
     let built_in = chosen.iter().map(|chosen| chosen.choice).filter(|choice| choice.drift == Setting::None).max();
     let mut groups: BTreeMap<MethodChoice, Vec<(&NodePool, &Chosen)>> = BTreeMap::new();

@@ -12,7 +12,7 @@ use serde_json::json;
 
 /// The non-default fields of an existing policy.
 #[derive(Default)]
-pub struct PreservedFields {
+pub(super) struct PreservedFields {
     pub max_age: Option<TimeDelta>,
     pub chances: Option<i64>,
     pub max_surge: Option<Nodes>,
@@ -27,7 +27,7 @@ pub struct PreservedFields {
 
 /// Returns the existing policy that a new one replaces: the one with the same name, or else the only one that applies
 /// to any of `pools`.
-pub fn replaced_policy<'a>(existing: &'a BTreeMap<String, Policy>, name: &str, pools: &[&NodePool]) -> Option<&'a Policy> {
+pub(super) fn replaced_policy<'a>(existing: &'a BTreeMap<String, Policy>, name: &str, pools: &[&NodePool]) -> Option<&'a Policy> {
     let mut governing = Vec::from_iter(pools.iter().flat_map(|pool| governing(existing, &pool.metadata.labels)));
     governing.dedup_by_key(|policy| &policy.name);
     existing.get(name).or(governing.first().copied().filter(|_| governing.len() == 1))
@@ -35,7 +35,7 @@ pub fn replaced_policy<'a>(existing: &'a BTreeMap<String, Policy>, name: &str, p
 
 impl PreservedFields {
     /// Collects the non-default fields of `settings` that are valid for `method`, the new policy's replacement method.
-    pub fn from_settings(settings: &Settings, method: ReplacementMethod) -> Self {
+    pub(super) fn from_settings(settings: &Settings, method: ReplacementMethod) -> Self {
         // All fields are listed, so that a new one doesn't compile until it is handled here.
         #[rustfmt::skip]
         let Settings {
@@ -88,7 +88,7 @@ fn blackout_yaml(Blackout { timezone, from, to, reason }: &Blackout) -> String {
 }
 
 /// Formats a duration as days (`21d`) if it is a whole number of them, and otherwise as hours, minutes and seconds.
-pub fn format_days(span: TimeDelta) -> String {
+pub(super) fn format_days(span: TimeDelta) -> String {
     let is_whole = !span.is_zero() && span == TimeDelta::days(span.num_days());
     if is_whole { format!("{}d", span.num_days()) } else { format_duration(span) }
 }

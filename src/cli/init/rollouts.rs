@@ -13,7 +13,7 @@ use crate::{
 /// The optional step of enabling rollouts, with the number of outages before and after.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RolloutComparison {
+pub(super) struct RolloutComparison {
     /// The namespaces that still need the opt-in label.
     pub namespaces: BTreeSet<String>,
     /// The number of outages without rollouts.
@@ -31,7 +31,7 @@ pub struct RolloutComparison {
 
 /// Runs another forecast with rollouts enabled, and returns the comparison. Returns `None` if rollouts would prevent no
 /// outage, or are already enabled.
-pub fn compare(
+pub(super) fn compare(
     EvaluatedCandidate { scenario, played, .. }: &EvaluatedCandidate,
     progress: SearchProgress<'_>,
 ) -> Option<RolloutComparison> {

@@ -44,7 +44,7 @@ struct CandidateCache<'a> {
 }
 
 /// Raises each NodePool's concurrency until that no longer helps, and returns the best policies with their forecast.
-pub fn find_best(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchProgress<'_>) -> Result<EvaluatedCandidate, String> {
+pub(super) fn find_best(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchProgress<'_>) -> Result<EvaluatedCandidate, String> {
     let mut cache = CandidateCache { fleet, input: policy_input, progress, evaluated: Vec::new() };
     let mut searches = initial_searches(fleet, policy_input)?;
     loop {
@@ -62,14 +62,14 @@ pub fn find_best(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchP
 }
 
 /// Returns the scenario of the candidate with which the search begins.
-pub fn first_scenario(fleet: &Scenario, policy_input: &PolicyInput) -> Result<Scenario, String> {
+pub(super) fn first_scenario(fleet: &Scenario, policy_input: &PolicyInput) -> Result<Scenario, String> {
     let chosen = Vec::from_iter(initial_searches(fleet, policy_input)?.iter().map(|search| search.current));
     Ok(prepare(fleet, &chosen, policy_input)?.scenario)
 }
 
 /// Returns whether the forecast keeps every node safe under the recommended concurrency settings or the fastest ones.
 /// It evaluates at most two candidates.
-pub fn is_any_safe(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchProgress<'_>) -> Result<bool, String> {
+pub(super) fn is_any_safe(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchProgress<'_>) -> Result<bool, String> {
     let mut cache = CandidateCache { fleet, input: policy_input, progress, evaluated: Vec::new() };
     let mut searches = initial_searches(fleet, policy_input)?;
     let scores = cache.scores(searches.iter().map(|search| search.current).collect())?;

@@ -18,10 +18,10 @@ use crate::cli::simulate::{
 };
 
 /// The file name that the printed commands use for the policies.
-pub const POLICY_FILE: &str = "policies.yaml";
+pub(super) const POLICY_FILE: &str = "policies.yaml";
 
 /// Returns all next steps. If better windows were found, the only step is to run `init` again with them.
-pub fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<NextStep> {
+pub(super) fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<NextStep> {
     let forecast = &answer.forecast;
     if forecast.has_left_out_all_nodes() {
         return advice::steps(forecast, command);

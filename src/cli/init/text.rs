@@ -15,7 +15,7 @@ const NAMED: usize = 3;
 /// Joins the policies into one YAML file, with a warning on top if they aren't safe.
 ///
 /// An administrator applies this file, so it must contain no unvalidated text from the cluster.
-pub fn manifest(answer: &InitResult) -> String {
+pub(super) fn manifest(answer: &InitResult) -> String {
     let warning = if answer.forecast.has_left_out_all_nodes() {
         "# NOT SAFE: the forecast left out all nodes, so it proves nothing about these policies.\n"
     } else if !answer.is_safe {
@@ -27,7 +27,7 @@ pub fn manifest(answer: &InitResult) -> String {
 }
 
 /// Builds the forecast report with `init`'s own steps, warnings and assumptions.
-pub fn report<'a>(answer: &'a InitResult, command: &CommandLine) -> ForecastReport<'a> {
+pub(super) fn report<'a>(answer: &'a InitResult, command: &CommandLine) -> ForecastReport<'a> {
     let parts = Parts {
         with_rollouts: answer.rollouts.as_ref().map(|rollouts| &rollouts.forecast),
         steps: steps::next_steps(answer, command),

@@ -9,7 +9,7 @@ use super::choice::general_budget;
 use crate::world::scenario::Rule;
 
 /// Returns sentences about the safeguards and disruption budgets that the policy bypasses, or `None` if there are none.
-pub fn describe(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
+pub(super) fn describe(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
     let (settings, nodes) = (&(*policy)?.settings, spec.size());
     let (at_a_time, budget) = (settings.max_surge.count_in(nodes).min(nodes), general_budget(&spec.pool, nodes));
     let above_budget = format!(

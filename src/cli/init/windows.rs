@@ -11,7 +11,7 @@ use crate::{cli::simulate::whatif, world::scenario::Scenario};
 const HOURS: [i64; 3] = [6, 8, 12];
 
 /// Returns the longer or more frequent windows with the least open time under which the fleet is safe, if any.
-pub fn find_safe_windows(fleet: &Scenario, input: &PolicyInput, progress: SearchProgress<'_>) -> Option<Vec<Value>> {
+pub(super) fn find_safe_windows(fleet: &Scenario, input: &PolicyInput, progress: SearchProgress<'_>) -> Option<Vec<Value>> {
     let given = whatif::policy_with_windows(input.windows.clone()).ok()?.settings.windows;
     let mut candidates = alternatives(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(to_json)));
     candidates.find(|windows| {
@@ -22,7 +22,7 @@ pub fn find_safe_windows(fleet: &Scenario, input: &PolicyInput, progress: Search
 }
 
 /// Formats an entry of `maintenanceWindows` as a value of `--window`.
-pub fn format_as_flag(window: &Value) -> String {
+pub(super) fn format_as_flag(window: &Value) -> String {
     let [start, end, zone] = ["start", "end", "timezone"].map(|field| window[field].as_str().unwrap_or_default());
     let days = Vec::from_iter(window["days"].as_array().into_iter().flatten().filter_map(Value::as_str)).join(",");
     format!("{} {start}-{end} {zone}", days.replace(whatif::DAILY, "daily"))

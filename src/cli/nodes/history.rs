@@ -13,7 +13,7 @@ use crate::cli::{
 /// The CSV columns, which are fields of the JSON output.
 const COLUMNS: [&str; 9] = ["node", "claim", "pool", "at", "drainObserved", "reason", "method", "replacement", "outcome"];
 
-pub struct HistoryList {
+pub(super) struct HistoryList {
     nodes: Vec<ReplacedNode>,
     /// The time from which the history of every NodePool is complete.
     since: Option<Time>,
@@ -21,7 +21,7 @@ pub struct HistoryList {
 }
 
 impl HistoryList {
-    pub fn new(view: &View, nodes: Vec<ReplacedNode>, now: Time) -> Self {
+    pub(super) fn new(view: &View, nodes: Vec<ReplacedNode>, now: Time) -> Self {
         let start = replaced::start_of_histories(view);
         let calendar = Calendar::for_pool(view, start.map_or("", |(_, pool)| pool), now.trunc_subsecs(0));
         Self { nodes, since: start.map(|(since, _)| since), calendar }

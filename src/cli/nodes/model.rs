@@ -24,7 +24,7 @@ use crate::{
 };
 
 #[derive(Serialize)]
-pub struct NodeList {
+pub(super) struct NodeList {
     pub now: Time,
     /// The existing nodes, in the order in which they will be replaced or expire.
     pub nodes: Vec<NodeRow>,
@@ -45,7 +45,7 @@ pub struct NodeList {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct NodeRow {
+pub(super) struct NodeRow {
     pub node: Option<String>,
     pub claim: String,
     pub pool: Option<String>,

@@ -14,7 +14,7 @@ use crate::cli::calendar::Calendar;
 /// A node that is gone, in the shape of the JSON output. [`NodeEntry`] describes the fields.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ReplacedNode {
+pub(super) struct ReplacedNode {
     pub node: Option<String>,
     pub claim: String,
     pub pool: String,
@@ -27,17 +27,18 @@ pub struct ReplacedNode {
 }
 
 /// The caveat for an answer from the history.
-pub const NOT_RECORDED: &str = "Consolidation, spot interruptions, manual deletions and drift that no policy handles aren't recorded";
+pub(super) const NOT_RECORDED: &str =
+    "Consolidation, spot interruptions, manual deletions and drift that no policy handles aren't recorded";
 /// The most names that are suggested for an unknown one.
 const SUGGESTED: usize = 3;
 
 /// Returns the nodes that are gone and had this Node or NodeClaim name, the latest first. EC2 reuses the names of Nodes.
-pub fn find(view: &View, name: &str) -> Vec<ReplacedNode> {
+pub(super) fn find(view: &View, name: &str) -> Vec<ReplacedNode> {
     of_pools(view, |_| true).into_iter().filter(|node| node.claim == name || node.node.as_deref() == Some(name)).collect()
 }
 
 /// Returns the nodes that are gone from the selected NodePools, the latest first.
-pub fn of_pools(view: &View, is_selected: impl Fn(&str) -> bool) -> Vec<ReplacedNode> {
+pub(super) fn of_pools(view: &View, is_selected: impl Fn(&str) -> bool) -> Vec<ReplacedNode> {
     let mut found = Vec::new();
     for (pool, history) in histories(view).filter(|(pool, _)| is_selected(pool)) {
         let gone = history.nodes.into_iter().filter(|entry| !view.claims.contains_key(&entry.claim));
@@ -48,12 +49,12 @@ pub fn of_pools(view: &View, is_selected: impl Fn(&str) -> bool) -> Vec<Replaced
 }
 
 /// Returns the latest time at which a NodePool's history of nodes begins, with that NodePool.
-pub fn start_of_histories(view: &View) -> Option<(Time, &str)> {
+pub(super) fn start_of_histories(view: &View) -> Option<(Time, &str)> {
     histories(view).filter_map(|(pool, history)| Some((history.nodes_since?, pool))).max()
 }
 
 /// Returns the error for a name that is neither in the cluster nor in a history. It says how far the histories reach back.
-pub fn not_found(view: &View, name: &str, now: Time) -> String {
+pub(super) fn not_found(view: &View, name: &str, now: Time) -> String {
     let similar = similar_names(view, name).join(", ");
     let similar = if similar.is_empty() { similar } else { format!(" (similar names: {similar})") };
     let missing = format!("there is no NodePool, NodeClaim or Karpenter node named {name}{similar}");
@@ -96,7 +97,7 @@ impl ReplacedNode {
     }
 
     /// Returns the sentences that say when, why and by which node it was replaced.
-    pub fn describe(&self, calendar: Calendar) -> String {
+    pub(super) fn describe(&self, calendar: Calendar) -> String {
         let Self { claim, pool, .. } = self;
         let name = match &self.node {
             Some(node) => format!("Node {node} (NodeClaim {claim}, NodePool {pool})"),

@@ -39,7 +39,7 @@ const COLUMNS: [&str; 15] = [
 const IMAGE: usize = 21;
 
 /// Renders the table of nodes, below a summary. `wide` adds each NodeClaim and its expiration time.
-pub fn table(nodes: &NodeList, wide: bool, screen: Screen) -> String {
+pub(super) fn table(nodes: &NodeList, wide: bool, screen: Screen) -> String {
     let calendar = nodes.calendar;
     let row = |row: &NodeRow| {
         let mut cells = vec![
@@ -108,12 +108,12 @@ fn summary_lines(nodes: &NodeList) -> Vec<Styled> {
 }
 
 /// Renders one CSV record for each node, after a header row if `headers` is set.
-pub fn csv(nodes: &NodeList, headers: bool) -> String {
+pub(super) fn csv(nodes: &NodeList, headers: bool) -> String {
     csv_of(&nodes.nodes, COLUMNS, headers)
 }
 
 /// Renders these fields of each row as a CSV record.
-pub fn csv_of<const N: usize>(rows: &[impl Serialize], columns: [&str; N], headers: bool) -> String {
+pub(super) fn csv_of<const N: usize>(rows: &[impl Serialize], columns: [&str; N], headers: bool) -> String {
     let rows = rows.iter().map(|row| {
         let row = json!(row);
         columns.map(|column| cell(&row[column]))

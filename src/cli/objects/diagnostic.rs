@@ -9,34 +9,34 @@ use super::tree::{ParsedValue, Position};
 
 /// A Kubernetes object from a file, with the position of each field.
 #[derive(Debug, Clone)]
-pub struct FileObject {
+pub(crate) struct FileObject {
     /// The path as given on the command line, or `-` for standard input.
     pub file: String,
     pub(super) node: ParsedValue,
 }
 
 impl FileObject {
-    pub fn kind(&self) -> &str {
+    pub(crate) fn kind(&self) -> &str {
         self.node.text(&["kind"]).unwrap_or_default()
     }
 
     /// Returns the API group, which is empty for the core group.
-    pub fn group(&self) -> &str {
+    pub(crate) fn group(&self) -> &str {
         self.node.text(&["apiVersion"]).and_then(|version| version.split_once('/')).map_or("", |(group, _)| group)
     }
 
-    pub fn name(&self) -> Option<&str> {
+    pub(crate) fn name(&self) -> Option<&str> {
         self.node.text(&["metadata", "name"])
     }
 
     /// Returns whether the object comes from `kubectl get` without `--show-managed-fields`.
-    pub fn is_stored_without_managers(&self) -> bool {
+    pub(crate) fn is_stored_without_managers(&self) -> bool {
         let metadata = &self.node.json()["metadata"];
         metadata["resourceVersion"].is_string() && metadata["managedFields"].is_null()
     }
 
     /// Returns the position of the field at `path`, or of its nearest parent if it is missing.
-    pub fn position_of(&self, path: &str) -> Position {
+    pub(crate) fn position_of(&self, path: &str) -> Position {
         self.node.locate(path)
     }
 }
@@ -50,7 +50,7 @@ impl fmt::Display for FileObject {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Severity {
+pub(crate) enum Severity {
     /// The API server would reject it, or no rotation would start. `check` fails.
     Error,
     /// It works, but perhaps not as intended.
@@ -61,7 +61,7 @@ pub enum Severity {
 /// A problem at a position in a file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Diagnostic {
+pub(crate) struct Diagnostic {
     /// The path as given on the command line, or `-` for standard input.
     pub file: String,
     /// Lines and columns count from 1.
@@ -79,17 +79,17 @@ pub struct Diagnostic {
 
 impl Diagnostic {
     /// Formats the position as `FILE:LINE:COLUMN`.
-    pub fn location(&self) -> String {
+    pub(crate) fn location(&self) -> String {
         format!("{}:{}:{}", one_line(&self.file), self.line, self.column)
     }
 
     /// Joins the object, the field's path and the message with colons.
-    pub fn sentence(&self) -> String {
+    pub(crate) fn sentence(&self) -> String {
         with_colons(&[&self.object, &self.path, &self.message])
     }
 
     /// Returns an error at a position in a file that concerns no particular object.
-    pub fn file_error(code: &'static str, file: &str, at: Position, message: &str) -> Self {
+    pub(crate) fn file_error(code: &'static str, file: &str, at: Position, message: &str) -> Self {
         Self {
             file: file.into(),
             line: at.line,
@@ -103,12 +103,12 @@ impl Diagnostic {
     }
 
     /// Returns a diagnostic that points at the field `path` of an object.
-    pub fn new(severity: Severity, code: &'static str, object: &FileObject, path: &str, message: &str) -> Self {
+    pub(crate) fn new(severity: Severity, code: &'static str, object: &FileObject, path: &str, message: &str) -> Self {
         Self { severity, ..Self::error(code, object, path, message) }
     }
 
     /// Returns an error that points at the field `path` of an object.
-    pub fn error(code: &'static str, object: &FileObject, path: &str, message: &str) -> Self {
+    pub(crate) fn error(code: &'static str, object: &FileObject, path: &str, message: &str) -> Self {
         let name = one_line(&object.to_string()).into_owned();
         Self { object: name, path: one_line(path).into_owned(), ..Self::file_error(code, &object.file, object.position_of(path), message) }
     }

@@ -6,16 +6,17 @@ use noderotation_core::policy::{
 };
 use serde_json::Value;
 
-pub const KIND: &str = "RotationPolicy";
+pub(crate) const KIND: &str = "RotationPolicy";
 /// How a variable of Flux or `envsubst` begins.
-pub const VARIABLE: &str = "${";
+pub(crate) const VARIABLE: &str = "${";
 
 /// Defines a field type from its parser and error message, for fields outside the RotationPolicy schema.
-pub const fn kind<T>(message: &'static str, read: fn(&Value) -> Option<T>) -> Kind<T> {
+pub(crate) const fn kind<T>(message: &'static str, read: fn(&Value) -> Option<T>) -> Kind<T> {
     Kind { schema: "", message, read, rule: None }
 }
 
-pub const API_VERSION: Kind<()> = kind("must be noderotation.io/v1alpha1", |value| (value == "noderotation.io/v1alpha1").then_some(()));
+pub(crate) const API_VERSION: Kind<()> =
+    kind("must be noderotation.io/v1alpha1", |value| (value == "noderotation.io/v1alpha1").then_some(()));
 const NAME: Kind<String> =
     kind("must be a name of lowercase letters, digits, '-' and '.' that starts and ends with a letter or digit", |value| {
         string_if(value, is_subdomain)
@@ -27,15 +28,15 @@ const KEY: Kind<String> = kind("must be a key such as team or example.com/team",
 });
 const LABEL_KEY: Kind<String> = Kind { read: |value| variable(value).or_else(|| (KEY.read)(value)), ..KEY };
 /// A label value. The API server reads null as an empty string.
-pub const LABEL: Kind<String> = kind("must be a quoted label value of at most 63 characters", |value| {
+pub(crate) const LABEL: Kind<String> = kind("must be a quoted label value of at most 63 characters", |value| {
     let text = if value.is_null() { "" } else { value.as_str()? };
     (text.is_empty() || is_label_key(text) && !text.contains('/')).then(|| text.to_owned()).or_else(|| variable(value))
 });
-pub const ANNOTATION: Kind<String> =
+pub(crate) const ANNOTATION: Kind<String> =
     kind("must be a quoted string", |value| if value.is_null() { Some(String::new()) } else { value.as_str().map(str::to_owned) });
 
 /// Validates an object's `apiVersion` and `metadata`, lets `spec` validate the rest, and returns all problems.
-pub fn problems(object: &Value, version: &Kind<()>, spec: fn(&mut Reader<'_>)) -> Vec<Problem> {
+pub(crate) fn problems(object: &Value, version: &Kind<()>, spec: fn(&mut Reader<'_>)) -> Vec<Problem> {
     let mut problems = Vec::new();
     Reader::read(object, "", &mut problems, |object| {
         object.require(&["apiVersion", "metadata"]);
@@ -57,7 +58,7 @@ pub fn problems(object: &Value, version: &Kind<()>, spec: fn(&mut Reader<'_>)) -
 }
 
 /// Returns whether `text` is a DNS subdomain (RFC 1123), as object names must be.
-pub fn is_subdomain(text: &str) -> bool {
+pub(crate) fn is_subdomain(text: &str) -> bool {
     let is_edge = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
     let is_part =
         |part: &str| part.starts_with(is_edge) && part.ends_with(is_edge) && part.chars().all(|inner| is_edge(inner) || inner == '-');
@@ -65,11 +66,11 @@ pub fn is_subdomain(text: &str) -> bool {
 }
 
 /// Returns the value if it is a string with a variable, such as `${cluster_name}`.
-pub fn variable(value: &Value) -> Option<String> {
+pub(crate) fn variable(value: &Value) -> Option<String> {
     string_if(value, |text| text.contains(VARIABLE))
 }
 
 /// Returns the value if it is a string that passes the given check.
-pub fn string_if(value: &Value, is_right: fn(&str) -> bool) -> Option<String> {
+pub(crate) fn string_if(value: &Value, is_right: fn(&str) -> bool) -> Option<String> {
     value.as_str().filter(|text| is_right(text)).map(str::to_owned)
 }

@@ -26,7 +26,7 @@ struct Skipped {
 }
 
 /// Adds the objects of these files and directories to `input`. Fails if a file can't be read, and can't be skipped.
-pub fn add_all(input: &mut Input, arguments: &[PathBuf]) -> Result<(), String> {
+pub(super) fn add_all(input: &mut Input, arguments: &[PathBuf]) -> Result<(), String> {
     let mut skipped = Skipped::default();
     let files = paths::all_files(arguments)?;
     let patches = kustomization::patch_files(files.iter().map(|(path, _)| path.as_path()));

@@ -19,12 +19,12 @@ use super::{
 
 /// Returns whether these first bytes of a file are valid JSON so far. A brace isn't enough, because YAML can start with
 /// one.
-pub fn looks_like_json(head: &[u8]) -> bool {
+pub(super) fn looks_like_json(head: &[u8]) -> bool {
     IgnoredAny::deserialize(&mut serde_json::Deserializer::from_slice(head)).err().is_none_or(|error| error.is_eof())
 }
 
 /// Feeds consecutive JSON objects and arrays to `builder`, and returns the position at which something else starts.
-pub fn read(text: &mut impl BufRead, builder: &mut TreeBuilder<'_>) -> Result<Position, ParseError> {
+pub(super) fn read(text: &mut impl BufRead, builder: &mut TreeBuilder<'_>) -> Result<Position, ParseError> {
     let token = Cell::new(Position::START);
     let mut cursor = Cursor { text, next: Position::START, token: &token, inside: Inside::Space };
     let mut tokens = Tokens { builder, token: &token, stop: None };

@@ -17,7 +17,7 @@ use super::{
     signs::Reach,
 };
 
-pub const NOT_APPLIED: &str = "PatchesNotApplied";
+pub(crate) const NOT_APPLIED: &str = "PatchesNotApplied";
 
 /// The fields that can change the spec of an object.
 const PATCHES: [&str; 5] = ["patches", "patchesStrategicMerge", "patchesJson6902", "replacements", "transformers"];
@@ -25,7 +25,7 @@ const FLUX_GROUP: &str = "kustomize.toolkit.fluxcd.io";
 const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 
 /// Whether kustomize or Flux builds this object. For kustomize, it needs neither `apiVersion` nor `kind`.
-pub fn is_kustomization(object: &FileObject) -> bool {
+pub(crate) fn is_kustomization(object: &FileObject) -> bool {
     match object.group() {
         "" => FILE_NAMES.iter().any(|name| Path::new(&object.file).ends_with(name)),
         group => group == "kustomize.config.k8s.io" || group == FLUX_GROUP,
@@ -33,7 +33,7 @@ pub fn is_kustomization(object: &FileObject) -> bool {
 }
 
 /// Returns the identities of the files that the Kustomizations among these files name as a patch, and none as a resource.
-pub fn patch_files<'a>(files: impl Iterator<Item = &'a Path>) -> BTreeSet<PathBuf> {
+pub(crate) fn patch_files<'a>(files: impl Iterator<Item = &'a Path>) -> BTreeSet<PathBuf> {
     let (mut patches, mut resources) = (BTreeSet::new(), BTreeSet::new());
     for file in files.filter(|file| FILE_NAMES.iter().any(|name| file.ends_with(name))) {
         let mut value = Value::Null;
@@ -55,7 +55,7 @@ pub fn patch_files<'a>(files: impl Iterator<Item = &'a Path>) -> BTreeSet<PathBu
 
 /// Returns what the patches of a Kustomization or Component may reach, and a warning with the command that builds it.
 /// Returns `None` if it has no patches.
-pub fn warning(object: &FileObject) -> Option<(Reach, Diagnostic)> {
+pub(crate) fn warning(object: &FileObject) -> Option<(Reach, Diagnostic)> {
     let value = object.node.json();
     let (fields, prefix, build) = match (object.group(), object.kind()) {
         (FLUX_GROUP, _) => (&value["spec"], "spec.", flux_command(object, &value)),

@@ -74,7 +74,7 @@ const KNOWN_FIELDS: [(&str, &[&str]); 8] = [
 
 /// Returns the invalid and unknown fields of a NodePool, except those that [`lifetime_problems`] validates.
 /// `nodeClassRef` and `requirements` may be omitted, because no result then depends on them.
-pub fn problems(pool: &Value) -> Vec<Problem> {
+pub(super) fn problems(pool: &Value) -> Vec<Problem> {
     envelope::problems(pool, &VERSION, |pool| {
         pool.require(&["spec"]);
         pool.object("spec", "", |spec| {
@@ -169,7 +169,7 @@ fn check_requirement(fields: &mut Reader<'_>) -> Option<()> {
 ///
 /// The tool that applies a manifest owns the budgets in it. It is reported as a server-side apply, unless the object
 /// comes from `kubectl get`, which also prints the API server's default budget.
-pub fn budget_managers(pool: &Value) -> Vec<(String, bool)> {
+pub(super) fn budget_managers(pool: &Value) -> Vec<(String, bool)> {
     let is_stored = pool["metadata"]["uid"].is_string();
     let has_budgets = pool["spec"]["disruption"]["budgets"].is_array();
     Vec::from_iter(has_budgets.then(|| ("the NodePool's manifest".to_owned(), !is_stored)))
@@ -182,7 +182,7 @@ fn parse_karpenter_duration(text: &str) -> Option<TimeDelta> {
 
 /// Returns the problems with `expireAfter` and `terminationGracePeriod` in a NodeClaim spec or NodePool template. Every
 /// result depends on these two.
-pub fn lifetime_problems(spec: &Value, path: &str) -> Vec<Problem> {
+pub(super) fn lifetime_problems(spec: &Value, path: &str) -> Vec<Problem> {
     let fields = [("expireAfter", "Never, or a duration such as 336h"), ("terminationGracePeriod", "a duration such as 1h")];
     let problem = |(field, form): (&str, &str)| {
         let value = spec.get(field)?;
@@ -201,7 +201,7 @@ pub fn lifetime_problems(spec: &Value, path: &str) -> Vec<Problem> {
 }
 
 /// Returns the path of the known field that an unknown one is probably a misspelled or misplaced form of.
-pub fn intended_field(path: &str) -> Option<String> {
+pub(super) fn intended_field(path: &str) -> Option<String> {
     let name = match path.rsplit('.').next()? {
         "ttlSecondsUntilExpired" => "expireafter".into(),
         name => name.to_lowercase().replace("seconds", ""),

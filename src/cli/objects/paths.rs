@@ -21,7 +21,7 @@ const TEMPLATE_EXTENSIONS: [&str; 14] =
 
 /// How a file was found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Origin {
+pub(super) enum Origin {
     /// It is an argument, or standard input.
     Named,
     /// It is a YAML or JSON file in a directory.
@@ -31,12 +31,12 @@ pub enum Origin {
 }
 
 /// Returns what is the same for all paths of one file.
-pub fn identity(path: &Path) -> PathBuf {
+pub(super) fn identity(path: &Path) -> PathBuf {
     fs::canonicalize(path).unwrap_or_else(|_| path.into())
 }
 
 /// Returns each file once, in the order of the arguments. A directory's files are sorted by path.
-pub fn all_files(arguments: &[PathBuf]) -> Result<Vec<(PathBuf, Origin)>, String> {
+pub(super) fn all_files(arguments: &[PathBuf]) -> Result<Vec<(PathBuf, Origin)>, String> {
     let named = BTreeSet::from_iter(arguments.iter().map(|path| identity(path)));
     let mut all = Vec::new();
     let mut seen = BTreeSet::new();
@@ -55,7 +55,7 @@ pub fn all_files(arguments: &[PathBuf]) -> Result<Vec<(PathBuf, Origin)>, String
 }
 
 /// Calls `read` with the name and the contents of a file.
-pub fn open_with(path: &Path, origin: Origin, read: impl FnOnce(&str, FileContents<'_>) -> io::Result<()>) -> Result<(), String> {
+pub(super) fn open_with(path: &Path, origin: Origin, read: impl FnOnce(&str, FileContents<'_>) -> io::Result<()>) -> Result<(), String> {
     let failed = |error| format!("reading {}: {}", display_name(path), describe_io_error(&error));
     let text = open(path).map_err(failed)?;
     if origin == Origin::Named
@@ -67,7 +67,7 @@ pub fn open_with(path: &Path, origin: Origin, read: impl FnOnce(&str, FileConten
 }
 
 /// Joins file names with commas, for a message.
-pub fn names(paths: &[PathBuf]) -> String {
+pub(crate) fn names(paths: &[PathBuf]) -> String {
     paths.iter().map(|path| display_name(path)).collect::<Vec<_>>().join(", ")
 }
 

@@ -6,7 +6,7 @@ use crate::CRD;
 
 /// Returns the path of the field that the one at `path` is probably a misspelled or misplaced form of. A field of the
 /// same object is preferred.
-pub fn intended_field(path: &str) -> Option<String> {
+pub(super) fn intended_field(path: &str) -> Option<String> {
     let crd: Value = serde_saphyr::from_str(CRD).ok()?;
     let mut known = Vec::new();
     add_fields(&crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"], "spec", &mut known);

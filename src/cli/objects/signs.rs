@@ -11,7 +11,7 @@ const POOL_VERSIONS: [&str; 2] = ["karpenter.sh/v1", "karpenter.sh/v1beta1"];
 
 /// The most important objects that a file or a patch may affect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reach {
+pub(crate) enum Reach {
     /// No result depends on them.
     Unrelated,
     /// They only matter to a forecast that has Pods.
@@ -20,7 +20,7 @@ pub enum Reach {
 }
 
 impl Reach {
-    pub fn of_kind(kind: &str) -> Self {
+    pub(crate) fn of_kind(kind: &str) -> Self {
         match kind.trim_end_matches("List") {
             "NodePool" | envelope::KIND => Self::PoolsOrPolicies,
             "PodDisruptionBudget" => Self::Pdbs,
@@ -30,7 +30,7 @@ impl Reach {
 }
 
 /// Returns the text of a file, or `None` if it is too large or can't be read.
-pub fn read(path: &Path) -> Option<String> {
+pub(super) fn read(path: &Path) -> Option<String> {
     let metadata = fs::metadata(path).ok()?;
     if !metadata.is_file() || metadata.len() > MAX_BYTES {
         return None;
@@ -41,7 +41,7 @@ pub fn read(path: &Path) -> Option<String> {
 }
 
 /// Returns the most important objects whose kind or API version the text has, or `None` if it has no kind at all.
-pub fn reach(text: &str) -> Option<Reach> {
+pub(super) fn reach(text: &str) -> Option<Reach> {
     if words(text).any(|word| POOL_VERSIONS.contains(&word)) || values(text, "apiVersion").any(|word| word.starts_with("noderotation.io/"))
     {
         return Some(Reach::PoolsOrPolicies);
@@ -50,12 +50,12 @@ pub fn reach(text: &str) -> Option<Reach> {
 }
 
 /// Whether the text has both the API version and the kind of a NodePool.
-pub fn defines_pool(text: &str) -> bool {
+pub(super) fn defines_pool(text: &str) -> bool {
     words(text).any(|word| POOL_VERSIONS.contains(&word)) && values(text, "kind").any(|kind| kind == "NodePool")
 }
 
 /// Whether the text has a value that only the API server sets. The schema of a CRD has these keys without such values.
-pub fn is_dump(text: &str) -> bool {
+pub(super) fn is_dump(text: &str) -> bool {
     let mut values = values(text, "resourceVersion").chain(values(text, "creationTimestamp"));
     values.any(|value| value.starts_with(|first: char| first.is_ascii_digit()))
 }

@@ -14,25 +14,25 @@ use super::{
 };
 
 /// The size limits of one file. Kubernetes supports up to 150,000 Pods, and objects of up to 3 MiB.
-pub const MAX_BYTES: u64 = 4 << 30;
+pub(super) const MAX_BYTES: u64 = 4 << 30;
 const MAX_OBJECTS: usize = 500_000;
 const MAX_OBJECT_BYTES: u64 = 64 << 20;
 /// The number of bytes that are inspected to tell JSON from YAML.
 const HEAD: u64 = 1 << 20;
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark as PowerShell's `>` writes it.
-pub fn decoded(bytes: impl Read) -> impl Read {
+pub(super) fn decoded(bytes: impl Read) -> impl Read {
     DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(bytes)
 }
 
 /// The decoded contents of a file, whose beginning is buffered.
-pub struct FileContents<'a> {
+pub(crate) struct FileContents<'a> {
     head: Vec<u8>,
     rest: Box<dyn Read + 'a>,
 }
 
 impl<'a> FileContents<'a> {
-    pub fn new(bytes: impl Read + 'a) -> io::Result<Self> {
+    pub(crate) fn new(bytes: impl Read + 'a) -> io::Result<Self> {
         let mut rest = Box::new(decoded(bytes));
         let mut head = Vec::new();
         rest.by_ref().take(HEAD).read_to_end(&mut head)?;
@@ -40,12 +40,12 @@ impl<'a> FileContents<'a> {
     }
 
     /// Returns the file's first whitespace-separated word, or `None` if its beginning is blank.
-    pub fn first_word(&self) -> Option<&[u8]> {
+    pub(crate) fn first_word(&self) -> Option<&[u8]> {
         self.head.split(u8::is_ascii_whitespace).find(|word| !word.is_empty())
     }
 
     /// Parses the contents as JSON or YAML and calls `take` for each object, up to the first error.
-    pub fn for_each_object(self, take: &mut dyn FnMut(ParsedValue)) -> Result<(), ParseError> {
+    pub(crate) fn for_each_object(self, take: &mut dyn FnMut(ParsedValue)) -> Result<(), ParseError> {
         let (of_object, mut count) = (Cell::new(0), 0);
         let mut take = |node| {
             take(node);
@@ -61,7 +61,7 @@ impl<'a> FileContents<'a> {
 }
 
 /// Returns the error for a file that exceeds the limit on bytes or objects.
-pub fn too_large() -> io::Error {
+pub(super) fn too_large() -> io::Error {
     io::Error::other(format!("it has more than {} GiB or {MAX_OBJECTS} objects: omit the Pods, or use --from-cluster", MAX_BYTES >> 30))
 }
 

@@ -19,23 +19,23 @@ const ALIAS_ALLOWANCE: usize = 16 << 20;
 
 /// A position in a file. Lines and columns count from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Position {
+pub(crate) struct Position {
     pub line: usize,
     pub column: usize,
 }
 
 impl Position {
-    pub const START: Self = Self { line: 1, column: 1 };
+    pub(crate) const START: Self = Self { line: 1, column: 1 };
 
     /// Returns a syntax error at this position.
-    pub fn syntax_error(self, why: impl Into<String>) -> ParseError {
+    pub(crate) fn syntax_error(self, why: impl Into<String>) -> ParseError {
         ParseError::Syntax(self, why.into())
     }
 }
 
 /// An error that stops the parsing of a file.
 #[derive(Debug)]
-pub enum ParseError {
+pub(crate) enum ParseError {
     /// A syntax error at this position.
     Syntax(Position, String),
     Unreadable(io::Error),
@@ -43,13 +43,13 @@ pub enum ParseError {
 
 /// A parsed value, with the position of its first character.
 #[derive(Debug, Clone)]
-pub struct ParsedValue {
+pub(crate) struct ParsedValue {
     pub at: Position,
     pub content: Content,
 }
 
 #[derive(Debug, Clone)]
-pub enum Content {
+pub(crate) enum Content {
     /// A string, number, boolean or null.
     Scalar(Value),
     List(Vec<ParsedValue>),
@@ -70,7 +70,7 @@ struct OpenCollection {
 }
 
 /// Assembles parser tokens into values, within limits on depth, memory and alias expansion.
-pub struct TreeBuilder<'a> {
+pub(super) struct TreeBuilder<'a> {
     take: &'a mut dyn FnMut(ParsedValue) -> Result<(), ParseError>,
     open: Vec<OpenCollection>,
     /// Anchored values and their sizes, by anchor number. 0 means no anchor.
@@ -85,25 +85,25 @@ pub struct TreeBuilder<'a> {
 
 impl<'a> TreeBuilder<'a> {
     /// Returns a builder that calls `take` for each item of a top-level list, and for each document without its items.
-    pub fn new(take: &'a mut dyn FnMut(ParsedValue) -> Result<(), ParseError>) -> Self {
+    pub(super) fn new(take: &'a mut dyn FnMut(ParsedValue) -> Result<(), ParseError>) -> Self {
         Self { take, open: Vec::new(), anchors: BTreeMap::new(), held: 0, anchored: 0, credit: ALIAS_ALLOWANCE }
     }
 
     /// Returns whether the next value is `metadata.managedFields`, which can be skipped. It is often half of an object,
     /// and is not read from files.
-    pub fn may_skip(&self) -> bool {
+    pub(super) fn may_skip(&self) -> bool {
         matches!(&self.open[..], [.., outer, inner] if inner.is_at("managedFields") && outer.is_at("metadata"))
     }
 
     /// Adds a scalar as the next key or value. `anchor` is the number of its YAML anchor, or 0 for none.
-    pub fn scalar(&mut self, at: Position, value: Value, anchor: usize) -> Result<(), ParseError> {
+    pub(super) fn scalar(&mut self, at: Position, value: Value, anchor: usize) -> Result<(), ParseError> {
         let held_before = self.reserve(at, size_of::<ParsedValue>() + value.as_str().map_or(0, str::len))?;
         self.credit = self.credit.saturating_add(100 * (self.held - held_before));
         self.add_complete(ParsedValue { at, content: Content::Scalar(value) }, anchor, held_before)
     }
 
     /// Starts a nested object or list. `anchor` is the number of its YAML anchor, or 0 for none.
-    pub fn begin(&mut self, at: Position, content: Content, anchor: usize) -> Result<(), ParseError> {
+    pub(super) fn begin(&mut self, at: Position, content: Content, anchor: usize) -> Result<(), ParseError> {
         self.check_depth(at, 1)?;
         let held_before = self.reserve(at, size_of::<ParsedValue>())?;
         self.open.push(OpenCollection { node: ParsedValue { at, content }, key: None, anchor, held_before });
@@ -111,7 +111,7 @@ impl<'a> TreeBuilder<'a> {
     }
 
     /// Closes the innermost object or list. For an object, it rejects duplicate keys and expands merge keys.
-    pub fn end(&mut self) -> Result<(), ParseError> {
+    pub(super) fn end(&mut self) -> Result<(), ParseError> {
         let Some(OpenCollection { mut node, anchor, held_before, .. }) = self.open.pop() else { return Ok(()) };
         if let Content::Object(fields) = &mut node.content {
             reject_duplicate_keys(fields, self.open.is_empty())?;
@@ -122,7 +122,7 @@ impl<'a> TreeBuilder<'a> {
 
     /// Resolves a YAML alias by adding a copy of the anchored value. Fails if the alias is recursive or exceeds a
     /// limit.
-    pub fn alias(&mut self, at: Position, anchor: usize) -> Result<(), ParseError> {
+    pub(super) fn alias(&mut self, at: Position, anchor: usize) -> Result<(), ParseError> {
         let (node, size) =
             self.anchors.get(&anchor).ok_or_else(|| at.syntax_error("recursive alias: it is used inside the value that it refers to"))?;
         self.credit = self.credit.checked_sub(*size).ok_or_else(|| at.syntax_error("too large or too complex: expand the YAML aliases"))?;
@@ -259,12 +259,12 @@ fn expand_merge_keys(fields: &mut Vec<Field>) -> Result<(), ParseError> {
 
 impl ParsedValue {
     /// Converts the value to JSON, dropping null fields as the API server does.
-    pub fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         self.json_with(false)
     }
 
     /// Converts the value to JSON, keeping null fields.
-    pub fn as_written(&self) -> Value {
+    pub(crate) fn as_written(&self) -> Value {
         self.json_with(true)
     }
 
@@ -281,7 +281,7 @@ impl ParsedValue {
     }
 
     /// Returns the non-empty string at this path of keys.
-    pub fn text(&self, keys: &[&str]) -> Option<&str> {
+    pub(crate) fn text(&self, keys: &[&str]) -> Option<&str> {
         match (&self.content, keys) {
             (Content::Scalar(value), []) => value.as_str().filter(|text| !text.is_empty()),
             (Content::Object(fields), [key, rest @ ..]) => fields.iter().find(|(name, ..)| name == key)?.2.text(rest),
@@ -317,7 +317,7 @@ impl ParsedValue {
 
     /// Returns the position of a path such as `spec.maintenanceWindows[0].start`: that of a scalar's value, or of an
     /// object's or list's key. For a missing field, it returns the position of the nearest parent.
-    pub fn locate(&self, path: &str) -> Position {
+    pub(crate) fn locate(&self, path: &str) -> Position {
         self.locate_from(path, self.at)
     }
 

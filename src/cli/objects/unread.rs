@@ -10,18 +10,18 @@ use super::{
 use crate::cli::screen::counted;
 
 /// The code of a file whose objects would have changed the result.
-pub const LEFT_OUT: &str = "LeftOut";
+pub(crate) const LEFT_OUT: &str = "LeftOut";
 const SKIPPED: &str = "FileSkipped";
 
 /// How a report shows the skipped files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Listing {
+pub(crate) enum Listing {
     Count,
     EachFile,
 }
 
 /// Returns the notes about the skipped files, given the first error of each.
-pub fn notes(skipped: &[Diagnostic], listing: Listing) -> Vec<Diagnostic> {
+pub(crate) fn notes(skipped: &[Diagnostic], listing: Listing) -> Vec<Diagnostic> {
     match (skipped, listing) {
         ([first, _, ..], Listing::Count) => {
             let files = counted(skipped.len(), "file", "files");
@@ -38,14 +38,14 @@ fn skipped_note(error: &Diagnostic) -> Diagnostic {
 }
 
 /// Returns the warning for a skipped file that has a PDB, given its first error.
-pub fn pdb_warning(error: &Diagnostic) -> Diagnostic {
+pub(crate) fn pdb_warning(error: &Diagnostic) -> Diagnostic {
     let message = "this file may define a PodDisruptionBudget, but isn't a valid manifest. Use the output of \
                    `kubectl get pdb -A -o yaml` instead";
     about_file(error, Severity::Warning, LEFT_OUT, message)
 }
 
 /// Returns the warning for a NodePool that another tool has to render.
-pub fn pool_warning(file: &str, at: Position) -> Diagnostic {
+pub(crate) fn pool_warning(file: &str, at: Position) -> Diagnostic {
     let message = "a NodePool in a template, in Terraform or inside another object can't be read. To get it from the cluster, pipe the \
                    output of `kubectl get nodepools -o yaml --show-managed-fields` into this command, with `-f -`";
     Diagnostic { severity: Severity::Warning, ..Diagnostic::file_error(LEFT_OUT, file, at, message) }
@@ -53,7 +53,7 @@ pub fn pool_warning(file: &str, at: Position) -> Diagnostic {
 
 /// Returns the warning for a NodePool inside another object, such as the values of a chart. A dump has the NodePools
 /// themselves, so its objects are not searched.
-pub fn embedded_pool_warning(object: &FileObject) -> Option<Diagnostic> {
+pub(crate) fn embedded_pool_warning(object: &FileObject) -> Option<Diagnostic> {
     if object.node.text(&["metadata", "resourceVersion"]).is_some() {
         return None;
     }

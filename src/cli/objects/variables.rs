@@ -14,7 +14,7 @@ const RENDER: &str = "render the template, and pipe the output into this command
 const OWN_LABELS: &str = "metadata.labels";
 
 /// Adds an error for each such label of a NodePool that a selector reads, and one note for all other variables.
-pub fn report(input: &mut Input) {
+pub(super) fn report(input: &mut Input) {
     let selectors = input.policies.iter().filter_map(|(policy, _)| policy.selector.as_ref());
     let read = Vec::from_iter(selectors.flat_map(constraints).map(|(key, ..)| key));
     let may_be_read = |key: &str| match key.split_once(VARIABLE) {

@@ -19,7 +19,7 @@ const UNFILTERED_LINES: usize = 20_000;
 
 /// Parses the rest of a file, from position `start`, and feeds it to `builder`. Syntax errors get a hint where
 /// possible.
-pub fn read(text: &mut dyn BufRead, start: Position, builder: &mut TreeBuilder<'_>) -> Result<(), ParseError> {
+pub(super) fn read(text: &mut dyn BufRead, start: Position, builder: &mut TreeBuilder<'_>) -> Result<(), ParseError> {
     if text.fill_buf().map_err(ParseError::Unreadable)?.is_empty() {
         return Ok(());
     }
@@ -151,7 +151,7 @@ fn parse_number(text: &str) -> Option<Value> {
 }
 
 /// Converts a float to JSON, as an integer if it has no fraction. Kubernetes also reads `2.0` as 2.
-pub fn float_to_json(number: f64) -> Value {
+pub(super) fn float_to_json(number: f64) -> Value {
     let whole = format!("{number:.0}").parse::<i64>().ok().filter(|_| number.fract() == 0.0);
     whole.map_or_else(|| number.into(), Value::from)
 }

@@ -40,7 +40,7 @@ const NAMED: usize = 5;
 
 /// The expected result of opening one-off windows.
 #[derive(Default)]
-pub struct Outlook {
+pub(crate) struct Outlook {
     /// The number of nodes whose rotation starts in the windows.
     pub replaced: usize,
     /// Sentences that explain why a NodePool is blocked, why due nodes are not replaced, or that no node is due.
@@ -52,7 +52,7 @@ pub struct Outlook {
 }
 
 /// Predicts how many nodes the one-off `windows` would replace, and what would block the others. Nothing is written.
-pub async fn predict(connection: &Connection, session: &Session, mut view: View, windows: &[(&NodePool, Occurrence)]) -> Outlook {
+pub(crate) async fn predict(connection: &Connection, session: &Session, mut view: View, windows: &[(&NodePool, Occurrence)]) -> Outlook {
     let window_of = |name: &str| windows.iter().find(|(pool, _)| pool.metadata.name == name).map(|(_, window)| *window);
     // Apply the annotations to the local copy only.
     for (name, pool) in &mut view.pools {
@@ -68,7 +68,7 @@ pub async fn predict(connection: &Connection, session: &Session, mut view: View,
 
 impl Outlook {
     /// Summarizes the forecasts of these NodePools, each with the end of its window.
-    pub fn of<'a>(look: &Look, forecasts: &Forecasts, windows: impl IntoIterator<Item = (&'a str, Time)>) -> Self {
+    pub(crate) fn of<'a>(look: &Look, forecasts: &Forecasts, windows: impl IntoIterator<Item = (&'a str, Time)>) -> Self {
         let mut outlook = Self::default();
         for (name, end) in windows {
             match look.decision.steps.get(name).zip(forecasts.get(name)) {
@@ -82,7 +82,7 @@ impl Outlook {
     }
 
     /// Returns a sentence for each policy whose settings could be faster.
-    pub fn describe_faster_settings(&self) -> Vec<String> {
+    pub(crate) fn describe_faster_settings(&self) -> Vec<String> {
         let describe = |(policy, changes): (&String, &BTreeSet<String>)| {
             format!("To finish sooner, {} in RotationPolicy {policy}.", Vec::from_iter(changes.iter().rev().cloned()).join(" or "))
         };

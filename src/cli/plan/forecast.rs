@@ -12,7 +12,7 @@ const WINDOWS: usize = 3;
 
 /// The forecast for one maintenance window.
 #[derive(Serialize)]
-pub struct WindowForecast {
+pub(crate) struct WindowForecast {
     #[serde(flatten)]
     pub window: Occurrence,
     /// The NodeClaims that are expected to be rotated in this window, in order.
@@ -24,7 +24,7 @@ pub struct WindowForecast {
 }
 
 /// Returns the forecast for each of the next three windows, including one that is open now.
-pub fn by_window(forecast: &Estimate, schedule: &Schedule, now: Time) -> Vec<WindowForecast> {
+pub(super) fn by_window(forecast: &Estimate, schedule: &Schedule, now: Time) -> Vec<WindowForecast> {
     let coming: Vec<Occurrence> = schedule.occurrences.iter().filter(|window| window.end > now).take(WINDOWS + 1).copied().collect();
     let in_window = |(index, window): (usize, &Occurrence)| {
         let starts_in_it = |node: &&NodeEstimate| node.fate.start().is_some_and(|at| window.start <= at && at < window.end);

@@ -40,7 +40,7 @@ use crate::{
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Plan {
+pub(crate) struct Plan {
     /// The server's time, in whole seconds.
     pub now: Time,
     pub lease_holder: Option<String>,
@@ -61,7 +61,7 @@ pub struct Plan {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct PoolPlan {
+pub(crate) struct PoolPlan {
     pub name: String,
     /// The policy that governs the NodePool. In a conflict, this is the one that a rotation in flight follows.
     pub policy: Option<String>,
@@ -109,14 +109,14 @@ pub struct PoolPlan {
 }
 
 #[derive(Serialize)]
-pub struct Expiring {
+pub(crate) struct Expiring {
     pub claim: String,
     pub at: Time,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct WindowState {
+pub(crate) struct WindowState {
     pub open: bool,
     pub closes_at: Option<Time>,
     pub next_opens_at: Option<Time>,
@@ -130,7 +130,7 @@ pub struct WindowState {
 
 /// The age threshold with its inputs, and the NodePool's number of nodes.
 #[derive(Serialize)]
-pub struct Derived {
+pub(crate) struct Derived {
     #[serde(flatten)]
     pub derivation: Derivation,
     pub nodes: usize,
@@ -139,7 +139,7 @@ pub struct Derived {
 /// A due NodeClaim that could be rotated now.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct DueClaim {
+pub(crate) struct DueClaim {
     pub claim: String,
     pub node: String,
     #[serde(serialize_with = "duration")]
@@ -151,14 +151,14 @@ pub struct DueClaim {
 }
 
 #[derive(Serialize)]
-pub struct PlanEvent {
+pub(crate) struct PlanEvent {
     pub reason: &'static str,
     pub message: String,
 }
 
 /// The limit, usage and remainder of one resource under `spec.limits`.
 #[derive(Serialize)]
-pub struct ResourceHeadroom {
+pub(crate) struct ResourceHeadroom {
     pub limit: String,
     pub used: String,
     pub remaining: String,
@@ -166,7 +166,7 @@ pub struct ResourceHeadroom {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct NextStep {
+pub(crate) struct NextStep {
     pub action: Action,
     pub detail: String,
     pub effects: Vec<PlannedWrite>,
@@ -179,7 +179,7 @@ pub struct NextStep {
 /// A write that a pass would make, and its precondition, both as text.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct PlannedWrite {
+pub(crate) struct PlannedWrite {
     pub what: String,
     pub only_if: String,
 }
@@ -187,7 +187,7 @@ pub struct PlannedWrite {
 impl Plan {
     /// Builds the plan from a pass's view and decision, and the forecasts. The caller fills in what comes from the
     /// Lease.
-    pub fn new(look @ Look { view, decision, now, .. }: &Look, mut forecasts: Forecasts) -> Self {
+    pub(crate) fn new(look @ Look { view, decision, now, .. }: &Look, mut forecasts: Forecasts) -> Self {
         let now = now.trunc_subsecs(0);
         let unreadable = view.unreadable.iter().filter(|broken| broken.kind != "NodePool");
         let unreadable = unreadable.map(|broken| (format!("{} {}", broken.kind, broken.name), broken.why.clone()));

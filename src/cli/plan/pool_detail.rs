@@ -27,7 +27,7 @@ const NAMED: usize = 6;
 const LISTED: usize = 20;
 
 /// Renders the details of each NodePool in the plan, followed by errors and the Lease's holder.
-pub fn render(plan: &Plan, screen: Screen, formatter: TimeFormatter) -> String {
+pub(super) fn render(plan: &Plan, screen: Screen, formatter: TimeFormatter) -> String {
     let mut text: String = plan.pools.iter().map(|pool| render_pool(pool, screen, formatter)).collect();
     text.push_str(&wide::render_errors(plan, screen));
     if let Some(lease) = &plan.lease_holder {

@@ -30,7 +30,7 @@ const LISTED: usize = 20;
 const NAMED: usize = 5;
 
 /// Renders the first lines of the plan: freezes, one-off windows, whether nodes will expire, and missing passes.
-pub fn headline(plan: &Plan, screen: Screen) -> String {
+pub(super) fn headline(plan: &Plan, screen: Screen) -> String {
     let calendar = plan.calendar;
     let mut lines = Vec::from_iter(plan.incomplete.clone().map(|line| Styled(line, Tone::Bad)));
     lines.extend(freeze_lines(plan).into_iter().map(|line| Styled(line, Tone::Warning)));
@@ -80,7 +80,7 @@ fn one_off_window_lines(plan: &Plan) -> Vec<String> {
 }
 
 /// Renders the table with one row per NodePool, those with problems first.
-pub fn render_pools(plan: &Plan, screen: Screen) -> String {
+pub(super) fn render_pools(plan: &Plan, screen: Screen) -> String {
     let row = |pool: &PoolPlan| {
         let oldest = pool.ends.nodes.iter().map(|node| node.created).min();
         let mut next = describe_next(pool, plan.calendar);
@@ -169,7 +169,7 @@ fn describe_findings(pool: &PoolPlan, now: Time) -> Option<Styled> {
 }
 
 /// Renders the detailed view of a single NodePool: its policy, blockers and Events, then a table of its nodes.
-pub fn render_pool(plan: &Plan, screen: Screen) -> String {
+pub(super) fn render_pool(plan: &Plan, screen: Screen) -> String {
     let one =
         |pool: &PoolPlan| format!("{}\n{}", screen.lines(&describe_pool(pool, plan.calendar)), render_nodes(pool, plan.calendar, screen));
     plan.pools.iter().map(one).collect::<String>() + &wide::render_errors(plan, screen) + &render_unchecked_note(plan, screen)

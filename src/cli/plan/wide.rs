@@ -33,7 +33,7 @@ const OPTIONAL_COLUMNS: [&str; 9] =
     ["MAX ROTATION", "LEAD TIME", "PERIOD", "NODES", "MIN CHANCES", "PER WINDOW", "GATES", "AGE THRESHOLD", "POLICY"];
 
 /// Renders the table of all NodePools, followed by the objects that can't be evaluated and the pending cleanup writes.
-pub fn render(plan: &Plan, screen: Screen, formatter: TimeFormatter) -> String {
+pub(super) fn render(plan: &Plan, screen: Screen, formatter: TimeFormatter) -> String {
     let rows = plan.pools.iter().map(|pool| row(pool, screen.is_narrow(), formatter)).collect();
     let mut text = screen.table_or_list(&HEADERS, rows, &OPTIONAL_COLUMNS);
     if plan.pools.is_empty() && plan.errors.is_empty() {
@@ -50,7 +50,7 @@ pub fn render(plan: &Plan, screen: Screen, formatter: TimeFormatter) -> String {
 }
 
 /// Renders one line for each object that can't be evaluated.
-pub fn render_errors(plan: &Plan, screen: Screen) -> String {
+pub(super) fn render_errors(plan: &Plan, screen: Screen) -> String {
     let line = |(name, why)| screen.lines(&[Styled(format!("{name} can't be evaluated: {why}"), Tone::Bad)]);
     plan.errors.iter().map(line).collect()
 }
@@ -92,7 +92,7 @@ fn row(pool: &PoolPlan, narrow: bool, formatter: TimeFormatter) -> Vec<Styled> {
 }
 
 /// Returns the table cell with the governing policy, the conflicting policies, or `none`.
-pub fn policy_cell(pool: &PoolPlan) -> Styled {
+pub(super) fn policy_cell(pool: &PoolPlan) -> Styled {
     match &pool.policy {
         _ if !pool.conflict.is_empty() => Styled(format!("conflict: {}", pool.conflict.join(", ")), Tone::Bad),
         Some(policy) => Styled::plain(policy),
@@ -101,7 +101,7 @@ pub fn policy_cell(pool: &PoolPlan) -> Styled {
 }
 
 /// Returns the table cell that says when the open window closes, or when the next one opens.
-pub fn window_cell(pool: &PoolPlan, narrow: bool, formatter: TimeFormatter) -> Styled {
+pub(super) fn window_cell(pool: &PoolPlan, narrow: bool, formatter: TimeFormatter) -> Styled {
     let Some((window, zone)) = pool.window.as_ref().and_then(|window| Some((window, window.zone?))) else { return Styled::plain("-") };
     match (window.closes_at, window.next_opens_at) {
         (Some(closes), _) if formatter.is_always_open(closes) => Styled("always open".into(), Tone::Good),

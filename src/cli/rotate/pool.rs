@@ -33,7 +33,7 @@ const LISTED: usize = 7;
 
 /// Requests the replacement of all current nodes of a NodePool, or cancels that request, after confirmation. Returns
 /// the message to print.
-pub async fn restart(args: &RotateArgs, connection: &Connection, name: &str) -> Result<String, CommandError> {
+pub(super) async fn restart(args: &RotateArgs, connection: &Connection, name: &str) -> Result<String, CommandError> {
     let session = connection.session().await?;
     let config = &connection.config(&session).await;
     let mut view = session.load().await?;
@@ -103,7 +103,7 @@ fn describe_restart(look: &Look, forecasts: &Forecasts, name: &str) -> Result<St
 }
 
 /// Returns a sentence for each condition (gate) that keeps rotations from starting in the NodePool now.
-pub fn describe_gates(seen: &Assessment, calendar: Calendar) -> impl Iterator<Item = String> {
+pub(super) fn describe_gates(seen: &Assessment, calendar: Calendar) -> impl Iterator<Item = String> {
     seen.gates.iter().map(move |gate| match gate.kind {
         BlockerKind::WindowClosed => {
             format!("No maintenance window is open. To open one now, run `noderotation open {} --for 2h`.", seen.pool)

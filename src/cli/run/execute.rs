@@ -43,7 +43,7 @@ use crate::{
 };
 
 /// Runs one pass, delivers its metrics and webhook messages, and returns the exit code.
-pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus) -> ExitCode {
+pub(super) fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus) -> ExitCode {
     start(args.reporting.log_format, log::DEFAULT_FILTER, async |stop, clock| {
         let began = Instant::now();
         let Some(result) = connect_and_run(args, prometheus, stop, clock).await else {

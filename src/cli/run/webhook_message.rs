@@ -21,7 +21,7 @@ const NAMED: usize = 3;
 
 /// Posts each summary of a maintenance window (digest) to the webhook. A failure is only logged, because the NodePool's
 /// history keeps the same information.
-pub async fn send(address: &str, args: &ReportingArgs, digests: &[Digest]) {
+pub(super) async fn send(address: &str, args: &ReportingArgs, digests: &[Digest]) {
     let cluster = args.cluster_name.as_deref().map(str::trim).or_else(|| grouping::cluster(&args.grouping));
     let messages = digests.iter().map(|digest| build_message(digest, cluster));
     // The format comes from a Secret. It is validated here, so that an invalid value doesn't stop the pass.

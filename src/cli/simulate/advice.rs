@@ -39,7 +39,7 @@ enum PoolFix<'a> {
 }
 
 /// Returns the actions that the report recommends to the user for this forecast, except enabling rollouts.
-pub fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<NextStep> {
+pub(crate) fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<NextStep> {
     let mut actions: BTreeMap<PoolFix<'_>, Vec<&str>> = BTreeMap::new();
     for pool in &forecast.pools {
         actions_for(pool).into_iter().for_each(|action| actions.entry(action).or_default().push(&pool.name));
@@ -50,24 +50,24 @@ pub fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<NextStep> {
 }
 
 /// Formats the names of the NodePools that match a predicate as a short list.
-pub fn list_pools_where(forecast: &Forecast, is_meant: impl Fn(&PoolForecast) -> bool) -> String {
+pub(crate) fn list_pools_where(forecast: &Forecast, is_meant: impl Fn(&PoolForecast) -> bool) -> String {
     list_pools(&Vec::from_iter(forecast.pools.iter().filter(|pool| is_meant(pool)).map(|pool| pool.name.as_str())))
 }
 
 /// Joins the first few NodePool names with commas, and counts the rest.
-pub fn list_pools(pools: &[&str]) -> String {
+pub(crate) fn list_pools(pools: &[&str]) -> String {
     list_first(pools, NAMED)
 }
 
 /// Returns whether a finding makes its NodePool unsafe, so that the report lists it under "Next steps" rather than as a
 /// warning.
-pub fn is_step(pool: &PoolForecast, finding: &Finding) -> bool {
+pub(crate) fn is_step(pool: &PoolForecast, finding: &Finding) -> bool {
     let is_about_capacity = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall, Code::MaxAgeNotKept].contains(&finding.code);
     pool.verdict.trouble.is_some() && (is_about_capacity || finding.code.level() == Level::Fatal)
 }
 
 /// Whether a fatal finding blocks all rotations of the NodePool, even in a one-off window.
-pub fn starts_nothing(pool: &PoolForecast) -> bool {
+pub(crate) fn starts_nothing(pool: &PoolForecast) -> bool {
     pool.findings.iter().any(|finding| finding.code.level() == Level::Fatal)
 }
 
@@ -157,7 +157,7 @@ fn daily_windows(forecast: &Forecast) -> Option<NextStep> {
 }
 
 /// Returns a step to enable rollouts if they would prevent outages and aren't fully set up yet.
-pub fn rollouts_for_outages(forecast: &Forecast) -> Option<NextStep> {
+pub(crate) fn rollouts_for_outages(forecast: &Forecast) -> Option<NextStep> {
     let served = forecast.outages.iter().filter(|outages| outages.with.all() > 0 && outages.remedy == Remedy::Rollout);
     let wanted =
         BTreeSet::from_iter(served.map(|outages| outages.namespace.clone()).filter(|namespace| may_advise_label(forecast, namespace)));
@@ -169,19 +169,19 @@ pub fn rollouts_for_outages(forecast: &Forecast) -> Option<NextStep> {
 }
 
 /// Returns a step to enable rollouts if they would prevent outages in system namespaces.
-pub fn rollouts_for_system_namespaces(forecast: &Forecast) -> Option<NextStep> {
+pub(crate) fn rollouts_for_system_namespaces(forecast: &Forecast) -> Option<NextStep> {
     system_namespace_details(forecast)?;
     Some(enable_rollouts(forecast, &BTreeSet::new()))
 }
 
 /// Whether the report recommends to opt in this namespace. System namespaces are left out: their workloads belong to
 /// the cluster or to its add-ons, which may revert a change of their Pod templates.
-pub fn may_advise_label(forecast: &Forecast, namespace: &str) -> bool {
+pub(crate) fn may_advise_label(forecast: &Forecast, namespace: &str) -> bool {
     !namespace.starts_with("kube-") || forecast.rollout_namespaces.contains(namespace)
 }
 
 /// Returns the step that installs the rollouts component if needed, and labels these namespaces.
-pub fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> NextStep {
+pub(crate) fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> NextStep {
     let step = NextStep::optional(
         "Move single-replica Deployments by a rollout, without an outage. Each must tolerate an old and a new Pod running at the same \
          time, and each move uses one entry of its revisionHistoryLimit.",
@@ -235,7 +235,7 @@ fn prevent_other_outages(forecast: &Forecast) -> Option<NextStep> {
 
 /// Returns the ratio of `drained` to the number of drains without noderotation, in rounded tenths: 15 means 1.5 times
 /// as many. Returns `None` if there are no such drains.
-pub fn drain_ratio_in_tenths(forecast: &Forecast, drained: usize) -> Option<usize> {
+pub(crate) fn drain_ratio_in_tenths(forecast: &Forecast, drained: usize) -> Option<usize> {
     let without = forecast.sum(|pool| pool.without.ended);
     (drained * 10 + without / 2).checked_div(without)
 }

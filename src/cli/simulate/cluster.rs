@@ -26,7 +26,7 @@ use crate::{
 const AT_ONCE: usize = 8;
 
 /// Connects to the cluster and reads its fleet. Returns an empty fleet unless `--from-cluster` is set.
-pub fn read_fleet(args: &ClusterArgs) -> Result<FleetInput, ExitCode> {
+pub(crate) fn read_fleet(args: &ClusterArgs) -> Result<FleetInput, ExitCode> {
     let mut found = FleetInput::default();
     if !args.fleet.from_cluster {
         return Ok(found);

@@ -3,7 +3,7 @@
 use noderotation_core::api::safe_text::shell_word;
 
 #[derive(Debug, Clone, Default)]
-pub struct CommandLine {
+pub(crate) struct CommandLine {
     /// The arguments, without the program name.
     pub arguments: Vec<String>,
     /// The file to which the repeated command sends its standard output.
@@ -12,12 +12,12 @@ pub struct CommandLine {
 
 impl CommandLine {
     /// Returns the arguments with which this process was started.
-    pub fn of_this_process() -> Self {
+    pub(crate) fn of_this_process() -> Self {
         Self { arguments: std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect(), redirect: None }
     }
 
     /// Returns the command as shell text, with all values of the long flag `flag` replaced by `values`.
-    pub fn with_flag(&self, flag: &str, values: &[String]) -> String {
+    pub(crate) fn with_flag(&self, flag: &str, values: &[String]) -> String {
         let mut words = vec!["noderotation"];
         let mut arguments = self.arguments.iter();
         while let Some(word) = arguments.next() {
@@ -34,7 +34,7 @@ impl CommandLine {
 }
 
 /// Quotes each word for a shell, and joins them.
-pub fn shell_words<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
+pub(crate) fn shell_words<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
     Vec::from_iter(words.into_iter().map(shell_word)).join(" ")
 }
 

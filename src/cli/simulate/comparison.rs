@@ -20,7 +20,7 @@ const WITHOUT_PODS: &str = "Outages and forced drains are unknown. To include yo
 const ABOUT_ROLLOUTS: &str = "With rollouts, a single replica that opts in gets its new Pod before the drain. A StatefulSet can't \
                               (docs/workloads.md).";
 
-pub struct Comparison {
+pub(crate) struct Comparison {
     /// The heading of each column of figures.
     pub columns: Vec<&'static str>,
     pub rows: Vec<ComparisonRow>,
@@ -30,13 +30,13 @@ pub struct Comparison {
     pub notes: Vec<String>,
 }
 
-pub struct ComparisonRow {
+pub(crate) struct ComparisonRow {
     pub name: &'static str,
     pub figures: Vec<usize>,
 }
 
 /// Builds the table of expirations, drains, moved Pods and outages, with its explanatory notes.
-pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: Calendar) -> Comparison {
+pub(super) fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: Calendar) -> Comparison {
     let fates = |forecast: &Forecast, side: fn(&PoolForecast) -> Fate| Vec::from_iter(forecast.pools.iter().map(side));
     let mut sides = vec![("Today", fates(forecast, |pool| pool.without)), ("With noderotation", fates(forecast, |pool| pool.with))];
     sides.extend(with_rollouts.map(|forecast| ("With rollouts", fates(forecast, |pool| pool.with))));

@@ -16,7 +16,7 @@ use crate::{
 
 /// A fleet and its policies, as read from files or from a cluster.
 #[derive(Debug, Default)]
-pub struct FleetInput {
+pub(crate) struct FleetInput {
     /// The name of the cluster or of the files.
     pub source: Option<String>,
     pub objects: Objects,
@@ -40,14 +40,14 @@ pub struct FleetInput {
 impl FleetInput {
     /// Returns whether the input was meant to contain a fleet but has none. Policies alone are valid input: they are
     /// applied to the example fleet.
-    pub fn has_no_fleet(&self) -> bool {
+    pub(crate) fn has_no_fleet(&self) -> bool {
         let objects = &self.objects;
         objects.is_empty() && (self.policies.is_empty() || !objects.nodes.is_empty() || !objects.pods.is_empty())
     }
 }
 
 /// Reads the fleet from `paths`, or returns `found` if there are no paths. Fails if the files lack a fleet.
-pub fn read_or(paths: &[PathBuf], found: FleetInput, listing: Listing) -> Result<FleetInput, String> {
+pub(crate) fn read_or(paths: &[PathBuf], found: FleetInput, listing: Listing) -> Result<FleetInput, String> {
     if paths.is_empty() {
         return Ok(found);
     }
@@ -60,7 +60,7 @@ pub fn read_or(paths: &[PathBuf], found: FleetInput, listing: Listing) -> Result
 }
 
 /// Reads the fleet and policies in these files. Fails with the first problem that makes an object unusable.
-pub fn read(paths: &[PathBuf], listing: Listing) -> Result<FleetInput, String> {
+pub(crate) fn read(paths: &[PathBuf], listing: Listing) -> Result<FleetInput, String> {
     let Input { policies, pools, fleet, errors, flaws, skipped, .. } = Input::with_fleet().read(paths)?;
     let line = |diagnostic: &Diagnostic| format!("{}: {}", diagnostic.location(), diagnostic.sentence());
     let is_left_out = |flaw: &Diagnostic| [kustomization::NOT_APPLIED, unread::LEFT_OUT].contains(&flaw.code);
@@ -96,7 +96,7 @@ pub fn read(paths: &[PathBuf], listing: Listing) -> Result<FleetInput, String> {
 }
 
 /// Adds the first of these warnings to an error, as its likely cause.
-pub fn with_cause(error: String, warnings: &[String]) -> String {
+pub(crate) fn with_cause(error: String, warnings: &[String]) -> String {
     match warnings.first() {
         Some(warning) => format!("{error} ({warning})"),
         None => error,

@@ -48,7 +48,7 @@ struct PoolSection<'a> {
 }
 
 /// Renders the report as an HTML page. `policies` is the YAML that `init` generated.
-pub fn page(report: &ForecastReport<'_>, policies: Option<&str>) -> String {
+pub(crate) fn page(report: &ForecastReport<'_>, policies: Option<&str>) -> String {
     let forecast = report.forecast;
     let page = HtmlPage {
         forecast,

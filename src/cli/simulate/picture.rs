@@ -34,7 +34,7 @@ const TICKS: usize = 6;
 
 #[derive(Template)]
 #[template(path = "picture.svg")]
-pub struct Picture {
+pub(super) struct Picture {
     /// Whether it is a standalone file, which needs an XML namespace and a size.
     is_file: bool,
     zone: String,
@@ -121,13 +121,13 @@ impl Harm {
 }
 
 /// Renders the chart as a standalone SVG file.
-pub fn svg_file(forecast: &Forecast) -> String {
+pub(super) fn svg_file(forecast: &Forecast) -> String {
     Picture { is_file: true, ..Picture::new(forecast, None) }.to_string() + "\n"
 }
 
 impl Picture {
     /// Lays out the chart, with one panel each for today, noderotation and, if given, rollouts.
-    pub fn new(forecast: &Forecast, with_rollouts: Option<&Forecast>) -> Self {
+    pub(super) fn new(forecast: &Forecast, with_rollouts: Option<&Forecast>) -> Self {
         let plot = Plot::new(forecast);
         let today = plot.panel("Today", forecast, &forecast.timeline_without, |pool| &pool.outages_without);
         let with = plot.panel("With noderotation", forecast, &forecast.timeline, |pool| &pool.outages);

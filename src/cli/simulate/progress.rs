@@ -9,7 +9,7 @@ const CLEAR_LINE: &str = "\r\u{1b}[K";
 const USUAL_WIDTH: u16 = 80;
 
 /// Replaces the progress line. The text is truncated to the terminal's width, because a wrapped line can't be replaced.
-pub fn show(line: &str) {
+pub(crate) fn show(line: &str) {
     if std::io::stderr().is_terminal() {
         let room = usize::from(Screen::stderr().width.unwrap_or(USUAL_WIDTH)).saturating_sub(1);
         eprint!("{CLEAR_LINE}{}", String::from_iter(printable(line).chars().take(room)));
@@ -17,6 +17,6 @@ pub fn show(line: &str) {
 }
 
 /// Erases the progress line from the terminal.
-pub fn clear() {
+pub(crate) fn clear() {
     show("");
 }

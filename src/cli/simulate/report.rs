@@ -22,13 +22,13 @@ use crate::{
     },
 };
 
-pub const QUESTION: &str = "Are all nodes replaced in a window, before they expire?";
+pub(crate) const QUESTION: &str = "Are all nodes replaced in a window, before they expire?";
 /// The notice that precedes the verdict for the example fleet.
-pub const EXAMPLE: &str = "This is an example fleet. Use --from-cluster to forecast your own cluster.";
+pub(crate) const EXAMPLE: &str = "This is an example fleet. Use --from-cluster to forecast your own cluster.";
 /// The headings of [`ForecastReport::workloads`].
-pub const WORKLOAD_COLUMNS: [&str; 5] = ["Workload", "Outages today", "Inside windows", "Outside windows", "Remedy"];
+pub(crate) const WORKLOAD_COLUMNS: [&str; 5] = ["Workload", "Outages today", "Inside windows", "Outside windows", "Remedy"];
 
-pub struct ForecastReport<'a> {
+pub(crate) struct ForecastReport<'a> {
     pub forecast: &'a Forecast,
     pub with_rollouts: Option<&'a Forecast>,
     /// The answer to [`QUESTION`].
@@ -42,7 +42,7 @@ pub struct ForecastReport<'a> {
 
 /// The parts of a report that differ between the commands.
 #[derive(Default)]
-pub struct Parts<'a> {
+pub(crate) struct Parts<'a> {
     pub with_rollouts: Option<&'a Forecast>,
     pub steps: Vec<NextStep>,
     pub warnings: Vec<Warning<'a>>,
@@ -51,7 +51,7 @@ pub struct Parts<'a> {
 
 impl<'a> ForecastReport<'a> {
     /// Builds the verdict, comparison, warnings and assumptions of a forecast, and adds the command's own parts.
-    pub fn new(forecast: &'a Forecast, Parts { with_rollouts, mut steps, warnings, assumptions }: Parts<'a>) -> Self {
+    pub(crate) fn new(forecast: &'a Forecast, Parts { with_rollouts, mut steps, warnings, assumptions }: Parts<'a>) -> Self {
         let calendar = calendar(forecast);
         steps.sort_by_key(|step| step.priority);
         Self {
@@ -66,7 +66,7 @@ impl<'a> ForecastReport<'a> {
     }
 
     /// Builds the report of `simulate`. An unsafe forecast always gets at least one required step.
-    pub fn for_simulate(forecast: &'a Forecast, with_rollouts: Option<&'a Forecast>, command: &CommandLine) -> Self {
+    pub(crate) fn for_simulate(forecast: &'a Forecast, with_rollouts: Option<&'a Forecast>, command: &CommandLine) -> Self {
         let mut steps = Vec::from_iter(advice::rollouts_for_outages(forecast).into_iter().chain(advice::steps(forecast, command)));
         if !forecast.is_safe() && steps.iter().all(|step| step.priority == Priority::Optional) {
             steps.push(NextStep::required("Open longer windows, or let `noderotation init` choose the settings."));
@@ -79,7 +79,7 @@ impl<'a> ForecastReport<'a> {
     }
 
     /// Describes the cluster, the period and the assumed AMI in one line.
-    pub fn scope(&self) -> String {
+    pub(crate) fn scope(&self) -> String {
         let forecast = self.forecast;
         let ami = match forecast.new_ami_at {
             Some(at) => format!("assuming a new AMI on {}", calendar(forecast).day(at)),
@@ -96,18 +96,18 @@ impl<'a> ForecastReport<'a> {
     }
 
     /// Returns the verdict, the cost and the next steps, for the JSON field `answers`.
-    pub fn three_answers(&self) -> [String; 3] {
+    pub(crate) fn three_answers(&self) -> [String; 3] {
         let steps = Vec::from_iter(self.steps.iter().map(NextStep::heading)).join(" ");
         [self.verdict.0.clone(), verdict_text::describe_cost(self.forecast), if steps.is_empty() { "Nothing.".into() } else { steps }]
     }
 
     /// Returns the full messages of all findings and of each reason's first Event, for `-o wide` and the HTML page.
-    pub fn all_findings(&self) -> Vec<String> {
+    pub(crate) fn all_findings(&self) -> Vec<String> {
         warnings::all_findings(self.forecast, calendar(self.forecast))
     }
 
     /// Returns a row for each workload that has an outage, today or with noderotation.
-    pub fn workloads(&self) -> Vec<[String; 5]> {
+    pub(crate) fn workloads(&self) -> Vec<[String; 5]> {
         let row = |outages @ WorkloadOutages { kind, namespace, name, with, without, .. }: &WorkloadOutages| {
             let [today, inside, outside] = [without.all(), with.inside, with.outside].map(|count| count.to_string());
             [format!("{kind} {namespace}/{name}"), today, inside, outside, self.remedy(outages)]
@@ -138,12 +138,12 @@ fn consolidation_assumption(forecast: &Forecast) -> String {
 }
 
 /// Returns a date formatter for the forecast's time zone, which treats the start of the forecast as now.
-pub fn calendar(forecast: &Forecast) -> Calendar {
+pub(crate) fn calendar(forecast: &Forecast) -> Calendar {
     Calendar { now: forecast.from, zone: forecast.zone }
 }
 
 /// Formats the label of a table row: the date, prefixed with `week of` if the forecast is summarized by week.
-pub fn row_label(forecast: &Forecast, day: NaiveDate) -> String {
+pub(crate) fn row_label(forecast: &Forecast, day: NaiveDate) -> String {
     let week = if forecast.step() == 7 { "week of " } else { "" };
     format!("{week}{}", day.format("%a %-d %b %Y"))
 }

@@ -34,7 +34,7 @@ use crate::{
 };
 
 /// The command-line arguments that define a scenario.
-pub struct ScenarioArgs<'a> {
+pub(crate) struct ScenarioArgs<'a> {
     pub cluster: &'a ClusterArgs,
     pub policy: &'a PolicyArgs,
     pub what_if: &'a WhatIfArgs,
@@ -42,7 +42,7 @@ pub struct ScenarioArgs<'a> {
 
 /// Builds the scenario to simulate from the arguments and the objects that were read. The error says which argument or
 /// file is invalid.
-pub fn build(args: &ScenarioArgs<'_>, found: FleetInput) -> Result<Scenario, String> {
+pub(crate) fn build(args: &ScenarioArgs<'_>, found: FleetInput) -> Result<Scenario, String> {
     let from = args.what_if.from.or(found.now.map(|now| now.trunc_subsecs(0))).unwrap_or_else(next_midnight);
     let until = later(from, TimeDelta::days(args.what_if.days));
     let is_read = found.now.is_some() || !args.cluster.fleet.files.is_empty();
@@ -238,7 +238,7 @@ fn describe_what_ifs(args: &ScenarioArgs<'_>, scenario: &Scenario) -> Vec<String
 }
 
 /// Returns the next midnight in UTC.
-pub fn next_midnight() -> Time {
+pub(crate) fn next_midnight() -> Time {
     let (now, day) = (wall(), TimeDelta::days(1));
     later(now, day).duration_trunc(day).unwrap_or(now)
 }

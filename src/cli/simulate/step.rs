@@ -4,7 +4,7 @@
 //! names.
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NextStep {
+pub(crate) struct NextStep {
     pub priority: Priority,
     /// The action, in whole sentences.
     pub text: String,
@@ -13,14 +13,14 @@ pub struct NextStep {
 
 /// Whether a step is required. Reports list the steps in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Priority {
+pub(crate) enum Priority {
     /// The verdict depends on the step, or it removes an exception.
     Required,
     Optional,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Detail {
+pub(crate) enum Detail {
     Text(String),
     /// Lines of YAML.
     Manifest(String),
@@ -30,23 +30,23 @@ pub enum Detail {
 
 impl NextStep {
     /// Returns a next step that the user must take, without details.
-    pub fn required(text: impl Into<String>) -> Self {
+    pub(crate) fn required(text: impl Into<String>) -> Self {
         Self { priority: Priority::Required, text: text.into(), details: Vec::new() }
     }
 
     /// Returns a next step that the user may skip, without details.
-    pub fn optional(text: impl Into<String>) -> Self {
+    pub(crate) fn optional(text: impl Into<String>) -> Self {
         Self { priority: Priority::Optional, ..Self::required(text) }
     }
 
     /// Appends text, manifests or commands to the step.
-    pub fn with(mut self, details: impl IntoIterator<Item = Detail>) -> Self {
+    pub(crate) fn with(mut self, details: impl IntoIterator<Item = Detail>) -> Self {
         self.details.extend(details);
         self
     }
 
     /// Returns the step's text, prefixed with `(Optional)` if it is optional.
-    pub fn heading(&self) -> String {
+    pub(crate) fn heading(&self) -> String {
         match self.priority {
             Priority::Required => self.text.clone(),
             Priority::Optional => format!("(Optional) {}", self.text),

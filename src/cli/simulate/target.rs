@@ -5,7 +5,7 @@ use clap::{ArgMatches, Args, Command, Error, FromArgMatches, parser::ValueSource
 
 /// It adds no flag, and only looks at those of the connection.
 #[derive(Debug, Clone, Copy)]
-pub struct ForecastTarget {
+pub(super) struct ForecastTarget {
     pub is_named: bool,
 }
 

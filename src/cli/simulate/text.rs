@@ -17,12 +17,12 @@ use crate::{
 const CODE: &str = "      ";
 
 /// Renders the default report: the verdict, comparison, next steps, warnings and assumptions.
-pub fn summary(report: &ForecastReport<'_>, screen: Screen) -> String {
+pub(crate) fn summary(report: &ForecastReport<'_>, screen: Screen) -> String {
     join(summary_sections(report, &[], screen))
 }
 
 /// Renders `-o wide`: the default report with more figures, and the findings, workloads, NodePools and days.
-pub fn wide(report: &ForecastReport<'_>, screen: Screen) -> String {
+pub(crate) fn wide(report: &ForecastReport<'_>, screen: Screen) -> String {
     let workloads = report.workloads().into_iter().map(|row| row.map(Styled::plain).into()).collect();
     let headers = WORKLOAD_COLUMNS.map(str::to_uppercase);
     let lists = [
@@ -108,7 +108,7 @@ fn days_table(forecast: &Forecast, screen: Screen) -> String {
 }
 
 /// Renders the table of all events in the simulation with noderotation.
-pub fn events_table(forecast: &Forecast, screen: Screen) -> String {
+pub(crate) fn events_table(forecast: &Forecast, screen: Screen) -> String {
     let rows = forecast.timeline.iter().map(|entry| {
         vec![
             Styled::plain(forecast.zone.local(entry.at).format("%a %Y-%m-%d %H:%M:%S")),

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Returns the answer to the report's question, and the number of outages that remain.
-pub fn verdict(forecast: &Forecast) -> Styled {
+pub(super) fn verdict(forecast: &Forecast) -> Styled {
     let Styled(answer, tone) = about_nodes(forecast);
     if forecast.lacks_pods {
         return Styled(format!("{answer} Your workloads and PDBs were not used, because the input has no Pods."), tone.max(Tone::Warning));
@@ -104,7 +104,7 @@ fn describe_exception(kind: Exception) -> &'static str {
 }
 
 /// Returns sentences that compare drains and outages with and without noderotation. Only the JSON output has them.
-pub fn describe_cost(forecast: &Forecast) -> String {
+pub(super) fn describe_cost(forecast: &Forecast) -> String {
     describe_drains(forecast) + &describe_outages(forecast)
 }
 

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// A warning about one NodePool.
-pub struct Warning<'a> {
+pub(crate) struct Warning<'a> {
     pub pool: &'a str,
     /// The finding code or Event reason. The default report has one line for each.
     pub reason: Option<&'static str>,
@@ -26,7 +26,7 @@ pub struct Warning<'a> {
 }
 
 /// Returns the warnings for the default report, including `others`. Each kind is listed once for all NodePools.
-pub fn summary<'a>(forecast: &'a Forecast, calendar: Calendar, others: Vec<Warning<'a>>) -> Vec<String> {
+pub(crate) fn summary<'a>(forecast: &'a Forecast, calendar: Calendar, others: Vec<Warning<'a>>) -> Vec<String> {
     let left_out = forecast.left_out.iter().map(|objects| format!("Left out: {objects}"));
     let label = forecast.label_without_effect.iter().map(|warning| format!("{warning} To forecast with rollouts, add `--rollouts`."));
     let of_pools = forecast.pools.iter().flat_map(|pool| main_warnings(pool, calendar));
@@ -34,7 +34,7 @@ pub fn summary<'a>(forecast: &'a Forecast, calendar: Calendar, others: Vec<Warni
 }
 
 /// Returns every finding, and the first Event of each reason, with their full messages.
-pub fn all_findings(forecast: &Forecast, calendar: Calendar) -> Vec<String> {
+pub(crate) fn all_findings(forecast: &Forecast, calendar: Calendar) -> Vec<String> {
     let warnings = forecast.pools.iter().flat_map(|pool| {
         let texts = pool.findings.iter().map(finding_text).chain(events(pool).map(|event| event_text(event, calendar)));
         texts.map(|text| Warning { pool: &pool.name, reason: None, text })

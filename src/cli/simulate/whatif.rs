@@ -15,14 +15,14 @@ use serde_json::{Value, json};
 use crate::cli::value_parsers;
 
 /// The name of the policy that `--window` creates.
-pub const POLICY: &str = "windows";
+pub(crate) const POLICY: &str = "windows";
 
 /// The value of `days` for a window on every day.
-pub const DAILY: &str = "Mon-Sun";
+pub(crate) const DAILY: &str = "Mon-Sun";
 
 /// The period during which a what-if applies.
 #[derive(Debug, Clone, PartialEq)]
-pub enum WhatIfPeriod {
+pub(crate) enum WhatIfPeriod {
     /// A period of this length that starts when the first window opens.
     For(TimeDelta),
     /// The period from the first time up to, but not including, the second.
@@ -42,18 +42,18 @@ fn parse_between(text: &str) -> Option<Result<WhatIfPeriod, String>> {
 }
 
 /// Parses a number or percentage of nodes, for `--at-once` and `--max-surge`.
-pub fn parse_node_count(text: &str) -> Result<Nodes, &'static str> {
+pub(crate) fn parse_node_count(text: &str) -> Result<Nodes, &'static str> {
     (read::AT_ONCE.read)(&text.into()).ok_or(read::AT_ONCE.message)
 }
 
 /// Parses the value of `--outage`: a duration such as `6h`, or `FROM/TO`.
-pub fn parse_missed_passes(text: &str) -> Result<WhatIfPeriod, String> {
+pub(crate) fn parse_missed_passes(text: &str) -> Result<WhatIfPeriod, String> {
     let advice = "must be a duration such as 6h, or FROM/TO with two dates or timestamps";
     parse_between(text).unwrap_or_else(|| value_parsers::parse_span(text).map(WhatIfPeriod::For).map_err(|_| advice.into()))
 }
 
 /// Parses the value of `--fail-capacity`: daily hours such as `02:00-03:00` with an optional time zone, or `FROM/TO`.
-pub fn parse_hours(text: &str) -> Result<WhatIfPeriod, String> {
+pub(crate) fn parse_hours(text: &str) -> Result<WhatIfPeriod, String> {
     if let Some(when) = parse_between(text).filter(|_| !text.contains(' ')) {
         return when;
     }
@@ -67,13 +67,13 @@ pub fn parse_hours(text: &str) -> Result<WhatIfPeriod, String> {
 
 /// Parses and validates a `--window` such as `Wed,Sat 02:00-06:00 Europe/Berlin`, and returns it as an entry of
 /// `maintenanceWindows`.
-pub fn parse_window(text: &str) -> Result<Value, String> {
+pub(crate) fn parse_window(text: &str) -> Result<Value, String> {
     let entry = value_parsers::window::parse_window(text)?;
     policy_with_windows(vec![entry.clone()]).map(|_| entry)
 }
 
 /// Builds a policy with these windows that selects every NodePool. The error lists each invalid field.
-pub fn policy_with_windows(windows: Vec<Value>) -> Result<Policy, String> {
+pub(crate) fn policy_with_windows(windows: Vec<Value>) -> Result<Policy, String> {
     let object = json!({
         "metadata": {"name": POLICY, "uid": POLICY, "generation": 1},
         "spec": {"nodePoolSelector": {}, "maintenanceWindows": windows, "surge": {"readyTimeout": "20m"}},
@@ -90,7 +90,7 @@ pub fn policy_with_windows(windows: Vec<Value>) -> Result<Policy, String> {
 impl WhatIfPeriod {
     /// Returns the start and end of each period in which the what-if applies, in order. Daily periods are limited to
     /// those that overlap `from..until`.
-    pub fn intervals(&self, from: Time, until: Time, zone: Zone, first_opening: Option<Time>) -> Vec<(Time, Time)> {
+    pub(crate) fn intervals(&self, from: Time, until: Time, zone: Zone, first_opening: Option<Time>) -> Vec<(Time, Time)> {
         match self {
             Self::For(span) => {
                 let begin = first_opening.unwrap_or(from);

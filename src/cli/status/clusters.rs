@@ -21,13 +21,13 @@ use crate::{
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Serialize)]
-pub struct Clusters {
+pub(super) struct Clusters {
     /// The clusters, the most serious first.
     pub clusters: Vec<ClusterStatus>,
 }
 
 #[derive(Serialize)]
-pub struct ClusterStatus {
+pub(super) struct ClusterStatus {
     pub context: String,
     pub state: ClusterState,
     /// The reason why the status couldn't be read.
@@ -39,7 +39,7 @@ pub struct ClusterStatus {
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum ClusterState {
+pub(super) enum ClusterState {
     Fine,
     /// `freeze --all` is in effect, and nothing else is wrong.
     Frozen,
@@ -74,7 +74,7 @@ impl ClusterState {
 
 /// Calls `read` for all selected contexts in parallel, and returns the results, the most serious first. A cluster that
 /// fails or times out gets an entry with its error.
-pub async fn query_all(
+pub(super) async fn query_all(
     access: &ClusterAccessArgs,
     stop: &Stop,
     read: impl AsyncFn(&Connection) -> Result<Status, CommandError>,
@@ -160,7 +160,7 @@ impl ClusterStatus {
 }
 
 /// Renders the clusters as JSON, as YAML, or as a table below a one-line summary.
-pub fn render(all: &Clusters, format: Format, screen: Screen) -> String {
+pub(super) fn render(all: &Clusters, format: Format, screen: Screen) -> String {
     if let Format::Json | Format::Yaml = format {
         return to_json_or_yaml(all, format == Format::Yaml);
     }

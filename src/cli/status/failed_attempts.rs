@@ -13,7 +13,7 @@ use crate::cli::screen::{Styled, Tone, counted};
 const NAMED: usize = 3;
 
 /// Returns a (NodePool, sentence) row for each NodePool's nodes with failed attempts.
-pub fn node_rows(status: &Status) -> Vec<(&str, Styled)> {
+pub(super) fn node_rows(status: &Status) -> Vec<(&str, Styled)> {
     let failed = status.failed.iter().filter(|failed| failed.state == State::Failed && failed.attempts > 0);
     let failed = Vec::from_iter(failed.filter(|failed| !is_in_headline(status, &failed.claim)));
     let of_pools = failed.chunk_by(|one, other| one.pool == other.pool);
@@ -21,7 +21,7 @@ pub fn node_rows(status: &Status) -> Vec<(&str, Styled)> {
 }
 
 /// Returns a (NodePool, sentence) row for the cause of each NodePool's last failure.
-pub fn cause_rows(status: &Status) -> Vec<(&str, Styled)> {
+pub(super) fn cause_rows(status: &Status) -> Vec<(&str, Styled)> {
     let mut rows = Vec::new();
     for totals in &status.outcomes {
         let failure = totals.last_failure.as_ref().filter(|failure| !is_in_headline(status, &failure.claim));

@@ -13,7 +13,7 @@ use super::{
 use crate::{cli::screen::counted, pass::Look};
 
 /// Adds a warning for each such node to `problems`, and the ways to opt out to `notes`.
-pub fn add(look: &Look, basis: Basis<'_>, problems: &mut Vec<Note>, notes: &mut Vec<Note>) {
+pub(super) fn add(look: &Look, basis: Basis<'_>, problems: &mut Vec<Note>, notes: &mut Vec<Note>) {
     if !basis.config.rollouts {
         return;
     }
@@ -25,7 +25,7 @@ pub fn add(look: &Look, basis: Basis<'_>, problems: &mut Vec<Note>, notes: &mut 
 }
 
 /// Returns a summary for each NodePool with such warnings. It needs action once it stands for a hold.
-pub fn summarize(problems: &[Note]) -> Vec<Summary> {
+pub(super) fn summarize(problems: &[Note]) -> Vec<Summary> {
     let failures = Vec::from_iter(problems.iter().filter(|note| note.reason == Kind::RolloutFailed));
     let summarize_pool = |failures: &[&Note]| {
         let Note { pool, message, .. } = failures[0];

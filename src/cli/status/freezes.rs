@@ -24,7 +24,7 @@ use crate::{
 
 /// The freeze that applies to one NodePool.
 #[derive(Serialize)]
-pub struct FrozenPool {
+pub(crate) struct FrozenPool {
     pub pool: String,
     #[serde(flatten)]
     pub freeze: Freeze,
@@ -34,7 +34,7 @@ pub struct FrozenPool {
 }
 
 /// Returns the active freezes of the selected NodePools, and those that were removed early.
-pub fn collect(Look { view, decision, .. }: &Look, lease: &Record, now: Time) -> Vec<FrozenPool> {
+pub(super) fn collect(Look { view, decision, .. }: &Look, lease: &Record, now: Time) -> Vec<FrozenPool> {
     let frozen = |(pool, freeze): (String, Freeze)| {
         let of_pool = || view.pools.get(&pool)?.metadata.annotation(keys::FREEZE_REASON);
         let stored = if freeze.all { lease.freeze_reason.as_deref() } else { of_pool() };
@@ -45,12 +45,12 @@ pub fn collect(Look { view, decision, .. }: &Look, lease: &Record, now: Time) ->
 
 impl FrozenPool {
     /// Whether the freeze is active, and lasts for more than a year.
-    pub fn is_long(&self, now: Time) -> bool {
+    pub(crate) fn is_long(&self, now: Time) -> bool {
         self.freeze.removed_at.is_none() && is_long_freeze(self.freeze.until, now)
     }
 
     /// Returns the end of a sentence that says how long the NodePool is frozen, and why.
-    pub fn describe(&self, calendar: Calendar) -> String {
+    pub(crate) fn describe(&self, calendar: Calendar) -> String {
         let until = self.freeze.until;
         let length = if is_indefinite(until) { "indefinitely".into() } else { format!("until {}", calendar.date_time(until)) };
         match &self.reason {
@@ -61,7 +61,7 @@ impl FrozenPool {
 }
 
 /// Returns one line for each distinct freeze, with the NodePools that it applies to.
-pub fn describe<'a>(freezes: impl IntoIterator<Item = &'a FrozenPool>, calendar: Calendar) -> Vec<Styled> {
+pub(super) fn describe<'a>(freezes: impl IntoIterator<Item = &'a FrozenPool>, calendar: Calendar) -> Vec<Styled> {
     let mut alike: BTreeMap<(Freeze, &Option<String>), Vec<&FrozenPool>> = BTreeMap::new();
     freezes.into_iter().for_each(|frozen| alike.entry((frozen.freeze, &frozen.reason)).or_default().push(frozen));
     let line = |frozen: Vec<&FrozenPool>| {

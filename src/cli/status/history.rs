@@ -22,11 +22,11 @@ use super::note::Note;
 use crate::{cli::forecast::Forecasts, pass::Look};
 
 /// When Karpenter forces the drain of each held NodeClaim in flight.
-pub type ForcedEnds = BTreeMap<String, Time>;
+pub(super) type ForcedEnds = BTreeMap<String, Time>;
 
 /// The recorded windows and missed passes of one NodePool.
 #[derive(Serialize)]
-pub struct PoolHistory {
+pub(crate) struct PoolHistory {
     pub pool: String,
     /// The recorded windows, the oldest first.
     pub windows: Vec<Window>,
@@ -39,7 +39,7 @@ pub struct PoolHistory {
 /// The progress of a NodePool restart or drift replacement.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Progress {
+pub(crate) struct Progress {
     pub pool: String,
     pub kind: RolloutKind,
     pub since: Time,
@@ -57,13 +57,13 @@ pub struct Progress {
 }
 
 /// Returns whether the NodePool's history has an unfinished restart or drift replacement.
-pub fn has_rollout(view: &View, pool: &str) -> bool {
+pub(super) fn has_rollout(view: &View, pool: &str) -> bool {
     let history = view.pools.get(pool).and_then(|pool| History::of(&pool.metadata));
     history.is_some_and(|history| history.rollouts.iter().any(|rollout| rollout.ended_at.is_none()))
 }
 
 /// Returns the history of each governed NodePool, and the progress of its restarts and drift replacements.
-pub fn collect(
+pub(super) fn collect(
     look @ Look { view, decision, .. }: &Look,
     forecasts: &Forecasts,
     forced_ends: &ForcedEnds,

@@ -14,7 +14,7 @@ use crate::{
     pass::Look,
 };
 
-pub struct Summary {
+pub(crate) struct Summary {
     pub level: Level,
     pub message: String,
     /// The entries that it stands for in the table's rules, which hide its details.
@@ -22,7 +22,7 @@ pub struct Summary {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Level {
+pub(crate) enum Level {
     ActionNeeded,
     Warning,
     Repaired,
@@ -30,7 +30,7 @@ pub enum Level {
 
 /// Returns the summaries for these problems and warnings, and for the notes on repaired workloads. The worst come first.
 /// The problem of each broken workload also gets the sentences on what its NodePool does next.
-pub fn summarize(look: &Look, basis: Basis<'_>, forecasts: &Forecasts, problems: &mut [Note], repaired: &[Note]) -> Vec<Summary> {
+pub(super) fn summarize(look: &Look, basis: Basis<'_>, forecasts: &Forecasts, problems: &mut [Note], repaired: &[Note]) -> Vec<Summary> {
     // A forced drain keeps its own entry.
     let is_forced_soon = |held: &Note| problems.iter().any(|note| note.reason == Kind::ForcedSoon && note.claim == held.claim);
     let mut waiting = Vec::from_iter(problems.iter().filter(|note| note.cause == Some(BlockerKind::WorkloadNotBack.into())).cloned());

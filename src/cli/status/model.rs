@@ -56,7 +56,7 @@ use crate::{
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Status {
+pub(crate) struct Status {
     /// The server's time, in whole seconds.
     pub now: Time,
     pub passes: Passes,
@@ -100,7 +100,7 @@ pub struct Status {
 /// The state of passes, from the Lease.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Passes {
+pub(crate) struct Passes {
     /// The Lease holder's identity, while a pass is running.
     pub holder: Option<String>,
     /// When the holder took the Lease.
@@ -121,7 +121,7 @@ pub struct Passes {
 /// A rotation in flight.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RotationStatus {
+pub(crate) struct RotationStatus {
     pub pool: String,
     pub claim: String,
     pub node: Option<String>,
@@ -166,7 +166,7 @@ pub struct RotationStatus {
 /// A NodeClaim whose last attempt failed, or that was deleted outside noderotation during it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct FailedClaim {
+pub(crate) struct FailedClaim {
     pub pool: String,
     pub claim: String,
     pub state: State,
@@ -180,7 +180,7 @@ pub struct FailedClaim {
 
 /// A due NodeClaim whose node can't be drained now.
 #[derive(Serialize)]
-pub struct HeldClaim {
+pub(crate) struct HeldClaim {
     pub pool: String,
     pub claim: String,
     /// A message that names the Pods that block the drain, and the remedy.
@@ -190,7 +190,7 @@ pub struct HeldClaim {
 /// The totals and latest outcomes of one NodePool.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct PoolTotals {
+pub(crate) struct PoolTotals {
     pub pool: String,
     #[serde(flatten)]
     pub outcomes: Outcomes,
@@ -206,7 +206,7 @@ pub struct PoolTotals {
 
 impl Status {
     /// Builds the status from a pass's view and decision, the forecasts, and the result of reading the Lease.
-    pub fn new(
+    pub(crate) fn new(
         look @ Look { view, decision, now, .. }: &Look,
         forecasts: &Forecasts,
         lease: Result<Option<Record>, String>,
@@ -273,22 +273,22 @@ impl Status {
     }
 
     /// Returns whether a user has to act on a problem with a NodePool or with the passes.
-    pub fn needs_action(&self) -> bool {
+    pub(crate) fn needs_action(&self) -> bool {
         !self.needs_you.is_empty() || self.passes.need_action()
     }
 
     /// Whether the default screen shows this entry, and no other in its place.
-    pub fn shows(&self, note: &Note) -> bool {
+    pub(crate) fn shows(&self, note: &Note) -> bool {
         !note.reason.is_detail() && !note.is_hidden(&self.entries) && !self.incidents.iter().any(|summary| note.is_hidden(&summary.entries))
     }
 
     /// Returns when the freeze set by `freeze --all` ends, or `None` if there is no such freeze.
-    pub fn cluster_freeze_end(&self) -> Option<Time> {
+    pub(crate) fn cluster_freeze_end(&self) -> Option<Time> {
         self.freezes.iter().map(|frozen| frozen.freeze).find(|freeze| freeze.all && freeze.removed_at.is_none()).map(|freeze| freeze.until)
     }
 
     /// Adapts a pass's message for the screen: formats its timestamps, and replaces NodeClaim names with Node names.
-    pub fn localize_message(&self, message: &str) -> String {
+    pub(crate) fn localize_message(&self, message: &str) -> String {
         let message = self.calendar.localize_timestamps(message).replace(NODE_OF_CLAIM, "NodeClaim");
         let mut parts = message.split("NodeClaim ");
         let mut text = parts.next().unwrap_or_default().to_owned();
@@ -329,7 +329,7 @@ fn label_without_effect(view: &View, config: &Config) -> Option<Note> {
 impl Passes {
     /// Returns whether a user has to act: the last pass failed or couldn't write Events, passes are overdue, or the
     /// Lease is missing or unreadable.
-    pub fn need_action(&self) -> bool {
+    pub(crate) fn need_action(&self) -> bool {
         let has_failed = self.last.as_ref().is_some_and(|last| last.exit_code != 0 || last.events_refused.is_some());
         has_failed || self.overdue_since.is_some() || (self.trouble.is_some() && self.renewed.is_none())
     }

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Returns a note for each NodePool with such nodes. A halt, a freeze and a hold have their own entries.
-pub fn notes(look: &Look, forecasts: &Forecasts, problems: &[Note]) -> Vec<Note> {
+pub(super) fn notes(look: &Look, forecasts: &Forecasts, problems: &[Note]) -> Vec<Note> {
     let mut notes = Vec::new();
     for (pool, step) in &look.decision.steps {
         let seen = &step.assessment;

@@ -13,7 +13,7 @@ use crate::cli::forecast::{Forecasts, describe};
 
 /// A message about a NodePool, or about the whole cluster if `pool` is empty.
 #[derive(Clone, Serialize)]
-pub struct Note {
+pub(crate) struct Note {
     pub pool: String,
     pub reason: Kind,
     pub message: String,
@@ -29,17 +29,17 @@ pub struct Note {
 }
 
 impl Note {
-    pub fn new(pool: &str, reason: Kind, message: String) -> Self {
+    pub(crate) fn new(pool: &str, reason: Kind, message: String) -> Self {
         Self { pool: pool.into(), reason, message, claim: String::new(), is_awaited: false, cause: None }
     }
 
-    pub fn about(self, claim: &str) -> Self {
+    pub(crate) fn about(self, claim: &str) -> Self {
         Self { claim: claim.into(), ..self }
     }
 
     /// Copies an Event that `status` lists. If it is about a held node, the message also says when that node is replaced.
     /// For a halt, it names the nodes that may expire.
-    pub fn of_event(notice: &Notice, forecasts: &Forecasts, now: Time) -> Option<Self> {
+    pub(crate) fn of_event(notice: &Notice, forecasts: &Forecasts, now: Time) -> Option<Self> {
         let mut note = Self::new(&notice.pool, Kind::of(notice)?, notice.message.clone()).about(notice.claim());
         note.is_awaited = notice.is_awaited;
         note.cause = notice.explains;
@@ -58,12 +58,12 @@ impl Note {
     }
 
     /// Whether one of the other entries takes its place.
-    pub fn is_replaced(&self, others: &[Self]) -> bool {
+    pub(crate) fn is_replaced(&self, others: &[Self]) -> bool {
         others.iter().any(|other| self.reason.is_replaced_by(other.reason) && self.has_node_of(other))
     }
 
     /// Whether the default screen leaves it out for one of the other entries.
-    pub fn is_hidden(&self, others: &[Self]) -> bool {
+    pub(crate) fn is_hidden(&self, others: &[Self]) -> bool {
         let by_node = |other: &Self| self.reason.is_hidden_on_node_by(other.reason) && self.has_node_of(other);
         let by_pool = |other: &Self| self.reason.is_hidden_in_pool_by(other.reason) && self.pool == other.pool;
         others.iter().any(|other| by_node(other) || by_pool(other))

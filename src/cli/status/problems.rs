@@ -39,7 +39,7 @@ const NAMED: usize = 5;
 const SOON: TimeDelta = TimeDelta::days(1);
 
 /// Returns the problems that need action, the most serious first, and then the warnings.
-pub fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> Vec<Note> {
+pub(super) fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> Vec<Note> {
     let mut found = long_freezes(look, freezes);
     found.extend(missing_policy_message(look).map(|message| Note::new("", Kind::Ungoverned, message)));
     for (pool, error) in &look.decision.errors {
@@ -94,7 +94,7 @@ fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
 }
 
 /// Returns a warning for each held node whose rotation has started, and whose drain has not.
-pub fn forced_in_flight(look: &Look, forced_ends: &ForcedEnds) -> Vec<Note> {
+pub(super) fn forced_in_flight(look: &Look, forced_ends: &ForcedEnds) -> Vec<Note> {
     let mut notes = Vec::new();
     for (pool, step) in &look.decision.steps {
         for flight in step.assessment.in_flight.iter().filter(|flight| flight.state == State::Pending && flight.gate.is_none()) {
@@ -141,7 +141,7 @@ fn long_freezes(look: &Look, freezes: &[FrozenPool]) -> Vec<Note> {
 }
 
 /// Returns a note for each node that a user has requested, and for the next canary of each halted NodePool.
-pub fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+pub(super) fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     let mut notes = Vec::new();
     for pool in look.decision.steps.keys() {
         let nodes = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes);
@@ -159,7 +159,7 @@ pub fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
 }
 
 /// Returns a note for each NodePool whose drifted nodes are meant to stay.
-pub fn kept_nodes(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+pub(super) fn kept_nodes(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     let mut notes = Vec::new();
     for (pool, forecast) in forecasts {
         let kept = forecast.nodes.iter().filter(|node| node.obstacle == Some(Obstacle::KeptByBudget));

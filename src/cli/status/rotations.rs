@@ -14,12 +14,12 @@ use crate::cli::{
 };
 
 /// Returns the last restart and the last drift replacement of each NodePool.
-pub fn last_rollouts(status: &Status) -> impl Iterator<Item = &Progress> {
+pub(super) fn last_rollouts(status: &Status) -> impl Iterator<Item = &Progress> {
     BTreeMap::from_iter(status.rollouts.iter().map(|one| ((&one.pool, one.kind == RolloutKind::Drift), one))).into_values()
 }
 
 /// Describes the progress or the end of a NodePool restart or drift replacement.
-pub fn describe_progress(rollout: &Progress, calendar: Calendar) -> Styled {
+pub(super) fn describe_progress(rollout: &Progress, calendar: Calendar) -> Styled {
     let Progress { nodes, done, without_day, .. } = *rollout;
     let kind = match rollout.kind {
         RolloutKind::Restart => "Restart",
@@ -47,13 +47,13 @@ pub fn describe_progress(rollout: &Progress, calendar: Calendar) -> Styled {
 
 /// How much the line of a rotation in flight says.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Detail {
+pub(super) enum Detail {
     State,
     StateAndWait,
 }
 
 /// Describes a rotation in flight: its node, its state, and what it is waiting for.
-pub fn describe_rotation(flight: &RotationStatus, status: &Status, detail: Detail) -> Styled {
+pub(super) fn describe_rotation(flight: &RotationStatus, status: &Status, detail: Detail) -> Styled {
     let calendar = status.calendar;
     let is_held = status.held.iter().any(|held| held.claim == flight.claim);
     let name = flight.node.as_ref().unwrap_or(&flight.claim);

@@ -66,7 +66,7 @@ enum Omitted {
 }
 
 /// Renders the whole default screen of `status`.
-pub fn render(status: &Status, screen: Screen) -> String {
+pub(super) fn render(status: &Status, screen: Screen) -> String {
     let noted = status.needs_you.iter().chain(&status.warnings).map(|note| &note.pool);
     let busy = status.failed.iter().map(|failed| &failed.pool).chain(status.in_flight.iter().map(|flight| &flight.pool));
     let pools = BTreeSet::from_iter(noted.chain(busy)).len().max(1);
@@ -162,7 +162,7 @@ fn has_problem(status: &Status, screen: Screen) -> bool {
 }
 
 /// Returns a sentence for each cause that needs action, the most serious first.
-pub fn describe_problems(status: &Status, screen: Screen) -> Vec<String> {
+pub(super) fn describe_problems(status: &Status, screen: Screen) -> Vec<String> {
     let mut sentences = describe_incidents(status, Level::ActionNeeded);
     sentences.extend(describe_shown(status, &status.needs_you));
     sentences.extend(describe_failing_passes(status, screen));
@@ -170,7 +170,7 @@ pub fn describe_problems(status: &Status, screen: Screen) -> Vec<String> {
 }
 
 /// Returns a sentence for each cause of a warning.
-pub fn describe_warnings(status: &Status) -> Vec<String> {
+pub(super) fn describe_warnings(status: &Status) -> Vec<String> {
     [describe_incidents(status, Level::Warning), describe_shown(status, &status.warnings)].concat()
 }
 
@@ -229,7 +229,7 @@ fn headline(status: &Status, screen: Screen, omitted: Omitted) -> String {
 }
 
 /// Renders the first lines of `-o wide`, which has the entries behind each summary.
-pub fn full_headline(status: &Status, screen: Screen) -> String {
+pub(super) fn full_headline(status: &Status, screen: Screen) -> String {
     let describe =
         |notes: &[Note]| notes.iter().filter(|note| !note.is_hidden(&status.entries)).map(|note| describe_note(status, note)).collect();
     let lines = [
@@ -305,7 +305,7 @@ fn ended_rows(status: &Status) -> Vec<(&str, Styled)> {
 }
 
 /// Describes the outcomes of each NodePool's last window, the outcomes since then, and recent missed passes.
-pub fn describe_history(status: &Status, names: Names) -> Vec<Styled> {
+pub(super) fn describe_history(status: &Status, names: Names) -> Vec<Styled> {
     let calendar = status.calendar;
     let mut last: BTreeMap<(Time, Time), Vec<PoolOutcomes<'_>>> = BTreeMap::new();
     for PoolHistory { pool, windows, .. } in &status.history {

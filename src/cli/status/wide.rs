@@ -19,7 +19,7 @@ use crate::{
 
 /// Renders the wide output below the headline: rotations in flight, failed NodeClaims, notes, freezes, totals and
 /// passes.
-pub fn render(status: &Status, screen: Screen, formatter: TimeFormatter) -> String {
+pub(super) fn render(status: &Status, screen: Screen, formatter: TimeFormatter) -> String {
     let now = status.now;
     // A narrow terminal only gets relative times.
     let formatter = Some(formatter).filter(|_| !screen.is_narrow());
@@ -131,7 +131,7 @@ fn time_cell(time: Option<Time>, now: Time, formatter: Option<TimeFormatter>) ->
 }
 
 /// Describes whether a pass is running, how the last one ended, and whether the next one is overdue.
-pub fn describe_passes(status: &Status, screen: Screen) -> String {
+pub(super) fn describe_passes(status: &Status, screen: Screen) -> String {
     let (passes, ago) = (&status.passes, |time| relative_to(time, status.now));
     let mut sentences = Vec::new();
     let ended = passes.last.as_ref().and_then(LastPass::ended).or(passes.released_at).map(ago);

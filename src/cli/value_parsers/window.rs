@@ -8,7 +8,7 @@ const FORM: &str = "specify days, hours and a time zone, such as \"Wed,Sat 02:00
 
 /// Parses text such as `Wed,Sat 02:00-06:00 Europe/Berlin` or `every night 1:00 to 5:00 utc` into a JSON entry of
 /// `maintenanceWindows`.
-pub fn parse_window(text: &str) -> Result<Value, String> {
+pub(crate) fn parse_window(text: &str) -> Result<Value, String> {
     let text = text.replace(" to ", "-").replace('–', "-");
     let text = text.split('-').map(str::trim).collect::<Vec<_>>().join("-");
     let (days, rest) = text.split_at(text.find(|letter: char| letter.is_ascii_digit()).ok_or(FORM)?);

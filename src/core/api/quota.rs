@@ -9,7 +9,7 @@ use super::quantity::Quantity;
 
 /// Returns whether the error says that a quota is full, so that an eviction would make room for the Pod's successor.
 /// It wouldn't if the quota was lowered below its usage.
-pub fn is_full(error: &str) -> bool {
+pub(crate) fn is_full(error: &str) -> bool {
     let Some((used, limited)) = usage_and_limits(error) else { return false };
     used.iter().all(|(resource, amount)| limited.get(resource).is_some_and(|limit| amount <= limit))
 }

@@ -73,12 +73,12 @@ pub(super) struct Life<'c> {
 }
 
 impl Life<'_> {
-    pub fn is_due(&self) -> bool {
+    pub(super) fn is_due(&self) -> bool {
         self.trigger.is_some_and(|trigger| trigger.is_past)
     }
 
     /// Returns the NodeClaim as a rotation candidate, or `None` if it has no Node or never becomes due.
-    pub fn candidate(&self, now: Time) -> Option<Candidate> {
+    pub(super) fn candidate(&self, now: Time) -> Option<Candidate> {
         self.claim.node().and(self.upcoming(now))
     }
 

@@ -11,7 +11,7 @@ use crate::api::{
 
 /// Builds the patch that replaces noderotation's entries in the NodePool's disruption budgets with `entries`. The list
 /// stays unchanged if another field manager controls it, or if they don't fit.
-pub fn replace(pool: &NodePool, entries: &[Value]) -> Patch {
+pub(super) fn replace(pool: &NodePool, entries: &[Value]) -> Patch {
     let meta = &pool.metadata;
     let present = budget::ours(pool);
     let mut all = budget::of_others(pool);
@@ -38,7 +38,7 @@ pub fn replace(pool: &NodePool, entries: &[Value]) -> Patch {
 /// Builds the patch that gives up noderotation's field ownership of the budgets, once it has no entries there.
 /// Otherwise a later server-side apply would conflict. This is a separate write, because each change of the list takes
 /// ownership again.
-pub fn disown(pool: &NodePool) -> Patch {
+pub(super) fn disown(pool: &NodePool) -> Patch {
     let patch = Patch::of(&pool.metadata);
     if !pool.shares_budgets() || budget::has_ours(pool) {
         return patch;

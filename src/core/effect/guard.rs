@@ -13,7 +13,7 @@ use crate::{
 
 /// One precondition of a write.
 #[derive(Clone, Copy)]
-pub enum Guard<'a> {
+pub(super) enum Guard<'a> {
     /// The NodePool has no rotation by placeholder in flight.
     Unanchored,
     /// The NodePool has no rotation in flight other than those of these NodeClaims.
@@ -98,7 +98,7 @@ impl Guard<'_> {
 }
 
 /// Describes all preconditions in one phrase.
-pub fn describe_all(guards: &[Guard<'_>]) -> String {
+pub(super) fn describe_all(guards: &[Guard<'_>]) -> String {
     if guards.is_empty() {
         return "it exists".into();
     }
@@ -106,6 +106,6 @@ pub fn describe_all(guards: &[Guard<'_>]) -> String {
 }
 
 /// Returns `Verdict::NotMine` with the reason of the first precondition that fails, or `None` if all hold.
-pub fn check(guards: &[Guard<'_>], meta: &Meta) -> Option<Verdict> {
+pub(super) fn check(guards: &[Guard<'_>], meta: &Meta) -> Option<Verdict> {
     guards.iter().find_map(|guard| guard.violation(meta)).map(Verdict::NotMine)
 }

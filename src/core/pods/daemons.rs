@@ -6,7 +6,7 @@ use super::{is_daemonset, workload::is_serving};
 use crate::api::{pod::Pod, safe_text::one_line};
 
 /// Returns the DaemonSet Pods among one node's Pods, by `namespace/name` of their DaemonSet.
-pub fn by_name(pods: &[Pod]) -> BTreeMap<String, &Pod> {
+pub(crate) fn by_name(pods: &[Pod]) -> BTreeMap<String, &Pod> {
     let named = pods.iter().filter(|pod| is_daemonset(pod)).filter_map(|pod| {
         let owner = pod.metadata.owner_references.iter().find(|owner| owner.kind == "DaemonSet")?;
         Some((format!("{}/{:.253}", pod.metadata.namespace, one_line(&owner.name)), pod))
@@ -22,6 +22,6 @@ pub fn by_name(pods: &[Pod]) -> BTreeMap<String, &Pod> {
 }
 
 /// Returns the Ready DaemonSet Pods among one node's Pods, each with `namespace/name` of its DaemonSet.
-pub fn ready(pods: &[Pod]) -> impl Iterator<Item = (String, &Pod)> {
+pub(crate) fn ready(pods: &[Pod]) -> impl Iterator<Item = (String, &Pod)> {
     by_name(pods).into_iter().filter(|(_, pod)| is_serving(pod))
 }

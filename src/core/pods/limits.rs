@@ -25,7 +25,7 @@ const OWN_TERMS: usize = 2;
 pub(super) const COMPARISONS: usize = 500_000;
 
 /// Returns a message if a node's Pods exceed the limits on scheduling terms or entries.
-pub fn exceeded_by_pods(pods: &[Pod]) -> Option<String> {
+pub(crate) fn exceeded_by_pods(pods: &[Pod]) -> Option<String> {
     if let Some(pod) = pods.iter().find(|pod| terms(pod) > TERMS_OF_A_POD) {
         return Some(format!("Pod {} has {} scheduling terms, and the limit is {TERMS_OF_A_POD}", pod_name(pod), terms(pod)));
     }
@@ -35,7 +35,7 @@ pub fn exceeded_by_pods(pods: &[Pod]) -> Option<String> {
 }
 
 /// Returns a message if matching these Pods against their namespaces' PDBs takes too many comparisons.
-pub fn exceeded_by_pdbs(pods: &[Pod], budgets: &BTreeMap<String, Budgets>) -> Option<String> {
+pub(crate) fn exceeded_by_pdbs(pods: &[Pod], budgets: &BTreeMap<String, Budgets>) -> Option<String> {
     let mut comparisons = 0;
     let last = pods.iter().find(|pod| {
         comparisons += in_namespace_of(pod, budgets).entries();

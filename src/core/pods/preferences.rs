@@ -7,7 +7,7 @@ use crate::api::{karpenter::Node, keys, pod::Pod};
 
 /// Returns the labels of the node that these Pods spread over, or for which they prefer the node's value. The capacity
 /// type is first. Zones have their own rules, and no other node has the same hostname.
-pub fn labels_to_keep<'a>(pods: &[&'a Pod], node: &Node) -> Vec<&'a str> {
+pub(crate) fn labels_to_keep<'a>(pods: &[&'a Pod], node: &Node) -> Vec<&'a str> {
     let keys = pods.iter().flat_map(|pod| spread_keys(pod).chain(preferred_keys(pod, node)));
     let keys = keys.filter(|key| !is_zone(key) && *key != keys::HOSTNAME_LABEL && node.metadata.label(key).is_some());
     let mut keys = Vec::from_iter(BTreeSet::from_iter(keys));

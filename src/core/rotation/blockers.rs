@@ -4,7 +4,7 @@
 pub(super) mod availability;
 pub(super) mod canary;
 pub(crate) mod colocation;
-pub mod daemon_sets;
+pub(crate) mod daemon_sets;
 pub(super) mod gates;
 pub(super) mod jobs;
 pub(super) mod last_moment;
@@ -20,7 +20,7 @@ pub(super) mod pinned_pods;
 pub(super) mod pods;
 pub(super) mod policy;
 pub(super) mod pool;
-pub mod ready_replicas;
+pub(crate) mod ready_replicas;
 pub(super) mod rejected;
 pub(super) mod remedy;
 pub(super) mod replacement;

@@ -31,7 +31,7 @@ use crate::{
 
 /// Returns the command that waits for a drain, with Events about the blocking Pods once it exceeds its estimate or its
 /// time limit.
-pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
+pub(super) fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
     let mut next = Command::new(Action::AwaitDrain, "");
     let Some(since) = claim.metadata.deletion_timestamp.filter(|_| context.policy.is_some()) else {
@@ -108,7 +108,7 @@ fn effect_on_other_nodes(context: &PoolContext<'_>, stuck: &str) -> &'static str
 }
 
 /// Returns when to look again at a drain that started at `since`: when it ends, or exceeds its estimated duration.
-pub fn wait(context: &PoolContext<'_>, derivation: &Derivation, claim: &NodeClaim, since: Time) -> Wait {
+pub(super) fn wait(context: &PoolContext<'_>, derivation: &Derivation, claim: &NodeClaim, since: Time) -> Wait {
     let on = Awaited::Drain {
         claim: claim.metadata.name.clone(),
         hangs_at: first_second_after(since, hanging_threshold(context).min(derivation.drain_bound)),
@@ -117,12 +117,12 @@ pub fn wait(context: &PoolContext<'_>, derivation: &Derivation, claim: &NodeClai
 }
 
 /// Returns whether a drain that started at `deleted` has taken about twice as long as expected.
-pub fn is_hanging(context: &PoolContext<'_>, deleted: Option<Time>) -> bool {
+pub(super) fn is_hanging(context: &PoolContext<'_>, deleted: Option<Time>) -> bool {
     deleted.is_some_and(|deleted| context.now - deleted > hanging_threshold(context))
 }
 
 /// Whether the drain hangs, or is that of a rotation which passes report as blocked.
-pub fn is_late(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+pub(super) fn is_late(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let deleted = claim.metadata.deletion_timestamp;
     let is_blocked = |since| context.now - since > context.rules().derivation(claim).drain_estimate;
     is_hanging(context, deleted) || (context.is_anchored(&claim.metadata.name) && deleted.is_some_and(is_blocked))
@@ -135,18 +135,18 @@ pub(super) fn hanging_threshold(context: &PoolContext<'_>) -> TimeDelta {
 }
 
 /// Returns whether the NodeClaim has been draining for longer than its time limit.
-pub fn is_stuck(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+pub(super) fn is_stuck(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     claim.metadata.deletion_timestamp.is_some_and(|deleted| context.now - deleted > context.rules().derivation(claim).drain_bound)
 }
 
 /// Returns whether a drain is hanging or stuck. A node with a short grace period of its own is stuck before it hangs.
-pub fn is_overlong(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+pub(super) fn is_overlong(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     is_hanging(context, claim.metadata.deletion_timestamp) || is_stuck(context, claim)
 }
 
 /// Returns whether an overlong drain by placeholder should release its slot now: other nodes would otherwise expire, or
 /// its node is held and at its last chance. Such a node is replaced first, and its drain would take the whole window.
-pub fn should_release_slot(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+pub(super) fn should_release_slot(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     if !is_overlong(context, claim) {
         return Ok(false);
     }
@@ -170,19 +170,19 @@ pub(super) fn is_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bo
 
 /// Returns the NodeClaims that are draining after a rotation by placeholder and still occupy a slot, even if the
 /// NodePool no longer lists their rotation.
-pub fn in_slots<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = &'a NodeClaim> {
+pub(super) fn in_slots<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = &'a NodeClaim> {
     let is_draining = |claim: &&NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Draining;
     context.claims.iter().copied().filter(is_draining).filter(|claim| !has_released_slot(context, &claim.metadata.name))
 }
 
 /// Returns whether a drain by placeholder has released its slot. The record of marks tracks it from then on.
-pub fn has_released_slot(context: &PoolContext<'_>, claim: &str) -> bool {
+pub(super) fn has_released_slot(context: &PoolContext<'_>, claim: &str) -> bool {
     context.policy.is_some() && context.marks.claims.get(claim).is_some_and(|mark| mark.is_by_placeholder())
 }
 
 /// Returns the writes that remove `do-not-disrupt` from the node's Pods that have opted in to that. They must be sent
 /// after the NodeClaim's deletion, which is irreversible, so that no Pod on a remaining node loses its protection.
-pub fn unprotect(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Planned>, Missing> {
+pub(super) fn unprotect(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Planned>, Missing> {
     let has_just_begun = claim.metadata.deletion_timestamp.is_none_or(|deleted| context.now - deleted <= context.config.longest_pause());
     let is_time = has_just_begun || context.open_part().is_some();
     if !context.config.drains || !is_time || context.freeze() != Stamp::Absent {
@@ -211,7 +211,7 @@ fn first_second_after(since: Time, span: TimeDelta) -> Time {
 }
 
 /// Returns the Pods that remain on a draining node, or a summary of why they can't be read.
-pub fn pods_left_on(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, Missing> {
+pub(super) fn pods_left_on(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, Missing> {
     remaining(context, claim).or_else(|missing| context.view.failure(missing).map(unknown_pods))
 }
 

@@ -15,12 +15,12 @@ use crate::{
 /// After this time, a postponed NodePool is read before more urgent ones in every other pass.
 const PATIENCE: TimeDelta = TimeDelta::minutes(5);
 /// After this time, a postponement needs a user's attention.
-pub const TOO_LONG: TimeDelta = TimeDelta::minutes(15);
+pub(crate) const TOO_LONG: TimeDelta = TimeDelta::minutes(15);
 /// One pass in so many narrows the search of a NodePool that has been postponed for too long.
 pub(super) const CYCLE: usize = 4;
 
 /// Returns for how long passes have postponed the NodePool, or `None` if the last one didn't.
-pub fn length(pool: &Meta, now: Time) -> Option<TimeDelta> {
+pub(crate) fn length(pool: &Meta, now: Time) -> Option<TimeDelta> {
     let since = pool.stamp(keys::POSTPONED_SINCE).time()?;
     (since <= now).then(|| now - since)
 }

@@ -1,7 +1,7 @@
 //! Parses the state that is stored in the annotations of all NodePools. Rules look across NodePools, so a pass does
 //! this once.
 
-pub mod flights;
+pub(crate) mod flights;
 
 use std::{
     collections::BTreeMap,

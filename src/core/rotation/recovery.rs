@@ -12,12 +12,12 @@
 //! | [`bookkeeping`] | Plans the writes of the record, and the Events |
 
 pub(super) mod advice;
-pub mod baseline;
-pub mod bookkeeping;
-pub mod canary;
-pub mod new_nodes;
-pub mod progress;
-pub mod repair;
-pub mod time_to_act;
-pub mod verdict;
-pub mod workload_status;
+pub(crate) mod baseline;
+pub(crate) mod bookkeeping;
+pub(crate) mod canary;
+pub(crate) mod new_nodes;
+pub(crate) mod progress;
+pub(crate) mod repair;
+pub(crate) mod time_to_act;
+pub(crate) mod verdict;
+pub(crate) mod workload_status;

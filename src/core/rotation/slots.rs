@@ -2,11 +2,11 @@
 //! the number of slots, and [`starts`] has those that depend on the node.
 
 pub(super) mod canary;
-pub mod cluster;
-pub mod count;
-pub mod limits;
-pub mod nodepool_budget;
-pub mod pace;
+pub(crate) mod cluster;
+pub(crate) mod count;
+pub(crate) mod limits;
+pub(crate) mod nodepool_budget;
+pub(crate) mod pace;
 mod pdb;
-pub mod starts;
-pub mod surge;
+pub(crate) mod starts;
+pub(crate) mod surge;

@@ -1,8 +1,8 @@
 //! Contains the stages of a decision. `decide` runs them in order.
 
-pub mod admit;
-pub mod observe;
-pub mod plan;
+pub(crate) mod admit;
+pub(crate) mod observe;
+pub(crate) mod plan;
 mod select;
-pub mod standstill;
-pub mod sweep;
+pub(crate) mod standstill;
+pub(crate) mod sweep;

@@ -26,7 +26,7 @@ use crate::{
 
 /// What the stage `observe` has found out about a NodePool.
 #[derive(Default)]
-pub struct PoolState {
+pub(crate) struct PoolState {
     pub findings: Vec<Finding>,
     /// How many nodes can be replaced at a time, if something other than the slots limits that. Only commands compute
     /// it.
@@ -61,11 +61,11 @@ pub struct PoolState {
 }
 
 /// The opted-in workloads of one node, each with the obstacle to its rollout if there is one.
-pub type RolloutObstacles = BTreeMap<Workload, Option<Obstacle>>;
+pub(crate) type RolloutObstacles = BTreeMap<Workload, Option<Obstacle>>;
 
 /// The reason why a Pod that has opted in can't move by a rollout.
 #[derive(Clone)]
-pub enum Obstacle {
+pub(crate) enum Obstacle {
     /// Waiting doesn't help, so the Pod is evicted.
     Lasting(String),
     /// The Pod is evicted, and its Deployment is opted in by label. Its manifest doesn't show the reason, so an Event
@@ -78,7 +78,7 @@ pub enum Obstacle {
 }
 
 /// A kind of node that isn't being launched, usually for lack of capacity.
-pub struct Shortage {
+pub(crate) struct Shortage {
     /// The NodeClaim for which no replacement was launched.
     pub claim: String,
     /// The allowed values of each node label that the replacement needed.
@@ -89,7 +89,7 @@ pub struct Shortage {
 
 impl Shortage {
     /// Returns whether this NodeClaim has the labels for which capacity is lacking.
-    pub fn affects(&self, claim: &NodeClaim) -> bool {
+    pub(crate) fn affects(&self, claim: &NodeClaim) -> bool {
         self.labels.iter().all(|(key, values)| claim.metadata.label(key).is_some_and(|own| values.iter().any(|value| value == own)))
     }
 }
@@ -196,7 +196,7 @@ impl Recovery {
 }
 
 /// A change of a NodeClaim in the record of marks.
-pub struct Transition {
+pub(crate) struct Transition {
     pub claim: String,
     /// The entry before the transition.
     pub mark: Mark,
@@ -205,7 +205,7 @@ pub struct Transition {
 
 /// What has happened to a rotation by Karpenter since the last pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Change {
+pub(crate) enum Change {
     /// Karpenter has begun to replace a drifted node.
     Started,
     Failed(MarkFailure),
@@ -215,7 +215,7 @@ pub enum Change {
 
 /// The reason why a rotation by Karpenter failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MarkFailure {
+pub(crate) enum MarkFailure {
     /// A user aborted it.
     Aborted,
     /// Karpenter abandoned its attempt.
@@ -226,7 +226,7 @@ pub enum MarkFailure {
 
 /// The result of the check for endless drift, in which new nodes drift too.
 #[derive(Default)]
-pub struct DriftWatch {
+pub(crate) struct DriftWatch {
     pub is_endless: bool,
     pub bookkeeping: Bookkeeping,
 }
@@ -234,18 +234,18 @@ pub struct DriftWatch {
 impl PoolState {
     /// Returns the NodePool's blockers that may forbid `act`, such as a start or a drain, for a node. They include
     /// safeguards that hold nodes individually.
-    pub fn stopping(&self, act: Act) -> impl Iterator<Item = &Blocker> {
+    pub(crate) fn stopping(&self, act: Act) -> impl Iterator<Item = &Blocker> {
         self.blockers.stopping(act).chain(self.of_each_node.stopping(act))
     }
 
     /// Whether a requested repair may use the slot of a finished rotation. That rotation's gate still holds all other nodes.
-    pub fn lends_slot_to_repair(&self) -> bool {
+    pub(crate) fn lends_slot_to_repair(&self) -> bool {
         self.of_each_node.0.iter().any(|gate| matches!(gate.kind, BlockerKind::Cooldown | BlockerKind::Settling))
     }
 
     /// Returns the wait until a gate ends, a window opens or closes, or time alone changes a NodeClaim's status, as
     /// when it becomes due.
-    pub fn wait(&self) -> Wait {
+    pub(crate) fn wait(&self) -> Wait {
         let opening = self.blockers.gates().filter_map(|gate| gate.until).min();
         let closing = self.window.map(|window| window.end);
         // Behind a closed gate it makes no difference which NodeClaims are due.

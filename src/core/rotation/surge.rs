@@ -9,9 +9,9 @@ use crate::{
 pub(super) mod affinity;
 pub(super) mod dry_run;
 pub(super) mod labels;
-pub mod mutation;
+pub(crate) mod mutation;
 pub mod pod;
-pub mod request;
+pub(crate) mod request;
 pub(super) mod size;
 pub(super) mod smaller;
 pub(super) mod startup;

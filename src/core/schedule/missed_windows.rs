@@ -8,7 +8,7 @@ use crate::api::time::{Time, parse_annotation, to_annotation};
 
 /// The inputs for finding the missed windows of a NodePool that has no rotation in flight.
 #[derive(Debug, Clone, Copy)]
-pub struct Pool<'a> {
+pub(crate) struct Pool<'a> {
     pub now: Time,
     pub schedule: &'a Schedule,
     /// UID and generation of the policy as `<uid>/<generation>`: an edit may have changed the windows.
@@ -28,7 +28,7 @@ pub struct Pool<'a> {
 /// Returns the new `window-settled-at` annotation and the windows missed since the old one, or `None` if none has
 /// closed. An annotation that is absent, invalid, in the future, or from another policy version is reset, and no window
 /// is missed.
-pub fn settle(pool: &Pool<'_>) -> Option<(String, Vec<Occurrence>)> {
+pub(crate) fn settle(pool: &Pool<'_>) -> Option<(String, Vec<Occurrence>)> {
     let stamp = || format!("{} {}", to_annotation(pool.now), pool.policy);
     let since = pool.stamp.and_then(|stamp| {
         let (at, policy) = stamp.trim().split_once(' ')?;

@@ -7,7 +7,7 @@ use crate::api::time::Time;
 /// The stored record of drift on a NodePool's new nodes. It outlives the nodes that it names.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Watch {
+pub(crate) struct Watch {
     /// The hash of the template.
     pub template: String,
     /// Nodes created after this time count as new. Earlier ones may be young and drifted only because a new node image
@@ -22,7 +22,7 @@ pub struct Watch {
 /// The stored progress of a NodePool that has drifted nodes and restricts drift to its windows.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct DriftProgress {
+pub(crate) struct DriftProgress {
     pub drifted: usize,
     /// When the number of drifted nodes last fell, or a pass first saw any. Earlier windows don't count toward a stall.
     pub moved_at: Option<Time>,
@@ -30,14 +30,14 @@ pub struct DriftProgress {
 
 impl Watch {
     /// Parses the annotation; `None` if it is invalid.
-    pub fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         serde_json::from_str(text).ok()
     }
 }
 
 impl DriftProgress {
     /// Parses the annotation; `None` if it is invalid.
-    pub fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         serde_json::from_str(text).ok()
     }
 }

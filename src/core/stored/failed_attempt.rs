@@ -5,12 +5,12 @@ use serde::{Deserialize, Serialize};
 use crate::api::{keys, meta::Meta, safe_text, state::retry_count, time::Time};
 
 /// From this many failed attempts on, the next one is no longer expected to succeed.
-pub const REPEATED: u32 = 2;
+pub(crate) const REPEATED: u32 = 2;
 /// The maximum number of characters stored of the cause.
 const CAUSE_LENGTH: usize = 500;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FailedAttempt {
+pub(crate) struct FailedAttempt {
     /// The number of the attempt, starting at 1.
     pub attempt: u32,
     pub kind: FailureKind,
@@ -20,7 +20,7 @@ pub struct FailedAttempt {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum FailureKind {
+pub(crate) enum FailureKind {
     /// Karpenter launched no node for the placeholder.
     NoNode,
     /// The replacement was Ready, and the rollout of a Deployment failed.
@@ -29,18 +29,18 @@ pub enum FailureKind {
 }
 
 impl FailedAttempt {
-    pub fn new(attempt: u32, kind: FailureKind, why: &str) -> Self {
+    pub(crate) fn new(attempt: u32, kind: FailureKind, why: &str) -> Self {
         Self { attempt, kind, why: why.chars().take(CAUSE_LENGTH).collect() }
     }
 
     /// Returns the stored attempt, whatever its number.
-    pub fn read(claim: &Meta) -> Option<Self> {
+    pub(crate) fn read(claim: &Meta) -> Option<Self> {
         let Self { attempt, kind, why } = serde_json::from_str(claim.annotation(keys::FAILED_ATTEMPT)?).ok()?;
         Some(Self::new(attempt, kind, &why))
     }
 
     /// Returns the stored attempt if no other has failed since. A failed mark stores none.
-    pub fn last(claim: &Meta) -> Option<Self> {
+    pub(crate) fn last(claim: &Meta) -> Option<Self> {
         Self::read(claim).filter(|stored| stored.attempt == retry_count(claim))
     }
 }
@@ -48,14 +48,14 @@ impl FailedAttempt {
 /// A timeout that did not count as a failure. It is stored in `failed-attempt`, where other readers find no failure.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ExcusedTimeout {
+pub(crate) struct ExcusedTimeout {
     /// The number that the attempt would have had as a failure.
     pub excused_attempt: u32,
     pub timed_from: Time,
 }
 
 impl ExcusedTimeout {
-    pub fn of(claim: &Meta) -> Option<Self> {
+    pub(crate) fn of(claim: &Meta) -> Option<Self> {
         serde_json::from_str(claim.annotation(keys::FAILED_ATTEMPT)?).ok()
     }
 }

@@ -16,10 +16,10 @@ const WITH_MESSAGES: usize = 5;
 
 /// The rejected dry runs of a NodePool, by NodeClaim.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rejections(pub BTreeMap<String, Rejection>);
+pub(crate) struct Rejections(pub BTreeMap<String, Rejection>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rejection {
+pub(crate) struct Rejection {
     pub kind: RejectionKind,
     #[serde(default, deserialize_with = "safe_text::read_some", skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
@@ -29,7 +29,7 @@ pub struct Rejection {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum RejectionKind {
+pub(crate) enum RejectionKind {
     /// A write of the rotation itself is rejected.
     Rotation,
     /// The rollout of a Deployment with its own annotation is rejected, which holds the node.
@@ -40,13 +40,13 @@ pub enum RejectionKind {
 
 impl Rejections {
     /// Parses the NodePool's `rejections` annotation. The result is empty if it is absent or invalid.
-    pub fn read(pool: &Meta) -> Self {
+    pub(crate) fn read(pool: &Meta) -> Self {
         let text = pool.annotation(keys::REJECTIONS).filter(|text| text.len() <= MOST_BYTES);
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
     }
 
     /// Returns the value of the annotation, cut to its size limit; `None` if there are no rejections.
-    pub fn into_annotation(mut self) -> Option<String> {
+    pub(crate) fn into_annotation(mut self) -> Option<String> {
         for (index, rejection) in self.0.values_mut().enumerate() {
             for message in [&mut rejection.why, &mut rejection.remedy] {
                 *message = message.take().filter(|_| index < WITH_MESSAGES).map(|text| text.chars().take(MESSAGE_LENGTH).collect());

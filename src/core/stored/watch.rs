@@ -100,7 +100,7 @@ impl Watch {
 
 /// Removes workloads until `watches` takes at most `room` bytes, and returns them. The namespace with the most loses its newer half, so
 /// that no tenant crowds out another, and some workloads are watched to the end however fast a NodePool drains.
-pub fn trim(watches: &mut Vec<Watch>, room: usize) -> Vec<Workload> {
+pub(crate) fn trim(watches: &mut Vec<Watch>, room: usize) -> Vec<Workload> {
     let mut dropped = Vec::new();
     while watches.iter().map(Watch::bytes).sum::<usize>() > room {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();

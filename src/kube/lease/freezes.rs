@@ -23,7 +23,7 @@ const POOLS: usize = 1000;
 
 /// Copies the cluster-wide freeze `value` to each NodePool in `view` that has no freeze or a shorter one, so that the
 /// rules only deal with one kind of freeze.
-pub fn freeze_all(view: &mut View, value: &str) {
+pub(crate) fn freeze_all(view: &mut View, value: &str) {
     // A freeze that can't be parsed never ends.
     let end = |value: &str| parse_annotation(value).unwrap_or(Time::MAX_UTC);
     for pool in view.pools.values_mut().filter(|pool| pool.metadata.annotation(keys::FREEZE).map(end) < Some(end(value))) {

@@ -17,7 +17,7 @@ use super::{freezes::Seen, setup::Setup};
 /// none.
 const LONGEST: i64 = 130;
 /// A Lease that expires further in the future than this was written with a wrong clock, and counts as free.
-pub const LONGEST_HOLD: Duration = Duration::from_secs(2 * LONGEST.unsigned_abs());
+pub(crate) const LONGEST_HOLD: Duration = Duration::from_secs(2 * LONGEST.unsigned_abs());
 
 /// The current holder of the Lease, and the period for which it holds it.
 #[derive(Debug, Clone, PartialEq, Eq)]

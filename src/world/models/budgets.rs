@@ -33,7 +33,7 @@ pub(super) struct Pdbs {
 impl Pdbs {
     /// Adds a PDB, unless it exists. Must be called before its Pods are added: without a computed status, it counts
     /// them from 0.
-    pub fn add(&mut self, mut budget: Shared<PodDisruptionBudget>) {
+    pub(super) fn add(&mut self, mut budget: Shared<PodDisruptionBudget>) {
         let (selectors, indices) = self.namespaces.entry(budget.metadata.namespace.clone().unwrap_or_default()).or_default();
         let name = budget.metadata.name.clone().unwrap_or_default();
         if indices.contains_key(&name) {
@@ -48,14 +48,14 @@ impl Pdbs {
     }
 
     /// Returns the indices of the PDBs that select this Pod.
-    pub fn selecting(&self, pod: &Pod) -> Vec<usize> {
+    pub(super) fn selecting(&self, pod: &Pod) -> Vec<usize> {
         let Some((selectors, indices)) = self.namespaces.get(&pod.metadata.namespace) else { return Vec::new() };
         selectors.selecting(pod).filter_map(|budget| indices.get(budget.metadata.name.as_ref()?).copied()).collect()
     }
 
     /// Resets a PDB to the given object, whose status already counts all its Pods, including those that are not
     /// simulated.
-    pub fn restore(&mut self, budget: &Shared<PodDisruptionBudget>) {
+    pub(super) fn restore(&mut self, budget: &Shared<PodDisruptionBudget>) {
         let meta = &budget.metadata;
         if let Some(index) = self.index(meta.namespace.as_deref().unwrap_or_default(), meta.name.as_deref().unwrap_or_default()) {
             self.all[index] = budget.clone();
@@ -63,17 +63,17 @@ impl Pdbs {
     }
 
     /// Returns the index of the PDB with this namespace and name.
-    pub fn index(&self, namespace: &str, name: &str) -> Option<usize> {
+    pub(super) fn index(&self, namespace: &str, name: &str) -> Option<usize> {
         self.namespaces.get(namespace)?.1.get(name).copied()
     }
 
-    pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = &Shared<PodDisruptionBudget>> {
+    pub(super) fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = &Shared<PodDisruptionBudget>> {
         self.namespaces.get(namespace).into_iter().flat_map(|(_, indices)| indices.values()).map(|index| &self.all[*index])
     }
 
     /// Adds `expected` and `healthy` Pods to the status of these PDBs, and recomputes the allowed disruptions. Skips
     /// PDBs that fail to sync.
-    pub fn count(&mut self, indices: &[usize], expected: i32, healthy: i32, now: Time) {
+    pub(super) fn count(&mut self, indices: &[usize], expected: i32, healthy: i32, now: Time) {
         for index in indices {
             let budget = &mut self.all[*index];
             if has_failed_to_sync(budget).is_some() {
@@ -93,13 +93,13 @@ impl Pdbs {
     }
 
     /// Changes `maxUnavailable` of a PDB, and recomputes its status.
-    pub fn set_max_unavailable(&mut self, index: usize, pods: i32, now: Time) {
+    pub(super) fn set_max_unavailable(&mut self, index: usize, pods: i32, now: Time) {
         self.all[index].spec.get_or_insert_default().max_unavailable = Some(IntOrString::Int(pods));
         self.count(&[index], 0, 0, now);
     }
 
     /// Whether the Eviction API rejects the eviction of a Pod that the PDBs at `indices` select.
-    pub fn reject_eviction(&self, indices: &[usize], pod: &Pod) -> bool {
+    pub(super) fn reject_eviction(&self, indices: &[usize], pod: &Pod) -> bool {
         match indices {
             _ if phase(pod) == "Pending" => false,
             [] => false,
@@ -110,7 +110,7 @@ impl Pdbs {
 
     /// Returns whether Karpenter considers a Pod with these PDBs permanently blocked: it has several, or one that never
     /// allows a disruption (Karpenter's `pkg/utils/pdb/pdb.go`).
-    pub fn block_permanently(&self, indices: &[usize]) -> bool {
+    pub(super) fn block_permanently(&self, indices: &[usize]) -> bool {
         let [index] = indices else { return !indices.is_empty() };
         let Some(spec) = &self.all[*index].spec else { return false };
         let share = |text: &str| Some(IntOrString::String(text.into()));

@@ -17,7 +17,7 @@ use super::{
     pods::{Owner, Pod},
 };
 
-pub struct FactCache {
+pub(crate) struct FactCache {
     facts: Facts,
     /// Where each Pod was at the last pass.
     places: FxHashMap<u32, Place>,
@@ -46,7 +46,7 @@ impl Place {
 
 impl FactCache {
     /// Creates an empty cache for the current Pods and hosts of the world.
-    pub fn new(world: &World) -> Self {
+    pub(crate) fn new(world: &World) -> Self {
         let places = world.pods.iter().map(|(id, pod)| (id, Place::from_pod(pod))).collect();
         let nodes = world.hosts.iter().map(|(id, host)| (id, host.node.clone())).collect();
         Self { facts: Facts::default(), places, nodes, patched: BTreeSet::new() }
@@ -54,7 +54,7 @@ impl FactCache {
 
     /// Refreshes the cached facts (Pods, Nodes, PDBs and so on) and moves them out. Return them with [`Self::keep`]
     /// after the pass has decided.
-    pub fn take(&mut self, world: &mut World) -> Facts {
+    pub(crate) fn take(&mut self, world: &mut World) -> Facts {
         let (mut hosts, mut workloads) = (world.hosts.take_changed(), BTreeSet::new());
         for id in world.pods.take_changed() {
             for place in self.follow_pod(world, id) {
@@ -74,7 +74,7 @@ impl FactCache {
 
     /// Caches the facts of a pass for the next one: those that [`Self::take`] refreshes, and those that never change in
     /// a forecast.
-    pub fn keep(&mut self, view: View, decision: &Decision) {
+    pub(crate) fn keep(&mut self, view: View, decision: &Decision) {
         let targets = decision.steps.values().flat_map(Step::writes).map(|planned| planned.effect.target());
         let deployments = targets.filter(|target| target.kind == Kind::Deployment);
         self.patched = deployments.map(|target| Need::Deployment(target.namespace, target.name)).collect();

@@ -26,7 +26,7 @@ pub(super) enum LaunchStage {
 
 impl LaunchStage {
     /// Returns the launch stage that a NodeClaim's status shows.
-    pub fn from_claim(claim: &NodeClaim) -> Self {
+    pub(super) fn from_claim(claim: &NodeClaim) -> Self {
         match claim.node() {
             Some(_) if claim.is("Initialized") => Self::Ready,
             Some(_) => Self::Registered,
@@ -74,7 +74,7 @@ pub(super) struct Host {
 
 impl Host {
     /// Creates an empty host whose NodeClaim has just been created.
-    pub fn new(pool: usize, claim: &str, node: &str, shape: Shape, capacity: Size, usable: Size) -> Self {
+    pub(super) fn new(pool: usize, claim: &str, node: &str, shape: Shape, capacity: Size, usable: Size) -> Self {
         Self {
             pool,
             claim: claim.into(),
@@ -101,22 +101,22 @@ impl Host {
     }
 
     /// Returns the resources that are still available for Pods.
-    pub fn free(&self) -> Size {
+    pub(super) fn free(&self) -> Size {
         self.room - self.used
     }
 
     /// Whether the host is neither cordoned, unreachable nor being removed.
-    pub fn is_open(&self) -> bool {
+    pub(super) fn is_open(&self) -> bool {
         !self.cordoned && !self.lost && !self.is_leaving()
     }
 
     /// Whether Karpenter is replacing the host, or its NodeClaim is being deleted.
-    pub fn is_leaving(&self) -> bool {
+    pub(super) fn is_leaving(&self) -> bool {
         self.disrupted || self.deleting.is_some()
     }
 
     /// Whether the scheduler may place Pods on the host.
-    pub fn takes_pods(&self) -> bool {
+    pub(super) fn takes_pods(&self) -> bool {
         self.stage == LaunchStage::Ready && self.is_open()
     }
 }
@@ -153,48 +153,48 @@ pub(super) struct Budgeted {
 
 impl Hosts {
     /// Creates an empty collection for this number of NodePools.
-    pub fn in_pools(pools: usize) -> Self {
+    pub(super) fn in_pools(pools: usize) -> Self {
         Self { by_id: ById::default(), pools: vec![Sums::default(); pools] }
     }
 
-    pub fn get(&self, id: u32) -> Option<&Host> {
+    pub(super) fn get(&self, id: u32) -> Option<&Host> {
         self.by_id.get(&id)
     }
 
     /// Iterates over the hosts with their IDs, oldest first.
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (u32, &Host)> {
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = (u32, &Host)> {
         self.by_id.iter()
     }
 
     /// Returns the number of hosts in a NodePool.
-    pub fn len(&self, pool: usize) -> usize {
+    pub(super) fn len(&self, pool: usize) -> usize {
         self.pools[pool].len
     }
 
     /// Returns the total capacity and the number of a NodePool's hosts that are not being removed.
-    pub fn staying(&self, pool: usize) -> (Size, usize) {
+    pub(super) fn staying(&self, pool: usize) -> (Size, usize) {
         let sums = &self.pools[pool];
         (sums.staying, sums.len - sums.leaving.len())
     }
 
     /// Returns the node counts that the NodePool's disruption budgets are applied to.
-    pub fn budgeted(&self, pool: usize) -> Budgeted {
+    pub(super) fn budgeted(&self, pool: usize) -> Budgeted {
         self.pools[pool].budgeted
     }
 
     /// Returns the hosts of all NodePools that Karpenter is replacing or deleting.
-    pub fn leaving(&self) -> impl Iterator<Item = &Host> {
+    pub(super) fn leaving(&self) -> impl Iterator<Item = &Host> {
         self.pools.iter().flat_map(|sums| &sums.leaving).filter_map(|id| self.by_id.get(id))
     }
 
     /// Whether all hosts of a NodePool have a taint that the Pod doesn't tolerate.
-    pub fn repel(&self, pool: usize, pod: &Pod) -> bool {
+    pub(super) fn repel(&self, pool: usize, pod: &Pod) -> bool {
         untolerated(self.pools[pool].common_taints.as_deref().unwrap_or_default(), Some(pod)).is_some()
     }
 
     /// Returns a NodePool's schedulable hosts with at least `cpu` millicores free: the emptiest first, then the oldest.
     /// Hosts with a `PreferNoSchedule` taint come last.
-    pub fn open(&self, pool: usize, cpu: i64) -> impl Iterator<Item = (u32, &Host)> {
+    pub(super) fn open(&self, pool: usize, cpu: i64) -> impl Iterator<Item = (u32, &Host)> {
         let open = &self.pools[pool].open;
         let rooms = [Availability::Ready, Availability::Avoided].into_iter().flat_map(move |offer| open[offer as usize].range(cpu..).rev());
         rooms.flat_map(|(_, alike)| alike).filter_map(|id| Some((*id, self.by_id.get(id)?)))
@@ -202,7 +202,7 @@ impl Hosts {
 
     /// Returns the oldest Ready or starting host with an ID of at least `first` that can take Pods, has `cpu`
     /// millicores free, and satisfies `fits`.
-    pub fn oldest(&self, pool: usize, cpu: i64, first: u32, fits: impl Fn(u32, &Host) -> bool) -> Option<u32> {
+    pub(super) fn oldest(&self, pool: usize, cpu: i64, first: u32, fits: impl Fn(u32, &Host) -> bool) -> Option<u32> {
         let mut oldest = None;
         for (_, alike) in
             [Availability::Ready, Availability::Coming].into_iter().flat_map(|offer| self.pools[pool].open[offer as usize].range(cpu..))
@@ -214,26 +214,26 @@ impl Hosts {
     }
 
     /// Adds a host and returns its ID.
-    pub fn push(&mut self, host: Host) -> u32 {
+    pub(super) fn push(&mut self, host: Host) -> u32 {
         self.pools[host.pool].common_taints.get_or_insert_with(|| host.taints.clone()).retain(|taint| host.taints.contains(taint));
         self.pools[host.pool].add(self.by_id.next_id(), Counted::from_host(&host));
         self.by_id.push(host)
     }
 
-    pub fn remove(&mut self, id: u32) -> Option<Box<Host>> {
+    pub(super) fn remove(&mut self, id: u32) -> Option<Box<Host>> {
         let host = self.by_id.remove(&id)?;
         self.pools[host.pool].remove(id, Counted::from_host(&host));
         Some(host)
     }
 
     /// Returns the IDs of the hosts that were added, removed or changed since the last call.
-    pub fn take_changed(&mut self) -> BTreeSet<u32> {
+    pub(super) fn take_changed(&mut self) -> BTreeSet<u32> {
         self.by_id.take_changed()
     }
 
     /// Applies `change` to a host and updates its NodePool's sums. Returns the closure's result, or `None` if the host
     /// does not exist.
-    pub fn change<T>(&mut self, id: u32, change: impl FnOnce(&mut Host) -> T) -> Option<T> {
+    pub(super) fn change<T>(&mut self, id: u32, change: impl FnOnce(&mut Host) -> T) -> Option<T> {
         let host = self.by_id.get_mut(&id)?;
         let before = Counted::from_host(host);
         let changed = change(host);
@@ -246,7 +246,7 @@ impl Hosts {
     }
 
     /// Sets the launch stage of a host, and returns the host.
-    pub fn advance(&mut self, id: u32, stage: LaunchStage) -> Option<&Host> {
+    pub(super) fn advance(&mut self, id: u32, stage: LaunchStage) -> Option<&Host> {
         self.change(id, |host| host.stage = stage)?;
         self.get(id)
     }

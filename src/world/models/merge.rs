@@ -11,7 +11,7 @@ use noderotation_core::{
 use serde_json::json;
 
 /// Applies the patch's labels and annotations to `meta`.
-pub fn metadata(meta: &mut Meta, patch: Patch) {
+pub(super) fn metadata(meta: &mut Meta, patch: Patch) {
     for (changes, list) in [(patch.annotations, &mut meta.annotations), (patch.labels, &mut meta.labels)] {
         for (key, value) in changes {
             match value {
@@ -23,7 +23,7 @@ pub fn metadata(meta: &mut Meta, patch: Patch) {
 }
 
 /// Applies the patch's taints, cordon, labels and annotations to a Node.
-pub fn node(node: &mut Node, mut patch: Patch) {
+pub(super) fn node(node: &mut Node, mut patch: Patch) {
     if let Some(taints) = patch.taints.take() {
         node.spec.taints = taints;
     }
@@ -32,7 +32,7 @@ pub fn node(node: &mut Node, mut patch: Patch) {
 }
 
 /// Applies the patch's disruption budgets, managed fields, labels and annotations to a NodePool.
-pub fn pool(pool: &mut NodePool, mut patch: Patch) {
+pub(super) fn pool(pool: &mut NodePool, mut patch: Patch) {
     if let Some(budgets) = patch.budgets.take() {
         match pool.spec.disruption.as_object_mut() {
             Some(disruption) => drop(disruption.insert("budgets".into(), budgets.into())),

@@ -48,7 +48,7 @@ pub(super) struct InstanceType {
 
 impl InstanceType {
     /// Creates an instance type with this capacity, a generated name and typical system reservations.
-    pub fn synthetic(capacity: Size) -> Self {
+    pub(super) fn synthetic(capacity: Size) -> Self {
         let usable = capacity.allocatable();
         Self { name: capacity.type_name(), usable, capacity: capacity.raw().into(), allocatable: usable.raw().into() }
     }
@@ -57,7 +57,7 @@ impl InstanceType {
 impl Shape {
     /// Creates plausible node labels for a NodePool of which no node is known. Karpenter prefers spot wherever a
     /// NodePool lists it.
-    pub fn synthetic(pool: &NodePool, zone: &str) -> Self {
+    pub(super) fn synthetic(pool: &NodePool, zone: &str) -> Self {
         let mut shape = Self::default();
         let names_spot = Rules::of(pool, keys::CAPACITY_TYPE_LABEL).choices().any(|value| value == keys::SPOT);
         shape.set(keys::ZONE_LABEL, zone);
@@ -67,12 +67,12 @@ impl Shape {
         shape
     }
 
-    pub fn zone(&self) -> Option<&String> {
+    pub(super) fn zone(&self) -> Option<&String> {
         self.of_node.get(keys::ZONE_LABEL)
     }
 
     /// Sets a label on both the NodeClaim and the Node.
-    pub fn set(&mut self, key: &str, value: &str) {
+    pub(super) fn set(&mut self, key: &str, value: &str) {
         for labels in [&mut self.of_claim, &mut self.of_node] {
             if labels.get(key).is_none_or(|known| known != value) {
                 labels.insert(key.to_owned().into(), value.into());
@@ -81,7 +81,7 @@ impl Shape {
     }
 
     /// Sets the NodePool's label, and replaces label values that are missing or that its template doesn't allow.
-    pub fn conform_to(&mut self, pool: &NodePool) {
+    pub(super) fn conform_to(&mut self, pool: &NodePool) {
         let template = &pool.spec.template;
         self.set(keys::NODEPOOL_LABEL, &pool.metadata.name);
         let required = template.spec.requirements.iter().map(|requirement| requirement.key.as_str());
@@ -96,7 +96,7 @@ impl Shape {
     }
 
     /// Changes a label so that it meets the requirement `wanted`, if the NodePool lets Karpenter choose such a value.
-    pub fn satisfy(&mut self, wanted: &LabelRequirement<'_>, pool: &NodePool) {
+    pub(super) fn satisfy(&mut self, wanted: &LabelRequirement<'_>, pool: &NodePool) {
         let key = normalized_label(wanted.key);
         if wanted.admits(self.of_node.get(wanted.key)) || key == keys::NODEPOOL_LABEL {
             return;

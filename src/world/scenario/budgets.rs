@@ -13,10 +13,10 @@ use noderotation_core::{
 };
 use serde_json::{Value, json};
 
-pub const UNDERUTILIZED: &str = "Underutilized";
+pub(crate) const UNDERUTILIZED: &str = "Underutilized";
 
 /// Returns whether Karpenter may consolidate nodes that have Pods at some time in `span` outside the windows.
-pub fn consolidates_outside(pool: &NodePool, windows: &[Occurrence], span: Range<Time>) -> bool {
+pub(crate) fn consolidates_outside(pool: &NodePool, windows: &[Occurrence], span: Range<Time>) -> bool {
     let disruption = &pool.spec.disruption;
     let is_on = disruption["consolidationPolicy"] != "WhenEmpty" && disruption["consolidateAfter"] != "Never";
     is_on
@@ -26,18 +26,18 @@ pub fn consolidates_outside(pool: &NodePool, windows: &[Occurrence], span: Range
 
 /// Returns whether the NodePool's own disruption budgets let Karpenter replace drifted nodes in the windows, and only
 /// then.
-pub fn keep_drift_in(pool: &NodePool, windows: &[Occurrence], span: Range<Time>) -> bool {
+pub(crate) fn keep_drift_in(pool: &NodePool, windows: &[Occurrence], span: Range<Time>) -> bool {
     let is_allowed_inside = windows.iter().any(|window| allows(pool, DRIFTED, window.start..window.end));
     is_allowed_inside && !periods_between_windows(windows, span).into_iter().any(|time| allows(pool, DRIFTED, time))
 }
 
 /// Returns the NodePool's disruption budgets, without noderotation's own, preceded by one that forbids drift.
-pub fn without_drift(pool: &NodePool) -> Vec<Value> {
+pub(crate) fn without_drift(pool: &NodePool) -> Vec<Value> {
     [json!({"nodes": "0", "reasons": [DRIFTED]})].into_iter().chain(budget::of_others(pool)).collect()
 }
 
 /// Whether a NodePool disruption budget (`entry`) applies to this disruption reason.
-pub fn is_about(entry: &Value, reason: &str) -> bool {
+pub(crate) fn is_about(entry: &Value, reason: &str) -> bool {
     entry["reasons"].as_array().is_none_or(|reasons| reasons.iter().any(|one| one == reason))
 }
 

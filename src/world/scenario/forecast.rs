@@ -29,7 +29,7 @@ use crate::world::{
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Forecast {
+pub(crate) struct Forecast {
     /// The seed. The same version and the same scenario produce the same forecast, byte for byte.
     pub seed: u64,
     pub from: Time,
@@ -77,7 +77,7 @@ pub struct Forecast {
 /// The number of nodes that are replaced for drift, in all NodePools together.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Drifted {
+pub(crate) struct Drifted {
     pub drift_in_windows: bool,
     pub replace_drifted: bool,
     pub in_window: usize,
@@ -95,14 +95,14 @@ impl Drifted {
 
 /// The number of nodes that are replaced, and that expire, if each window opens every day, in all NodePools together.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct Daily {
+pub(crate) struct Daily {
     pub ended: usize,
     pub expired: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct PoolForecast {
+pub(crate) struct PoolForecast {
     pub name: String,
     /// The policy that governs it; `None` if none does, or several tie.
     pub policy: Option<String>,
@@ -155,7 +155,7 @@ pub struct PoolForecast {
 /// The totals of one simulated run of a NodePool: how its nodes ended, and how its Pods were disrupted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Fate {
+pub(crate) struct Fate {
     /// The number of nodes that were drained, except those that Karpenter removed because they were empty.
     pub ended: usize,
     /// How many of those started to drain inside a window.
@@ -181,7 +181,7 @@ pub struct Fate {
 
 impl Forecast {
     /// Combines the NodePools' forecasts, each with its events with and without noderotation, into one forecast.
-    pub fn of(scenario: &Scenario, pools: Vec<(PoolForecast, Vec<Entry>, Vec<Entry>)>) -> Self {
+    pub(crate) fn of(scenario: &Scenario, pools: Vec<(PoolForecast, Vec<Entry>, Vec<Entry>)>) -> Self {
         let (mut forecasts, mut timeline, mut timeline_without) = (Vec::new(), Vec::new(), Vec::new());
         for (pool, with, without) in pools {
             forecasts.push(pool);
@@ -215,35 +215,30 @@ impl Forecast {
     }
 
     /// Whether the forecast includes the cluster's nodes, and finds no avoidable problem in any NodePool.
-    pub fn is_safe(&self) -> bool {
+    pub(crate) fn is_safe(&self) -> bool {
         !self.has_left_out_all_nodes() && self.pools.iter().all(|pool| pool.verdict.trouble.is_none())
     }
 
     /// Returns whether the forecast proves nothing, because all nodes of the cluster were left out.
-    pub fn has_left_out_all_nodes(&self) -> bool {
+    pub(crate) fn has_left_out_all_nodes(&self) -> bool {
         !self.left_out.is_empty() && self.sum(|pool| pool.nodes) == 0
     }
 
     /// Whether noderotation is unnecessary: no node ends because of its age, and disruption budgets already keep drift
     /// in the windows.
-    pub fn needs_no_passes(&self) -> bool {
+    pub(crate) fn needs_no_passes(&self) -> bool {
         self.pools.iter().all(|pool| pool.needs_no_passes)
     }
 
     /// Returns the sum of `of` over all NodePools.
-    pub fn sum(&self, of: impl Fn(&PoolForecast) -> usize) -> usize {
+    pub(crate) fn sum(&self, of: impl Fn(&PoolForecast) -> usize) -> usize {
         self.pools.iter().map(of).sum()
-    }
-
-    /// Returns the maximum of `of` over all NodePools, or 0 if there are none.
-    pub fn most(&self, of: impl Fn(&PoolForecast) -> u32) -> u32 {
-        self.pools.iter().map(of).max().unwrap_or_default()
     }
 }
 
 impl PoolForecast {
     /// Summarizes a NodePool's runs with and without noderotation. Also returns the events of both runs, in that order.
-    pub fn of(scenario: &Scenario, rule: &Rule<'_>, with: Played, without: Played) -> (Self, Vec<Entry>, Vec<Entry>) {
+    pub(crate) fn of(scenario: &Scenario, rule: &Rule<'_>, with: Played, without: Played) -> (Self, Vec<Entry>, Vec<Entry>) {
         let Rule { pool, tied, policy, schedule, open, derivation } = rule;
         let max_age = policy.and_then(|policy| policy.settings.max_age);
         let has_new_image = scenario.model.drift_at.is_some() || scenario.model.bad_image.is_some();

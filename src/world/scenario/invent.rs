@@ -26,7 +26,7 @@ use crate::world::{
 
 /// The parameters of an example fleet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Numbers {
+pub(crate) struct Numbers {
     /// The number of nodes in all NodePools together.
     pub nodes: usize,
     pub pools: usize,
@@ -52,15 +52,15 @@ const STATEFUL: &str = "data";
 /// The approximate number of replicas of a workload.
 const REPLICAS: u32 = 14;
 /// The CPUs and GiB of memory assumed for an instance of unknown size.
-pub const INSTANCE: (i64, i64) = (8, 32);
+pub(crate) const INSTANCE: (i64, i64) = (8, 32);
 /// The CPU counts of instances, in the order in which they are tried.
 const CPUS: [i64; 9] = [INSTANCE.0, 4, 2, 1, 16, 32, 48, 64, 96];
 /// The requests of DaemonSets on each node.
-pub const DAEMONS: Size = Size { cpu: 200, memory: 512, pods: 4, devices: [0; DEVICES.len()] };
+pub(crate) const DAEMONS: Size = Size { cpu: 200, memory: 512, pods: 4, devices: [0; DEVICES.len()] };
 
 impl Numbers {
     /// Generates the example NodePools with their nodes and workloads, sorted by name.
-    pub fn fleet(&self, from: Time) -> Vec<PoolSpec> {
+    pub(crate) fn fleet(&self, from: Time) -> Vec<PoolSpec> {
         let share = |index: usize| self.nodes / self.pools + usize::from(index < self.nodes % self.pools);
         let mut pools: Vec<PoolSpec> = (0..self.pools).map(|index| self.pool(index, share(index), from)).collect();
         pools.sort_by(|one, other| one.pool.metadata.name.cmp(&other.pool.metadata.name));
@@ -84,7 +84,7 @@ impl Numbers {
 
     /// Generates `count` nodes with evenly spread ages, staggered against other NodePools: this one is number `place`
     /// of `of`.
-    pub fn nodes(
+    pub(crate) fn nodes(
         &self,
         pool: &NodePool,
         (place, of): (usize, usize),
@@ -119,7 +119,7 @@ impl Numbers {
     /// Pod more.
     ///
     /// With more room, the side without noderotation would never replace some expired nodes, and so seem to need fewer drains.
-    pub fn workloads(&self, pool: &str, nodes: usize, capacity: Size, sticky: bool) -> Vec<WorkloadSpec> {
+    pub(crate) fn workloads(&self, pool: &str, nodes: usize, capacity: Size, sticky: bool) -> Vec<WorkloadSpec> {
         let pods = self.pods_per_node.saturating_mul(u32::try_from(nodes).unwrap_or(u32::MAX));
         if pods == 0 {
             return Vec::new();
@@ -167,7 +167,7 @@ pub(crate) fn opt_in_single_replicas(pools: &mut [PoolSpec]) {
 /// Chooses the number and size of nodes for a NodePool of which none is known, with an explanation if its replicas or
 /// limits override `wanted`. Leaves room in the limits for one replacement node, unless Pods `overflow` to a
 /// lower-weight NodePool: then Karpenter fills it.
-pub fn fitting(pool: &NodePool, wanted: usize, overflow: Option<&NodePool>) -> (usize, Size, Option<String>) {
+pub(crate) fn fitting(pool: &NodePool, wanted: usize, overflow: Option<&NodePool>) -> (usize, Size, Option<String>) {
     let name = &pool.metadata.name;
     let sizes = allowed_sizes(pool);
     let ordinary = sizes.first().copied().unwrap_or(Size::instance(INSTANCE.0, INSTANCE.1));
@@ -227,7 +227,7 @@ fn allowed_sizes(pool: &NodePool) -> Vec<Size> {
 
 /// Relabels NodePools whose labels are unknown so that the policies select them in turn, unless every NodePool already
 /// has one policy and every policy a NodePool. Returns whether it assigned any labels.
-pub fn put_under<'a>(policies: &BTreeMap<String, Policy>, pools: impl IntoIterator<Item = &'a mut PoolSpec>) -> bool {
+pub(crate) fn put_under<'a>(policies: &BTreeMap<String, Policy>, pools: impl IntoIterator<Item = &'a mut PoolSpec>) -> bool {
     let pools: Vec<&mut PoolSpec> = pools.into_iter().collect();
     let governing: Vec<Option<&str>> = pools
         .iter()
@@ -248,7 +248,7 @@ pub fn put_under<'a>(policies: &BTreeMap<String, Policy>, pools: impl IntoIterat
 
 /// Adds the disruption budget that forbids drift to each example NodePool whose policy has `replaceDrifted`. Returns
 /// whether any NodePool was changed.
-pub fn forbid_drift(policies: &BTreeMap<String, Policy>, pools: &mut [PoolSpec]) -> bool {
+pub(crate) fn forbid_drift(policies: &BTreeMap<String, Policy>, pools: &mut [PoolSpec]) -> bool {
     for spec in &mut *pools {
         if governing(policies, &spec.pool.metadata.labels).iter().any(|policy| policy.settings.replace_drifted) {
             spec.unchanged = Some(spec.pool.clone());

@@ -39,7 +39,7 @@ use workloads::assumption_about;
 
 /// The objects that were read from a cluster or from files.
 #[derive(Debug, Clone, Default)]
-pub struct Objects {
+pub(crate) struct Objects {
     pub pools: BTreeMap<String, Shared<NodePool>>,
     pub claims: BTreeMap<String, Shared<NodeClaim>>,
     pub nodes: BTreeMap<String, Shared<Node>>,
@@ -62,7 +62,7 @@ pub struct Objects {
 
 /// The initial state of a forecast.
 #[derive(Debug)]
-pub struct Fleet {
+pub(crate) struct Fleet {
     /// The NodePools, sorted by name.
     pub pools: Vec<PoolSpec>,
     pub given: Given,
@@ -72,14 +72,14 @@ pub struct Fleet {
 
 /// What-if values that override `expireAfter` and `terminationGracePeriod` of all objects.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LifetimeOverrides {
+pub(crate) struct LifetimeOverrides {
     pub expire_after: Option<String>,
     pub grace: Option<String>,
 }
 
 impl Objects {
     /// Returns whether there is no NodePool, NodeClaim, or Node of a NodePool.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.pools.is_empty()
             && self.claims.is_empty()
             && !self.nodes.values().any(|node| node.metadata.label(keys::NODEPOOL_LABEL).is_some())
@@ -87,7 +87,7 @@ impl Objects {
 
     /// Converts the objects to the initial state of a forecast at `from`. Fills in what is missing from `numbers`, and
     /// applies the lifetime overrides.
-    pub fn fleet(mut self, numbers: &Numbers, instead: &LifetimeOverrides, from: Time) -> Fleet {
+    pub(crate) fn fleet(mut self, numbers: &Numbers, instead: &LifetimeOverrides, from: Time) -> Fleet {
         let mut assumed = Vec::new();
         self.normalize();
         self.synthesize_missing_objects(&mut assumed);

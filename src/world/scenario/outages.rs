@@ -9,7 +9,7 @@ use crate::world::history::{OutageCounts, Remedy, WorkloadOutage};
 
 /// The outages of one workload, with and without noderotation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct WorkloadOutages {
+pub(crate) struct WorkloadOutages {
     pub kind: String,
     pub namespace: String,
     pub name: String,
@@ -20,7 +20,7 @@ pub struct WorkloadOutages {
 
 /// Counts the outages of each workload, sorted by namespace. Each NodePool provides its windows, and its outages with
 /// and without noderotation.
-pub fn by_workload<'a>(pools: impl Iterator<Item = (&'a [Occurrence], [&'a [WorkloadOutage]; 2])>) -> Vec<WorkloadOutages> {
+pub(crate) fn by_workload<'a>(pools: impl Iterator<Item = (&'a [Occurrence], [&'a [WorkloadOutage]; 2])>) -> Vec<WorkloadOutages> {
     let mut all: BTreeMap<&Workload, WorkloadOutages> = BTreeMap::new();
     let none = |WorkloadOutage { workload, remedy, .. }: &WorkloadOutage| WorkloadOutages {
         kind: workload.kind().into(),

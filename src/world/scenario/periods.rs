@@ -25,7 +25,7 @@ const COUNTED: [(Event, &str); 8] = [
 
 /// The event counts of one day, or of one week in a long forecast.
 #[derive(Debug, Default)]
-pub struct Stretch {
+pub(crate) struct Stretch {
     /// Its first day, in the forecast's time zone.
     pub day: NaiveDate,
     /// With noderotation, inside windows.
@@ -37,20 +37,21 @@ pub struct Stretch {
 
 /// The number of events of each kind.
 #[derive(Debug, Default)]
-pub struct Tally(BTreeMap<Event, usize>);
+pub(crate) struct Tally(BTreeMap<Event, usize>);
 
 impl Tally {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Returns how often this event occurred.
-    pub fn of(&self, event: Event) -> usize {
+    #[cfg(test)]
+    pub(crate) fn of(&self, event: Event) -> usize {
         self.0.get(&event).copied().unwrap_or_default()
     }
 
     /// Formats the counts, such as `10 rotated, 1 failed`.
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         let counted = COUNTED.iter().filter_map(|(event, word)| Some(format!("{} {word}", self.0.get(event)?)));
         counted.collect::<Vec<_>>().join(", ")
     }
@@ -63,12 +64,12 @@ impl Tally {
 
 impl Forecast {
     /// Returns the number of days in a [`Stretch`]: 7 for a long forecast, otherwise 1.
-    pub fn step(&self) -> i64 {
+    pub(crate) fn step(&self) -> i64 {
         if self.to - self.from > DAILY { 7 } else { 1 }
     }
 
     /// Returns the event counts of each day or week that has events, in order, for one NodePool or for all.
-    pub fn stretches(&self, pool: Option<&str>) -> Vec<Stretch> {
+    pub(crate) fn stretches(&self, pool: Option<&str>) -> Vec<Stretch> {
         let pools: BTreeMap<&str, &Vec<Occurrence>> = self.pools.iter().map(|pool| (pool.name.as_str(), &pool.windows)).collect();
         let is_counted = |entry: &&Entry| COUNTED.iter().any(|(event, _)| *event == entry.event);
         let of_pool = |entry: &&Entry| pool.is_none_or(|pool| entry.pool == pool);
@@ -99,7 +100,7 @@ impl Forecast {
     }
 
     /// Returns the local date of `at`, or the Monday of its week if the forecast is summed up by week.
-    pub fn day(&self, at: Time) -> NaiveDate {
+    pub(crate) fn day(&self, at: Time) -> NaiveDate {
         let day = self.zone.local(at).date_naive();
         let back = if self.step() == 7 { i64::from(day.weekday().num_days_from_monday()) } else { 0 };
         day.checked_sub_signed(TimeDelta::days(back)).unwrap_or(day)

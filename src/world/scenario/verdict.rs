@@ -27,14 +27,14 @@ use crate::world::history::{Entry, Event};
 
 /// How long after a window a drain for drift still counts as inside it. Karpenter may start a replacement in the
 /// window's last minute, and drains once the new node is Ready.
-pub const AFTER_WINDOW: TimeDelta = TimeDelta::minutes(30);
+pub(crate) const AFTER_WINDOW: TimeDelta = TimeDelta::minutes(30);
 /// An expiration is excused only within this much of the first window. A window of several days would excuse too many.
 const LONGEST_FIRST_WINDOW: TimeDelta = TimeDelta::days(1);
 /// The maximum number of NodeClaims that a message lists.
 const NAMED: usize = 3;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Verdict {
+pub(crate) struct Verdict {
     /// The avoidable problem; `None` if the NodePool is safe.
     pub trouble: Option<Trouble>,
     /// The problems that no policy can fix, each with its message.
@@ -43,7 +43,7 @@ pub struct Verdict {
 
 /// A problem that other settings or other windows could fix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trouble {
+pub(crate) enum Trouble {
     DriftOutside(usize),
     Finding(Code),
     Expired(usize),
@@ -53,7 +53,7 @@ pub enum Trouble {
 /// A problem that no policy can fix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Exception {
+pub(crate) enum Exception {
     WorkloadNotBack,
     ForcedDrains,
     HeldNodes,
@@ -83,7 +83,7 @@ impl fmt::Display for Trouble {
 
 impl Verdict {
     /// Merges the verdict of another forecast for the same NodePool into this one. Existing entries take precedence.
-    pub fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         self.trouble = self.trouble.or(other.trouble);
         for (kind, message) in &other.exceptions {
             self.exceptions.entry(*kind).or_insert_with(|| message.clone());

@@ -8,7 +8,7 @@ use crate::world::{
 };
 
 /// The chart's coordinates, in percent of its size.
-pub struct Headroom {
+pub(super) struct Headroom {
     /// The vertical position of the limit.
     pub limit: String,
     /// The node count as SVG path data.
@@ -16,7 +16,7 @@ pub struct Headroom {
 }
 
 /// Returns the chart of the NodePool's node count, or `None` if `spec.limits` doesn't limit `nodes`.
-pub fn headroom(forecast: &Forecast, pool: &PoolForecast, entries: &[&Entry]) -> Option<Headroom> {
+pub(super) fn headroom(forecast: &Forecast, pool: &PoolForecast, entries: &[&Entry]) -> Option<Headroom> {
     let limit = pool.node_limit?;
     let first = i64::try_from(pool.nodes).ok()?;
     let mut count = first;

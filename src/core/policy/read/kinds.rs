@@ -9,9 +9,9 @@ use crate::{
     policy::{AgeThreshold, ReplacementMethod},
 };
 
-pub const BOOLEAN: Kind<bool> =
+pub(super) const BOOLEAN: Kind<bool> =
     Kind { schema: r#"{"type": "boolean"}"#, message: "must be true or false", read: Value::as_bool, rule: None };
-pub const NEVER: Kind<bool> = Kind {
+pub(super) const NEVER: Kind<bool> = Kind {
     rule: Some(ValidationRule {
         cel: "self == false",
         message: "must be false: pre-pull with a DaemonSet instead (docs/workloads.md#pods-that-start-slowly)",
@@ -19,7 +19,7 @@ pub const NEVER: Kind<bool> = Kind {
     }),
     ..BOOLEAN
 };
-pub const ONE: Kind<i64> = Kind {
+pub(super) const ONE: Kind<i64> = Kind {
     schema: r#"{"type": "integer", "format": "int64"}"#,
     message: "must be 1",
     read: Value::as_i64,
@@ -31,14 +31,14 @@ pub const ONE: Kind<i64> = Kind {
 };
 /// `minRotationChances`. A value below 1 is left to the findings, which explain its effect. Values are capped at a
 /// million, so that no formula overflows.
-pub const CHANCES: Kind<i64> = Kind {
+pub(super) const CHANCES: Kind<i64> = Kind {
     schema: r#"{"type": "integer", "format": "int64", "minimum": 1.0}"#,
     message: "must be a whole number, at least 1",
     read: |value| value.as_i64().map(|chances| chances.clamp(-1_000_000, 1_000_000)),
     rule: None,
 };
 
-pub const WAY: Kind<ReplacementMethod> = Kind {
+pub(super) const WAY: Kind<ReplacementMethod> = Kind {
     schema: r#"{"type": "string", "enum": ["Placeholder", "Karpenter"]}"#,
     message: "must be Placeholder or Karpenter",
     read: |value| {
@@ -65,16 +65,16 @@ pub const AT_ONCE: Kind<Nodes> = Kind {
     }),
 };
 
-pub const DURATION: Kind<TimeDelta> = Kind {
+pub(super) const DURATION: Kind<TimeDelta> = Kind {
     schema: r#"{"type": "string", "maxLength": 32, "pattern": "^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$"}"#,
     message: "must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h",
     read: |value| duration(value.as_str()?),
     rule: None,
 };
-pub const READY_TIMEOUT: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 15m");
-pub const RETRY_BACKOFF: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 30m");
-pub const MAX_AGE: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 21d");
-pub const AGE: Kind<AgeThreshold> = Kind {
+pub(super) const READY_TIMEOUT: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 15m");
+pub(super) const RETRY_BACKOFF: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 30m");
+pub(super) const MAX_AGE: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 21d");
+pub(super) const AGE: Kind<AgeThreshold> = Kind {
     schema: r#"{"type": "string", "maxLength": 32, "pattern": "^(auto|(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+)$"}"#,
     message: "must be auto, or a duration in days, hours, minutes and seconds, such as 10d or 240h",
     read: |value| match value.as_str()? {
@@ -85,28 +85,28 @@ pub const AGE: Kind<AgeThreshold> = Kind {
 };
 
 /// An IANA time zone. The database is compiled in, so it doesn't depend on the container image.
-pub const ZONE: Kind<Zone> = Kind {
+pub(super) const ZONE: Kind<Zone> = Kind {
     schema: r#"{"type": "string", "minLength": 1, "maxLength": 64, "pattern": "^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$"}"#,
     message: "must be an IANA time zone, such as Europe/Berlin or UTC",
     read: |value| value.as_str()?.parse().ok(),
     rule: None,
 };
 /// Minutes after midnight, 0 to 1439.
-pub const START: Kind<u16> = Kind {
+pub(super) const START: Kind<u16> = Kind {
     schema: r#"{"type": "string", "maxLength": 5, "pattern": "^([01][0-9]|2[0-3]):[0-5][0-9]$"}"#,
     message: "must be \"HH:MM\" with two digits each, from \"00:00\" to \"23:59\"",
     read: |value| minutes(value.as_str()?).filter(|minutes| *minutes < MIDNIGHT),
     rule: None,
 };
 /// Minutes after midnight, 0 to 1440.
-pub const END: Kind<u16> = Kind {
+pub(super) const END: Kind<u16> = Kind {
     schema: r#"{"type": "string", "maxLength": 5, "pattern": "^(([01][0-9]|2[0-3]):[0-5][0-9]|24:00)$"}"#,
     message: "must be \"HH:MM\" with two digits each, from \"00:00\" to \"24:00\"",
     read: |value| minutes(value.as_str()?).filter(|minutes| *minutes <= MIDNIGHT),
     rule: None,
 };
 /// People read "no days" as "every day" and as "never", so an empty list is refused.
-pub const DAYS: List<WeekdaySet> = List {
+pub(super) const DAYS: List<WeekdaySet> = List {
     sizes: 1..=14,
     message: "list the days, each one of Mon, Tue, Wed, Thu, Fri, Sat, Sun, or a range such as Mon-Fri",
     item: Kind {
@@ -121,7 +121,7 @@ pub const DAYS: List<WeekdaySet> = List {
         holds: |_| true,
     }),
 };
-pub const DATE: Kind<NaiveDate> = Kind {
+pub(super) const DATE: Kind<NaiveDate> = Kind {
     schema: r#"{"type": "string", "maxLength": 10, "pattern": "^[0-9]{4}-((0[13578]|1[02])-(0[1-9]|[12][0-9]|3[01])|(0[469]|11)-(0[1-9]|[12][0-9]|30)|02-(0[1-9]|[12][0-9]))$"}"#,
     message: "must be a date as \"YYYY-MM-DD\", such as \"2026-12-19\"",
     read: |value| date(value.as_str()?),
@@ -131,36 +131,37 @@ pub const DATE: Kind<NaiveDate> = Kind {
         holds: |_| true,
     }),
 };
-pub const REASON: Kind<String> = Kind {
+pub(super) const REASON: Kind<String> = Kind {
     schema: r#"{"type": "string", "maxLength": 256}"#,
     message: "must be a string of at most 256 characters",
     read: |value| value.as_str().filter(|text| text.chars().count() <= 256).map(|text| one_line(text).into_owned()),
     rule: None,
 };
 /// A PromQL query. Only Prometheus can validate its syntax.
-pub const QUERY: Kind<String> = Kind {
+pub(super) const QUERY: Kind<String> = Kind {
     schema: r#"{"type": "string", "minLength": 1, "maxLength": 1024}"#,
     message: "must be a PromQL query of 1 to 1024 characters, such as ALERTS{severity=\"critical\",alertstate=\"firing\"}",
     read: |value| value.as_str().filter(|text| (1..=1024).contains(&text.chars().count())).map(str::to_owned),
     rule: None,
 };
 
-pub const LABEL_KEY: Kind<String> = Kind {
+pub(super) const LABEL_KEY: Kind<String> = Kind {
     schema: r#"{"type": "string", "minLength": 1, "maxLength": 317, "pattern": "^([A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$"}"#,
     message: "must be a label key, such as workload or example.com/team",
     read: |value| value.as_str().filter(|key| is_label_key(key)).map(str::to_owned),
     rule: None,
 };
-pub const LABEL_VALUE: Kind<String> = Kind {
+pub(super) const LABEL_VALUE: Kind<String> = Kind {
     schema: r#"{"type": "string", "maxLength": 63}"#,
     message: "must be a label value, in quotes, of at most 63 characters",
     read: |value| value.as_str().filter(|text| text.len() <= 63).map(str::to_owned),
     rule: None,
 };
-pub const LABEL_VALUES: List<String> = List { sizes: 0..=64, message: "must be a list of label values", item: LABEL_VALUE, rule: None };
+pub(super) const LABEL_VALUES: List<String> =
+    List { sizes: 0..=64, message: "must be a list of label values", item: LABEL_VALUE, rule: None };
 /// Labels that a replacement node copies from the old one. Karpenter launches no node for a Pod that requires a
 /// hostname.
-pub const LABEL_KEYS: List<String> = List {
+pub(super) const LABEL_KEYS: List<String> = List {
     sizes: 0..=16,
     message: "must be a list of label keys, such as [topology.kubernetes.io/zone]",
     item: LABEL_KEY,
@@ -170,7 +171,7 @@ pub const LABEL_KEYS: List<String> = List {
         holds: |key| key != keys::HOSTNAME_LABEL,
     }),
 };
-pub const OPERATOR: Kind<String> = Kind {
+pub(super) const OPERATOR: Kind<String> = Kind {
     schema: r#"{"type": "string", "enum": ["In", "NotIn", "Exists", "DoesNotExist"]}"#,
     message: "must be In, NotIn, Exists or DoesNotExist",
     read: |value| value.as_str().filter(|operator| ["In", "NotIn", "Exists", "DoesNotExist"].contains(operator)).map(str::to_owned),

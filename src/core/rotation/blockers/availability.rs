@@ -21,7 +21,7 @@ fn delay(context: &PoolContext<'_>, workload: &Workload) -> Result<TimeDelta, Mi
 
 /// Returns a hold for the Node named `own` while another Pod of this workload is being moved, or has not been Ready for
 /// `minReadySeconds` since its move.
-pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result<Option<Blocker>, Missing> {
     let delay = delay(context, workload)?;
     if delay.is_zero() {
         return Ok(None);
@@ -46,7 +46,7 @@ pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result
 
 /// Returns each Node that runs a Ready Pod of a moved workload that isn't available yet, with its hold. It doesn't list
 /// Pods by node.
-pub fn holds_by_node<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a str, Blocker)>, Missing> {
+pub(crate) fn holds_by_node<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a str, Blocker)>, Missing> {
     let is_recent = |workload: &&Workload| has_just_recovered(context, workload, context.settings().settle_timeout);
     let moved = context.moved_workloads().chain(context.records.earlier.keys().filter(is_recent));
     let holds = moved.map(|workload| {

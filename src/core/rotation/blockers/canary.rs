@@ -16,7 +16,7 @@ use crate::{
 
 /// Returns the gate that blocks a NodePool if its new nodes were found unhealthy, and otherwise `None`. After a halt by
 /// workloads, a retry opens it only while no drain's outcome is pending. Karpenter may drain a node other than the canary.
-pub fn halt_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Blocker> {
+pub(crate) fn halt_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Blocker> {
     match &recovery.canary.verdict {
         Verdict::Retrying(halt) if halt.cause != Cause::Workloads || !is_outcome_pending(context, recovery) => None,
         Verdict::Halted(halt) | Verdict::Retrying(halt) => Some(Blocker::new(BlockerKind::NewNodesBad, &halt.why)),
@@ -39,7 +39,7 @@ fn is_outcome_pending(context: &PoolContext<'_>, recovery: &Recovery) -> bool {
 
 /// Returns a blocker if this rotation must not drain yet, because another node is the canary or the rotation began
 /// before the NodePool halted.
-pub fn against_drain(context: &PoolContext<'_>, recovery: &Recovery, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn against_drain(context: &PoolContext<'_>, recovery: &Recovery, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let started = claim.metadata.stamp(keys::STARTED_AT).time();
     let is_own_run = recovery.canary.run.as_ref().is_some_and(|run| run.claim == claim.metadata.name);
     match &recovery.canary.verdict {
@@ -53,13 +53,13 @@ pub fn against_drain(context: &PoolContext<'_>, recovery: &Recovery, claim: &Nod
 }
 
 /// Whether a canary is in progress, or the workloads of a finished drain are still recovering.
-pub fn is_running(recovery: &Recovery) -> bool {
+pub(crate) fn is_running(recovery: &Recovery) -> bool {
     recovery.canary.run.is_some() || !recovery.settling.is_empty()
 }
 
 /// Returns the blocker that makes this node wait for another node's canary. Returns `None` if the node needs no canary,
 /// or if the NodePool is halted.
-pub fn pending_blocker(context: &PoolContext<'_>, recovery: &Recovery, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn pending_blocker(context: &PoolContext<'_>, recovery: &Recovery, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let must_wait = match &recovery.canary.verdict {
         Verdict::Untested | Verdict::Retrying(_) => true,
         Verdict::Passed(pass) => pass.scope == Scope::DaemonSets && new_nodes::scope_of(context, claim)? == Scope::Workloads,

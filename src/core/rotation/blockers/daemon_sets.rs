@@ -59,7 +59,7 @@ fn failed_conditions(node: Option<&Node>) -> impl Iterator<Item = &Condition> {
 
 /// Returns the urgency that lets the drain begin without waiting for DaemonSets on the Node `new`, or `None` if it must
 /// wait. A slow DaemonSet first gets as much time as the attempt, which began at `started`, can spare.
-pub fn override_reason(
+pub(crate) fn override_reason(
     context: &PoolContext<'_>,
     verdict: &Verdict,
     claim: &NodeClaim,

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Returns all gates (blockers of the whole NodePool) that currently follow from the NodePool, its policy and the time.
-pub fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> Vec<Blocker> {
+pub(crate) fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> Vec<Blocker> {
     let mut gates = Vec::new();
     if !context.tied.is_empty() {
         let names: Vec<&str> = context.tied.iter().map(|policy| policy.name.as_str()).collect();
@@ -164,6 +164,6 @@ fn stagger_gate(context: &PoolContext<'_>) -> Option<Blocker> {
 }
 
 /// Describes the `--max-in-flight` limit for a message.
-pub fn describe_max_in_flight(max: usize) -> String {
+pub(crate) fn describe_max_in_flight(max: usize) -> String {
     format!("the cluster's limit on concurrent rotations is {max} (--max-in-flight)")
 }

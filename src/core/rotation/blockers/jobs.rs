@@ -18,10 +18,10 @@ use crate::{
 };
 
 /// How long a node stays cordoned for its Jobs, if the window doesn't close first.
-pub const LONGEST_WAIT: TimeDelta = TimeDelta::hours(6);
+pub(crate) const LONGEST_WAIT: TimeDelta = TimeDelta::hours(6);
 
 /// What a cordon can do for a node that only Jobs hold.
-pub struct Outlook {
+pub(crate) struct Outlook {
     /// When the node can next be cordoned.
     pub cordon_at: Time,
     /// Whether one of the Jobs was created after the node became due, or a new one would make it expire. Otherwise they end
@@ -33,7 +33,7 @@ pub struct Outlook {
 
 /// Returns the outlook of a node that Jobs hold, or `None` if one of them is so old that a cordon probably won't help.
 /// Those Pods must have been read already.
-pub fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> {
+pub(crate) fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> {
     let held = pods::blocking_pods(context, claim, Drainer::Pass).ok()?.ok()?.held;
     let created = || held.iter().filter_map(|held| held.pod.metadata.creation_timestamp);
     if context.now - created().min()? > LONGEST_WAIT {
@@ -60,7 +60,7 @@ pub fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> 
 }
 
 /// Returns what ends the hold of such a node. Pods that terminate slowly hold it in the same way as Jobs.
-pub fn describe_end(context: &PoolContext<'_>, claim: &NodeClaim) -> &'static str {
+pub(crate) fn describe_end(context: &PoolContext<'_>, claim: &NodeClaim) -> &'static str {
     match pods::blocking_pods(context, claim, Drainer::Pass) {
         Ok(Ok(blocking)) if blocking.held.iter().all(|held| held.pod.metadata.is_deleting()) => "its terminating Pods are gone",
         _ => "its Jobs have finished",

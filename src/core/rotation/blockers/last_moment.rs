@@ -29,19 +29,19 @@ type Queue<'a> = Vec<(Time, &'a NodeClaim)>;
 
 /// Whether this node can't wait any longer: the remaining windows are only just enough to replace it and the competing
 /// nodes before they expire.
-pub fn has_come(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+pub(crate) fn has_come(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let Some(start) = context.rules().start_before_expiry(claim) else { return Ok(false) };
     Ok(Some(start) <= excess_nodes(context)?.until)
 }
 
 /// Whether this node has no time for an attempt that fails: it is in its last one, or at its last moment.
-pub fn must_succeed(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+pub(crate) fn must_succeed(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     Ok(deadline::is_last_attempt(context, claim) || has_come(context, claim)?)
 }
 
 /// Whether the remaining windows are only just enough to replace more than `few` due nodes before `maxAge`, and fewer than
 /// those are too late anyway. Held nodes count as neither, because speed doesn't help them, and they may stay forever.
-pub fn has_come_for_max_age(context: &PoolContext<'_>, few: usize) -> Result<bool, Missing> {
+pub(crate) fn has_come_for_max_age(context: &PoolContext<'_>, few: usize) -> Result<bool, Missing> {
     let Some((census, max_age)) = context.census.as_ref().zip(context.settings().max_age) else { return Ok(false) };
     let Some(open) = context.schedule.open_from(context.now).next() else { return Ok(false) };
     let latest_start = |claim: &NodeClaim| Some(later(claim.metadata.creation_timestamp?, max_age - context.derivation.t_rot_est));
@@ -64,7 +64,7 @@ pub fn has_come_for_max_age(context: &PoolContext<'_>, few: usize) -> Result<boo
 
 /// Returns how many nodes would expire if the NodePool waited any longer, and the start deadline up to which nodes are
 /// at their last moment. The result is cached in the context.
-pub fn excess_nodes(context: &PoolContext<'_>) -> Result<Excess, Missing> {
+pub(crate) fn excess_nodes(context: &PoolContext<'_>) -> Result<Excess, Missing> {
     context.out_of_time.get_or_init(|| compute_excess(context)).clone()
 }
 

@@ -19,7 +19,7 @@ const RECENT: TimeDelta = TimeDelta::hours(6);
 
 /// Returns how many NodePools have recently failed to get a node since the cluster's last successful launch, or `None`
 /// if there are fewer than three.
-pub fn pools_without_launches(view: &View, now: Time) -> Option<usize> {
+pub(crate) fn pools_without_launches(view: &View, now: Time) -> Option<usize> {
     let recent = later(now, -RECENT)..=now;
     let failures = view.pools.values().filter_map(|pool| pool.metadata.stamp(keys::NO_NODE_AT).time());
     let failures = failures.filter(|at| recent.contains(at));
@@ -32,7 +32,7 @@ pub fn pools_without_launches(view: &View, now: Time) -> Option<usize> {
 }
 
 /// Returns the name of the first NodePool whose placeholder Pod is not scheduled yet.
-pub fn pool_that_waits_for_a_node(view: &View) -> Option<&String> {
+pub(crate) fn pool_that_waits_for_a_node(view: &View) -> Option<&String> {
     let is_unbound = |claim: &str| unbound_placeholder(view, claim).is_some();
     let waiting = view.pools.iter().find(|(_, pool)| Anchor::all(&pool.metadata).iter().any(|anchor| is_unbound(&anchor.claim)));
     waiting.map(|(name, _)| name)

@@ -15,11 +15,11 @@ use crate::{
 };
 
 /// How long placeholders are used after Karpenter has ignored a mark. Karpenter may only have been down.
-pub const PLACEHOLDER_FALLBACK_PERIOD: TimeDelta = TimeDelta::hours(1);
+pub(crate) const PLACEHOLDER_FALLBACK_PERIOD: TimeDelta = TimeDelta::hours(1);
 
 /// Returns a blocker if Karpenter has failed to replace a marked node within the last hour. It should treat such a node
 /// as drifted.
-pub fn ignored(context: &PoolContext<'_>, marks: &Marks) -> Option<Blocker> {
+pub(crate) fn ignored(context: &PoolContext<'_>, marks: &Marks) -> Option<Blocker> {
     let recently = later(context.now, -PLACEHOLDER_FALLBACK_PERIOD)..=context.horizon();
     let is_ignored = marks.ignored_at.is_some_and(|at| recently.contains(&at));
     is_ignored.then(|| Blocker::new(BlockerKind::MarksIgnored, "Karpenter is not replacing marked nodes"))
@@ -27,7 +27,7 @@ pub fn ignored(context: &PoolContext<'_>, marks: &Marks) -> Option<Blocker> {
 
 /// Returns a blocker if the NodePool disruption budgets forbid drift, or are exhausted by unready nodes and stuck
 /// drains.
-pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Option<Blocker>, Missing> {
     if nodepool_budget::allowed_by_user_entries(context) == 0 {
         return Ok(Some(Blocker::new(BlockerKind::DriftForbidden, "the NodePool disruption budgets currently block drift")));
     }
@@ -50,13 +50,13 @@ pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Op
 }
 
 /// Returns a blocker if it is too late in the window to mark a node, or no window is open.
-pub fn window_closes(context: &PoolContext<'_>) -> Option<Blocker> {
+pub(crate) fn window_closes(context: &PoolContext<'_>) -> Option<Blocker> {
     let is_over = latest_mark_time(context).is_none_or(|last| last <= context.now);
     is_over.then(|| Blocker::new(BlockerKind::WindowCloses, "the maintenance window is about to close"))
 }
 
 /// Returns the latest time at which a node can be marked so that its drain still begins inside the open window.
-pub fn latest_mark_time(context: &PoolContext<'_>) -> Option<Time> {
+pub(crate) fn latest_mark_time(context: &PoolContext<'_>) -> Option<Time> {
     let open = context.open_part()?;
     let lead = context.derivation.provisioning_estimate() + context.config.cadence;
     Some(later(open.end, -lead.min((open.end - open.start) / 2)))

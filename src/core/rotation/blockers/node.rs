@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// The number of candidates whose Pods and PDBs a preview reads.
-pub const BATCH_SIZE: usize = 20;
+pub(crate) const BATCH_SIZE: usize = 20;
 
 const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Replicas];
 
@@ -41,13 +41,13 @@ struct EvaluatedHold {
 
 /// Returns the most severe hold against starting this node's rotation. The hold may be overridden: the caller checks
 /// that, because nodes without holds are replaced first.
-pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     Ok(most_severe(context, claim, evaluated_holds(context, claim, Act::Start)?))
 }
 
 /// Returns the hold that forbids this retry or drain now, if any. An overridden hold is ignored if the drain would
 /// finish despite it. Every deletion of an old NodeClaim checks this.
-pub fn veto(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn veto(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Option<Blocker>, Missing> {
     let mut holds = evaluated_holds(context, claim, act)?;
     holds.retain(|EvaluatedHold { hold, overridden }| !(*overridden && drain_ends(claim, hold)));
     Ok(most_severe(context, claim, holds))
@@ -65,7 +65,7 @@ fn most_severe(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<Evaluate
 
 /// Returns the hold that requires unmarking this node before Karpenter replaces it, if any. Later checks take
 /// precedence, because Karpenter doesn't know about their holds.
-pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let only_delays =
         |EvaluatedHold { hold, overridden }: &EvaluatedHold| *overridden && hold.kind.override_effect() == Some(Then::GoesLast);
     Ok(evaluated_holds(context, claim, Act::KeepMark)?
@@ -75,7 +75,7 @@ pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Opti
 }
 
 /// Returns the drifted nodes that Karpenter must not replace now, each with its hold.
-pub fn against_drift<'a>(context: &PoolContext<'_>, drifted: &[&'a NodeClaim]) -> Result<Vec<(&'a NodeClaim, Blocker)>, Missing> {
+pub(crate) fn against_drift<'a>(context: &PoolContext<'_>, drifted: &[&'a NodeClaim]) -> Result<Vec<(&'a NodeClaim, Blocker)>, Missing> {
     let each = |check| Missing::all(drifted.iter().map(|claim| Ok(run_check(context, claim, check, Act::OpenDrift)?.pop())));
     let checks = CHECKS.into_iter().filter(|check| check.may_stop(Act::OpenDrift));
     let found = Missing::all(checks.map(|check| match check {
@@ -110,7 +110,7 @@ fn is_time_to_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Bl
 }
 
 /// Returns all holds of the node against this action, including overridden ones.
-pub fn all_holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Blocker>, Missing> {
+pub(crate) fn all_holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Blocker>, Missing> {
     let checks = CHECKS.into_iter().filter(|check| check.may_stop(act));
     let found = Missing::all(checks.map(|check| run_check(context, claim, check, act)))?;
     Ok(found.into_iter().flatten().filter(|hold| hold.stops(act)).collect())
@@ -134,7 +134,7 @@ fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Ac
 }
 
 /// Whether the node is urgent enough to override this hold now.
-pub fn is_overridden(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Result<bool, Missing> {
+pub(crate) fn is_overridden(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Result<bool, Missing> {
     if hold.kind == BlockerKind::WorkloadMoving && hold.until > Some(context.now) {
         return Ok(false);
     }
@@ -146,13 +146,13 @@ pub fn is_overridden(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocke
 
 /// Whether a drain would finish even if the hold remains. A hold that blocks eviction needs a `terminationGracePeriod`
 /// for that.
-pub fn drain_ends(claim: &NodeClaim, hold: &Blocker) -> bool {
+pub(crate) fn drain_ends(claim: &NodeClaim, hold: &Blocker) -> bool {
     hold.kind.override_effect() != Some(Then::NeedsGrace) || claim.spec.grace().is_some()
 }
 
 /// Whether a held node is replaced before the nodes that have a later window, once it is at its last chance: only its
 /// own Pods hold it, and its drain will end. A missing or broken workload gets all the time that is left to recover.
-pub fn moves_up_at_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+pub(crate) fn moves_up_at_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let is_of_pods = |kind: BlockerKind| kind.row().check == Some(Check::Pods) || kind.overridden_by().contains(&Urgency::LastChance);
     let is_own = |hold: &Blocker| is_of_pods(hold.kind) && drain_ends(claim, hold);
     Ok(all_holds(context, claim, Act::Start)?.iter().all(|hold| is_own(hold) || hold.kind.row().shown == Shown::Quiet))
@@ -160,13 +160,13 @@ pub fn moves_up_at_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> 
 
 /// Whether the hold is expected to end soon by itself, for example when moved Pods become Ready. Such a hold needs no
 /// warning.
-pub fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+pub(crate) fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     hold.kind.row().shown == Shown::Quiet || pods::is_held_by_moved_pods(context, claim, hold)
 }
 
 /// Returns the kind of blocker whose overrides decide how long the node's rotation waits for this hold. For a brief hold
 /// this can be a stricter kind than its own.
-pub fn kind_for_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerKind {
+pub(crate) fn kind_for_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerKind {
     match context.settings().by {
         _ if !is_brief(context, claim, hold) => hold.kind,
         ReplacementMethod::Karpenter => BlockerKind::MovedByMarks,
@@ -189,13 +189,13 @@ fn outlook_of_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
 }
 
 /// Whether a node with this hold can be cordoned now, so that its Jobs finish and it gets no new ones.
-pub fn may_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+pub(crate) fn may_await_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     outlook_of_jobs(context, claim, hold).is_some_and(|outlook| outlook.needs_cordon && outlook.cordon_at <= context.now)
 }
 
 /// Returns when a node with this hold is cordoned for its Jobs, if that is expected to end the hold. No user has to act
 /// then.
-pub fn planned_cordon(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Time> {
+pub(crate) fn planned_cordon(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Option<Time> {
     let outlook = outlook_of_jobs(context, claim, hold)?;
     let expires_first = claim.deadline().is_some_and(|deadline| deadline <= outlook.cordon_at);
     if outlook.is_overdue || expires_first {
@@ -205,7 +205,7 @@ pub fn planned_cordon(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Block
 }
 
 /// Returns the hold to report for a node whose cordon for its Jobs is overdue. They may be longer than every window.
-pub fn hold_of_overdue_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
+pub(crate) fn hold_of_overdue_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     if !claim.awaits_jobs() {
         return None;
     }
@@ -214,7 +214,7 @@ pub fn hold_of_overdue_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Opt
 }
 
 /// Returns the hold as it is reported to users: a lasting one with an Event, and a brief one as the quiet `OwnDrains`.
-pub fn for_report(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Blocker {
+pub(crate) fn for_report(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Blocker {
     if is_brief(context, claim, &hold) || will_drain_await_jobs(context, claim, &hold) {
         return Blocker::new(BlockerKind::OwnDrains, hold.detail);
     }
@@ -258,7 +258,7 @@ fn overridden_from(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
 }
 
 /// Returns the phrase that says when a node is cordoned for its Jobs.
-pub fn describe_cordon(context: &PoolContext<'_>, claim: &NodeClaim, cordon_at: Time) -> String {
+pub(crate) fn describe_cordon(context: &PoolContext<'_>, claim: &NodeClaim, cordon_at: Time) -> String {
     let when = if cordon_at <= context.now { "after the other due nodes".into() } else { format!("from {} on", to_annotation(cordon_at)) };
     format!("it will be replaced when {}, and cordoned {when} if it keeps getting new ones", jobs::describe_end(context, claim))
 }
@@ -275,7 +275,7 @@ fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
 
 /// Returns the kind of a hold, or `WorkloadNotBack` if all holds of the node follow from moved workloads that lack Pods.
 /// Once those have been repaired, it is `Repaired`.
-pub fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Explains {
+pub(crate) fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Explains {
     let absent = unrecovered_workloads::served_by(context, claim).unwrap_or_default();
     let follows = |hold: &Blocker| match hold.kind {
         BlockerKind::WorkloadNotBack => true,
@@ -330,7 +330,7 @@ fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blo
 }
 
 /// Returns the remedy for a hold as a sentence with a leading space, or an empty string if there is none.
-pub fn advice(hold: &Blocker) -> String {
+pub(crate) fn advice(hold: &Blocker) -> String {
     let remedy = match (&hold.remedy, hold.kind.row().check) {
         (Some(remedy), _) => remedy,
         (None, _) if hold.kind == BlockerKind::OwnerDeploys => return String::new(),

@@ -19,7 +19,7 @@ const MOST_DRAINS: usize = 2;
 
 /// Returns the blocker of a NodePool in which too many drains each have a workload without a Ready Pod. A halted
 /// NodePool has its own rules.
-pub fn blocker(context: &PoolContext<'_>, recovery: &Recovery) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn blocker(context: &PoolContext<'_>, recovery: &Recovery) -> Result<Option<Blocker>, Missing> {
     if recovery.canary.verdict.halt().is_some() {
         return Ok(None);
     }
@@ -34,7 +34,7 @@ pub fn blocker(context: &PoolContext<'_>, recovery: &Recovery) -> Result<Option<
 
 /// Whether that blocker is overridden for the whole NodePool. It is the only safeguard that slows healthy nodes enough to
 /// make them exceed `maxAge`, but only if more of them are short of time than it lets drain at once.
-pub fn is_overridden_for_max_age(context: &PoolContext<'_>) -> Result<bool, Missing> {
+pub(crate) fn is_overridden_for_max_age(context: &PoolContext<'_>) -> Result<bool, Missing> {
     last_moment::has_come_for_max_age(context, MOST_DRAINS)
 }
 

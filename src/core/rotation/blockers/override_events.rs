@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// Returns an Event for each safeguard of the node or its NodePool that is overridden to delete or mark this node now.
-pub fn for_node(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
+pub(crate) fn for_node(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
     let mut holds = node::all_holds(context, claim, Act::Drain)?;
     holds.extend(canary::against_drain(context, &state.recovery, claim)?);
     let mut events = for_safeguards(context, claim, state.stopping(Act::Start).chain(&holds))?;
@@ -19,7 +19,7 @@ pub fn for_node(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim)
 }
 
 /// Returns an Event for each of these blockers that is a safeguard and is overridden for this node.
-pub fn for_safeguards<'a>(
+pub(crate) fn for_safeguards<'a>(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     blockers: impl Iterator<Item = &'a Blocker>,

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Returns the urgency that overrides this blocker for this node, or `None` if the blocker still applies.
-pub fn reason_for(context: &PoolContext<'_>, claim: &NodeClaim, kind: BlockerKind) -> Result<Option<Urgency>, Missing> {
+pub(crate) fn reason_for(context: &PoolContext<'_>, claim: &NodeClaim, kind: BlockerKind) -> Result<Option<Urgency>, Missing> {
     for &urgency in kind.overridden_by() {
         if has_urgency(context, claim, urgency)? {
             return Ok(Some(urgency));
@@ -26,7 +26,7 @@ pub fn reason_for(context: &PoolContext<'_>, claim: &NodeClaim, kind: BlockerKin
 }
 
 /// Whether this urgency applies to the node now.
-pub fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Result<bool, Missing> {
+pub(crate) fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Result<bool, Missing> {
     Ok(match urgency {
         Urgency::Requested => context.rules().is_asked_for(claim),
         Urgency::RequestedSinceFailure => is_requested_since_failure(context, claim),
@@ -40,7 +40,7 @@ pub fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgenc
 }
 
 /// Whether a user has requested the node since the NodePool's last failure.
-pub fn is_requested_since_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+pub(crate) fn is_requested_since_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let failed_at = context.pool.metadata.stamp(keys::LAST_FAILURE_AT).time();
     failed_at.is_some_and(|failed_at| context.rules().is_requested_after(claim, failed_at))
 }
@@ -52,7 +52,7 @@ pub(super) fn is_requested_for_repair(context: &PoolContext<'_>, claim: &NodeCla
 }
 
 /// Whether any node of the NodePool would expire if it waited longer, and can therefore override safeguards.
-pub fn is_any_out_of_time(context: &PoolContext<'_>) -> Result<bool, Missing> {
+pub(crate) fn is_any_out_of_time(context: &PoolContext<'_>) -> Result<bool, Missing> {
     Ok(!is_in_one_off_window(context) && last_moment::excess_nodes(context)?.nodes > 0)
 }
 
@@ -67,7 +67,7 @@ fn started_in_regular_window(context: &PoolContext<'_>, claim: &NodeClaim) -> bo
 }
 
 /// Builds the Event that reports that this urgency overrides a safeguard for the node.
-pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
+pub(crate) fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
     let why = match urgency {
         Urgency::Requested | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair => "a user requested it",
         Urgency::LastChance | Urgency::LastMoment => "it would otherwise risk expiring",
@@ -78,7 +78,7 @@ pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &
 }
 
 /// Builds the Event that reports an overridden safeguard, with `why` as the explanation.
-pub fn override_event_because(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, why: &str) -> Notice {
+pub(crate) fn override_event_because(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, why: &str) -> Notice {
     let Blocker { kind, detail, .. } = safeguard;
     let is_pause = matches!(kind, BlockerKind::Paused | BlockerKind::QueryFailed);
     let reason = if is_pause { Reason::PauseOverridden } else { Reason::SafeguardYielded };
@@ -88,7 +88,7 @@ pub fn override_event_because(context: &PoolContext<'_>, claim: &NodeClaim, safe
 }
 
 /// Extracts the NodeClaim and the safeguard from an Event about an override. Returns `None` for other Events.
-pub fn parse_override_event(event: &Notice) -> Option<Yield> {
+pub(crate) fn parse_override_event(event: &Notice) -> Option<Yield> {
     let is_override = event.is(Reason::PauseOverridden) || event.is(Reason::SafeguardYielded);
     match event.explains {
         Some(Explains::Blocker(kind)) if is_override => Some(Yield { claim: event.claim().into(), safeguard: kind.to_string() }),

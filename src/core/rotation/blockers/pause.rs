@@ -19,7 +19,7 @@ use crate::{
 
 /// Returns the blocker if the `pauseWhile` query returns a result or fails. The query is only evaluated if something
 /// could proceed despite the other blockers, `gates`.
-pub fn find_blocker(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn find_blocker(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> Result<Option<Blocker>, Missing> {
     let Some(query) = context.settings().pause_while.as_ref().filter(|_| could_start(context, gates, marks)) else { return Ok(None) };
     let result = context.view.query(query)?;
     let (kind, reason, advice) = match result {

@@ -23,7 +23,7 @@ use crate::{
 
 /// Who starts the drain of a node.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Drainer {
+pub(crate) enum Drainer {
     /// Karpenter, for a mark or for drift. It ignores `noderotation.io/move`.
     Karpenter,
     /// A pass, which honors `noderotation.io/move`.
@@ -31,20 +31,20 @@ pub enum Drainer {
 }
 
 /// Returns the hold of a node whose Pods can't all be evicted now, or whose Pods or PDBs can't be read.
-pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
     eviction_hold(context, claim, drainer).or_else(|missing| hold_for_unreadable_fact(context, claim, missing).map(Some))
 }
 
 /// Whether the node needs a Pod's `noderotation.io/move: drain` opt-in to be drained. Karpenter ignores that
 /// annotation, so only a pass can start the drain.
-pub fn needs_waiver(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+pub(crate) fn needs_waiver(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
     Ok(pods.iter().any(eviction::has_opted_in) && hold(context, claim, Drainer::Karpenter)?.is_some())
 }
 
 /// Returns a blocker if one of the node's Pods, or its volume, allows no new node of the NodePool. No deadline overrides
 /// it, because a drain would only bring a lasting outage forward.
-pub fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let (name, node) = (&claim.metadata.name, claim.node().unwrap_or_default());
     let (Some(node), pods) = Missing::both(context.view.node(node), context.view.pods_on(node))? else { return Ok(None) };
     let refusal = |pod: &Pod| match template::refusal(pod, context.pool, Some(claim)) {
@@ -161,7 +161,7 @@ fn unchecked_node_hold(context: &PoolContext<'_>, claim: &NodeClaim, kind: Block
 }
 
 /// Whether the node is held only by PDBs that will allow a disruption once their Pods are healthy again.
-pub fn is_held_only_by_recovering_pdbs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+pub(crate) fn is_held_only_by_recovering_pdbs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     let pods = context.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
     let can_allow = |budget: &PodDisruptionBudget| {
         budget.status.as_ref().is_some_and(|status| status.expected_pods > status.desired_healthy)
@@ -174,7 +174,7 @@ pub fn is_held_only_by_recovering_pdbs(context: &PoolContext<'_>, claim: &NodeCl
 
 /// Whether the node is held only because recently moved Pods exhaust its PDBs. That applies for five minutes after any
 /// disruption, and up to `readyTimeout` while rotations in any NodePool are moving Pods.
-pub fn is_held_by_moved_pods(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+pub(crate) fn is_held_by_moved_pods(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     if !is_held_only_by_recovering_pdbs(context, claim, hold) {
         return false;
     }

@@ -5,7 +5,7 @@ use crate::rotation::{blocker::Blocker, blocker_table::BlockerKind, context::Poo
 
 /// Returns a blocker if several policies tie for the NodePool, its policy is invalid, or any policy or selector is
 /// unreadable.
-pub fn unclear_policy_blocker(context: &PoolContext<'_>) -> Option<Blocker> {
+pub(crate) fn unclear_policy_blocker(context: &PoolContext<'_>) -> Option<Blocker> {
     if !context.tied.is_empty() {
         return Some(Blocker::new(BlockerKind::Conflict, "several RotationPolicies select the NodePool with equal specificity"));
     }

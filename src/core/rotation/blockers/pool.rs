@@ -18,7 +18,7 @@ use crate::{
 /// Returns the state with the NodePool's blockers filled in. While any node is about to run out of window time, a
 /// `pauseWhile` result or the time to act applies to each node individually instead of being a gate. So does the
 /// failure pause once a user has requested a node during it, and so do all waits that a requested repair skips.
-pub fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result<PoolState, Missing> {
+pub(crate) fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result<PoolState, Missing> {
     let mut all = Blockers::default();
     let mut paused = None;
     if let Some(policy) = context.policy {
@@ -77,7 +77,7 @@ pub fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result<PoolSt
 }
 
 /// Returns the first of these NodePool blockers that is not overridden for this node.
-pub fn first_blocking<'a>(
+pub(crate) fn first_blocking<'a>(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     blockers: impl IntoIterator<Item = &'a Blocker>,

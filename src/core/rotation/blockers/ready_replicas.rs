@@ -91,7 +91,7 @@ fn hold_for_oversized_workload(context: &PoolContext<'_>, claim: &NodeClaim, wor
 
 /// Returns, for each workload, how many Ready Pods this node's drain evicts, and how many can be evicted in total by
 /// the nodes that start in the same pass.
-pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
+pub(crate) fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
     let mut shares = Shares::default();
     for (workload, status) in context.view.or_default(statuses_on_node(context, claim))? {
         let DrainImpact { here, left, .. } = drain_impact(context, claim, workload, &status);
@@ -211,7 +211,7 @@ pub(super) fn drain_impact<'a>(
 }
 
 /// Whether a rotation moves the Pods of `node` before those of `own`, the Node that is being checked.
-pub fn is_being_rotated(context: &PoolContext<'_>, node: &str, own: &str) -> bool {
+pub(crate) fn is_being_rotated(context: &PoolContext<'_>, node: &str, own: &str) -> bool {
     departure_cause(context, node, own) == Some(MissingCause::OwnDrain)
 }
 

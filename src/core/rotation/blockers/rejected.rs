@@ -10,7 +10,7 @@ use crate::{
 const SAME_CAUSE: &str = "the API server rejects a dry run for this node, as it does for other nodes";
 
 /// Returns the stored form of a blocker of this node; `None` if it doesn't come from a rejected dry run.
-pub fn to_stored(context: &PoolContext<'_>, claim: &NodeClaim, blocker: &Blocker) -> Option<Rejection> {
+pub(crate) fn to_stored(context: &PoolContext<'_>, claim: &NodeClaim, blocker: &Blocker) -> Option<Rejection> {
     let kind = match blocker.kind {
         BlockerKind::Refused => RejectionKind::Rotation,
         BlockerKind::NoRollout if rollouts::is_any_rejected(context, claim) => RejectionKind::Rollout,
@@ -22,7 +22,7 @@ pub fn to_stored(context: &PoolContext<'_>, claim: &NodeClaim, blocker: &Blocker
 
 /// Returns the hold for a rollout or an eviction whose dry run was rejected in an earlier pass. Returns `None` if the
 /// current run does its own dry runs.
-pub fn stored_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
+pub(crate) fn stored_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     if context.config.rehearse {
         return None;
     }
@@ -30,7 +30,7 @@ pub fn stored_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Block
 }
 
 /// Returns the blocker and Event for a rotation whose dry run was rejected in an earlier pass.
-pub fn stored_refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
+pub(crate) fn stored_refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     let refusal = stored(context, claim).filter(|blocker| blocker.kind == BlockerKind::Refused)?;
     let event = context.notice(Reason::SurgeRefused, refusal.detail.clone()).on(&claim.metadata.name);
     Some(refusal.with_event(event.explaining(BlockerKind::Refused)))

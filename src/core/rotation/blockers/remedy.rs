@@ -18,7 +18,7 @@ const DOWNTIME: &str = "That means downtime for a single replica";
 
 /// Returns advice on how to release a held node. It is about the first held Pod that would lose data, or else the first
 /// that doesn't end by itself, or else the first.
-pub fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<String> {
+pub(crate) fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<String> {
     let stays = |held: &&HeldPod<'_>| !held.ends_by_itself() || held.pod.start_error().is_some();
     let HeldPod { pod, holds } = held.iter().find(|held| held.would_lose_data()).or(held.iter().find(stays)).or(held.first())?;
     let unprotect = format!("annotate it with {}: {}{}", keys::MOVE, keys::BY_DRAIN, missing_component(context.config.drains, "drains"));

@@ -15,7 +15,7 @@ use crate::{
 
 /// Sizes the placeholder Pod for this node's rotation, or returns the blocker that explains why it would not get a
 /// replacement node.
-pub fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surge, Blocker>, Missing> {
+pub(crate) fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surge, Blocker>, Missing> {
     if let Some(blocker) = unschedulable_pod_blocker(context, claim)? {
         return Ok(Err(blocker));
     }
@@ -37,6 +37,6 @@ pub fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result
 }
 
 /// Returns the blocker for a node that Karpenter is already replacing.
-pub fn already_disrupting(claim: &NodeClaim) -> Blocker {
+pub(crate) fn already_disrupting(claim: &NodeClaim) -> Blocker {
     Blocker::new(BlockerKind::Disrupting, format!("Karpenter is replacing NodeClaim {}", claim.metadata.name))
 }

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Returns the blocker of such a NodePool. It follows from the NodeClaims alone.
-pub fn blocker(context: &PoolContext<'_>) -> Option<Blocker> {
+pub(crate) fn blocker(context: &PoolContext<'_>) -> Option<Blocker> {
     if context.settings().settle_timeout.is_zero() {
         return None;
     }

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Returns the holds of a node with a Ready Pod of a workload that has not recovered, or isn't available yet.
-pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
+pub(crate) fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
     let Some(node) = claim.node().filter(|_| !context.settings().settle_timeout.is_zero()) else { return Ok(Vec::new()) };
     let pods = context.view.or_default(context.view.pods_on(node))?;
     let unavailable = Missing::all(pods.ready_workloads().iter().map(|workload| availability::hold(context, workload, node)));
@@ -28,7 +28,7 @@ pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker
 
 /// Returns, for each of these nodes in order, the first hold for a workload that has not recovered or isn't available
 /// yet. It doesn't list the Pods of each node.
-pub fn holds_of_all(context: &PoolContext<'_>, claims: &[&NodeClaim]) -> Result<Vec<Option<Blocker>>, Missing> {
+pub(crate) fn holds_of_all(context: &PoolContext<'_>, claims: &[&NodeClaim]) -> Result<Vec<Option<Blocker>>, Missing> {
     if context.settings().settle_timeout.is_zero() {
         return Ok(vec![None; claims.len()]);
     }
@@ -46,7 +46,7 @@ pub fn holds_of_all(context: &PoolContext<'_>, claims: &[&NodeClaim]) -> Result<
 }
 
 /// Returns the unrecovered workloads of all NodePools that have a Ready Pod on this node.
-pub fn served_by(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Absence>, Missing> {
+pub(crate) fn served_by(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Absence>, Missing> {
     let pods = context.view.pods_of_claim(claim).ok();
     let mut absent = progress::absent_in_all_pools(context, |workload| pods.is_none_or(|pods| pods.ready_workloads().contains(workload)))?;
     absent.retain(|absence| absence.ready_nodes.contains(claim.node().unwrap_or_default()));
@@ -67,7 +67,7 @@ fn hold_for_worst<'a>(absent: impl Iterator<Item = &'a Absence>) -> Option<Block
 }
 
 /// Returns the gate that delays the next rotation until the last drain's workloads are Ready or broken.
-pub fn settling_gate(recovery: &Recovery) -> Option<Blocker> {
+pub(crate) fn settling_gate(recovery: &Recovery) -> Option<Blocker> {
     let absence = recovery.settling.values().min_by_key(|absence| absence.until)?;
     let until = absence.until?;
     let detail = format!("{}; the next rotation waits until {} at the latest (twice settleTimeout)", absence.message, to_annotation(until));
@@ -75,7 +75,7 @@ pub fn settling_gate(recovery: &Recovery) -> Option<Blocker> {
 }
 
 /// Returns the gate that gives whoever is paged time to stop the NodePool.
-pub fn time_to_act_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Blocker> {
+pub(crate) fn time_to_act_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Blocker> {
     Some(Blocker::until(
         BlockerKind::TimeToAct,
         "a moved workload is down, so nothing starts while you check the AMI",

@@ -31,7 +31,7 @@ fn volumes_of<'a>(context: &PoolContext<'a>, pod: &'a Pod) -> Result<Vec<(&'a st
 }
 
 /// Describes the local volume that binds this Pod to its node, including the remedy. Returns `None` if there is none.
-pub fn describe_local_volume(context: &PoolContext<'_>, pod: &Pod) -> Result<Option<String>, Missing> {
+pub(crate) fn describe_local_volume(context: &PoolContext<'_>, pod: &Pod) -> Result<Option<String>, Missing> {
     if !has_volume(pod) || is_daemonset(pod) {
         return Ok(None);
     }
@@ -75,7 +75,7 @@ pub(super) fn describe_unattachable_volume(
 ///
 /// Without that permission, such a Pod is the only sign of a local volume. The next drain could lose the next replica's
 /// volume, so nothing starts.
-pub fn stranded_pod_gate(context: &PoolContext<'_>) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn stranded_pod_gate(context: &PoolContext<'_>) -> Result<Option<Blocker>, Missing> {
     let Some(succeeded) = context.pool.metadata.stamp(keys::LAST_ROTATION_AT).time() else { return Ok(None) };
     // After a failure, that time may be the beginning of the drain.
     let has_failed_since = context.pool.metadata.stamp(keys::LAST_FAILURE_AT).time() > Some(succeeded);

@@ -19,7 +19,7 @@ enum Waiver {
 
 /// Removes from `held` the holds that a Pod waives with `noderotation.io/move: drain`. Returns the first reason why a
 /// hold remains despite that opt-in, if any.
-pub fn apply(context: &PoolContext<'_>, held: &mut Vec<HeldPod<'_>>) -> Result<Option<String>, Missing> {
+pub(super) fn apply(context: &PoolContext<'_>, held: &mut Vec<HeldPod<'_>>) -> Result<Option<String>, Missing> {
     let waivers = held.iter().map(|one| Missing::all(one.holds.iter().map(|hold| evaluate_waiver(context, held, one.pod, hold.cause))));
     let mut waivers = Missing::all(waivers)?.into_iter().flatten();
     let mut obstacle = None;

@@ -36,7 +36,7 @@ enum Work {
 
 /// The place of a NodePool in the queue. The fields are in the order of their weight.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub(super) struct Place {
     work: Work,
     is_unselected: bool,
     is_without_candidate: bool,
@@ -46,7 +46,7 @@ pub struct Place {
 
 /// The NodePools that wait for facts.
 #[derive(Default)]
-pub struct Queue {
+pub(super) struct Queue {
     waiting: BTreeMap<String, (Place, BTreeSet<Need>)>,
     /// For each NodePool, a fact that was requested and never arrived.
     unanswered: BTreeMap<String, Need>,
@@ -60,7 +60,7 @@ pub struct Queue {
 }
 
 impl Place {
-    pub fn of(context: &PoolContext<'_>, is_selected: bool) -> Self {
+    pub(super) fn of(context: &PoolContext<'_>, is_selected: bool) -> Self {
         let is_rotating = !context.anchors.is_empty() || context.marks.in_flight() > 0;
         Self {
             work: if is_rotating { Work::Rotations } else { Work::Watches },
@@ -71,7 +71,7 @@ impl Place {
         }
     }
 
-    pub fn for_search(self) -> Self {
+    pub(super) fn for_search(self) -> Self {
         Self { work: Work::Search, ..self }
     }
 }
@@ -79,7 +79,7 @@ impl Place {
 impl Queue {
     /// Queues those of a NodePool's missing facts whose read has not been tried yet. Each round therefore requests a new
     /// one, which ends a pass even if a fact never arrives.
-    pub fn add(&mut self, view: &View, pool: &str, mut place: Place, Missing(missing): &Missing) {
+    pub(super) fn add(&mut self, view: &View, pool: &str, mut place: Place, Missing(missing): &Missing) {
         let mut needs = BTreeSet::from_iter(missing.iter().filter(|need| !view.facts.failed.contains_key(need)).cloned());
         match needs.extract_if(.., |need| self.requested.contains(need)).last() {
             Some(need) => self.unanswered.insert(pool.into(), need),
@@ -95,7 +95,7 @@ impl Queue {
     }
 
     /// Takes the NodePools of the next round from the queue, and returns them with the facts to read.
-    pub fn next_round(&mut self, allowance: Allowance, pass: usize) -> Option<(Vec<String>, BTreeSet<Need>)> {
+    pub(super) fn next_round(&mut self, allowance: Allowance, pass: usize) -> Option<(Vec<String>, BTreeSet<Need>)> {
         self.allowance = allowance;
         let pools = self.choose(pass)?;
         let mut needs = BTreeSet::new();
@@ -136,12 +136,12 @@ impl Queue {
     }
 
     /// Returns the facts that NodePools are still waiting for.
-    pub fn needs(&self) -> BTreeSet<Need> {
+    pub(super) fn needs(&self) -> BTreeSet<Need> {
         self.waiting.values().flat_map(|(_, needs)| needs).cloned().collect()
     }
 
     /// Returns the limit because of which this NodePool is still waiting, or `None` if it isn't.
-    pub fn limit_of(&self, pool: &str) -> Option<String> {
+    pub(super) fn limit_of(&self, pool: &str) -> Option<String> {
         match &self.allowance {
             Allowance::Spent(limit) if self.waiting.contains_key(pool) => Some(limit.clone()),
             _ => self.unanswered.get(pool).map(|need| format!("{need}: no answer")),

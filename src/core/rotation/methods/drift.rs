@@ -1,8 +1,8 @@
 //! Implements `driftInWindows`: entries in the NodePool disruption budgets let Karpenter replace drifted nodes only
 //! while a rotation may start, and passes are running. `replaceDrifted` writes no entries; its nodes are candidates like any other.
 
-pub mod endless;
-pub mod guard;
+pub(crate) mod endless;
+pub(crate) mod guard;
 
 use chrono::{DurationRound, TimeDelta};
 use serde_json::Value;
@@ -32,7 +32,7 @@ use crate::{
 
 /// The planned changes to noderotation's entries in the NodePool disruption budgets.
 #[derive(Default)]
-pub struct BudgetPlan {
+pub(crate) struct BudgetPlan {
     pub state: Drift,
     /// The writes that close, narrow or remove the entries.
     pub bookkeeping: Bookkeeping,
@@ -49,7 +49,7 @@ enum WantedBudget {
 }
 
 /// Plans the writes that open, close or remove noderotation's NodePool disruption budget for drift.
-pub fn plan_budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftBudget) -> BudgetPlan {
+pub(crate) fn plan_budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftBudget) -> BudgetPlan {
     let wanted = wanted_entries(context, state);
     let mut next = BudgetPlan { state: drift_state(context, state, wanted), ..BudgetPlan::default() };
     if wanted != WantedBudget::NoEntries {

@@ -15,8 +15,8 @@
 mod follow;
 mod mark;
 mod outcome;
-pub mod phase;
+pub(crate) mod phase;
 mod prelaunch;
 
-pub use follow::{Followed, follow, withdraw};
-pub use mark::start;
+pub(crate) use follow::{Followed, follow, withdraw};
+pub(crate) use mark::start;

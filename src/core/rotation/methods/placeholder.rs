@@ -79,7 +79,7 @@ mod other_rotations;
 mod pending;
 mod phase;
 mod placement;
-pub mod ready;
+pub(crate) mod ready;
 mod reap;
 mod recreate;
 mod replacement;

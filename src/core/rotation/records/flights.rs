@@ -12,31 +12,31 @@ use crate::{
 ///
 /// Rules look up the node of each Pod of each moved workload. It is never iterated, so its order can't affect them.
 #[derive(Debug, Clone, Default)]
-pub struct Index(FxHashMap<String, Option<Flight>>);
+pub(crate) struct Index(FxHashMap<String, Option<Flight>>);
 
 impl Index {
     /// Returns the replacement state of a Node, or `None` if no NodeClaim has that Node. If several do, the last one
     /// counts.
-    pub fn get(&self, node: &str) -> Option<&Option<Flight>> {
+    pub(crate) fn get(&self, node: &str) -> Option<&Option<Flight>> {
         self.0.get(node)
     }
 
     /// Whether a NodeClaim has this Node.
-    pub fn contains_key(&self, node: &str) -> bool {
+    pub(crate) fn contains_key(&self, node: &str) -> bool {
         self.get(node).is_some()
     }
 }
 
 /// A replacement or deletion of a node that is in progress.
 #[derive(Debug, Clone, Copy)]
-pub struct Flight {
+pub(crate) struct Flight {
     pub stage: Stage,
     pub by: By,
 }
 
 /// How far the replacement of a node has progressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stage {
+pub(crate) enum Stage {
     /// The node has had a rotation or a mark since this time. A pass can still undo that.
     Planned(Time),
     /// Karpenter is launching its replacement.
@@ -47,7 +47,7 @@ pub enum Stage {
 
 /// Who is replacing a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum By {
+pub(crate) enum By {
     Rotation,
     /// Karpenter or a user. This includes a rotation that only cordons a held node, because it may never drain it.
     Others,
@@ -55,7 +55,7 @@ pub enum By {
 
 /// Returns the replacement state of each Node. `records` returns a NodePool's rotations by placeholder and its marks,
 /// by NodePool name.
-pub fn collect<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>) -> Index {
+pub(crate) fn collect<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>) -> Index {
     let of_claim = |claim: &NodeClaim| Some((claim.node()?.to_owned(), flight(view, claim, claim.pool().and_then(&records))));
     Index(view.claims.values().filter_map(|claim| of_claim(claim)).collect())
 }

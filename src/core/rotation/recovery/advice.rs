@@ -7,13 +7,14 @@ use crate::{
 };
 
 /// The step that must come before any `rotate`, which would otherwise move more Pods to the bad AMI.
-pub const PIN: &str = "If the AMI is bad, pin a good one";
-pub const RAISE_SETTLE_TIMEOUT: &str = "If it only starts slowly, raise surge.settleTimeout";
-pub const CHECK_BOOT: &str = "Check the instance's boot log, IAM role and network";
-pub const CHECK_BOOT_UNLESS_LATE: &str = "Unless it is only late, check the instance's boot log, IAM role and network";
-pub const CHECK_KARPENTER: &str = "Check that Karpenter is running";
-pub const CHECK_CRONJOB: &str = "Check the CronJob's schedule, and that its Pods start";
-pub const ALLOW_ON_DEMAND: &str = "A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too";
+pub(crate) const PIN: &str = "If the AMI is bad, pin a good one";
+pub(crate) const RAISE_SETTLE_TIMEOUT: &str = "If it only starts slowly, raise surge.settleTimeout";
+pub(crate) const CHECK_BOOT: &str = "Check the instance's boot log, IAM role and network";
+pub(crate) const CHECK_BOOT_UNLESS_LATE: &str = "Unless it is only late, check the instance's boot log, IAM role and network";
+pub(crate) const CHECK_KARPENTER: &str = "Check that Karpenter is running";
+pub(crate) const CHECK_CRONJOB: &str = "Check the CronJob's schedule, and that its Pods start";
+pub(crate) const ALLOW_ON_DEMAND: &str =
+    "A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too";
 /// How each sentence of advice begins. `status` also shows messages that earlier versions have stored, so these stay.
 const ADVICE: [&str; 4] = ["Check ", "If ", "Unless it is only late", "A full capacity reservation "];
 /// The words by which later passes recognize a Pod that failed on its node. They are stored, so they must not change.
@@ -38,13 +39,13 @@ fn check_image(text: &str) -> Option<String> {
 }
 
 /// The same as a full sentence that goes before other advice, or an empty string.
-pub fn check_image_first(text: &str) -> String {
+pub(crate) fn check_image_first(text: &str) -> String {
     check_image(text).map(|check| format!("{check}. ")).unwrap_or_default()
 }
 
 /// Returns the sentence that names the next node to replace: the youngest on which a Pod of these workloads fails now. A
 /// Pod on an older node may only fail because another workload does.
-pub fn replace_node(context: &PoolContext<'_>, workloads: &[&Absence]) -> Option<String> {
+pub(crate) fn replace_node(context: &PoolContext<'_>, workloads: &[&Absence]) -> Option<String> {
     let has_failing_pod =
         |node: &str| workloads.iter().any(|absence| absence.recovers_at.is_none() && absence.failing_nodes.contains(node));
     let failing = context.view.claims.values().filter(|claim| claim.node().is_some_and(has_failing_pod));
@@ -54,17 +55,17 @@ pub fn replace_node(context: &PoolContext<'_>, workloads: &[&Absence]) -> Option
 }
 
 /// Whether a Pod does more than start slowly: it has crashed, or can't get its image.
-pub fn is_failing(pod: &Unready) -> bool {
+pub(crate) fn is_failing(pod: &Unready) -> bool {
     pod.lost_at.is_some() || pod.symptom == "CrashLoopBackOff" || check_image(&pod.reason).is_some()
 }
 
 /// Says where and why the new Pod of a rollout isn't Ready, and what to do.
-pub fn about_new_pod(new: &Unready) -> String {
+pub(crate) fn about_new_pod(new: &Unready) -> String {
     describe_new_pod(new, "is")
 }
 
 /// The same for a rollout that is rolled back. The message outlasts its Pod and its node.
-pub fn about_failed_pod(new: &Unready) -> String {
+pub(crate) fn about_failed_pod(new: &Unready) -> String {
     match new.node {
         Some(_) => describe_new_pod(new, "was"),
         None => format!("its new Pod {} had no node: {}", new.pod, new.reason),
@@ -72,7 +73,7 @@ pub fn about_failed_pod(new: &Unready) -> String {
 }
 
 /// Whether a stored message quotes one of these two about a Pod that had a node.
-pub fn is_about_pod_on_node(message: &str) -> bool {
+pub(crate) fn is_about_pod_on_node(message: &str) -> bool {
     message.contains(ON_NODE)
 }
 

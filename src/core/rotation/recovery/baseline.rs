@@ -44,7 +44,7 @@ struct Count {
 
 /// Records the current Ready Pod counts of these nodes' workloads in `moved`. Returns the workloads
 /// that can't be tracked because of a size limit.
-pub fn record_counts<'a>(
+pub(crate) fn record_counts<'a>(
     context: &PoolContext<'_>,
     moved: &mut Moved,
     claims: impl IntoIterator<Item = &'a NodeClaim>,
@@ -75,7 +75,7 @@ fn is_evicted_while_ready(pod: &Pod) -> bool {
 }
 
 /// Returns how many bytes [`record_counts`] adds to the record for a node that starts now.
-pub fn bytes_to_record(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<usize, Missing> {
+pub(crate) fn bytes_to_record(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<usize, Missing> {
     let mut alone = Moved::default();
     if !context.settings().settle_timeout.is_zero() {
         record_counts(context, &mut alone, [claim], false)?;
@@ -85,7 +85,7 @@ pub fn bytes_to_record(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<u
 
 /// Returns the earliest time at which a replacement can have begun if this pass is the first to record it. Passes
 /// whose writes to the NodePool have failed neither recorded it, nor renewed the budget for drift.
-pub fn earliest_unseen(context: &PoolContext<'_>) -> Time {
+pub(crate) fn earliest_unseen(context: &PoolContext<'_>) -> Time {
     let by_cadence = later(context.now.trunc_subsecs(0), -(context.config.cadence * PASSES).min(TimeDelta::hours(1)));
     let last_renewal = budget::closing_time(context.pool, context.now).map(|closing| later(closing, -context.config.drift_budget_period()));
     context.last_pass().into_iter().chain(last_renewal).fold(by_cadence, Time::min)
@@ -95,7 +95,7 @@ pub fn earliest_unseen(context: &PoolContext<'_>) -> Time {
 ///
 /// Karpenter can drain a drifted node between two passes. Its workloads are then assumed to be those with a Pod that is
 /// still on the node, or that was created since the last pass and runs on one of the NodePool's newest nodes or waits for one.
-pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, name: &str, is_canary: bool) -> Result<(), Missing> {
+pub(crate) fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, name: &str, is_canary: bool) -> Result<(), Missing> {
     let since = earliest_unseen(context);
     // Pods also land on drifted nodes with room, and a pinned AMI makes the bad nodes drift.
     let mut new = context.claims.to_vec();

@@ -26,7 +26,7 @@ const MAX_REPORTED: usize = 10;
 
 /// Returns the write of the record of moved workloads, the Events about overdue workloads and a halt, and when to check
 /// again. `changed` is the new record, if it differs from the stored one.
-pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Encoded<Moved>>) -> Bookkeeping {
+pub(crate) fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Encoded<Moved>>) -> Bookkeeping {
     let mut bookkeeping = Bookkeeping::default();
     bookkeeping.writes.extend(changed.map(|moved| record_write(context, &context.stored.moved, moved)));
     bookkeeping.writes.extend(Planned::note(context.pool, keys::ALERTED_AT, time_to_act::alerted_at(context, recovery).map(to_annotation)));
@@ -110,7 +110,7 @@ fn unwatched_event(context: &PoolContext<'_>, unwatched: &[Workload]) -> Option<
 
 /// What a command is about to do to the nodes whose workloads are recorded.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Occasion {
+pub(crate) enum Occasion {
     /// It only cordons them until their Jobs have finished, so their workloads aren't recorded yet.
     WaitForJobs,
     /// It cordons them or starts their rollouts.
@@ -120,7 +120,7 @@ pub enum Occasion {
 }
 
 /// Prepends a write to `command` that records the workload counts of these nodes. `moved` is updated to the new record.
-pub fn record_before(
+pub(crate) fn record_before(
     occasion: Occasion,
     context: &PoolContext<'_>,
     recovery: &Recovery,

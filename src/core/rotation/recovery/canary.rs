@@ -60,7 +60,7 @@ struct Observation<'a> {
 }
 
 /// Returns the stored state of the canary.
-pub fn stored(context: &PoolContext<'_>) -> Canary {
+pub(crate) fn stored(context: &PoolContext<'_>) -> Canary {
     // Each pass must find a lapse again.
     let mut canary = Canary { lapse: None, ..context.stored.moved.canary.clone() };
     // A time from a wrong clock would prevent every retry.
@@ -74,7 +74,7 @@ pub fn stored(context: &PoolContext<'_>) -> Canary {
 
 /// Returns the state of the canary with `settleTimeout: 0s`. Nothing is checked or stored, so any recent success in
 /// this window counts as a passed canary.
-pub fn without_checks(context: &PoolContext<'_>, transitions: &[Transition]) -> Canary {
+pub(crate) fn without_checks(context: &PoolContext<'_>, transitions: &[Transition]) -> Canary {
     let has_just_succeeded = transitions.iter().any(|transition| transition.change == Change::Ended(Ended::Success));
     let has_succeeded =
         past_timestamp(context, keys::LAST_ROTATION_AT) > past_timestamp(context, keys::LAST_FAILURE_AT).max(Some(valid_since(context)));
@@ -85,7 +85,12 @@ pub fn without_checks(context: &PoolContext<'_>, transitions: &[Transition]) -> 
 
 /// Advances the canary's state machine in `recovery` by what this pass observes. The drains in `recovery` must be up to
 /// date. An event that needs a failed read doesn't happen, and [`failed_read`] then keeps the NodePool from going on.
-pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], recovery: &mut Recovery) -> Result<(), Missing> {
+pub(crate) fn advance(
+    context: &PoolContext<'_>,
+    marks: &Marks,
+    transitions: &[Transition],
+    recovery: &mut Recovery,
+) -> Result<(), Missing> {
     let was_halted = is_halted_by_workloads(recovery);
     for find in IN_ORDER {
         let found = find(&Observation { context, marks, transitions, recovery });
@@ -119,7 +124,7 @@ pub(in crate::rotation) fn failed_read(context: &PoolContext<'_>, recovery: &Rec
 }
 
 /// Records one of these nodes as the canary in `moved`, if one is needed. They are about to be marked or drained.
-pub fn start(context: &PoolContext<'_>, moved: &mut Moved, claims: &[&NodeClaim]) -> Result<(), Missing> {
+pub(crate) fn start(context: &PoolContext<'_>, moved: &mut Moved, claims: &[&NodeClaim]) -> Result<(), Missing> {
     for old in claims {
         let attempt = old.metadata.stamp(keys::STARTED_AT).time().filter(|_| context.is_anchored(&old.metadata.name));
         let nodes = new_nodes::expectations_for(context, old, attempt.unwrap_or(context.now.trunc_subsecs(0)))?;
@@ -136,7 +141,7 @@ fn scope_of(context: &PoolContext<'_>, moved: &Moved, claim: &str, like: &NodeCl
 
 /// Returns the earliest time at which a drain still counts as a test of the current AMI: the start of the open window,
 /// but at most six hours ago.
-pub fn valid_since(context: &PoolContext<'_>) -> Time {
+pub(crate) fn valid_since(context: &PoolContext<'_>) -> Time {
     context.window().map_or(context.now, |window| window.start.max(later(context.now, -VALID_FOR)))
 }
 
@@ -151,7 +156,7 @@ fn is_halted_by_workloads(recovery: &Recovery) -> bool {
 }
 
 /// Whether the workloads of this entry are about to recover or to break.
-pub fn is_undecided(context: &PoolContext<'_>, watch: &Watch) -> bool {
+pub(crate) fn is_undecided(context: &PoolContext<'_>, watch: &Watch) -> bool {
     verdict::deadline(context, watch).is_some_and(|deadline| context.now < deadline)
 }
 
@@ -376,14 +381,14 @@ fn retry_due(&Observation { context, recovery, .. }: &Observation<'_>) -> Found 
 }
 
 /// Whether a node has drifted since the halt, or the NodePool's template or NodeClass has changed.
-pub fn may_ami_have_changed(context: &PoolContext<'_>, halt: &Halt) -> bool {
+pub(crate) fn may_ami_have_changed(context: &PoolContext<'_>, halt: &Halt) -> bool {
     let has_node_drifted = context.drifted().any(|claim| claim.drifted_at() > Some(halt.at));
     // Nodes that had already drifted don't show a further change.
     has_node_drifted || (halt.template.is_some() && halt.template != new_nodes::template_version(context))
 }
 
 /// Returns from when a halted NodePool can try a canary, or `None` if it isn't halted.
-pub fn next_retry(context: &PoolContext<'_>, verdict: &Verdict) -> Option<Time> {
+pub(crate) fn next_retry(context: &PoolContext<'_>, verdict: &Verdict) -> Option<Time> {
     match verdict {
         Verdict::Halted(halt) => soonest(context.window().map(|window| window.end), Some(later(halt.at, VALID_FOR))),
         Verdict::Retrying(_) => Some(context.now),

@@ -28,7 +28,7 @@ const POD_CREATION_DELAY: TimeDelta = TimeDelta::minutes(1);
 
 /// The result of checking new nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum DaemonSetHealth {
+pub(crate) enum DaemonSetHealth {
     NoNewNode,
     /// DaemonSet Pods are not Ready yet, but still have time.
     Starting,
@@ -42,7 +42,7 @@ pub enum DaemonSetHealth {
 
 /// Returns what to check for the replacement of `old`: the DaemonSets that are Ready on it, on nodes created from
 /// `since` on.
-pub fn expectations_for(context: &PoolContext<'_>, old: &NodeClaim, since: Time) -> Result<NewNodes, Missing> {
+pub(crate) fn expectations_for(context: &PoolContext<'_>, old: &NodeClaim, since: Time) -> Result<NewNodes, Missing> {
     // Any user can make Pods look like DaemonSet Pods, so the limit is shared among namespaces in turns.
     let ready = Vec::from_iter(daemons::ready(context.view.pods_of_claim(old)?));
     let namespaces = ready.chunk_by(|(_, one), (_, other)| one.metadata.namespace == other.metadata.namespace);
@@ -52,21 +52,21 @@ pub fn expectations_for(context: &PoolContext<'_>, old: &NodeClaim, since: Time)
 
 /// Returns what this node can test as a canary: `Workloads` if it runs a Ready Pod of a long-running workload, and
 /// otherwise `DaemonSets`. A node whose Pods can't be read may run one.
-pub fn scope_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Scope, Missing> {
+pub(crate) fn scope_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Scope, Missing> {
     let has_no_workload = context.view.pods_of_claim(claim).map(|pods| pods.ready_workloads().is_empty());
     Ok(if context.view.or_default(has_no_workload)? { Scope::DaemonSets } else { Scope::Workloads })
 }
 
 /// Returns the first expected DaemonSet that is not Ready on this Node. One without a Pod there counts only during the
 /// Node's first minute.
-pub fn unready_daemon_set<'a>(context: &PoolContext<'_>, nodes: &'a NewNodes, node: &str) -> Result<Option<&'a String>, Missing> {
+pub(crate) fn unready_daemon_set<'a>(context: &PoolContext<'_>, nodes: &'a NewNodes, node: &str) -> Result<Option<&'a String>, Missing> {
     let there = daemons::by_name(context.view.pods_on(node)?);
     let may_still_come = !is_ready_for(context, node, POD_CREATION_DELAY);
     Ok(nodes.daemon_sets.iter().find(|name| there.get(*name).map_or(may_still_come, |pod| !is_serving(pod))))
 }
 
 /// Whether this DaemonSet's Pod on the Node has had `time_to_start`, and isn't Ready. One that is terminating hasn't failed.
-pub fn has_failed(context: &PoolContext<'_>, daemon_set: &str, node: &str, time_to_start: TimeDelta) -> Result<bool, Missing> {
+pub(crate) fn has_failed(context: &PoolContext<'_>, daemon_set: &str, node: &str, time_to_start: TimeDelta) -> Result<bool, Missing> {
     let mut replicas = Replicas::default();
     if let Some(pod) = daemons::by_name(context.view.pods_on(node)?).get(daemon_set) {
         replicas.add(pod);
@@ -75,18 +75,18 @@ pub fn has_failed(context: &PoolContext<'_>, daemon_set: &str, node: &str, time_
 }
 
 /// Whether Karpenter initialized this Node at least `span` ago.
-pub fn is_ready_for(context: &PoolContext<'_>, node: &str, span: TimeDelta) -> bool {
+pub(crate) fn is_ready_for(context: &PoolContext<'_>, node: &str, span: TimeDelta) -> bool {
     let mut claims = context.claim_on(node).into_iter().chain(context.view.claims.values().map(|claim| &**claim));
     claims.find(|claim| claim.node() == Some(node)).is_some_and(|claim| has_been_ready_for(context, claim, span))
 }
 
 /// Whether this Node has been Ready for so long that an attempt need not wait for its DaemonSets any longer.
-pub fn has_had_time_in_attempt(context: &PoolContext<'_>, node: &str) -> bool {
+pub(crate) fn has_had_time_in_attempt(context: &PoolContext<'_>, node: &str) -> bool {
     is_ready_for(context, node, time_in_attempt(context))
 }
 
 /// Returns how long an attempt gives a DaemonSet's Pod to start.
-pub fn time_in_attempt(context: &PoolContext<'_>) -> TimeDelta {
+pub(crate) fn time_in_attempt(context: &PoolContext<'_>) -> TimeDelta {
     context.settings().settle_timeout.min(context.settings().ready_timeout / 3)
 }
 
@@ -103,7 +103,7 @@ fn is_past_settle_timeout(context: &PoolContext<'_>, claim: &NodeClaim) -> bool 
 
 /// Builds the halt for a DaemonSet that did not become Ready in time on the node `new`. Older nodes can't lift that
 /// halt.
-pub fn daemon_set_halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: &str, new: &NodeClaim) -> Halt {
+pub(crate) fn daemon_set_halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: &str, new: &NodeClaim) -> Halt {
     let node = new.node().unwrap_or_default();
     let since = new.metadata.creation_timestamp.unwrap_or(nodes.since);
     Halt {
@@ -117,13 +117,13 @@ pub fn daemon_set_halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: 
 }
 
 /// Returns a value that changes with the NodePool's template and with its NodeClass, which select the AMI.
-pub fn template_version(context: &PoolContext<'_>) -> Option<String> {
+pub(crate) fn template_version(context: &PoolContext<'_>) -> Option<String> {
     let hash = context.pool.metadata.annotation(keys::HASH)?;
     Some(format!("{hash:.32}/{}", context.pool.status.node_class_generation.unwrap_or_default()))
 }
 
 /// Whether one of these DaemonSets has a Pod on the nodes that wait to be replaced.
-pub fn run_on_due_nodes(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<bool, Missing> {
+pub(crate) fn run_on_due_nodes(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<bool, Missing> {
     let due = context.claims.iter().filter(|claim| context.is_due(&claim.metadata.name) && !claim.metadata.is_deleting());
     let pods = Missing::all(due.take(NODES).map(|claim| context.view.pods_of_claim(claim)))?;
     Ok(pods.into_iter().flat_map(|pods| daemons::by_name(pods).into_keys()).any(|name| nodes.daemon_sets.contains(&name)))
@@ -131,7 +131,7 @@ pub fn run_on_due_nodes(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<b
 
 /// Returns whether the expected DaemonSets are Ready on new nodes. It checks the newest first, until one is healthy in
 /// the `wanted` scope or has had its time. A node whose Pods exceed a size limit shows nothing.
-pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Result<DaemonSetHealth, Missing> {
+pub(crate) fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Result<DaemonSetHealth, Missing> {
     let new = created_since(context, nodes.since);
     let settled = new.iter().copied().find(|claim| is_past_settle_timeout(context, claim));
     let read = new.iter().copied().take(NODES).chain(settled).map(|claim| {
@@ -158,7 +158,7 @@ pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Res
 
 /// Returns the health of the nodes that were launched after the canary, or `None` if the newest one that has had its time
 /// is healthy. While all is well, this reads only one node.
-pub fn later_health(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<Option<DaemonSetHealth>, Missing> {
+pub(crate) fn later_health(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<Option<DaemonSetHealth>, Missing> {
     let settled = created_since(context, nodes.since).into_iter().find(|claim| is_past_settle_timeout(context, claim));
     let Some(node) = settled.and_then(NodeClaim::node) else { return Ok(None) };
     if context.view.within_limits(unready_daemon_set(context, nodes, node))?.flatten().is_none() {

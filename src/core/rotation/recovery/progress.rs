@@ -36,7 +36,7 @@ use crate::{
 
 /// Returns the NodePool's recovery state: the updated record of drains, the workloads that have not recovered, and the
 /// state of the canary.
-pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition]) -> Result<Recovery, Missing> {
+pub(crate) fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition]) -> Result<Recovery, Missing> {
     if context.settings().settle_timeout.is_zero() {
         return Ok(Recovery { canary: canary::without_checks(context, transitions), ..Recovery::default() });
     }
@@ -64,7 +64,7 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
 
 /// Returns the recovery state from the workloads that the pass has read. The others stay as they are, and so does a halt.
 /// Storing these verdicts lets recovered workloads leave the record, so that the next pass has less to read.
-pub fn observe_partly(context: &PoolContext<'_>) -> Recovery {
+pub(crate) fn observe_partly(context: &PoolContext<'_>) -> Recovery {
     let mut recovery = Recovery { canary: canary::stored(context), moved: Moved::clone(&context.stored.moved), ..Recovery::default() };
     let verdicts = |entry: &Watch| {
         let verdict = |moved| verdict::of(context, entry, moved).unwrap_or_else(|_| verdict::unchanged(entry, &moved.0));
@@ -85,13 +85,13 @@ pub fn observe_partly(context: &PoolContext<'_>) -> Recovery {
 }
 
 /// Returns the recovery state for a command, from the facts that its decision has read.
-pub fn observe_again(context: &PoolContext<'_>) -> Recovery {
+pub(crate) fn observe_again(context: &PoolContext<'_>) -> Recovery {
     observe(context, context.marks, &[]).unwrap_or_else(|_| observe_partly(context))
 }
 
 /// Returns the wanted workloads that lack Pods or are broken after a drain in any NodePool. It reads no others, so that
 /// one drain doesn't depend on all watches of the cluster.
-pub fn absent_in_all_pools(context: &PoolContext<'_>, is_wanted: impl Fn(&Workload) -> bool) -> Result<Vec<Absence>, Missing> {
+pub(crate) fn absent_in_all_pools(context: &PoolContext<'_>, is_wanted: impl Fn(&Workload) -> bool) -> Result<Vec<Absence>, Missing> {
     let others = context.records.pools.iter().filter(|(name, _)| *name != context.name()).map(|(_, stored)| &stored.moved);
     let drains = others.clone().flat_map(|moved| &moved.drains).filter(|(claim, _)| context.view.has_drain_begun(claim));
     let drains = Vec::from_iter(drains.map(|(claim, drained)| drained.watch(claim)));

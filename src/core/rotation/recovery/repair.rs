@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Returns the remaining Nodes on which a workload fails or has failed. It is `None` if no pass has seen one.
-pub fn failed_nodes(context: &PoolContext<'_>, absence: &Absence) -> Option<BTreeSet<String>> {
+pub(crate) fn failed_nodes(context: &PoolContext<'_>, absence: &Absence) -> Option<BTreeSet<String>> {
     let mut nodes = match recorded_nodes(context, absence) {
         Some(recorded) => recorded,
         None if absence.failing_nodes.is_empty() => return None,
@@ -40,12 +40,12 @@ fn recorded_nodes(context: &PoolContext<'_>, absence: &Absence) -> Option<BTreeS
 }
 
 /// Whether a broken workload has its Pods again, and no Node on which it has failed is left.
-pub fn is_done(context: &PoolContext<'_>, absence: &Absence) -> bool {
+pub(crate) fn is_done(context: &PoolContext<'_>, absence: &Absence) -> bool {
     absence.recovers_at.is_some() && failed_nodes(context, absence).is_some_and(|nodes| nodes.is_empty())
 }
 
 /// Returns when all broken workloads have recovered and any halt has ended, if that takes no further action.
-pub fn end(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
+pub(crate) fn end(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
     if let Some(halt) = recovery.canary.verdict.halt() {
         let is_moved_back = |watch: &Watch| watch.counted().any(|workload| verdict::is_moved_back(context, watch, workload));
         let ends_by_recovery = matches!(halt, Halt { cause: Cause::Workloads, is_moved_back: false, is_unwatched: false, .. });

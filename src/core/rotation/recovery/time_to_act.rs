@@ -16,7 +16,7 @@ use crate::{
 
 /// Returns until when nothing starts, or `None` if nothing waits. A halted NodePool has its own rules, and a pinned AMI
 /// shows that someone has acted.
-pub fn end(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
+pub(crate) fn end(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
     let end = later(alerted_at(context, recovery)?, length(context));
     if end <= context.now || recovery.canary.verdict.halt().is_some() {
         return None;
@@ -28,7 +28,7 @@ pub fn end(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
 }
 
 /// Returns when a previously healthy workload first raised the critical alert in this window, or shortly before it.
-pub fn alerted_at(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
+pub(crate) fn alerted_at(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
     let stored = context.pool.metadata.stamp(keys::ALERTED_AT).time();
     let stored = stored.filter(|at| (earliest(context)..=context.horizon()).contains(at));
     stored.or_else(|| newly_broken(context, recovery).any(|absence| absence.is_down).then(|| context.now.trunc_subsecs(0)))

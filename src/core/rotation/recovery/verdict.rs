@@ -21,7 +21,7 @@ const PATIENCE: TimeDelta = TimeDelta::minutes(2);
 
 /// What one pass finds out about a moved workload.
 #[derive(Default)]
-pub struct Verdict {
+pub(crate) struct Verdict {
     /// Its next state; `None` if it has recovered, or its watch is over.
     pub health: Option<Health>,
     /// Its description if it is broken, or lacks a Pod because of the move.
@@ -52,7 +52,7 @@ struct Lack {
 }
 
 /// Returns the verdict on a workload of this entry that had so many Ready Pods.
-pub fn of(context: &PoolContext<'_>, watch: &Watch, (workload, pods): &(Workload, usize)) -> Result<Verdict, Missing> {
+pub(crate) fn of(context: &PoolContext<'_>, watch: &Watch, (workload, pods): &(Workload, usize)) -> Result<Verdict, Missing> {
     // Most workloads are healthy, and their controllers need not be read before they can have recovered.
     let is_complete = context.view.pods_of(workload).map(|replicas| replicas.unready.is_empty() && replicas.ready_pods() >= *pods);
     let is_early = watch.health.ready_at.is_some_and(|ready_at| context.now - ready_at < context.settings().settle_timeout);
@@ -67,7 +67,7 @@ pub fn of(context: &PoolContext<'_>, watch: &Watch, (workload, pods): &(Workload
 }
 
 /// Returns the verdict on a workload that the pass has not read: it neither recovers nor breaks.
-pub fn unchanged(watch: &Watch, workload: &Workload) -> Verdict {
+pub(crate) fn unchanged(watch: &Watch, workload: &Workload) -> Verdict {
     let is_down = watch.health.ready_at.is_none();
     let absence = Absence { is_down, ..Absence::new(workload, watch, Stage::Overdue, "it was broken when its Pods were last read") };
     Verdict::watched(watch.health, watch.is_broken().then_some(absence))
@@ -97,14 +97,14 @@ fn is_long_ago(context: &PoolContext<'_>, time: Option<Time>) -> bool {
 
 /// Returns when the workloads of this entry have recovered or are broken at the latest, or `None` if they are broken. An
 /// entry can outlast that if its node is stuck, or if its controller doesn't state a scale.
-pub fn deadline(context: &PoolContext<'_>, watch: &Watch) -> Option<Time> {
+pub(crate) fn deadline(context: &PoolContext<'_>, watch: &Watch) -> Option<Time> {
     let begun = watch.ended.max(watch.health.down_at).or(watch.health.ready_at)?;
     (!watch.is_broken()).then(|| later(begun, watch_time(context)))
 }
 
 /// Whether a workload got a new Pod after it broke, and runs only on nodes that are older than its rotation. Its
 /// recovery then says nothing about the AMI.
-pub fn is_moved_back(context: &PoolContext<'_>, watch: &Watch, workload: &Workload) -> bool {
+pub(crate) fn is_moved_back(context: &PoolContext<'_>, watch: &Watch, workload: &Workload) -> bool {
     let Ok(replicas) = context.view.pods_of(workload) else { return false };
     let mut new_claims = context.view.claims.values().filter(|claim| claim.metadata.creation_timestamp >= Some(watch.since));
     let is_on_new_node = new_claims.any(|claim| claim.node().is_some_and(|node| replicas.ready.contains_key(node)));

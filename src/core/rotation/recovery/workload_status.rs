@@ -13,10 +13,10 @@ use crate::{
 };
 
 /// How long the count before a drain substitutes for an unknown number of desired Pods.
-pub const REMEMBERED: TimeDelta = TimeDelta::hours(24);
+pub(crate) const REMEMBERED: TimeDelta = TimeDelta::hours(24);
 
 /// The current Pods of a workload, and how many it should have.
-pub struct WorkloadStatus<'a> {
+pub(crate) struct WorkloadStatus<'a> {
     pub replicas: &'a Replicas,
     /// The Ready Pods on nodes that exist, by node.
     pub serving: Vec<(&'a str, &'a Ready)>,
@@ -32,7 +32,7 @@ pub struct WorkloadStatus<'a> {
 
 impl<'a> WorkloadStatus<'a> {
     /// Reads the status of a workload. Returns `None` if its Pods exceed a size limit.
-    pub fn read(context: &PoolContext<'a>, workload: &Workload) -> Result<Option<Self>, Missing> {
+    pub(crate) fn read(context: &PoolContext<'a>, workload: &Workload) -> Result<Option<Self>, Missing> {
         let Some(Evaluated { wanted, is_scale_known, gone_nodes }) = evaluate_once(context, workload)? else { return Ok(None) };
         let replicas = context.view.pods_of(workload)?;
         let mut serving = Vec::from_iter(replicas.ready.iter().map(|(node, ready)| (node.as_str(), ready)));
@@ -41,53 +41,53 @@ impl<'a> WorkloadStatus<'a> {
     }
 
     /// Returns the number of Ready Pods on nodes that exist.
-    pub fn ready(&self) -> usize {
+    pub(crate) fn ready(&self) -> usize {
         self.serving.iter().map(|(_, ready)| ready.pods).sum()
     }
 
     /// Returns how many Ready Pods the workload needs after a drain, before which it had `earlier`.
-    pub fn enough(&self, earlier: usize) -> usize {
+    pub(crate) fn enough(&self, earlier: usize) -> usize {
         earlier.min(self.wanted)
     }
 
     /// Returns the Pods that have restarted at least twice, last within `settleTimeout`.
-    pub fn just_restarted(&self, context: &PoolContext<'_>) -> impl Iterator<Item = &'a Unready> {
+    pub(crate) fn just_restarted(&self, context: &PoolContext<'_>) -> impl Iterator<Item = &'a Unready> {
         let since = later(context.now, -context.settings().settle_timeout);
         self.replicas.restarted.iter().filter(move |pod| pod.lost_at > Some(since))
     }
 
     /// Whether at least the desired number of Pods is Ready.
-    pub fn is_fully_ready(&self) -> bool {
+    pub(crate) fn is_fully_ready(&self) -> bool {
         self.ready() >= self.wanted
     }
 
     /// Returns how many desired Pods don't exist or are terminating.
-    pub fn missing_or_terminating(&self) -> usize {
+    pub(crate) fn missing_or_terminating(&self) -> usize {
         self.wanted.saturating_sub(self.replicas.ready_pods() + self.replicas.unready.len())
     }
 
     /// Returns how many desired Pods don't exist at all.
-    pub fn uncreated(&self) -> usize {
+    pub(crate) fn uncreated(&self) -> usize {
         self.wanted.saturating_sub(self.replicas.existing_pods())
     }
 
     /// Describes a Pod whose node no longer exists, or else one that its controller has not created. Returns `None` if
     /// there is neither.
-    pub fn describe_lost_pod(&self) -> Option<String> {
+    pub(crate) fn describe_lost_pod(&self) -> Option<String> {
         let orphan = self.orphans.first().map(|(node, ready)| describe_orphaned_pod(&ready.pod, node));
         orphan.or_else(|| (self.is_scale_known && self.uncreated() > 0).then(|| NOT_CREATED.into()))
     }
 }
 
 /// Returns how many Ready Pods a workload must keep during drains: more than half of those that it wants.
-pub fn majority_of(wanted: usize) -> usize {
+pub(crate) fn majority_of(wanted: usize) -> usize {
     wanted / 2 + 1
 }
 
-pub const NOT_CREATED: &str = "A Pod has not been created: check the Events of its controller";
+pub(crate) const NOT_CREATED: &str = "A Pod has not been created: check the Events of its controller";
 
 /// Describes a Pod that is bound to a deleted Node.
-pub fn describe_orphaned_pod(pod: &str, node: &str) -> String {
+pub(crate) fn describe_orphaned_pod(pod: &str, node: &str) -> String {
     format!("Pod {pod} is on Node {node}, which no longer exists")
 }
 

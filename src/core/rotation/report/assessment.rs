@@ -20,7 +20,7 @@ use crate::{
 
 /// Builds the NodePool's [`Assessment`], the report that commands and metrics show. The caller fills in the census, the
 /// findings, and the counts of drifted and held nodes.
-pub fn build(context: &PoolContext<'_>, state: &PoolState, running: &[Command], marked: Vec<InFlight>, drift: Drift) -> Assessment {
+pub(crate) fn build(context: &PoolContext<'_>, state: &PoolState, running: &[Command], marked: Vec<InFlight>, drift: Drift) -> Assessment {
     let with_gate = |flight: &InFlight| InFlight { gate: gate_of(context, state, flight), ..flight.clone() };
     let (anchored, marked) = (Vec::from_iter(state.anchored.iter().map(with_gate)), Vec::from_iter(marked.iter().map(with_gate)));
     let problems = super::problems::undescribed(context, &state.unsolved);
@@ -82,7 +82,7 @@ fn gate_of(context: &PoolContext<'_>, state: &PoolState, flight: &InFlight) -> O
 }
 
 /// Adds the census to an assessment, with the nodes that the search has `skipped` in their buckets.
-pub fn with_census(assessment: Assessment, mut census: Census, skipped: &[Blocker]) -> Assessment {
+pub(crate) fn with_census(assessment: Assessment, mut census: Census, skipped: &[Blocker]) -> Assessment {
     reclassify_skipped(&mut census, skipped);
     let Census { buckets, candidates, short_lead, next_deadline, retry_count, next_change, reasons, .. } = census;
     Assessment {

@@ -12,7 +12,7 @@ use crate::{
 
 /// Returns the warnings about draining this node: Pods without a controller, Pods that will be deleted by force, and
 /// Pods that are evicted instead of rolled out. The node's Pods must have been read already.
-pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
+pub(crate) fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
     let name = &claim.metadata.name;
     let pods = context.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default().iter();
     let evicted = pods.filter(|pod| {

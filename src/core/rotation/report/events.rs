@@ -18,7 +18,7 @@ const CLAIM_STAMPS: [&str; 2] = [keys::STARTED_AT, keys::FAILED_AT];
 
 /// Returns the Events about the NodePool's condition: findings, policy problems, pauses, invalid annotations, and nodes
 /// that are too old or too short-lived.
-pub fn pool_events(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
+pub(crate) fn pool_events(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
     let pool = &context.pool.metadata;
     let mut events: Vec<Notice> = state.findings.iter().map(|finding| Notice::of_finding(finding, pool)).collect();
     for gate in state.blockers.gates() {

@@ -27,7 +27,7 @@ const FIRST_EVICTIONS: TimeDelta = TimeDelta::seconds(15);
 ///
 /// Each eviction under a PDB waits for the previous Pod's successor, which is assumed to start as fast as the fastest
 /// current Pod did. The node's Pods and PDBs must have been read already.
-pub fn expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> {
+pub(crate) fn expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> {
     let (grace, pods) = (claim.spec.grace()?, context.view.pods_of_claim(claim).ok()?);
     let budgets = Some(&context.view.facts.budgets).filter(|budgets| limits::exceeded_by_pdbs(pods, budgets).is_none())?;
     let mut queues: BTreeMap<_, Vec<&Pod>> = BTreeMap::new();
@@ -87,7 +87,7 @@ fn pod_grace_period(pod: &Pod) -> TimeDelta {
 /// Adds the rotations whose drains end by force to `counted`, and returns an Event for each new one. The NodeClaim can
 /// be gone before the next pass, so a drain counts if a Pod is still blocked less than one pass before its forced
 /// deletion.
-pub fn count(context: &PoolContext<'_>, counted: &mut BTreeSet<String>) -> Result<Vec<Notice>, Missing> {
+pub(crate) fn count(context: &PoolContext<'_>, counted: &mut BTreeSet<String>) -> Result<Vec<Notice>, Missing> {
     counted.retain(|name| context.claim(name).is_some());
     let draining = context.claims.iter().filter(|claim| claim.metadata.is_deleting() && context.is_in_flight(&claim.metadata.name));
     let uncounted = draining.filter(|claim| !counted.contains(&claim.metadata.name));

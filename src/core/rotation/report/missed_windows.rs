@@ -18,7 +18,7 @@ use crate::{
 
 /// Returns the write that counts newly missed windows and records up to when windows have been checked. Returns `None`
 /// during a rotation, if the schedule is always open, or if there is nothing to record.
-pub fn plan_write(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planned>, Missing> {
+pub(crate) fn plan_write(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planned>, Missing> {
     let Some((policy, census)) = context.policy.zip(context.census.as_ref()) else { return Ok(None) };
     if context.schedule.always_open || !context.anchors.is_empty() || context.marks.in_flight() > 0 {
         return Ok(None);

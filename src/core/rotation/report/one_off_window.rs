@@ -11,7 +11,7 @@ use crate::{
 
 /// Returns the Event, the wait or the cleanup write for the NodePool's one-off window, depending on whether it is
 /// invalid, upcoming, open or over.
-pub fn bookkeeping(context: &PoolContext<'_>) -> Bookkeeping {
+pub(crate) fn bookkeeping(context: &PoolContext<'_>) -> Bookkeeping {
     let mut bookkeeping = Bookkeeping::default();
     let Some(text) = context.pool.metadata.annotation(keys::OPEN) else { return bookkeeping };
     match context.once {

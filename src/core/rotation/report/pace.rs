@@ -18,7 +18,7 @@ const OF_PACE: [Code; 4] = [Code::ThroughputBelowArrival, Code::ThroughputBurstS
 
 /// Recomputes the throughput findings if PDBs, workloads or limits allow fewer concurrent replacements than the slots
 /// do, and returns that number. Returns `None` if there is no such limit, and always in passes.
-pub fn correct_findings(
+pub(crate) fn correct_findings(
     context: &PoolContext<'_>,
     policy: &Policy,
     population: Population<'_>,

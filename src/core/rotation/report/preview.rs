@@ -19,7 +19,7 @@ use crate::{
 
 /// Whether every due NodeClaim is held, also those that back off after a cordon. Returns false if there are too many to
 /// check.
-pub fn are_all_held(context: &PoolContext<'_>, census: &Census) -> Result<bool, Missing> {
+pub(crate) fn are_all_held(context: &PoolContext<'_>, census: &Census) -> Result<bool, Missing> {
     if census.outstanding.len() > BATCH_SIZE {
         return Ok(false);
     }
@@ -30,13 +30,13 @@ pub fn are_all_held(context: &PoolContext<'_>, census: &Census) -> Result<bool, 
 
 /// The blockers and warnings for the next candidates, which commands show.
 #[derive(Default)]
-pub struct Preview {
+pub(crate) struct Preview {
     pub skipped: Vec<Blocker>,
     pub events: Vec<Notice>,
 }
 
 /// Whether the running command wants a preview of what blocks this NodePool's next candidates.
-pub fn is_requested(context: &PoolContext<'_>) -> bool {
+pub(crate) fn is_requested(context: &PoolContext<'_>) -> bool {
     match &context.config.look_ahead {
         LookAhead::Nowhere | LookAhead::OnlyPace => false,
         LookAhead::In(pool) => pool == context.name(),
@@ -45,7 +45,7 @@ pub fn is_requested(context: &PoolContext<'_>) -> bool {
 }
 
 /// Returns the blockers and warnings for the NodePool's next candidates. It is empty unless a command has requested it.
-pub fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
+pub(crate) fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
     let mut preview = Preview::default();
     if !is_requested(context) {
         return Ok(preview);
@@ -79,7 +79,7 @@ fn brief_outages(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<
 }
 
 /// Returns how a search would report this node if its Pods keep it from being replaced.
-pub fn blocker_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn blocker_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     match node::hold(context, claim)? {
         Some(hold) => Ok(Some(node::for_report(context, claim, hold))),
         None => pods::unschedulable_pod_blocker(context, claim),

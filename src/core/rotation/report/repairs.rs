@@ -36,7 +36,7 @@ const ALLOW_MORE_TYPES: &str = "Allow more or larger instance types in the NodeP
 const FIX_CAUSE: &str = "Fix that cause (docs/runbook.md#noderotationrotationfailed). noderotation keeps retrying";
 
 /// Why a node can't be replaced, and what a user must do about it.
-pub struct Repair {
+pub(super) struct Repair {
     pub why: String,
     remedy: String,
     /// The blocker from which `why` comes, if any.
@@ -45,7 +45,7 @@ pub struct Repair {
 
 /// Returns why this due node needs a user's action, from what earlier passes have stored: a rejected dry run, or
 /// repeated failures.
-pub fn from_stored_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Repair> {
+pub(super) fn from_stored_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Repair> {
     if claim.is_leaving() || !context.is_due(&claim.metadata.name) {
         return None;
     }
@@ -55,7 +55,7 @@ pub fn from_stored_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Option
 }
 
 /// Returns each node for which [`from_stored_state`] has a cause.
-pub fn all_stored<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = (&'a NodeClaim, Repair)> {
+pub(super) fn all_stored<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = (&'a NodeClaim, Repair)> {
     context.claims.iter().filter_map(|claim| Some((*claim, from_stored_state(context, claim)?)))
 }
 
@@ -75,7 +75,7 @@ fn repeated_failures(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Rep
 }
 
 /// Returns why no placeholder can be created for a due node. Passes only find this while a window is open.
-pub fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub(super) fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     // Headroom that other rotations use becomes free again by itself.
     let is_pool_busy = !context.anchors.is_empty() || context.claims.iter().any(|claim| claim.is_leaving());
     if context.settings().by == ReplacementMethod::Karpenter || is_pool_busy || !context.is_due(&claim.metadata.name) {
@@ -91,7 +91,7 @@ pub fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Res
 
 /// Returns the Events about all nodes of the NodePool that need a user's action. Nodes with the same remedy share one
 /// Event.
-pub fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
+pub(super) fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
     let next = context.candidates().iter().take(BATCH_SIZE).filter_map(|candidate| context.claim(&candidate.claim));
     let obstacles = Missing::all(next.map(|claim| Ok(placeholder_obstacle(context, claim)?.map(|blocker| (claim, blocker)))))?;
     let obstacles = obstacles.into_iter().flatten().map(|(claim, blocker)| (claim, repair_of(context, blocker)));

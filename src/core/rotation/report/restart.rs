@@ -11,7 +11,7 @@ use crate::{
 
 /// Reports the progress of a request to replace all nodes: returns an Event with the number of NodeClaims left, or the
 /// write that removes the request once there are none.
-pub fn progress(context: &PoolContext<'_>) -> Bookkeeping {
+pub(crate) fn progress(context: &PoolContext<'_>) -> Bookkeeping {
     let (mut next, pool) = (Bookkeeping::default(), &context.pool.metadata);
     let Some(at) = pool.stamp(keys::RESTART_REQUESTED).time().filter(|at| *at <= context.now && context.policy.is_some()) else {
         return next;

@@ -36,7 +36,7 @@ const NAMED: usize = 3;
 
 /// The result of checking a NodePool for stalled drift.
 #[derive(Default)]
-pub struct Stalled {
+pub(crate) struct Stalled {
     pub drifted: usize,
     /// The number of drifted nodes that have not been replaced for two windows.
     pub nodes: usize,
@@ -46,7 +46,7 @@ pub struct Stalled {
 
 /// Counts the NodePool's drifted and stalled nodes, and plans the write of its progress and the `DriftStalled` Events.
 /// What is needed to explain a stall is added to `deferred`.
-pub fn watch(context: &PoolContext<'_>, state: &PoolState, deferred: &mut Missing) -> Stalled {
+pub(crate) fn watch(context: &PoolContext<'_>, state: &PoolState, deferred: &mut Missing) -> Stalled {
     let staying = context.claims.iter().filter(|claim| context.policy.is_some() && !claim.metadata.is_deleting());
     let mut drifted: Vec<(Time, &NodeClaim)> = staying.filter_map(|claim| Some((claim.drifted_at()?, *claim))).collect();
     drifted.sort_by_key(|(since, _)| *since);

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Returns the stored problems, corrected by what this pass has read anyway.
-pub fn recheck(context: &PoolContext<'_>, recovery: &Recovery) -> Unsolved {
+pub(crate) fn recheck(context: &PoolContext<'_>, recovery: &Recovery) -> Unsolved {
     let mut unsolved = Unsolved::default();
     if context.config.history.is_none() {
         return unsolved;
@@ -38,7 +38,7 @@ pub fn recheck(context: &PoolContext<'_>, recovery: &Recovery) -> Unsolved {
 }
 
 /// Adds the obstacles that a step has found, from its Events and the blockers of its skipped candidates.
-pub fn add_found(context: &PoolContext<'_>, unsolved: &mut Unsolved, events: &[&Notice], skipped: &[Blocker]) {
+pub(crate) fn add_found(context: &PoolContext<'_>, unsolved: &mut Unsolved, events: &[&Notice], skipped: &[Blocker]) {
     let mut found = Vec::from_iter(events.iter().filter_map(|event| Some((event.claim(), obstacle_in(event)?))));
     // These blockers name no NodeClaim.
     if skipped.iter().any(lacks_replacement) && !unsolved.blocked.contains_key(&Obstacle::NoReplacement) {

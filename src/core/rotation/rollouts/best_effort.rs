@@ -47,7 +47,7 @@ impl Abandonment {
 /// that noderotation began at `since`.
 ///
 /// It is `None` while another new Pod is not Ready: the successor of an evicted Pod might not become Ready either.
-pub fn quota_error<'a>(
+pub(crate) fn quota_error<'a>(
     context: &PoolContext<'_>,
     opted: &OptedIn<'_>,
     deployment: &'a Deployment,
@@ -67,7 +67,7 @@ pub fn quota_error<'a>(
 
 /// Returns whether a Deployment that was opted in by label has since opted out, in one of the [`ways_to_opt_out`]. The
 /// old Pod doesn't show a change of its template.
-pub fn has_opted_out(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Result<bool, Missing> {
+pub(crate) fn has_opted_out(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Result<bool, Missing> {
     if opted.opt_in() == OptIn::Annotation || !context.config.rollouts {
         return Ok(false);
     }
@@ -78,7 +78,7 @@ pub fn has_opted_out(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Result<b
 }
 
 /// Says how to end the hold of this Deployment, and at what risk; `None` if it has opted in by its own annotation.
-pub fn ways_to_opt_out(opted: &OptedIn<'_>) -> Option<String> {
+pub(crate) fn ways_to_opt_out(opted: &OptedIn<'_>) -> Option<String> {
     (opted.opt_in() == OptIn::Label).then(|| {
         format!(
             "Without a rollout, {} loses its old Pod, and stays down unless a new one becomes Ready. To accept that risk, add \
@@ -95,7 +95,7 @@ pub fn ways_to_opt_out(opted: &OptedIn<'_>) -> Option<String> {
 
 /// The state of a Deployment that is rolling out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Deploy {
+pub(crate) enum Deploy {
     /// The owner's deploy is healthy so far.
     Progressing,
     /// The owner's deploy had exceeded its progress deadline before the attempt, so noderotation is not the cause.
@@ -106,7 +106,7 @@ pub enum Deploy {
 
 /// Classifies a Deployment's ongoing rollout as the owner's healthy deploy, one that failed before the attempt, or
 /// unfinished.
-pub fn classify_deploy(
+pub(crate) fn classify_deploy(
     context: &PoolContext<'_>,
     opted: &OptedIn<'_>,
     deployment: &Deployment,
@@ -129,7 +129,7 @@ pub fn classify_deploy(
 }
 
 /// Returns the Event that a Deployment's Pods are evicted because its rollout was given up, for the reason `why`.
-pub fn abandoned_event(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>, why: &str) -> Notice {
+pub(crate) fn abandoned_event(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>, why: &str) -> Notice {
     let (workload, node) = (&opted.workload, claim.node().unwrap_or_default());
     let message = format!("{workload} is evicted from Node {node} despite the label {} on its Namespace: {why}.", keys::MOVE);
     opted.notice(context, Reason::RolloutAbandoned, message)

@@ -87,13 +87,13 @@ pub fn label_without_effect(config: &Config, labeled: &BTreeSet<String>) -> Opti
 }
 
 /// Returns a workload's name as `namespace/name`, the form that annotations use.
-pub fn name_of(workload: &Workload) -> String {
+pub(super) fn name_of(workload: &Workload) -> String {
     format!("{}/{}", workload.namespace(), workload.name())
 }
 
 /// Returns the Deployments on the node whose names `is_named` accepts. The names come from stored records of
 /// Deployments that had opted in, so the Namespace label isn't read again.
-pub fn named_deployments<'a>(
+pub(super) fn named_deployments<'a>(
     context: &PoolContext<'a>,
     claim: &NodeClaim,
     is_named: impl Fn(&str) -> bool,
@@ -105,7 +105,7 @@ pub fn named_deployments<'a>(
 
 /// Returns all opted-in workloads on the node. An annotation with an invalid value counts, so that its owner gets an
 /// Event.
-pub fn all<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
+pub(super) fn all<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
     let counted = not_opted_out(context, claim)?.into_iter().map(|opted| {
         let counts = opted.opt_in() == OptIn::Annotation || is_covered_by_label(context, &opted.workload)?;
         Ok(counts.then_some(opted))
@@ -123,7 +123,7 @@ fn is_covered_by_label(context: &PoolContext<'_>, workload: &Workload) -> Result
 }
 
 /// Returns the workloads with Ready Pods on the node, except Pods whose annotation asks for a drain or an eviction.
-pub fn not_opted_out<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
+pub(super) fn not_opted_out<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
     let has_opted_out = |pod: &Pod| matches!(pod.metadata.annotation(keys::MOVE), Some(keys::BY_DRAIN | keys::BY_EVICTION));
     let mut workloads: BTreeMap<Workload, Vec<&Pod>> = BTreeMap::new();
     for pod in context.view.pods_of_claim(claim)?.iter().filter(|pod| is_serving(pod) && !has_opted_out(pod)) {

@@ -25,7 +25,7 @@ const DRIFTED: usize = 100;
 
 /// Returns how many rotations by placeholder the canary lets start: 1 if a canary is needed, 0 while one is in
 /// progress, and otherwise no limit.
-pub fn placeholder_limit(context: &PoolContext<'_>, state: &PoolState) -> usize {
+pub(crate) fn placeholder_limit(context: &PoolContext<'_>, state: &PoolState) -> usize {
     if !state.recovery.canary.verdict.needs_canary() || context.max_surge() == 1 {
         return ANY;
     }
@@ -37,7 +37,7 @@ pub fn placeholder_limit(context: &PoolContext<'_>, state: &PoolState) -> usize 
 
 /// Returns how many nodes can be marked for Karpenter to replace: 1 if a canary is needed, 0 while one is in progress,
 /// and otherwise no limit.
-pub fn mark_limit(context: &PoolContext<'_>, state: &PoolState) -> usize {
+pub(crate) fn mark_limit(context: &PoolContext<'_>, state: &PoolState) -> usize {
     if !state.recovery.canary.verdict.needs_canary() {
         return ANY;
     }
@@ -47,7 +47,7 @@ pub fn mark_limit(context: &PoolContext<'_>, state: &PoolState) -> usize {
 
 /// Returns how many nodes the canary allows in noderotation's NodePool disruption budget. It is 0 once the canary has
 /// begun, or Karpenter would replace the next node as soon as the canary is gone.
-pub fn drift_limit(context: &PoolContext<'_>, state: &PoolState) -> Result<usize, Missing> {
+pub(crate) fn drift_limit(context: &PoolContext<'_>, state: &PoolState) -> Result<usize, Missing> {
     if context.settings().settle_timeout.is_zero() || !does_drift_need_canary(context, &state.recovery.canary.verdict)? {
         return Ok(ANY);
     }
@@ -69,7 +69,7 @@ pub fn drift_limit(context: &PoolContext<'_>, state: &PoolState) -> Result<usize
 }
 
 /// Whether a node with a workload is the canary or about to become it, while nodes without one can use all slots.
-pub fn is_taken_for_workloads(context: &PoolContext<'_>, state: &PoolState) -> Result<bool, Missing> {
+pub(crate) fn is_taken_for_workloads(context: &PoolContext<'_>, state: &PoolState) -> Result<bool, Missing> {
     if !has_passed_without_workload(&state.recovery.canary.verdict) {
         return Ok(false);
     }
@@ -79,7 +79,7 @@ pub fn is_taken_for_workloads(context: &PoolContext<'_>, state: &PoolState) -> R
 }
 
 /// Whether the canary has passed for DaemonSets only, so that nodes with a workload still need one.
-pub fn has_passed_without_workload(verdict: &Verdict) -> bool {
+pub(crate) fn has_passed_without_workload(verdict: &Verdict) -> bool {
     verdict.covers(Scope::DaemonSets) && !verdict.covers(Scope::Workloads)
 }
 

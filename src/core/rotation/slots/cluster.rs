@@ -13,7 +13,7 @@ use crate::{
 /// The possible node counts for noderotation's NodePool disruption budget. Under `--max-in-flight`, the budget is
 /// opened again in each pass. Otherwise Karpenter would take every slot that becomes free, and no other NodePool would
 /// get one.
-pub struct DriftBudget {
+pub(crate) struct DriftBudget {
     /// The count if the NodePool gets no more slots of the cluster.
     pub kept: usize,
     /// The count if it gets `slots` more.
@@ -22,13 +22,13 @@ pub struct DriftBudget {
 }
 
 /// Returns how many more rotations `--max-in-flight` allows, or `None` if the flag is not set.
-pub fn free_slots(context: &PoolContext<'_>) -> Option<usize> {
+pub(crate) fn free_slots(context: &PoolContext<'_>) -> Option<usize> {
     context.config.max_in_flight.map(|max| max.saturating_sub(context.in_flight))
 }
 
 /// Returns the node counts for the drift budget under `--max-in-flight`. `at_once` is what the NodePool's own limits
 /// allow, and `started` is the number of rotations that it starts in this pass.
-pub fn drift_budget(context: &PoolContext<'_>, marks: &Marks, at_once: usize, started: usize) -> DriftBudget {
+pub(crate) fn drift_budget(context: &PoolContext<'_>, marks: &Marks, at_once: usize, started: usize) -> DriftBudget {
     let Some(free) = free_slots(context) else { return DriftBudget { kept: at_once, opened: at_once, slots: 0 } };
     let count = |phase: Phase| marks.claims.values().filter(|mark| mark.phase == phase).count();
     let waiting_marks = count(Phase::Marked);
@@ -42,7 +42,7 @@ pub fn drift_budget(context: &PoolContext<'_>, marks: &Marks, at_once: usize, st
 }
 
 /// Counts the rotations in flight in the whole cluster. Returns 0 without counting if `--max-in-flight` is not set.
-pub fn in_flight(view: &View, records: &Records, config: &Config) -> usize {
+pub(crate) fn in_flight(view: &View, records: &Records, config: &Config) -> usize {
     if config.max_in_flight.is_none() {
         return 0;
     }

@@ -9,12 +9,12 @@ use crate::{
 };
 
 /// The maximum number of new marks in one pass. Each costs about five requests.
-pub const MARKS_IN_A_PASS: usize = 50;
+pub(crate) const MARKS_IN_A_PASS: usize = 50;
 const ANY: usize = usize::MAX;
 
 /// The way in which a node is replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Method {
+pub(crate) enum Method {
     Placeholder,
     Mark,
     /// Karpenter replaces a drifted node. Slot counts for drift include the nodes that it is already replacing, because
@@ -23,7 +23,7 @@ pub enum Method {
 }
 
 /// Returns how many nodes this method can start replacing in this pass, under the strictest of all limits.
-pub fn free_slots(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Result<usize, Missing> {
+pub(crate) fn free_slots(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Result<usize, Missing> {
     if is_blocked(context, state, method) {
         return Ok(0);
     }

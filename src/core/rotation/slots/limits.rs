@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Returns the headroom in `spec.limits` that remains once each marked node has its replacement node.
-pub fn headroom_after_marks(context: &PoolContext<'_>, marks: &Marks) -> Spare {
+pub(crate) fn headroom_after_marks(context: &PoolContext<'_>, marks: &Marks) -> Spare {
     let mut spare = Spare::of(context.pool, context.claims);
     // A pass lists the NodeClaims before it sees an attempt begin, so the list may lack that replacement.
     let was_waiting = |name: &String| context.marks.claims.get(name).is_some_and(|mark| mark.phase == Phase::Marked);
@@ -21,7 +21,7 @@ pub fn headroom_after_marks(context: &PoolContext<'_>, marks: &Marks) -> Spare {
 
 /// Returns the headroom in `spec.limits` that remains once each placeholder and each marked node has its new node.
 /// Karpenter alone would not enforce this, because it counts the nodes of one batch only once.
-pub fn headroom_after_placeholders(context: &PoolContext<'_>) -> Spare {
+pub(crate) fn headroom_after_placeholders(context: &PoolContext<'_>) -> Spare {
     let has_host = |claim: &NodeClaim| {
         let is_bound = placeholder_of(context.view, &claim.metadata.name).and_then(node_of).is_some();
         is_bound || claim.metadata.is_deleting() || claim.metadata.annotation(keys::ROLLOUTS).is_some()

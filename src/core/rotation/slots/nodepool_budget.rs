@@ -8,13 +8,13 @@ use crate::{
 };
 
 /// Returns how many nodes can be disrupted at a time under the budget entries that noderotation doesn't manage.
-pub fn allowed_by_user_entries(context: &PoolContext<'_>) -> usize {
+pub(crate) fn allowed_by_user_entries(context: &PoolContext<'_>) -> usize {
     budget::allowed(&budget::of_others(context.pool), context.size.max(1), context.now)
 }
 
 /// Returns how many nodes can be disrupted at a time when the first mark is set. This includes noderotation's own entry
 /// for `driftInWindows`, which also limits marks.
-pub fn allowed_for_first_mark(context: &PoolContext<'_>) -> usize {
+pub(crate) fn allowed_for_first_mark(context: &PoolContext<'_>) -> usize {
     let own_entry = match context.config.max_in_flight {
         _ if !context.settings().drift_in_windows => usize::MAX,
         Some(_) => 1,
@@ -25,7 +25,7 @@ pub fn allowed_for_first_mark(context: &PoolContext<'_>) -> usize {
 
 /// Returns the NodeClaims that are being disrupted or deleted, except those that Karpenter replaces because a pass
 /// marked them.
-pub fn disrupted_by_others<'a>(context: &PoolContext<'a>, marks: &Marks) -> Vec<&'a NodeClaim> {
+pub(crate) fn disrupted_by_others<'a>(context: &PoolContext<'a>, marks: &Marks) -> Vec<&'a NodeClaim> {
     let has_no_mark =
         |claim: &&NodeClaim| marks.claims.get(&claim.metadata.name).is_none_or(|mark| mark.due == Due::Drift || mark.is_by_placeholder());
     context.claims.iter().copied().filter(|claim| claim.is_leaving()).filter(has_no_mark).collect()
@@ -33,7 +33,7 @@ pub fn disrupted_by_others<'a>(context: &PoolContext<'a>, marks: &Marks) -> Vec<
 
 /// Returns a `DisruptionBlocked` Event if nodes are due, but other disruptions exhaust the NodePool disruption budgets.
 /// Karpenter doesn't report that.
-pub fn exhausted_event(context: &PoolContext<'_>, marks: &Marks) -> Option<Notice> {
+pub(crate) fn exhausted_event(context: &PoolContext<'_>, marks: &Marks) -> Option<Notice> {
     let others = disrupted_by_others(context, marks);
     let first = &others.first()?.metadata.name;
     let budget = allowed_by_user_entries(context);
@@ -53,7 +53,7 @@ pub fn exhausted_event(context: &PoolContext<'_>, marks: &Marks) -> Option<Notic
 /// Karpenter counts such nodes without reporting them (`NodePoolStatsFromNodes` in its
 /// `pkg/controllers/disruption/helpers.go`). A NodeClaim stays Ready when its Node is not, so this reads full Node
 /// objects.
-pub fn lasting_consumers(context: &PoolContext<'_>) -> Result<Vec<String>, Missing> {
+pub(crate) fn lasting_consumers(context: &PoolContext<'_>) -> Result<Vec<String>, Missing> {
     let unready = context.view.or_default(context.view.unready_nodes(context.name()).map(Some))?;
     let user = |claim: &&NodeClaim| {
         if !claim.is("Initialized") || claim.is("InstanceTerminating") {

@@ -26,7 +26,7 @@ const ROUNDS: usize = 4;
 
 /// A limit on concurrent replacements, and its cause.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PaceLimit {
+pub(crate) struct PaceLimit {
     /// The nodes that can be replaced at a time.
     pub nodes: usize,
     pub cause: String,
@@ -34,7 +34,7 @@ pub struct PaceLimit {
 
 /// Returns the strictest limit from PDBs, workloads, `spec.limits` and `--max-in-flight`, if it allows at most `slots`
 /// nodes at a time.
-pub fn strictest_limit(context: &PoolContext<'_>, slots: usize) -> Result<Option<PaceLimit>, Missing> {
+pub(crate) fn strictest_limit(context: &PoolContext<'_>, slots: usize) -> Result<Option<PaceLimit>, Missing> {
     let by_cluster = context.config.max_in_flight.map(|nodes| PaceLimit { nodes, cause: "--max-in-flight".into() });
     let limits = [by_workloads(context, slots)?, by_nodepool_limits(context, slots), by_cluster];
     Ok(limits.into_iter().flatten().filter(|limit| limit.nodes <= slots).min_by_key(|limit| limit.nodes))

@@ -23,7 +23,7 @@ const FIRST_DRIFTED: usize = 6;
 
 /// The PDB disruptions needed by the nodes in flight, and by those that this pass starts.
 #[derive(Default)]
-pub struct PdbUse {
+pub(super) struct PdbUse {
     /// The disruptions needed by the nodes in flight. This is computed only when a candidate has a PDB.
     in_flight: Option<Shares>,
     pub started: Shares,
@@ -32,7 +32,7 @@ pub struct PdbUse {
 impl PdbUse {
     /// Reserves the PDB disruptions that this node needs. Returns false, and reserves nothing, if other nodes leave too
     /// few.
-    pub fn try_reserve(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<bool, Missing> {
+    pub(super) fn try_reserve(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<bool, Missing> {
         let Some(own) = self.shares_if_allowed(context, marks, claim)? else { return Ok(false) };
         self.started.extend(own);
         Ok(true)
@@ -40,7 +40,12 @@ impl PdbUse {
 
     /// Returns the PDB disruptions that this node needs, or `None` if the nodes in flight or starting leave too few.
     /// Nodes in flight whose Pods can't be read may need all of them.
-    pub fn shares_if_allowed(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<Option<Shares>, Missing> {
+    pub(super) fn shares_if_allowed(
+        &mut self,
+        context: &PoolContext<'_>,
+        marks: &Marks,
+        claim: &NodeClaim,
+    ) -> Result<Option<Shares>, Missing> {
         // If the node's own Pods can't be read, it is held.
         let own = context.view.or_default(shares(context, claim))?;
         if !own.0.is_empty() && self.in_flight.is_none() {
@@ -53,7 +58,7 @@ impl PdbUse {
 
 /// Returns how many drifted nodes can drain together: `at_once` if the PDBs allow that for any choice of nodes, and
 /// otherwise 1.
-pub fn drift_limit(context: &PoolContext<'_>, at_once: usize) -> Result<usize, Missing> {
+pub(super) fn drift_limit(context: &PoolContext<'_>, at_once: usize) -> Result<usize, Missing> {
     let mut next: Vec<&NodeClaim> = context.drifted().collect();
     if at_once < 2 || next.iter().all(|claim| claim.spec.grace().is_none()) {
         return Ok(at_once);

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The capacity that is left for starts in one NodePool, while a pass selects its nodes.
-pub struct Slots<'a> {
+pub(crate) struct Slots<'a> {
     context: &'a PoolContext<'a>,
     state: &'a PoolState,
     placeholders: usize,
@@ -48,7 +48,7 @@ pub struct Slots<'a> {
 
 impl<'a> Slots<'a> {
     /// Computes the NodePool's free slots and headroom before this pass starts anything.
-    pub fn new(context: &'a PoolContext<'a>, state: &'a PoolState) -> Result<Self, Missing> {
+    pub(crate) fn new(context: &'a PoolContext<'a>, state: &'a PoolState) -> Result<Self, Missing> {
         let would_mark = state.marks.in_flight() == 0 && surge::count_advancing(context) == 0 && state.blockers.allow(Act::GoByMarks);
         Ok(Self {
             context,
@@ -67,38 +67,38 @@ impl<'a> Slots<'a> {
     }
 
     /// Returns how many more nodes this pass can mark.
-    pub fn free_marks(&self) -> usize {
+    pub(crate) fn free_marks(&self) -> usize {
         self.marks - self.marked
     }
 
     /// Whether a slot and headroom are available for marking this node. An idle NodePool gets one mark even without
     /// headroom: its Pods may fit on the other nodes, and only Karpenter knows that.
-    pub fn admit_mark(&self, claim: &NodeClaim) -> bool {
+    pub(crate) fn admit_mark(&self, claim: &NodeClaim) -> bool {
         let is_idle = self.is_first_mark() && surge::count_advancing(self.context) == 0;
         self.free_marks() > 0 && (is_idle || self.spare.holds(claim))
     }
 
     /// Whether a slot is free for this node's placeholder, with headroom after the nodes that Karpenter is replacing.
     /// The placeholder's own check of `spec.limits` doesn't count those.
-    pub fn admit_placeholder(&self, claim: &NodeClaim) -> bool {
+    pub(crate) fn admit_placeholder(&self, claim: &NodeClaim) -> bool {
         let stored = self.context.marks;
         self.placeholders > 0 && (stored.in_flight() == 0 || limits::headroom_after_marks(self.context, stored).holds(claim))
     }
 
     /// Whether the rotations by placeholder in flight leave a slot and headroom for this node.
-    pub fn admit_beside_placeholders(&self, claim: &NodeClaim) -> bool {
+    pub(crate) fn admit_beside_placeholders(&self, claim: &NodeClaim) -> bool {
         let has_room = |spare: &Spare| spare.holds(claim) || self.context.may_fall_back(claim);
         self.beside_placeholders.as_ref().is_none_or(|spare| self.placeholders > 0 && has_room(spare))
     }
 
     /// Whether a new mark would have to wait, because other nodes are drifted or exhaust the NodePool disruption
     /// budgets.
-    pub fn is_karpenter_behind(&self) -> bool {
+    pub(crate) fn is_karpenter_behind(&self) -> bool {
         self.used_up.is_some() || self.context.drifted().any(|claim| !claim.metadata.is_deleting())
     }
 
     /// Returns a blocker if the node must wait for a PDB that it shares with nodes in flight.
-    pub fn shared_pdb_blocker(&mut self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    pub(crate) fn shared_pdb_blocker(&mut self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
         let is_beside_marks = self.state.marks.in_flight() > 0 && self.admit_mark(claim);
         if !is_beside_marks && !self.is_beside_placeholders() {
             return Ok(None);
@@ -110,7 +110,7 @@ impl<'a> Slots<'a> {
 
     /// Returns a blocker if this node has a workload and must wait for the canary, after a canary without one has
     /// opened the slots.
-    pub fn canary_blocker(&self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    pub(crate) fn canary_blocker(&self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
         if !self.is_canary_taken || overrides::reason_for(self.context, claim, BlockerKind::CanaryPending)?.is_some() {
             return Ok(None);
         }
@@ -119,7 +119,7 @@ impl<'a> Slots<'a> {
 
     /// Reserves a slot for marking this node, or returns a blocker if its PDBs, its workloads or the record of moved
     /// workloads have no room.
-    pub fn reserve_mark(&mut self, claim: &NodeClaim) -> Result<Result<(), Blocker>, Missing> {
+    pub(crate) fn reserve_mark(&mut self, claim: &NodeClaim) -> Result<Result<(), Blocker>, Missing> {
         let pods = self.context.view.pods_of_claim(claim)?;
         let bytes = baseline::bytes_to_record(self.context, claim)?;
         let fits_record = bytes <= self.room || self.is_first_mark();
@@ -138,7 +138,7 @@ impl<'a> Slots<'a> {
 
     /// Returns what this node's placeholder needs of PDBs and workloads, in place of all marks of this pass, or the blocker
     /// that makes it wait. It adds a warning if the drain will queue behind other drains for a PDB.
-    pub fn check_placeholder(&self, claim: &NodeClaim) -> Result<Result<(Shares, Option<Notice>), Blocker>, Missing> {
+    pub(crate) fn check_placeholder(&self, claim: &NodeClaim) -> Result<Result<(Shares, Option<Notice>), Blocker>, Missing> {
         let (context, marks) = (self.context, &self.state.marks);
         if !self.fits_record_beside_placeholders(claim)? {
             return Ok(Err(own_drains_blocker()));
@@ -172,7 +172,7 @@ impl<'a> Slots<'a> {
     }
 
     /// Returns the disruptions of PDBs and workloads that this pass's marks have reserved.
-    pub fn shares(&self) -> Shares {
+    pub(crate) fn shares(&self) -> Shares {
         let mut shares = self.pdbs.started.clone();
         shares.extend(self.workload_shares.clone());
         shares

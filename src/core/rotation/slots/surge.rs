@@ -23,7 +23,7 @@ fn usable_slots(context: &PoolContext<'_>, recovery: &Recovery) -> usize {
 }
 
 /// Returns how many more rotations the NodePool can start. With one open slot, a gate enforces the cooldown instead.
-pub fn free_slots(context: &PoolContext<'_>, state: &PoolState) -> usize {
+pub(crate) fn free_slots(context: &PoolContext<'_>, state: &PoolState) -> usize {
     let resting = if state.lends_slot_to_repair() || usable_slots(context, &state.recovery) == 1 {
         0
     } else {
@@ -35,19 +35,19 @@ pub fn free_slots(context: &PoolContext<'_>, state: &PoolState) -> usize {
 }
 
 /// Counts the rotations by placeholder in flight, except those with a stuck drain.
-pub fn count_advancing(context: &PoolContext<'_>) -> usize {
+pub(crate) fn count_advancing(context: &PoolContext<'_>) -> usize {
     context.anchors.len() - context.anchored().filter(|claim| drain::is_stuck(context, claim)).count()
 }
 
 /// Whether cooldowns and recovering workloads block the whole NodePool, because it has only one usable slot or they
 /// occupy all.
-pub fn do_finished_rotations_block_pool(context: &PoolContext<'_>, recovery: &Recovery) -> bool {
+pub(crate) fn do_finished_rotations_block_pool(context: &PoolContext<'_>, recovery: &Recovery) -> bool {
     let width = usable_slots(context, recovery);
     width == 1 || count_finished_but_occupied(context, recovery) >= width
 }
 
 /// Returns the end of the cooldown that blocks the whole NodePool, or `None` if there is none.
-pub fn blocking_cooldown_end(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
+pub(crate) fn blocking_cooldown_end(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
     if usable_slots(context, recovery) == 1 {
         return last_cooldown_end(context);
     }
@@ -55,7 +55,7 @@ pub fn blocking_cooldown_end(context: &PoolContext<'_>, recovery: &Recovery) -> 
 }
 
 /// Returns when the next cooldown of any slot ends.
-pub fn next_cooldown_end(context: &PoolContext<'_>) -> Option<Time> {
+pub(crate) fn next_cooldown_end(context: &PoolContext<'_>) -> Option<Time> {
     cooldown_ends(context).into_values().chain(last_cooldown_end(context)).min()
 }
 

@@ -22,7 +22,7 @@ use crate::{
 type Steps = BTreeMap<String, (Step, Intent)>;
 
 /// Removes the starts and budget openings from `steps` that the limits of the whole cluster don't allow.
-pub fn admit(steps: &mut Steps, view: &View, now: Time, config: &Config, in_flight: usize) {
+pub(crate) fn admit(steps: &mut Steps, view: &View, now: Time, config: &Config, in_flight: usize) {
     circuit_breaker(steps, view, now);
     enforce_shared_pdbs(steps);
     enforce_max_in_flight(steps, now, config, in_flight);

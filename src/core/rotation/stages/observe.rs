@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Builds the state of a NodePool: its rotations, findings, recovering workloads, shortages and blockers.
-pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
+pub(crate) fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
     if context.census.as_ref().is_some_and(|census| !census.triggered.is_empty()) {
         // The census looks at the Nodes if they are known.
         context.view.nodes_of_pool(context.name())?;
@@ -38,7 +38,7 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
 }
 
 /// Builds the part of a NodePool's state that needs no facts.
-pub fn from_lists(context: &PoolContext<'_>) -> PoolState {
+pub(crate) fn from_lists(context: &PoolContext<'_>) -> PoolState {
     let mut state = PoolState { anchored: flight::anchored(context), drift_watch: drift::endless::watch(context), ..PoolState::default() };
     if let Some((policy, census)) = context.policy.zip(context.census.as_ref()) {
         let population = Population::Claims { claims: context.claims, census, size: context.size };

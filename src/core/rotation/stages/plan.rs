@@ -34,13 +34,13 @@ use crate::{
 
 mod rejections;
 mod start;
-pub mod waits;
+pub(crate) mod waits;
 
 use start::Planning;
 use waits::Waits;
 
 /// The step of one NodePool: all its writes in order, its Events, and the report about it.
-pub struct Plan {
+pub(crate) struct Plan {
     pub step: Step,
     /// What its start does.
     pub intent: Intent,
@@ -49,7 +49,7 @@ pub struct Plan {
 }
 
 /// Plans the step of one NodePool. The error has what its rotations in flight and its safeguards still need.
-pub fn plan(mut context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<Plan, Missing> {
+pub(crate) fn plan(mut context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<Plan, Missing> {
     let running = placeholder::next_commands(&context, &state, waits.queue());
     let taints = taints::plan(&context, &state);
     let followed = karpenter::follow(&context, &state, taints.as_ref().is_ok_and(|taints| taints.is_any_left));

@@ -55,20 +55,20 @@ use crate::{
 /// The number of most urgent candidates that every pass considers.
 const URGENT: usize = 4 * BATCH_SIZE;
 /// The maximum number of candidates that one pass considers.
-pub const IN_A_PASS: usize = URGENT + BATCH_SIZE;
+pub(super) const IN_A_PASS: usize = URGENT + BATCH_SIZE;
 /// The number of urgent candidates, and of others, in a narrowed search.
 const FEW: usize = 3;
 
 /// A candidate together with its NodeClaim.
 #[derive(Clone, Copy)]
-pub struct Selected<'a> {
+pub(super) struct Selected<'a> {
     pub candidate: &'a Candidate,
     pub claim: &'a NodeClaim,
 }
 
 /// The round of the search in which a candidate is considered.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Turn {
+pub(super) enum Turn {
     /// In the first round, in which held nodes and those in `Choice::Crowded` are set aside.
     Free,
     /// In spite of its hold: after the urgent free nodes at its last chance, and otherwise after all free nodes.
@@ -78,7 +78,7 @@ pub enum Turn {
 }
 
 /// How a candidate is replaced in this pass, or why it is not.
-pub enum Choice {
+pub(super) enum Choice {
     Placeholder,
     Karpenter,
     /// It starts despite this hold, unless a free node starts.
@@ -91,7 +91,7 @@ pub enum Choice {
 }
 
 /// Returns the candidates that this pass considers, in order.
-pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Selected<'a>> {
+pub(super) fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Selected<'a>> {
     let select = |candidate: &'a Candidate| Some(Selected { candidate, claim: context.claim(&candidate.claim)? });
     let is_broken = |candidate: &Candidate| state.recovery.is_broken(&candidate.node);
     let is_used_up = state.blockers.0.iter().any(|blocker| blocker.kind == BlockerKind::BudgetUsedUp);
@@ -137,7 +137,7 @@ fn setbacks(context: &PoolContext<'_>, Selected { candidate, claim }: Selected<'
 }
 
 /// Chooses how to replace a candidate, or why to skip it, according to the table in the module comment.
-pub fn choose(
+pub(super) fn choose(
     context: &PoolContext<'_>,
     state: &PoolState,
     slots: &mut Slots<'_>,

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Returns the step of a NodePool that can't be followed because of this limit. It makes the pass fail.
-pub fn plan(context: PoolContext<'_>, limit: &str) -> Plan {
+pub(crate) fn plan(context: PoolContext<'_>, limit: &str) -> Plan {
     let running = vec![unchecked(); context.anchors.len()];
     let postponed_for = Some(postponement::continued(&context));
     let mut plan = stand_still(context, limit, running, postponed_for);

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Returns the writes that remove leftover placeholders, and leftover state on Nodes, NodeClaims and NodePools.
-pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
+pub(crate) fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
     let anchored = claims_in_use(records);
     let pods = leftover_placeholders(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
     let mut effects =
@@ -39,7 +39,7 @@ pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
 
 /// Returns the writes that revert the rollouts of attempts that the NodePool's annotations no longer list, as after
 /// `kubectl replace`. They are sent first, because [`sweep`] ends such attempts and removes their records.
-pub fn revert_orphaned_rollouts(context: &PoolContext<'_>) -> Result<Vec<Planned>, Missing> {
+pub(crate) fn revert_orphaned_rollouts(context: &PoolContext<'_>) -> Result<Vec<Planned>, Missing> {
     let annotated = context.claims.iter().filter(|claim| claim.metadata.is_annotated());
     let unanchored = annotated.filter(|claim| !context.is_anchored(&claim.metadata.name) && !claim.metadata.is_deleting());
     Ok(Missing::all(unanchored.map(|claim| placeholder::restore_rollouts(context, claim)))?.into_iter().flatten().collect())

@@ -3,7 +3,7 @@
 use super::Command;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Intent {
+pub(crate) enum Intent {
     /// It only waits for something, or ends a rotation.
     #[default]
     Nothing,
@@ -22,7 +22,7 @@ pub enum Intent {
 }
 
 /// A command with its intent.
-pub struct Next {
+pub(crate) struct Next {
     pub command: Command,
     pub intent: Intent,
 }

@@ -34,7 +34,7 @@ const RANKED: usize = 5;
 
 /// The placeholder's node affinity, and the labels that it can't request.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Affinity {
+pub(crate) struct Affinity {
     pub node_affinity: NodeAffinity,
     pub dropped: Vec<Dropped>,
     /// The reason why no node that Karpenter launches could run the Pods.
@@ -43,7 +43,7 @@ pub struct Affinity {
 
 /// A label of the old node that is not requested for its replacement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Dropped {
+pub(crate) struct Dropped {
     pub key: String,
     /// The old node's values.
     pub values: Vec<String>,
@@ -62,7 +62,7 @@ impl std::fmt::Display for Dropped {
 ///
 /// Labels that these Pods select are required too. So is the zone if one of them has a PersistentVolumeClaim, or if the
 /// zone is preferred and one of them depends on it.
-pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &WantedLabels<'_>, pods: &[Pod]) -> Affinity {
+pub(crate) fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &WantedLabels<'_>, pods: &[Pod]) -> Affinity {
     let old = OldNode { pool, claim, node };
     let moving: Vec<&Pod> = pods.iter().filter(|pod| moves(pod)).collect();
     let needs_zone = moving.iter().any(|pod| has_volume(pod));
@@ -97,7 +97,7 @@ pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted
 
 /// Returns a label of the old node, as `key=value`, that the moving Pods prefer or spread over, that a new node could
 /// have, and that `host` lacks.
-pub fn unmet_preference(pool: &NodePool, claim: &NodeClaim, node: &Node, moving: &[&Pod], host: &Node) -> Option<String> {
+pub(crate) fn unmet_preference(pool: &NodePool, claim: &NodeClaim, node: &Node, moving: &[&Pod], host: &Node) -> Option<String> {
     let preferences = OldNode { pool, claim, node }.preferences_of(moving);
     let unmet = preferences.into_iter().find(|term| !holds(term, &host.metadata.labels))?;
     Some(format!("{}={}", unmet.key, node.metadata.label(&unmet.key)?))
@@ -323,7 +323,7 @@ impl OldNode<'_> {
 }
 
 /// Returns whether a placeholder can only run on reserved capacity.
-pub fn is_reserved(placeholder: &Pod) -> bool {
+pub(crate) fn is_reserved(placeholder: &Pod) -> bool {
     let mut requirements = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
     requirements.any(|requirement| {
         requirement.key == keys::CAPACITY_TYPE_LABEL && requirement.values.as_ref().is_some_and(|values| values[..] == [keys::RESERVED])

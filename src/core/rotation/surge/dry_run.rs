@@ -10,7 +10,7 @@ use crate::{
 
 /// Checks these writes and the NodeClaim's deletion by dry run. Returns Events about admission changes to the
 /// placeholder, or the blocker if a write is rejected. With dry runs disabled, it uses the stored rejection.
-pub fn check_rotation<'a>(
+pub(crate) fn check_rotation<'a>(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     writes: impl IntoIterator<Item = &'a Effect>,
@@ -55,7 +55,7 @@ fn lost_identity_event(context: &PoolContext<'_>, claim: &NodeClaim, lost: &str)
 
 /// Returns an Event if a dry run of the NodeClaim's deletion is rejected. It is repeated when the replacement is Ready,
 /// because the placeholder is deleted first.
-pub fn check_deletion(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
+pub(crate) fn check_deletion(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
     if !context.config.rehearse {
         return Ok(None);
     }

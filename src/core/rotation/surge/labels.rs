@@ -29,7 +29,7 @@ const SCARCE: [&str; 2] = [ZONE_LABEL, CAPACITY_TYPE_LABEL];
 
 /// The keys of the labels that a replacement should share with the old node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct WantedLabels<'a> {
+pub(crate) struct WantedLabels<'a> {
     pub required: Vec<&'a str>,
     /// noderotation's own preferences, the most important first.
     pub ranked: Vec<&'a str>,
@@ -39,7 +39,7 @@ pub struct WantedLabels<'a> {
 
 /// The instance type to ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum InstanceChoice {
+pub(crate) enum InstanceChoice {
     /// Any type that fits the request.
     Cheapest,
     /// The old type if it is available, because it is known to fit the Pods.
@@ -48,7 +48,7 @@ pub enum InstanceChoice {
 
 /// Whether the replacement must be in the old node's zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ZoneRequirement {
+pub(crate) enum ZoneRequirement {
     ByPolicy,
     /// The zone is required, so that replicas stay spread across zones.
     Kept,
@@ -56,7 +56,7 @@ pub enum ZoneRequirement {
 
 /// Returns whether the zone must be kept because a moving Pod spreads across zones. It is not kept after a shortage,
 /// which may be limited to this zone, or if the node is out of time.
-pub fn zone_requirement(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Pod]) -> Result<ZoneRequirement, Missing> {
+pub(crate) fn zone_requirement(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Pod]) -> Result<ZoneRequirement, Missing> {
     let is_on = !context.settings().settle_timeout.is_zero() && claim.metadata.annotation(keys::SHORTAGE).is_none();
     let is_asked_for = is_on && pods.iter().any(|pod| moves(pod) && spreads_over_zones(pod));
     Ok(if is_asked_for && !overrides::has_urgency(context, claim, Urgency::LastMoment)? {
@@ -78,7 +78,12 @@ pub(super) fn may_require_type(context: &PoolContext<'_>, claim: &NodeClaim, nod
 }
 
 /// Returns the label keys to require and to prefer for the replacement of this NodeClaim.
-pub fn wanted_labels<'a>(settings: &'a Settings, claim: &NodeClaim, instance: InstanceChoice, zone: ZoneRequirement) -> WantedLabels<'a> {
+pub(crate) fn wanted_labels<'a>(
+    settings: &'a Settings,
+    claim: &NodeClaim,
+    instance: InstanceChoice,
+    zone: ZoneRequirement,
+) -> WantedLabels<'a> {
     let is_relaxed = is_relaxed(settings, claim);
     let keeps_type = instance == InstanceChoice::SameType;
     // Another type on spot is cheaper than the same type on demand.
@@ -97,7 +102,7 @@ pub fn wanted_labels<'a>(settings: &'a Settings, claim: &NodeClaim, instance: In
 }
 
 /// Returns an Event if this placeholder no longer requires the zone or capacity type because of a shortage.
-pub fn relaxed_event(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Option<Notice> {
+pub(crate) fn relaxed_event(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Option<Notice> {
     if !is_relaxed(context.settings(), claim) {
         return None;
     }
@@ -115,7 +120,7 @@ pub fn relaxed_event(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: 
 
 /// Returns the old node's original capacity type, such as spot, if its replacement got a different one. The
 /// replacement's own rotation must try that type first, or the policy would keep the new type forever.
-pub fn original_capacity_type<'a>(settings: &Settings, old: &'a NodeClaim, new: &NodeClaim) -> Option<&'a str> {
+pub(crate) fn original_capacity_type<'a>(settings: &Settings, old: &'a NodeClaim, new: &NodeClaim) -> Option<&'a str> {
     let original = old.original_capacity_type().or(old.metadata.label(CAPACITY_TYPE_LABEL))?;
     let is_kept = settings.required.iter().any(|key| key == CAPACITY_TYPE_LABEL);
     let has_changed = new.metadata.label(CAPACITY_TYPE_LABEL).is_some_and(|now| now != original);

@@ -11,7 +11,7 @@ use crate::{
 
 /// Describes how the API server changed the placeholder's requests, node selector or priority class; `None` if it did
 /// not.
-pub fn mutated(sent_pod: &Pod, returned_pod: &Pod) -> Option<String> {
+pub(crate) fn mutated(sent_pod: &Pod, returned_pod: &Pod) -> Option<String> {
     let (sent, returned) = match (effective_requests(sent_pod), effective_requests(returned_pod)) {
         (Ok(sent), Ok(returned)) => (sent, returned),
         (Err(unreadable), _) | (_, Err(unreadable)) => return Some(unreadable.to_string()),
@@ -41,7 +41,7 @@ fn placement_changes(sent: &Pod, returned: &Pod) -> Vec<String> {
 }
 
 /// Returns the name of the placeholder's `surge-for` label or annotation if admission has changed or removed it.
-pub fn disowned(sent: &Pod, returned: &Pod) -> Option<&'static str> {
+pub(crate) fn disowned(sent: &Pod, returned: &Pod) -> Option<&'static str> {
     let (sent, returned) = (&sent.metadata, &returned.metadata);
     if sent.label(keys::SURGE_FOR) != returned.label(keys::SURGE_FOR) {
         return Some("label noderotation.io/surge-for");

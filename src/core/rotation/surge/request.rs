@@ -13,11 +13,11 @@ use crate::{
 mod clamp;
 mod memory_estimate;
 
-pub use clamp::{BeyondBand, Limited, SurgeRequest};
+pub(crate) use clamp::{BeyondBand, Limited, SurgeRequest};
 
 /// How much room a surge reserves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reservation {
+pub(crate) enum Reservation {
     /// The requests of the old node's Pods.
     Pods,
     /// Nearly all CPU and memory that Karpenter expects such a node to have free: `surge.wholeNodeReservation`.
@@ -26,7 +26,7 @@ pub enum Reservation {
 
 /// Returns the placeholder's request: the sum of the requests on the old Node, capped at what Karpenter expects such a
 /// node to have free. `pods` are all Pods on the Node, and `claims` all NodeClaims of its NodePool.
-pub fn request(
+pub(crate) fn request(
     reservation: Reservation,
     claim: &NodeClaim,
     node: &Node,
@@ -68,7 +68,7 @@ pub(in crate::rotation) fn unknown_to_karpenter(claim: &NodeClaim, node: &Node) 
 ///
 /// A Pod can't request Pod slots, and no object shows the limits of other instance types. On AWS the smallest have 4,
 /// and nearly all have 4 for each CPU or GiB.
-pub fn is_crowded(request: &Resources, pods: usize) -> bool {
+pub(crate) fn is_crowded(request: &Resources, pods: usize) -> bool {
     const SLOTS: i64 = 4;
     let size = request.get("cpu").value().min(request.get("memory").value() >> 30).max(1);
     i64::try_from(pods).is_ok_and(|pods| pods > size.saturating_mul(SLOTS))

@@ -25,7 +25,7 @@ use crate::{
 
 /// The placeholder of an attempt, with anything that stands in its way.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Surge {
+pub(crate) struct Surge {
     pub pod: Shared<Pod>,
     /// A message about the room that `spec.limits` lacks for the placeholder; `None` if it fits.
     pub shortfall: Option<String>,
@@ -36,25 +36,25 @@ pub struct Surge {
 }
 
 /// The result of building a placeholder.
-pub enum Sizing {
+pub(crate) enum Sizing {
     Done(Surge),
     /// An object is gone or can't be read; the message names it.
     Failed(String),
 }
 
 /// Builds the placeholder for a NodeClaim, with the size that the policy asks for.
-pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
+pub(crate) fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
     surge_with_size(reservation(context), context, claim)
 }
 
 /// Returns whether the policy sizes placeholders by the old node's Pods or as a whole node.
-pub fn reservation(context: &PoolContext<'_>) -> Reservation {
+pub(crate) fn reservation(context: &PoolContext<'_>) -> Reservation {
     if context.settings().whole_node_reservation { Reservation::WholeNode } else { Reservation::Pods }
 }
 
 /// Builds the placeholder for a NodeClaim, with this size. One that would request less than the Pods need gets a whole
 /// node, because it would otherwise fit on a node that has no room for them.
-pub fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
+pub(crate) fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
     let Some(name) = claim.node() else { return Ok(Sizing::Failed(format!("NodeClaim {} has no Node", claim.metadata.name))) };
     let (node, pods) = Missing::both(context.view.node(name), context.view.pods_on(name))?;
     let Some(node) = node else { return Ok(Sizing::Failed(format!("Node {name} of NodeClaim {} no longer exists", claim.metadata.name))) };
@@ -97,7 +97,7 @@ fn requests_unknown(claim: &NodeClaim, node: &Node, pods: &[Pod]) -> bool {
 
 /// Returns the DaemonSet Pods that are Pending because the old node has no room. On a new node they are scheduled
 /// first.
-pub fn pending_daemonset_pods<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
+pub(crate) fn pending_daemonset_pods<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
     let is_for_it = |pod: &Pod| pinned_node(pod).is_some_and(|node| claim.node() == Some(node));
     let pending = context.view.or_default(context.view.pods_on(NO_NODE))?;
     Ok(pending.iter().filter(|pod| is_daemonset(pod) && is_for_it(pod)).collect())

@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// Builds the smaller placeholder on the Node `replacement`, for the `evicted` Pods of `old` and the `rolled` Deployments.
-pub fn build(
+pub(crate) fn build(
     context: &PoolContext<'_>,
     (claim, old): (&NodeClaim, &Node),
     replacement: &str,

@@ -9,7 +9,7 @@ use crate::{
 
 /// Returns an Event about the first taint on these nodes that keeps Pods out, and that neither the NodePool lists nor
 /// Kubernetes or Karpenter sets.
-pub fn unlisted_taint<'a>(context: &PoolContext<'_>, nodes: impl IntoIterator<Item = &'a str>) -> Result<Option<Notice>, Missing> {
+pub(crate) fn unlisted_taint<'a>(context: &PoolContext<'_>, nodes: impl IntoIterator<Item = &'a str>) -> Result<Option<Notice>, Missing> {
     const KNOWN: [&str; 4] = ["readiness.k8s.io/", "node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "karpenter.sh/"];
     let template = &context.pool.spec.template.spec;
     let listed = |key: &str| template.taints.iter().chain(&template.startup_taints).any(|taint| taint.key == key);

@@ -31,7 +31,7 @@ const IN_A_ROW: usize = 2;
 
 /// Checks whether drift is endless because new nodes drift too. Returns the answer, with the Event about it and the
 /// write that updates the record on the NodePool.
-pub fn watch(context: &PoolContext<'_>) -> DriftWatch {
+pub(crate) fn watch(context: &PoolContext<'_>) -> DriftWatch {
     let from = context.pool.metadata.annotation(keys::DRIFT_WATCH);
     // Dropping the record during a policy conflict would open the NodePool disruption budget afterwards.
     let is_wanted = context.settings().holds_drift() || (from.is_some() && unclear_policy_blocker(context).is_some());

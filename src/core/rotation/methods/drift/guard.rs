@@ -24,7 +24,7 @@ pub(crate) const MOST: usize = 250;
 
 /// The measures that keep held drifted nodes from Karpenter.
 #[derive(Default)]
-pub struct DriftGuard {
+pub(crate) struct DriftGuard {
     /// Whether the NodePool disruption budget must allow no drift in this pass.
     pub closes_budget: bool,
     /// The NodeClaims whose Nodes are protected from Karpenter. The sweep unprotects all others.
@@ -37,7 +37,7 @@ pub struct DriftGuard {
 
 /// Finds the drifted nodes that are held, and decides whether to protect each of them or to close the NodePool
 /// disruption budget.
-pub fn protect_held_nodes(context: &PoolContext<'_>, state: &PoolState) -> Result<DriftGuard, Missing> {
+pub(crate) fn protect_held_nodes(context: &PoolContext<'_>, state: &PoolState) -> Result<DriftGuard, Missing> {
     let mut guard = DriftGuard::default();
     let is_waiting = |claim: &&NodeClaim| !claim.is_leaving() && !context.is_anchored(&claim.metadata.name);
     let waiting: Vec<&NodeClaim> = context.drifted().filter(is_waiting).collect();

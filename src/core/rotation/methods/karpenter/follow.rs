@@ -38,7 +38,7 @@ use crate::{
 };
 
 /// The status of the rotations by Karpenter in one pass, and the writes that track them.
-pub struct Followed {
+pub(crate) struct Followed {
     /// The NodePool's record of marks as it is after the writes.
     pub marks: Encoded<Marks>,
     /// The status of each rotation that is in progress.
@@ -54,7 +54,7 @@ pub struct Followed {
 ///
 /// `has_tainted_nodes` says whether a Node still has noderotation's taint. The record keeps that, so that a later pass
 /// removes the taint.
-pub fn follow(context: &PoolContext<'_>, state: &PoolState, has_tainted_nodes: bool) -> Result<Followed, Missing> {
+pub(crate) fn follow(context: &PoolContext<'_>, state: &PoolState, has_tainted_nodes: bool) -> Result<Followed, Missing> {
     let prelaunch = prelaunch::plan(context, state)?;
     let marks = Marks { tainted: has_tainted_nodes, ..prelaunch.marks };
     let (taint_warning, tracked) = Missing::both(unlisted_taint(context), track_rotations(context, state, &marks))?;
@@ -107,7 +107,7 @@ fn changed_record(context: &PoolContext<'_>, mut marks: Marks) -> Option<Encoded
 }
 
 /// Returns the recorded rotations by Karpenter, and the writes that remove the marks on which it has not acted yet.
-pub fn withdraw(context: &PoolContext<'_>, why: &str) -> (Vec<InFlight>, Vec<Planned>) {
+pub(crate) fn withdraw(context: &PoolContext<'_>, why: &str) -> (Vec<InFlight>, Vec<Planned>) {
     let in_flight = context.marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() && !context.is_anchored(name));
     let flights = in_flight.filter_map(|(name, mark)| Some(InFlight { waiting_for: why.into(), ..flight_of(context.claim(name)?, mark) }));
     let waiting = context.claims.iter().filter(|claim| claim.is_marked() && !claim.is_leaving());

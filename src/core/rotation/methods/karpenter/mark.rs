@@ -18,7 +18,7 @@ use crate::{
 
 /// Returns the writes that start rotations by Karpenter: they add the selected NodeClaims to the NodePool's record
 /// `from`, and then mark them as drifted. It is `None` if none is selected.
-pub fn start<'a>(
+pub(crate) fn start<'a>(
     context: &PoolContext<'_>,
     from: &Encoded<Marks>,
     selected: impl Iterator<Item = (&'a Candidate, &'a NodeClaim)> + Clone,
@@ -61,7 +61,7 @@ fn mark(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, if_
 
 /// Returns the write that removes a mark by restoring the NodeClaim's hash. With `retries`, it also stores that retry
 /// count and starts a backoff.
-pub fn unmark(context: &PoolContext<'_>, claim: &NodeClaim, retries: Option<u32>) -> Planned {
+pub(super) fn unmark(context: &PoolContext<'_>, claim: &NodeClaim, retries: Option<u32>) -> Planned {
     let pool = &context.pool.metadata;
     // A new hash version makes Karpenter rehash all NodeClaims except drifted ones
     // (`pkg/controllers/nodepool/hash/controller.go`).

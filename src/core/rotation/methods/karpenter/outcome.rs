@@ -19,7 +19,7 @@ const POD_START: TimeDelta = TimeDelta::seconds(30);
 
 /// Returns Karpenter's reason for deleting the NodeClaim, from the record or from an Event such as `Disrupting
 /// NodeClaim: Drifted/Replace` (`pkg/controllers/disruption/events/events.go`).
-pub fn deletion_reason(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<String>, Missing> {
+pub(super) fn deletion_reason(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<String>, Missing> {
     if let Phase::Draining { attempt, .. } = &mark.phase
         && attempt.reason.is_some()
     {
@@ -31,7 +31,7 @@ pub fn deletion_reason(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<
 }
 
 /// What is known about the end of a NodeClaim that is gone.
-pub enum MarkOutcome {
+pub(super) enum MarkOutcome {
     Final(Ended),
     /// Karpenter's Event with the reason may still arrive. The record keeps this entry until then.
     AwaitingEvent(Mark),
@@ -41,7 +41,7 @@ pub enum MarkOutcome {
 
 /// Determines whether a NodeClaim that is gone was replaced by Karpenter or has expired, from its entry in the record
 /// of marks and from Karpenter's Events.
-pub fn determine(context: &PoolContext<'_>, mark: &Mark) -> Result<MarkOutcome, Missing> {
+pub(super) fn determine(context: &PoolContext<'_>, mark: &Mark) -> Result<MarkOutcome, Missing> {
     let are_events_kept = (context.now - mark.since()).abs() < KEPT;
     let reason = match deletion_reason(context, mark) {
         Err(missing) if are_events_kept => return context.view.failure(missing).map(|_| MarkOutcome::EventsUnreadable),

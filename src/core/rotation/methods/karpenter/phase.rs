@@ -55,7 +55,7 @@ use crate::{
 
 /// How long Karpenter gets to react to a mark. It sets `Drifted` within a second, and looks for drifted nodes every ten
 /// (`pollingPeriod` in `pkg/controllers/disruption/controller.go`).
-pub const SILENCE: TimeDelta = TimeDelta::minutes(2);
+pub(crate) const SILENCE: TimeDelta = TimeDelta::minutes(2);
 /// How long Karpenter gets to find another instance type after a failed launch. It tries the next within seconds.
 const RELAUNCHES: TimeDelta = TimeDelta::minutes(2);
 
@@ -74,7 +74,7 @@ struct Next(Option<Mark>, Option<Change>);
 
 /// Returns the NodePool's record of marks with each NodeClaim in its present phase, and the starts, failures and ends
 /// since the record was stored.
-pub fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Missing> {
+pub(crate) fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Missing> {
     let stored = context.marks;
     let ignored_at = stored.ignored_at.filter(|_| context.settings().by == ReplacementMethod::Karpenter);
     let mut marks = Marks { ignored_at, tainted: stored.tainted, ..Marks::default() };
@@ -214,7 +214,7 @@ fn adopted_entries<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Encoded<Ma
 }
 
 /// Builds a new entry for the record of marks, for a NodeClaim that is marked as drifted but not listed there.
-pub fn lost_entry(context: &PoolContext<'_>, claim: &NodeClaim) -> Encoded<Mark> {
+pub(crate) fn lost_entry(context: &PoolContext<'_>, claim: &NodeClaim) -> Encoded<Mark> {
     let marked_at = claim.condition(DRIFTED).and_then(|drifted| drifted.last_transition_time);
     Mark::new(claim, due_reason(context, claim), marked_at.unwrap_or(context.now)).into()
 }

@@ -36,7 +36,7 @@ use crate::{
 const LOOKED: TimeDelta = TimeDelta::seconds(15);
 
 /// The planned changes to the placeholders that launch nodes in advance for marked NodeClaims.
-pub struct Prelaunch {
+pub(super) struct Prelaunch {
     /// The record of marks, updated with the NodeClaims that get a placeholder.
     pub marks: Marks,
     pub creations: Vec<Planned>,
@@ -45,7 +45,7 @@ pub struct Prelaunch {
 
 /// Plans placeholders that launch nodes in advance for marked NodeClaims that wait for Karpenter, and deletes those
 /// that have been scheduled.
-pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Prelaunch, Missing> {
+pub(super) fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Prelaunch, Missing> {
     let queue = queued_claims(context, state);
     let mut marks = state.marks.clone();
     for claim in &queue {

@@ -30,7 +30,7 @@ use crate::{
 
 /// Returns the command that gives up the impossible rollouts and leaves their Pods to the drain; `None` if there are
 /// none. `staying` are the Deployments that still have Ready Pods on the old node.
-pub fn abandon_impossible_rollouts(
+pub(super) fn abandon_impossible_rollouts(
     context: &PoolContext<'_>,
     rotation: &Rotation<'_>,
     record: &Record,
@@ -70,7 +70,7 @@ pub fn abandon_impossible_rollouts(
 
 /// Returns the command for an attempt whose rollouts have timed out: give up the impossible rollouts, or cancel the
 /// rotation. It is `None` if neither applies.
-pub fn step_at_timeout(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record) -> Result<Option<Command>, Missing> {
+pub(super) fn step_at_timeout(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record) -> Result<Option<Command>, Missing> {
     let claim = rotation.claim;
     let staying = context.view.or_default(record.staying(context, claim))?;
     if staying.is_empty() {
@@ -95,7 +95,7 @@ pub fn step_at_timeout(context: &PoolContext<'_>, rotation: &Rotation<'_>, recor
 
 /// Returns the command that cancels the rotation if a rollout was given up as impossible, and Pods that can't be
 /// evicted now hold the node. Without the Namespace label, the attempt would not have started.
-pub fn cancel_if_held(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<Command>, Missing> {
+pub(super) fn cancel_if_held(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<Command>, Missing> {
     cancel_if(context, rotation, |hold| {
         hold.kind.row().check == Some(Check::Pods) && !hold.fails_pass() && !node::is_brief(context, rotation.claim, hold)
     })

@@ -29,7 +29,7 @@ use crate::{
 
 /// Returns the write that sets the NodeClaim to `pending`, if it is in one of the states `from`. If it is rejected, the
 /// rotation is only removed from the NodePool's annotations.
-pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Planned {
+pub(super) fn begin(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Planned {
     let begin = ClaimWrite::BeginAttempt { from, at: context.now };
     let if_rejected = release_anchor_as_canceled(context, claim, Cancellation::WriteRejected);
     Planned::new(Effect::Claim(claim.metadata.name.clone(), begin)).refused(rejection_event(context, claim), if_rejected)
@@ -37,7 +37,7 @@ pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State
 
 /// Returns the writes that set the NodeClaim to `pending`, and protect and cordon its Node. They also cordon nodes that
 /// never became Ready, because Karpenter would count on their room and launch no other.
-pub fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Vec<Planned> {
+pub(super) fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Vec<Planned> {
     let cordon = |node: &str| Effect::Node(node.to_owned(), NodeWrite::Cordon { claim: claim.metadata.name.clone() });
     // A Node that is gone needs no protection.
     let own = |node| required_write(context, claim, cordon(node)).gone_is_fine();
@@ -54,7 +54,7 @@ pub fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [Stat
 
 /// Returns the write that creates the placeholder in `surge` for the old NodeClaim `claim`. If the API server rejects it,
 /// the rotation is canceled.
-pub fn create_placeholder(context: &PoolContext<'_>, claim: &NodeClaim, surge: &Surge) -> Planned {
+pub(super) fn create_placeholder(context: &PoolContext<'_>, claim: &NodeClaim, surge: &Surge) -> Planned {
     let name = &claim.metadata.name;
     let mut if_rejected = Vec::new();
     // The Pod may exist anyway, if a proxy has delivered the request twice. The cancellation only deletes the
@@ -68,25 +68,25 @@ pub fn create_placeholder(context: &PoolContext<'_>, claim: &NodeClaim, surge: &
 
 /// Returns an optional write that stores `value` as JSON in an annotation of the NodeClaim, where it outlasts the
 /// attempt.
-pub fn annotate(context: &PoolContext<'_>, claim: &NodeClaim, key: &'static str, value: &impl Serialize) -> Planned {
+pub(super) fn annotate(context: &PoolContext<'_>, claim: &NodeClaim, key: &'static str, value: &impl Serialize) -> Planned {
     let write = ClaimWrite::Note { key, value: serde_json::to_string(value).unwrap_or_default() };
     context.dispensable(Effect::Claim(claim.metadata.name.clone(), write))
 }
 
 /// Returns the write that gives a pending attempt a full `readyTimeout` from now on.
-pub fn restart(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
+pub(super) fn restart(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     store_time(context, claim, keys::STARTED_AT)
 }
 
 /// Returns the write that stores the present time in this annotation of the NodeClaim.
-pub fn store_time(context: &PoolContext<'_>, claim: &NodeClaim, key: &'static str) -> Planned {
+pub(super) fn store_time(context: &PoolContext<'_>, claim: &NodeClaim, key: &'static str) -> Planned {
     let write = ClaimWrite::Note { key, value: to_annotation(context.now) };
     required_write(context, claim, Effect::Claim(claim.metadata.name.clone(), write))
 }
 
 /// Adds a new attempt to `next`: the writes that set the NodeClaim to `pending`, cordon its Node and create the
 /// placeholder, with their Events and wait.
-pub fn add_attempt(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State], surge: Surge, next: &mut Command) {
+pub(super) fn add_attempt(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State], surge: Surge, next: &mut Command) {
     next.effects.extend(cordon(context, claim, from));
     next.effects.push(create_placeholder(context, claim, &surge));
     next.events.extend(surge.notices);
@@ -95,7 +95,7 @@ pub fn add_attempt(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static 
 
 /// Returns the wait of an attempt for its node, until `readyTimeout` after `started`. Any change ends it while an older
 /// node is still starting, because that node may have to be cordoned.
-pub fn launch_wait(context: &PoolContext<'_>, claim: &NodeClaim, started: Time) -> Wait {
+pub(super) fn launch_wait(context: &PoolContext<'_>, claim: &NodeClaim, started: Time) -> Wait {
     let until = later(started, context.settings().ready_timeout + TimeDelta::seconds(1));
     let mut starting = context.claims.iter().filter(|other| other.is("Registered") && !other.is("Initialized"));
     if starting.any(|other| other.metadata.creation_timestamp < Some(started)) {

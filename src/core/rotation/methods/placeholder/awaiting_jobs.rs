@@ -33,7 +33,7 @@ use crate::{
 
 /// What the search for a start has found about a NodePool's waits.
 #[derive(Clone, Copy)]
-pub struct Queue<'a> {
+pub(crate) struct Queue<'a> {
     /// A node that needs the slot of the youngest wait.
     pub rival: Option<&'a str>,
     /// What keeps a node whose Jobs have finished from starting.
@@ -41,24 +41,29 @@ pub struct Queue<'a> {
 }
 
 /// Returns the write that turns an attempt which starts in this pass into a wait for the node's Jobs.
-pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
+pub(crate) fn begin(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     attempt::store_time(context, claim, keys::AWAITING_JOBS)
 }
 
 /// Returns the write that ends the wait, and gives the attempt a full `readyTimeout`.
-pub fn end(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
+pub(crate) fn end(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     attempt::restart(context, claim)
 }
 
 /// Returns the anchored NodeClaims that wait for their Jobs, or did so until they were gone.
-pub fn names(context: &PoolContext<'_>) -> BTreeSet<String> {
+pub(crate) fn names(context: &PoolContext<'_>) -> BTreeSet<String> {
     let waits = |name: &&String| context.claim(name).map_or(context.stored.moved.awaiting_jobs.contains(*name), NodeClaim::awaits_jobs);
     context.anchors.iter().map(|anchor| &anchor.claim).filter(waits).cloned().collect()
 }
 
 /// Returns the command that keeps waiting for the Jobs, or uncordons the node. Once they have finished, the search for a
 /// start begins the attempt.
-pub fn next_command(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation<'_>, queue: Queue<'_>) -> Result<Command, Missing> {
+pub(crate) fn next_command(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    rotation: &Rotation<'_>,
+    queue: Queue<'_>,
+) -> Result<Command, Missing> {
     let Rotation { claim, started: cordoned_at, .. } = *rotation;
     let name = &claim.metadata.name;
     let give_up = |why: &str| Ok(cancel(context, claim, Cancellation::JobsStillRunning(why)));

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// Returns the next command for a NodeClaim in the state `draining`.
-pub fn draining(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, rotation: &Rotation<'_>) -> Result<Command, Missing> {
+pub(super) fn draining(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, rotation: &Rotation<'_>) -> Result<Command, Missing> {
     let claim = rotation.claim;
     let name = &claim.metadata.name;
     let mut next = if claim.metadata.is_deleting() {
@@ -118,7 +118,7 @@ fn watch_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, 
 
 /// Returns the next command of a forceful fallback: monitor its drain, repeat an interrupted deletion, or cancel it if
 /// the deletion is no longer allowed.
-pub fn resume_fallback(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
+pub(super) fn resume_fallback(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let mut next = if claim.metadata.is_deleting() {
         watch_drain(context, claim)?
     } else if context.may_fall_back(claim) {
@@ -136,7 +136,7 @@ pub fn resume_fallback(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<C
 }
 
 /// Returns the writes that set the NodeClaim to `draining` and delete it.
-pub fn delete_without_replacement(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Planned> {
+pub(super) fn delete_without_replacement(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Planned> {
     let from = &[State::None, State::Pending, State::Failed, State::Expired];
     let mark = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::SetDraining { from });
     vec![required_write(context, claim, mark), delete_claim(context, claim)]

@@ -31,13 +31,13 @@ fn find<'a>(context: &PoolContext<'a>, rotation: &Rotation<'_>) -> Result<Option
 }
 
 /// Returns the NodeClaim of the replacement if it has drifted, and is older than the attempt.
-pub fn older_host<'a>(context: &PoolContext<'a>, rotation: &Rotation<'_>) -> Result<Option<&'a NodeClaim>, Missing> {
+pub(super) fn older_host<'a>(context: &PoolContext<'a>, rotation: &Rotation<'_>) -> Result<Option<&'a NodeClaim>, Missing> {
     Ok(find(context, rotation)?.filter(|host| !ready::came_after(host, rotation.started)))
 }
 
 /// Returns why no Pod should move to such an older host; `None` if its workloads give no reason to doubt its AMI. Drift
 /// alone is none, because every old node has drifted after a healthy new AMI.
-pub fn reason_to_reject(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<String>, Missing> {
+pub(super) fn reason_to_reject(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<String>, Missing> {
     let Some(host) = older_host(context, rotation)? else { return Ok(None) };
     let describe = |what: &str| Ok(Some(format!("the placeholder's node has drifted, and {what}")));
     if launches::is_new(context, rotation.claim, host) {
@@ -73,7 +73,7 @@ fn failing_workload(context: &PoolContext<'_>, host: &NodeClaim, pods: &[Pod]) -
 
 /// Returns the command that cancels an attempt whose own node has drifted, or whose replacement did so during the
 /// rollouts. That happens once for each old NodeClaim, because with endless drift every new node does.
-pub fn cancel_attempt(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<Command>, Missing> {
+pub(super) fn cancel_attempt(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<Command>, Missing> {
     let Some(host) = find(context, rotation)? else { return Ok(None) };
     let (claim, name) = (rotation.claim, &host.metadata.name);
     let is_in_rollouts = rotation.rollouts().is_some_and(|record| host.drifted_at() >= Some(record.since));

@@ -62,7 +62,7 @@ use crate::{
 
 /// A reason to end a rotation before its drain without counting an outcome.
 #[derive(Clone, Copy)]
-pub enum Cancellation<'a> {
+pub(super) enum Cancellation<'a> {
     /// A user aborted the rotation before its first attempt.
     Aborted,
     /// This gate is closed, and the first attempt has not started or only waits for Jobs.
@@ -126,7 +126,7 @@ impl Cancellation<'_> {
 }
 
 /// Returns the command that cancels a rotation.
-pub fn cancel(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Command {
+pub(super) fn cancel(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Command {
     let action = if matches!(cause, Cancellation::Aborted) { Action::Rollback } else { Action::Release };
     let detail = format!("canceling the rotation of NodeClaim {}: {}", claim.metadata.name, cause.reason());
     Command { effects: cancellation_writes(context, claim, cause), ..Command::new(action, detail) }
@@ -134,7 +134,7 @@ pub fn cancel(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<
 
 /// Returns the writes that cancel a rotation: they delete its placeholder, restore its Nodes, reset its NodeClaim or
 /// make it back off, and remove the rotation from the NodePool's annotations.
-pub fn cancellation_writes(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
+pub(super) fn cancellation_writes(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
     let name = &claim.metadata.name;
     let from = &[State::None, State::Pending, State::Draining, State::Failed];
     let new_state = if cause.backs_off() { ClaimWrite::BackOff { from, at: context.now } } else { ClaimWrite::Clear };
@@ -158,7 +158,7 @@ fn revert_started_rollouts(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<
 
 /// Returns the write that deletes the old NodeClaim, so that Karpenter drains its node. If it is rejected, the rotation
 /// is canceled.
-pub fn delete_claim(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
+pub(super) fn delete_claim(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     let meta = &claim.metadata;
     let message = format!("The API server rejected the deletion of NodeClaim {}", meta.name);
     let notice = context.notice(Reason::DeleteRefused, message).on(meta.name.clone());
@@ -167,26 +167,26 @@ pub fn delete_claim(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
 }
 
 /// Returns the Event for a rejected write of this rotation. The API server's error is appended later.
-pub fn rejection_event(context: &PoolContext<'_>, claim: &NodeClaim) -> Notice {
+pub(super) fn rejection_event(context: &PoolContext<'_>, claim: &NodeClaim) -> Notice {
     let name = &claim.metadata.name;
     let message = format!("The API server rejected a write that the rotation of NodeClaim {name} requires");
     context.notice(Reason::SurgeRefused, message).on(name.clone())
 }
 
 /// Returns the write that removes this rotation's cordon and protection from a Node.
-pub fn restore_node(context: &PoolContext<'_>, node: &str, claim: &str) -> Planned {
+pub(super) fn restore_node(context: &PoolContext<'_>, node: &str, claim: &str) -> Planned {
     context.dispensable(Effect::Node(node.into(), NodeWrite::Restore { owner: Owner::Claim(claim.into()) })).gone_is_fine()
 }
 
 /// Returns the writes that delete the rotation's placeholders, and restore the Nodes that are annotated for it.
-pub fn cleanup_writes(context: &PoolContext<'_>, claim: &str) -> Vec<Planned> {
+pub(super) fn cleanup_writes(context: &PoolContext<'_>, claim: &str) -> Vec<Planned> {
     let placeholders = placeholders_of(context.view, claim).map(|name| surge::delete(context, name, claim));
     placeholders.chain(context.nodes_for(claim).into_iter().map(|node| restore_node(context, node, claim))).collect()
 }
 
 /// Returns the write that removes the anchor (the rotation's annotations on the NodePool) and counts the outcome `end`.
 /// After the last anchor, a second write removes the pass's `written-by` annotation.
-pub fn release_anchor(context: &PoolContext<'_>, claim: &str, end: End, report: impl Into<OnLanded>) -> Vec<Planned> {
+pub(super) fn release_anchor(context: &PoolContext<'_>, claim: &str, end: End, report: impl Into<OnLanded>) -> Vec<Planned> {
     let cooldown = if context.max_surge() > 1 { context.settings().cooldown_after } else { TimeDelta::zero() };
     let release =
         Planned::on_pool(context.pool, PoolWrite::Release { claim: claim.into(), end, at: context.now, cooldown }).on_landed(report);
@@ -196,7 +196,7 @@ pub fn release_anchor(context: &PoolContext<'_>, claim: &str, end: End, report: 
 
 /// Returns the writes that remove the rotation from the NodePool's annotations and count its outcome, with a log line
 /// instead of an Event.
-pub fn release_anchor_and_log(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
+pub(super) fn release_anchor_and_log(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
     let (name, how) = (&claim.metadata.name, if end == End::NoRetry { " without an outcome" } else { "" });
     release_anchor(
         context,
@@ -208,19 +208,19 @@ pub fn release_anchor_and_log(context: &PoolContext<'_>, claim: &NodeClaim, end:
 
 /// Returns the writes that delete a rotation's placeholders and restore its Nodes, then remove it from the NodePool's
 /// annotations and count its outcome.
-pub fn clean_up_and_release_anchor(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
+pub(super) fn clean_up_and_release_anchor(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
     cleanup_writes(context, &claim.metadata.name).into_iter().chain(release_anchor_and_log(context, claim, end)).collect()
 }
 
 /// Plans a write that the rotation requires. If it is rejected, the rotation is canceled and the NodeClaim backs off,
 /// because the API server may keep rejecting it.
-pub fn required_write(context: &PoolContext<'_>, claim: &NodeClaim, effect: Effect) -> Planned {
+pub(super) fn required_write(context: &PoolContext<'_>, claim: &NodeClaim, effect: Effect) -> Planned {
     Planned::new(effect).refused(rejection_event(context, claim), cancellation_writes(context, claim, Cancellation::WriteRejected))
 }
 
 /// Returns the writes that remove the rotation from the NodePool's annotations without counting an outcome, with an
 /// Event that it was canceled.
-pub fn release_anchor_as_canceled(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
+pub(super) fn release_anchor_as_canceled(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
     let name = &claim.metadata.name;
     let message = format!("The rotation of NodeClaim {name} was canceled: {}.", cause.reason());
     let notice = context.notice(Reason::RotationReleased, message);

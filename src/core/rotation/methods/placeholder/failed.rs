@@ -22,7 +22,7 @@ use crate::{
 
 /// Returns the command that finishes an interrupted rollback: it cleans up, removes the rotation from the NodePool's
 /// annotations, and counts the failure.
-pub fn count_failure(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> Command {
+pub(super) fn count_failure(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> Command {
     let is_shortage = shortage::record_of_last_failure(context, claim).is_some();
     let effects =
         clean_up_and_release_anchor(context, claim, if is_shortage { End::Shortage { failed_at } } else { End::Failed { failed_at } });
@@ -33,7 +33,7 @@ pub fn count_failure(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Ti
 }
 
 /// Returns when the NodeClaim's last attempt failed. A canceled rotation also leaves it `failed`, but is no failure.
-pub fn failure_time(claim: &NodeClaim) -> Option<Time> {
+pub(super) fn failure_time(claim: &NodeClaim) -> Option<Time> {
     if State::of(&claim.metadata) != State::Failed {
         return None;
     }
@@ -48,7 +48,7 @@ pub fn failure_time(claim: &NodeClaim) -> Option<Time> {
 
 /// Returns the time of the NodeClaim's failure if it has not been counted, that is, if it is later than all failures
 /// counted before this rotation. A counted time in the future only covers a failure that is also in the future.
-pub fn uncounted_failure_time(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) -> Option<Time> {
+pub(super) fn uncounted_failure_time(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) -> Option<Time> {
     let failed_at = failure_time(claim)?;
     let is_in_future = |time: Time| time > context.horizon();
     let counted = anchor.failures_counted_at.as_deref().map_or_else(|| last_counted_at(&context.pool.metadata), parse_annotation);
@@ -58,7 +58,7 @@ pub fn uncounted_failure_time(context: &PoolContext<'_>, anchor: &Anchor, claim:
 
 /// Returns the command that starts another attempt if the backoff is over and a surge is possible, and otherwise ends
 /// the rotation.
-pub fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
+pub(super) fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     if context.rules().backoff_until(claim).is_none()
         && node::veto(context, claim, Act::Retry)?.is_none()
         && let Ok(surge) = replacement::plan_surge(context, claim)?
@@ -72,7 +72,7 @@ pub fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
 
 /// Returns the command that cleans up after a failed rotation and removes it from the NodePool's annotations, without
 /// counting the failure again.
-pub fn end_without_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
+pub(super) fn end_without_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let detail = format!("ending the failed rotation of NodeClaim {}: it can't be retried now", claim.metadata.name);
     Command { effects: clean_up_and_release_anchor(context, claim, End::NoRetry), ..Command::new(Action::Release, detail) }
 }

@@ -24,7 +24,7 @@ use crate::{
 ///
 /// That last write counts a success if the anchor says `draining`, and otherwise an expiration. It decides that from the
 /// copy of the NodePool that it changes, and so does its Event.
-pub fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
+pub(super) fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
     let name = anchor.claim.as_str();
     // The View also lacks a NodeClaim that exists, but can't be parsed.
     if let Some(why) = context.view.why_unreadable("NodeClaim", name) {
@@ -78,7 +78,7 @@ fn outcome_event(pool: &NodePool, release: &Effect) -> Option<Notice> {
 
 /// Returns the command that removes a rotation from this NodePool's annotations and changes nothing else, because its
 /// NodeClaim belongs to another NodePool.
-pub fn release_foreign_anchor(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
+pub(super) fn release_foreign_anchor(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let name = &claim.metadata.name;
     let of = claim.pool().unwrap_or("no NodePool");
     let detail = format!(
@@ -92,7 +92,7 @@ pub fn release_foreign_anchor(context: &PoolContext<'_>, claim: &NodeClaim) -> C
 
 /// Returns the command that sets the NodeClaim to `expired`, cleans up, and counts the expiration. The state is written
 /// first, so that only one pass reports it.
-pub fn expire(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
+pub(super) fn expire(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let name = &claim.metadata.name;
     let from: &'static [State] =
         if State::of(&claim.metadata) == State::Failed { &[State::Failed] } else { &[State::None, State::Pending] };
@@ -107,7 +107,7 @@ pub fn expire(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
 }
 
 /// Returns the command that finishes an interrupted cleanup of an `expired` NodeClaim, and counts the expiration.
-pub fn clean_up_expired(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
+pub(super) fn clean_up_expired(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let detail = format!("cleaning up after NodeClaim {}, which expired or was deleted by someone else", claim.metadata.name);
     Command { effects: clean_up_and_release_anchor(context, claim, End::Expired), ..Command::new(Action::Expire, detail) }
 }

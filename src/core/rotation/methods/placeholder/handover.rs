@@ -32,7 +32,13 @@ use crate::{
 
 /// Returns the command that moves the Pods to `node`, which has been Ready since `ready`: first by their rollouts, then
 /// by the drain. It waits if the old node is held, or if the dry run of its deletion fails.
-pub fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, ready: Time, mut next: Command) -> Result<Next, Missing> {
+pub(super) fn move_pods(
+    context: &PoolContext<'_>,
+    rotation: &Rotation<'_>,
+    node: &str,
+    ready: Time,
+    mut next: Command,
+) -> Result<Next, Missing> {
     let claim = rotation.claim;
     match Missing::both(node::veto(context, claim, Act::Drain), dry_run::check_deletion(context, claim))? {
         (Some(hold), _) => return Ok(await_end_of_hold(context, claim, &hold, with_room(context, rotation, next)?).into()),
@@ -52,7 +58,7 @@ pub fn move_pods(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str,
 }
 
 /// Returns `next` with the writes that keep the replacement's room, if rollouts have begun.
-pub fn with_room(context: &PoolContext<'_>, rotation: &Rotation<'_>, mut next: Command) -> Result<Command, Missing> {
+pub(super) fn with_room(context: &PoolContext<'_>, rotation: &Rotation<'_>, mut next: Command) -> Result<Command, Missing> {
     if let Some(record) = rotation.rollouts() {
         room::reserve(context, rotation, record, &mut next)?;
     }
@@ -60,7 +66,7 @@ pub fn with_room(context: &PoolContext<'_>, rotation: &Rotation<'_>, mut next: C
 }
 
 /// Makes `next` wait for a hold to end while the node stays cordoned, with a `NodeHeld` Event unless the hold is brief.
-pub fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, next: Command) -> Command {
+pub(super) fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, next: Command) -> Command {
     let (name, why) = (&claim.metadata.name, &hold.detail);
     let next = Command { wait: Wait::until(context.horizon()), ..next };
     let timeout = "The attempt is rolled back if this lasts until readyTimeout.";
@@ -73,7 +79,7 @@ pub fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Bl
 
 /// Returns whether the old Node has Karpenter's disruption taint. Old versions of Karpenter show an attempt only by
 /// that.
-pub fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+pub(super) fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     Ok(context.view.node(claim.node().unwrap_or_default())?.is_some_and(Node::is_disrupted))
 }
 

@@ -35,7 +35,7 @@ use crate::{
 const MOST: usize = 4;
 
 /// The reason why further launches for a placeholder are useless.
-pub enum UselessLaunches {
+pub(super) enum UselessLaunches {
     /// This Node has no room for the placeholder, although Karpenter planned it for that.
     TooSmall(String),
     /// This many new nodes are empty, and the placeholder was scheduled on none.
@@ -52,7 +52,7 @@ fn unassigned_claims<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Tim
 
 /// Returns the NodeClaims that may have been launched after `time` for this rotation's placeholder, and that no other
 /// rotation uses.
-pub fn launched_after<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
+pub(super) fn launched_after<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
     let placeholder = placeholder_of(context.view, &claim.metadata.name).filter(|_| context.has_several());
     unassigned_claims(context, claim, time)
         .filter(move |new_claim| placeholder.is_none_or(|placeholder| other_rotations::may_fit(new_claim, placeholder)))
@@ -66,23 +66,23 @@ fn new_since(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
 }
 
 /// Returns whether `new_claim` was launched during the attempt to replace `claim`, and no other rotation uses it.
-pub fn is_new(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> bool {
+pub(super) fn is_new(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> bool {
     let since = if new_claim.is_for_placeholder() { new_since(context, claim) } else { attempt_start(context.now, &claim.metadata) };
     ready::came_after(new_claim, since) && new_claim.node().is_none_or(|node| other_rotations::using_node(context, claim, node).is_none())
 }
 
 /// Returns whether a further node can be expected: no attempt has met a shortage, and the limits have room.
-pub fn is_possible(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+pub(super) fn is_possible(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     claim.metadata.annotation(keys::SHORTAGE).is_none() && is_within_limits(context, claim)
 }
 
 /// Returns whether the NodePool's limits have room for a further node like this one.
-pub fn is_within_limits(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+pub(super) fn is_within_limits(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     Spare::of(context.pool, context.claims).holds(claim)
 }
 
 /// Returns whether a node is still starting, or became initialized so recently that the scheduler may not have seen it.
-pub fn is_on_its_way(context: &PoolContext<'_>, new_claim: &NodeClaim) -> bool {
+pub(super) fn is_on_its_way(context: &PoolContext<'_>, new_claim: &NodeClaim) -> bool {
     match new_claim.condition("Initialized") {
         Some(initialized) => initialized.last_transition_time.is_some_and(|since| context.now - since < TimeDelta::seconds(30)),
         None => new_claim.is("Launched"),
@@ -90,7 +90,7 @@ pub fn is_on_its_way(context: &PoolContext<'_>, new_claim: &NodeClaim) -> bool {
 }
 
 /// Returns why further launches for this unscheduled placeholder are useless; `None` if they may still succeed.
-pub fn find_useless(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<UselessLaunches>, Missing> {
+pub(super) fn find_useless(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<UselessLaunches>, Missing> {
     let created = placeholder.metadata.creation_timestamp.unwrap_or(context.now);
     let empty = empty_since(context, claim, created)?;
     Ok(match first_too_small(context, &empty, placeholder)? {
@@ -101,7 +101,7 @@ pub fn find_useless(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &
 
 /// Returns an empty Node of this attempt that has no room for this placeholder, which doesn't exist yet. Karpenter would
 /// launch the same instance type again, because it doesn't count a DaemonSet that selects a label which nodes get later.
-pub fn find_too_small(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<String>, Missing> {
+pub(super) fn find_too_small(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<String>, Missing> {
     first_too_small(context, &empty_since(context, claim, attempt_start(context.now, &claim.metadata))?, placeholder)
 }
 
@@ -120,7 +120,7 @@ fn first_too_small(context: &PoolContext<'_>, new: &[&NodeClaim], placeholder: &
 
 /// Returns the NodeClaims that were launched for this attempt and that nothing else needs. It returns none if the Pods
 /// or Nodes that would show that can't be read.
-pub fn unused<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a NodeClaim>, Missing> {
+pub(super) fn unused<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a NodeClaim>, Missing> {
     // Karpenter may have planned the Pods of a disrupted node on them. Pods of drains by placeholder have a replacement
     // node, but may be scheduled on any Ready node.
     let leaving = || context.claims.iter().filter(|other| other.is_leaving());
@@ -148,13 +148,13 @@ fn may_have_joined(context: &PoolContext<'_>, new_claim: &NodeClaim) -> Result<b
 }
 
 /// Returns whether both NodeClaims have the same instance type.
-pub fn is_of_same_type(one: &NodeClaim, other: &NodeClaim) -> bool {
+pub(super) fn is_of_same_type(one: &NodeClaim, other: &NodeClaim) -> bool {
     let kind = one.metadata.label(keys::INSTANCE_TYPE_LABEL);
     kind.is_some() && kind == other.metadata.label(keys::INSTANCE_TYPE_LABEL)
 }
 
 /// Returns the write that deletes `new_claim`, an unused NodeClaim that was launched for the rotation of `claim`.
-pub fn delete_unused(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> Planned {
+pub(super) fn delete_unused(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> Planned {
     let write = ClaimWrite::Reap { uid: new_claim.metadata.uid.clone(), had_node: new_claim.node().is_some() };
     let reap = Effect::Claim(new_claim.metadata.name.clone(), write);
     let log =
@@ -164,7 +164,7 @@ pub fn delete_unused(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &N
 
 /// Returns whether `new_claim` was launched for the attempt to replace `claim`, and its Node runs only that rotation's
 /// placeholder, passes, and DaemonSet, mirror or completed Pods.
-pub fn is_empty(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> Result<bool, Missing> {
+pub(super) fn is_empty(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> Result<bool, Missing> {
     let Some(node) = new_claim.node() else { return Ok(false) };
     Ok(ready::reapable(
         new_claim,

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Returns the NodeClaim of another rotation that uses this Node, as its old node or as its replacement.
-pub fn using_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) -> Option<&'a str> {
+pub(super) fn using_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) -> Option<&'a str> {
     // An old node is only annotated a few writes after its anchor.
     let is_old_node = |name: &str| context.claim(name).and_then(NodeClaim::node) == Some(node);
     let is_host = |name: &str| placeholder_of(context.view, name).and_then(node_of) == Some(node);
@@ -21,7 +21,7 @@ pub fn using_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) 
 /// waits while no NodeClaim names its Node, because that may be any NodeClaim that seems unused.
 ///
 /// Older rotations that are aborted or have timed out are left out, because they are rolled back first.
-pub fn with_waiting_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a NodeClaim, &'a Pod)> {
+pub(super) fn with_waiting_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a NodeClaim, &'a Pod)> {
     let is_other = |other: &&NodeClaim| other.metadata.name != claim.metadata.name;
     let has_timed_out = |other: &NodeClaim| context.now > attempt_timeout(context, other);
     let continues = |other: &&NodeClaim| !context.is_aborted(&other.metadata.name) && !has_timed_out(other);
@@ -32,13 +32,13 @@ pub fn with_waiting_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim
 }
 
 /// Returns whether another rotation's placeholder may be scheduled on this new node.
-pub fn may_await(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> bool {
+pub(super) fn may_await(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> bool {
     with_waiting_placeholder(context, claim).into_iter().any(|(_, placeholder)| may_fit(new_claim, placeholder))
 }
 
 /// Returns whether a new node could run this placeholder. That is assumed until it is launched, when its labels and
 /// capacity become known.
-pub fn may_fit(new_claim: &NodeClaim, placeholder: &Pod) -> bool {
+pub(super) fn may_fit(new_claim: &NodeClaim, placeholder: &Pod) -> bool {
     let room = Resources::from_raw(&new_claim.status.allocatable).unwrap_or_default();
     let request = effective_requests(placeholder).unwrap_or_default();
     let has_room = room.0.iter().all(|(resource, room)| request.get(resource) <= *room);
@@ -46,14 +46,14 @@ pub fn may_fit(new_claim: &NodeClaim, placeholder: &Pod) -> bool {
 }
 
 /// Returns whether a NodeClaim has the labels that this placeholder requires.
-pub fn has_labels(claim: &NodeClaim, placeholder: &Pod) -> bool {
+pub(super) fn has_labels(claim: &NodeClaim, placeholder: &Pod) -> bool {
     let mut requirements = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
     requirements.all(|requirement| holds(requirement, &claim.metadata.labels))
 }
 
 /// Returns whether this node must wait for another rotation in the NodePool. Either that rotation uses this node, or it
 /// has long been waiting for a node with the same labels, which another placeholder could take from it.
-pub fn must_queue(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+pub(crate) fn must_queue(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     if claim.node().is_some_and(|node| using_node(context, claim, node).is_some()) {
         return true;
     }

@@ -36,7 +36,12 @@ use crate::{
 
 /// Returns the next command of a rotation that is waiting for its replacement node. `gate` is what blocks its drain, if
 /// anything.
-pub fn pending(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Next, Missing> {
+pub(super) fn pending(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    rotation: &Rotation<'_>,
+    gate: Option<&Blocker>,
+) -> Result<Next, Missing> {
     let (claim, verdict) = (rotation.claim, &state.recovery.canary.verdict);
     if claim.is("DisruptionReason") {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into());

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// A rotation by placeholder whose old NodeClaim still exists.
-pub struct Rotation<'a> {
+pub(crate) struct Rotation<'a> {
     pub claim: &'a NodeClaim,
     pub phase: Phase,
     /// When its attempt, or its wait for Jobs, began.
@@ -45,7 +45,7 @@ pub struct Rotation<'a> {
     pub rejected_hosts: Vec<&'a str>,
 }
 
-pub enum Phase {
+pub(crate) enum Phase {
     /// Only the anchor has been written.
     Anchored,
     /// The old Node is cordoned until its Jobs have finished.
@@ -60,7 +60,7 @@ pub enum Phase {
 }
 
 impl<'a> Rotation<'a> {
-    pub fn parse(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Self {
+    pub(crate) fn parse(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Self {
         let phase = match State::of(&claim.metadata) {
             State::None => Phase::Anchored,
             State::Pending if claim.awaits_jobs() => Phase::AwaitingJobs,
@@ -102,33 +102,33 @@ impl<'a> Rotation<'a> {
     }
 
     /// Returns the record of its rollouts, while it is in that phase.
-    pub fn rollouts(&self) -> Option<&Record> {
+    pub(crate) fn rollouts(&self) -> Option<&Record> {
         if let Phase::RollingOut(record) = &self.phase { Some(record) } else { None }
     }
 
     /// Whether its placeholder is as large as a whole node, and so can't grow.
-    pub fn asks_for_whole_node(&self) -> bool {
+    pub(crate) fn asks_for_whole_node(&self) -> bool {
         self.size == Reservation::WholeNode
     }
 
     /// Returns its placeholder, while that waits for a node.
-    pub fn unscheduled_placeholder(&self) -> Option<&'a Pod> {
+    pub(crate) fn unscheduled_placeholder(&self) -> Option<&'a Pod> {
         if self.placeholder_state == PlaceholderState::Unbound { self.placeholder } else { None }
     }
 
     /// Whether this Node is annotated for it. A record of rollouts doesn't prove that: anyone who may annotate the
     /// NodeClaim can put any Node into one.
-    pub fn has_reserved(&self, node: &str) -> bool {
+    pub(crate) fn has_reserved(&self, node: &str) -> bool {
         self.reserved_hosts.contains(&node)
     }
 
     /// Returns from when its `readyTimeout` counts.
-    pub fn timed_from(&self) -> Time {
+    pub(crate) fn timed_from(&self) -> Time {
         self.rollouts().map_or(self.started, |record| record.since)
     }
 
     /// Adds its intent to a command that starts no rollout.
-    pub fn with_intent(&self, command: Command) -> Next {
+    pub(crate) fn with_intent(&self, command: Command) -> Next {
         let replacement = match command.action {
             Action::Drain => self.replacement.clone(),
             Action::ForcefulFallback => None,
@@ -140,12 +140,12 @@ impl<'a> Rotation<'a> {
 
 /// Returns when the NodeClaim's attempt started. It returns `now` if the NodeClaim is not `pending` or has no valid
 /// start time, because this pass then stores a new one.
-pub fn attempt_start(now: Time, claim: &Meta) -> Time {
+pub(super) fn attempt_start(now: Time, claim: &Meta) -> Time {
     let stamped = claim.stamp(keys::STARTED_AT).time().filter(|started| *started <= now);
     stamped.filter(|_| State::of(claim) == State::Pending).unwrap_or(now)
 }
 
 /// Returns when the NodeClaim's attempt times out, unless its rollouts have begun by then.
-pub fn attempt_timeout(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
+pub(super) fn attempt_timeout(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
     later(attempt_start(context.now, &claim.metadata), context.settings().ready_timeout)
 }

@@ -21,7 +21,7 @@ use crate::{
 /// Returns why this existing node should not be the replacement: it lacks a label that a moving Pod prefers. A node
 /// that Karpenter launched for the placeholder is accepted, because Karpenter dropped the preference for lack of
 /// capacity.
-pub fn objection_of_preferences(context: &PoolContext<'_>, claim: &NodeClaim, host_name: &str) -> Result<Option<String>, Missing> {
+pub(super) fn objection_of_preferences(context: &PoolContext<'_>, claim: &NodeClaim, host_name: &str) -> Result<Option<String>, Missing> {
     if !launches::is_possible(context, claim) || context.claim_on(host_name).is_none_or(|host| launches::is_new(context, claim, host)) {
         return Ok(None);
     }
@@ -37,7 +37,7 @@ pub fn objection_of_preferences(context: &PoolContext<'_>, claim: &NodeClaim, ho
 
 /// Returns why `host` should not be the replacement: it would run Pods that should stay apart, and another node can be
 /// launched.
-pub fn objection_of_spread(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
+pub(super) fn objection_of_spread(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
     let Some(colocation) = colocation::find(context, claim, host)? else { return Ok(None) };
     Ok((launches::is_possible(context, claim) && overrides::reason_for(context, claim, colocation.kind)?.is_none())
         .then_some(colocation.detail))
@@ -45,7 +45,7 @@ pub fn objection_of_spread(context: &PoolContext<'_>, claim: &NodeClaim, host: &
 
 /// The same for a whole-node placeholder on a node that is no larger than the old one. The room that it leaves for
 /// DaemonSets can be enough for a small replica.
-pub fn objection_despite_whole_node(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
+pub(super) fn objection_despite_whole_node(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
     let cpu = |claim: &NodeClaim| Resources::from_raw(&claim.status.allocatable).unwrap_or_default().get("cpu");
     if context.claim_on(host).is_none_or(|host| cpu(host) > cpu(claim)) {
         return Ok(None);
@@ -54,7 +54,7 @@ pub fn objection_despite_whole_node(context: &PoolContext<'_>, claim: &NodeClaim
 }
 
 /// Returns the Event that a drain goes ahead although `host` will then run Pods that should stay apart.
-pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Notice>, Missing> {
+pub(super) fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Notice>, Missing> {
     let Some(colocation) = colocation::find(context, claim, host)? else { return Ok(None) };
     Ok(Some(match overrides::reason_for(context, claim, colocation.kind)? {
         Some(urgency) => overrides::override_event(context, claim, &colocation, urgency),

@@ -37,7 +37,7 @@ pub(super) fn ready<'a>(placeholder: Option<&Pod>, host: Option<&'a Node>, candi
 }
 
 /// Returns why a Node can't take over Pods from this NodePool; `None` if it can.
-pub fn unusable(host: &Node, pool: &str) -> Option<String> {
+pub(crate) fn unusable(host: &Node, pool: &str) -> Option<String> {
     Some(match host.metadata.label(keys::NODEPOOL_LABEL) {
         None => "belongs to no NodePool".into(),
         Some(other) if other != pool => format!("belongs to NodePool {other}"),
@@ -50,7 +50,7 @@ pub fn unusable(host: &Node, pool: &str) -> Option<String> {
 
 /// Returns whether a NodeClaim was created after `started_at`. Both times have whole seconds. The same second is too
 /// early, because Karpenter takes longer to react to a placeholder.
-pub fn came_after(claim: &NodeClaim, started_at: Time) -> bool {
+pub(crate) fn came_after(claim: &NodeClaim, started_at: Time) -> bool {
     claim.metadata.creation_timestamp.is_some_and(|created| created > started_at)
 }
 
@@ -60,7 +60,7 @@ pub fn came_after(claim: &NodeClaim, started_at: Time) -> bool {
 ///
 /// `pods` are those on its Node, and `namespace` is that of the placeholders. A NodeClaim without a Node is kept,
 /// because other Pods may be waiting for it.
-pub fn reapable(claim: &NodeClaim, started_at: Time, rotation: &str, pods: &[Pod], namespace: &str) -> bool {
+pub(crate) fn reapable(claim: &NodeClaim, started_at: Time, rotation: &str, pods: &[Pod], namespace: &str) -> bool {
     let is_new = claim.metadata.name != rotation && !claim.metadata.is_deleting() && came_after(claim, started_at);
     is_new && claim.node().is_some() && pods.iter().all(|pod| is_disposable(pod, rotation, namespace))
 }

@@ -9,7 +9,7 @@ use crate::{
 
 /// Adds the writes of a rollback to `next` that delete the placeholder, restore the Nodes, and delete the attempt's unused
 /// NodeClaims. One that can't be evaluated is kept.
-pub fn clean_up_and_reap(context: &PoolContext<'_>, rotation: &Rotation<'_>, next: &mut Command) -> Result<(), Missing> {
+pub(super) fn clean_up_and_reap(context: &PoolContext<'_>, rotation: &Rotation<'_>, next: &mut Command) -> Result<(), Missing> {
     let claim = rotation.claim;
     let unused = launches::unused(context, claim)?;
     let new = context.claims.iter().filter(|new_claim| launches::is_new(context, claim, new_claim) && !new_claim.metadata.is_deleting());

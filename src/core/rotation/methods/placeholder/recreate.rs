@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Which placeholder an attempt needs next. Each text says why the present one is useless.
-pub enum Recreation {
+pub(super) enum Recreation {
     /// It has none.
     Missing,
     SameSize(String),
@@ -30,7 +30,7 @@ pub enum Recreation {
 impl Recreation {
     /// Answers an objection to a host with a whole node. Returns `None`, so that the host is accepted, if there is no
     /// objection or the NodePool's limits have no room.
-    pub fn for_objection(context: &PoolContext<'_>, claim: &NodeClaim, objection: Option<String>) -> Result<Option<Self>, Missing> {
+    pub(super) fn for_objection(context: &PoolContext<'_>, claim: &NodeClaim, objection: Option<String>) -> Result<Option<Self>, Missing> {
         let Some(why) = objection else { return Ok(None) };
         Ok(whole_node_fits(context, claim)?.then_some(Self::WholeNode(why)))
     }
@@ -38,7 +38,7 @@ impl Recreation {
 
 /// Adds the writes to `next` that delete the attempt's placeholder, if it has one, and create another. They don't
 /// extend its timeout.
-pub fn recreate_placeholder(
+pub(super) fn recreate_placeholder(
     context: &PoolContext<'_>,
     rotation: &Rotation<'_>,
     recreation: Recreation,
@@ -81,6 +81,6 @@ pub fn recreate_placeholder(
 }
 
 /// Returns whether the NodePool's limits have room for a placeholder as large as this whole node.
-pub fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+pub(super) fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     Ok(matches!(size::surge_with_size(Reservation::WholeNode, context, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
 }

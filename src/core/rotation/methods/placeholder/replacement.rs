@@ -29,7 +29,7 @@ use crate::{
 const CONDITION_TAINTS: [&str; 6] = ["not-ready", "unreachable", "network-unavailable", "memory-pressure", "disk-pressure", "pid-pressure"];
 
 /// The state of a rotation's replacement node.
-pub enum Replacement {
+pub(super) enum Replacement {
     /// This Node can take over.
     Ready(String),
     /// This Node can take over once its DaemonSet Pods are Ready, and EKS no longer reports it as broken.
@@ -42,7 +42,7 @@ pub enum Replacement {
 
 /// Returns whether the replacement, which is the node that the placeholder runs on, can take over the old node's Pods,
 /// or why it can't yet.
-pub fn find_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
+pub(super) fn find_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
     // The attempt must still reach its rollback.
     read_state(context, claim).or_else(|missing| context.view.failure(missing).map(Replacement::Awaited))
 }
@@ -69,7 +69,7 @@ fn read_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacemen
 ///
 /// Permission to annotate NodePools and NodeClaims is not enough to forge that. Nodes that never became usable have the
 /// annotation too.
-pub fn has_usable_reserved_node(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
+pub(super) fn has_usable_reserved_node(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
     for name in &rotation.reserved_hosts {
         if context.view.or_default(why_unusable(context, rotation.claim, name).map(|why| why.is_none()))? {
             return Ok(true);
@@ -79,7 +79,7 @@ pub fn has_usable_reserved_node(context: &PoolContext<'_>, rotation: &Rotation<'
 }
 
 /// Returns why this Node can't take over the old node's Pods; `None` if it can.
-pub fn why_unusable(context: &PoolContext<'_>, claim: &NodeClaim, node: &str) -> Result<Option<String>, Missing> {
+pub(super) fn why_unusable(context: &PoolContext<'_>, claim: &NodeClaim, node: &str) -> Result<Option<String>, Missing> {
     if !context.claim_on(node).is_some_and(|host| host.is("Initialized") && !host.metadata.is_deleting()) {
         return Ok(Some("its NodeClaim is deleted or not initialized".into()));
     }
@@ -91,7 +91,7 @@ pub fn why_unusable(context: &PoolContext<'_>, claim: &NodeClaim, node: &str) ->
 }
 
 /// Returns a message if this Node is NotReady or under pressure, and not being deleted.
-pub fn why_unhealthy(context: &PoolContext<'_>, node: &str) -> Result<Option<String>, Missing> {
+pub(super) fn why_unhealthy(context: &PoolContext<'_>, node: &str) -> Result<Option<String>, Missing> {
     let Some(host) = context.view.node(node)? else { return Ok(None) };
     if host.metadata.is_deleting() || context.claim_on(node).is_none_or(|claim| claim.metadata.is_deleting()) {
         return Ok(None);

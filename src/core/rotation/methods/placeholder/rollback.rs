@@ -38,7 +38,7 @@ use crate::{
 
 /// The reason for a rollback.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RollbackCause<'a> {
+pub(super) enum RollbackCause<'a> {
     /// The attempt took longer than `readyTimeout`. A closed `gate` was holding its drain.
     Timeout { gate: Option<&'a Blocker> },
     /// No pass ran for this long, and an earlier attempt was already canceled at its timeout.
@@ -51,7 +51,7 @@ pub enum RollbackCause<'a> {
 
 /// Returns the command that rolls back an attempt: it reverts the rollouts, cleans up, deletes unused new nodes, sets
 /// the NodeClaim to `failed`, and counts the failure. An attempt that only waited for a hold is canceled instead.
-pub fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: RollbackCause<'_>) -> Result<Command, Missing> {
+pub(super) fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: RollbackCause<'_>) -> Result<Command, Missing> {
     let claim = rotation.claim;
     let (name, started) = (&claim.metadata.name, rotation.started);
     let unscheduled = rotation.unscheduled_placeholder();
@@ -125,7 +125,7 @@ fn store_cause(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str) ->
 }
 
 /// Whether the NodePool has the cause of this attempt's failure, so that an earlier pass has begun to roll it back.
-pub fn has_stored_cause(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> bool {
+pub(super) fn has_stored_cause(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> bool {
     let attempt = rotation.started..=context.now;
     LastFailure::of(&context.pool.metadata).is_some_and(|noted| noted.claim == rotation.claim.metadata.name && attempt.contains(&noted.at))
 }
@@ -179,7 +179,7 @@ fn awaited_workload(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Op
 }
 
 /// Whether the replacement is Ready, and all rollouts that have begun have finished.
-pub fn is_only_drain_left(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
+pub(super) fn is_only_drain_left(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
     let claim = rotation.claim;
     let Some(record) = rotation.rollouts() else { return Ok(matches!(replacement::find_state(context, claim)?, Replacement::Ready(_))) };
     Ok(record.staying(context, claim)?.is_empty()

@@ -21,7 +21,7 @@ use crate::{
 
 /// Returns the next command once rollouts have begun: wait for them, give up impossible ones, or drain when they have
 /// finished. The smaller placeholder may be missing, so an annotation identifies the replacement node.
-pub fn await_rollouts(
+pub(super) fn await_rollouts(
     context: &PoolContext<'_>,
     verdict: &Verdict,
     rotation: &Rotation<'_>,

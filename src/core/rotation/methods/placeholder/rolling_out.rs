@@ -35,14 +35,20 @@ use crate::{
 
 /// Adds the writes to `next` that record and start the rollouts of these Deployments, once the replacement `node` is
 /// Ready.
-pub fn begin(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, pods: &[OptedIn<'_>], next: Command) -> Result<Next, Missing> {
+pub(super) fn begin(
+    context: &PoolContext<'_>,
+    rotation: &Rotation<'_>,
+    node: &str,
+    pods: &[OptedIn<'_>],
+    next: Command,
+) -> Result<Next, Missing> {
     let deployments = pods.iter().map(OptedIn::name).collect();
     let record = Record { since: context.now.trunc_subsecs(0), node: node.into(), deployments, tries: 0 };
     wait(context, rotation, &record, pods, next)
 }
 
 /// Returns the write that stores the record of rollouts on the NodeClaim.
-pub fn store_record(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Planned {
+pub(super) fn store_record(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Planned {
     let record = serde_json::to_string(record).unwrap_or_default();
     let is_first = claim.metadata.annotation(keys::ROLLOUTS).is_none();
     let write = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record, is_first });
@@ -50,13 +56,13 @@ pub fn store_record(context: &PoolContext<'_>, claim: &NodeClaim, record: &Recor
 }
 
 /// Returns the write that removes that record.
-pub fn remove_record(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
+pub(super) fn remove_record(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     required_write(context, claim, Effect::Claim(claim.metadata.name.clone(), ClaimWrite::ClearRollouts))
 }
 
 /// Makes `next` wait for the recorded rollouts. It shrinks the placeholder to make room, and starts the rollouts that have
 /// not started. A Deployment that can no longer have one leaves the record, unless its owner's deploy moves the Pod.
-pub fn wait(
+pub(super) fn wait(
     context: &PoolContext<'_>,
     rotation: &Rotation<'_>,
     record: &Record,
@@ -110,7 +116,7 @@ fn roll_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, at:
 ///
 /// Without the permission for that, or if the Pods can't be read, the rollouts continue and are stored as failed, so that
 /// they hold the node. A retry would otherwise evict the Pod of one that is stuck.
-pub fn revert_rollouts(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Planned>, Missing> {
+pub(crate) fn revert_rollouts(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Planned>, Missing> {
     let Some(record) = Record::of(context, claim) else { return Ok(Vec::new()) };
     let continuing = || Ok(vec![store_as_failed(context, claim, &record.deployments)]);
     if !context.config.rollouts {
@@ -139,14 +145,18 @@ fn store_as_failed(context: &PoolContext<'_>, claim: &NodeClaim, names: &BTreeSe
 }
 
 /// The rollouts that did not finish in time: the write that records them, and the message.
-pub struct TimedOutRollouts {
+pub(super) struct TimedOutRollouts {
     pub note: Planned,
     pub why: String,
 }
 
 /// Returns the write and the message about the rollouts that have failed by their timeout; `None` if all old Pods have
 /// left the node, or stay for another reason.
-pub fn find_failure(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record) -> Result<Option<TimedOutRollouts>, Missing> {
+pub(super) fn find_failure(
+    context: &PoolContext<'_>,
+    rotation: &Rotation<'_>,
+    record: &Record,
+) -> Result<Option<TimedOutRollouts>, Missing> {
     let claim = rotation.claim;
     let pods = match record.staying(context, claim) {
         Ok(pods) if pods.is_empty() => return Ok(None),
@@ -184,7 +194,7 @@ pub fn find_failure(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: 
 
 /// Returns the command that reverts timed-out rollouts and leaves their Pods to the drain, if the node has no time for
 /// another attempt.
-pub fn evict_if_out_of_time(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
+pub(super) fn evict_if_out_of_time(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     let pods = context.view.or_default(record.staying(context, claim))?;
     if pods.is_empty() || overrides::reason_for(context, claim, BlockerKind::NoRollout)?.is_none() {
         return Ok(None);

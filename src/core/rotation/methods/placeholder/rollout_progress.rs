@@ -16,11 +16,11 @@ use crate::{
 
 /// How often a rollout is started. A pass may die before its write, but a tool that reverts the template would cause a
 /// rollout on each try.
-pub const TRIES: u8 = 2;
+pub(super) const TRIES: u8 = 2;
 
 /// The state of a recorded rollout whose old Pods are still on the node.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub enum RolloutProgress {
+pub(super) enum RolloutProgress {
     /// It is in progress, and fails at the timeout. A Deployment that opted in by annotation has no other state.
     #[default]
     Awaited,
@@ -31,7 +31,7 @@ pub enum RolloutProgress {
 }
 
 /// Returns the progress of each Deployment's rollout, in the order of `pods`. One that can't be read counts as awaited.
-pub fn progress_of_all(
+pub(super) fn progress_of_all(
     context: &PoolContext<'_>,
     rotation: &Rotation<'_>,
     record: &Record,
@@ -80,11 +80,11 @@ fn reason_not_to_restart(context: &PoolContext<'_>, rotation: &Rotation<'_>, rec
 }
 
 /// Returns the rollouts that the present attempt has given up as impossible, as stored on the NodeClaim.
-pub fn abandoned_in_this_attempt(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Option<Abandoned> {
+pub(super) fn abandoned_in_this_attempt(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Option<Abandoned> {
     Abandoned::read(rotation.claim, context.horizon()).filter(|abandoned| abandoned.at >= rotation.started)
 }
 
 /// Returns whether the Deployment's template lacks this attempt's annotation while no rollout is in progress.
-pub fn is_reverted(deployment: &Deployment, record: &Record) -> bool {
+pub(super) fn is_reverted(deployment: &Deployment, record: &Record) -> bool {
     !deployment.spec.template.was_moved_at(record.since) && !deployment.is_rolling_out()
 }

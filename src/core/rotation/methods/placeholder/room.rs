@@ -22,7 +22,7 @@ use crate::{
 
 /// Adds the writes to `next` that give the replacement in `record` its smaller placeholder, or an Event that says why it
 /// has none.
-pub fn reserve(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, next: &mut Command) -> Result<(), Missing> {
+pub(super) fn reserve(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, next: &mut Command) -> Result<(), Missing> {
     let claim = rotation.claim;
     let name = &claim.metadata.name;
     if rotation.rollouts().is_some() && !rotation.has_reserved(&record.node) {
@@ -60,7 +60,7 @@ pub fn reserve(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Reco
 }
 
 /// Returns what the Node `host` lacks for the Pods that the drain would evict, unless the smaller placeholder has kept their room.
-pub fn lack(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
+pub(super) fn lack(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
     let (view, namespace) = (context.view, &context.config.placeholder.namespace);
     let smaller = PlaceholderState::of(smaller_placeholder_of(view, &claim.metadata.name));
     if matches!(smaller, PlaceholderState::Bound { .. } | PlaceholderState::Running { .. }) {

@@ -28,7 +28,7 @@ const VALUES: usize = 20;
 
 /// Returns the capacity shortages that rotations are facing now, and earlier ones after which no node with the same
 /// labels has been launched.
-pub fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
+pub(crate) fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
     if context.max_surge() == 1 {
         return Ok(Vec::new());
     }
@@ -64,7 +64,7 @@ fn is_launch_missing(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: 
 }
 
 /// Returns the blocker of a node that needs capacity which is short, while another such node retries or backs off.
-pub fn blocker_for(context: &PoolContext<'_>, shortages: &[Shortage], claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub(crate) fn blocker_for(context: &PoolContext<'_>, shortages: &[Shortage], claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let mut own = shortages.iter().filter(|shortage| shortage.affects(claim)).peekable();
     let Some(first) = own.peek().copied() else { return Ok(None) };
     let mut retrying = other_rotations::with_waiting_placeholder(context, claim)
@@ -80,7 +80,7 @@ pub fn blocker_for(context: &PoolContext<'_>, shortages: &[Shortage], claim: &No
 }
 
 /// Returns an Event for each shortage, while a window is open.
-pub fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> {
+pub(crate) fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> {
     let by_labels =
         BTreeMap::from_iter(shortages.iter().filter(|_| context.window().is_some()).map(|shortage| (describe(shortage), shortage)));
     let event = |(what, shortage): (String, &Shortage)| {
@@ -95,7 +95,7 @@ pub fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> 
 }
 
 /// Returns the write that records the shortage in which an attempt has timed out; `None` if there was none.
-pub fn store_shortage(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Planned>, Missing> {
+pub(crate) fn store_shortage(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Planned>, Missing> {
     let labels = match unbound_placeholder(context.view, &claim.metadata.name) {
         _ if context.max_surge() == 1 => None,
         Some(placeholder) => is_launch_missing(context, claim, placeholder)?.then(|| required_labels(placeholder)),
@@ -109,7 +109,7 @@ pub fn store_shortage(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
 }
 
 /// Returns the stored capacity shortage if it caused this NodeClaim's last failure, and the NodePool has several slots.
-pub fn record_of_last_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<ShortageRecord> {
+pub(crate) fn record_of_last_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<ShortageRecord> {
     ShortageRecord::read(claim).filter(|record| claim.metadata.stamp(keys::FAILED_AT).time() == Some(record.at) && context.max_surge() > 1)
 }
 

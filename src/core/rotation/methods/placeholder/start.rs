@@ -30,7 +30,7 @@ use crate::{
 /// | has no time for a replacement, and `forcefulFallback` is on | Its drain |
 /// | can be drained | An attempt, with a placeholder |
 /// | is held, and was chosen because it is urgent or keeps getting Jobs | Only a cordon |
-pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Next, Blocker>, Missing> {
+pub(crate) fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Next, Blocker>, Missing> {
     let hold = node::veto(context, claim, Act::Drain)?;
     if hold.is_none() && !claim.awaits_jobs() && context.may_fall_back(claim) {
         return Ok(match context.view.or_default(pods::unschedulable_pod_blocker(context, claim))? {
@@ -53,7 +53,7 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
 }
 
 /// Returns `start` if a dry run of its required writes succeeds, and otherwise the blocker with the rejection.
-pub fn check_by_dry_run(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Next) -> Result<Result<Next, Blocker>, Missing> {
+pub(crate) fn check_by_dry_run(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Next) -> Result<Result<Next, Blocker>, Missing> {
     // The anchor is written first, so its rejection leaves nothing to undo.
     let needed = start.command.effects.iter().filter(|planned| !planned.instead().is_empty());
     let answer = dry_run::check_rotation(context, claim, needed.map(|planned| &planned.effect))?;

@@ -28,7 +28,12 @@ use crate::{
 };
 
 /// Returns the command for an attempt that has timed out. `gate` is what blocks its drain, if anything.
-pub fn time_out(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Command, Missing> {
+pub(super) fn time_out(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    rotation: &Rotation<'_>,
+    gate: Option<&Blocker>,
+) -> Result<Command, Missing> {
     let unblocked_rollouts = if gate.is_none() { rotation.rollouts() } else { None };
     if let Some(record) = unblocked_rollouts
         && let Some(eviction) = rolling_out::evict_if_out_of_time(context, rotation.claim, record)?

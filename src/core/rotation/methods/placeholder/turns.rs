@@ -34,7 +34,7 @@ struct Unplaced<'a> {
 
 /// Returns why this node's Pods must wait for a drain in any NodePool, so that all keep their room; `None` if they
 /// needn't.
-pub fn reason_to_wait(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<String>, Missing> {
+pub(super) fn reason_to_wait(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<String>, Missing> {
     if context.settings().settle_timeout.is_zero() || !has_time(context, rotation) {
         return Ok(None);
     }

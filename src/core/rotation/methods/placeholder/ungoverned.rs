@@ -17,7 +17,7 @@ use crate::{
 
 /// Returns the command that undoes the rotation of NodeClaim `name` without counting it, because the NodePool no longer
 /// has exactly one valid policy. A drain that has started continues, and the NodeClaim may already be gone.
-pub fn end_without_policy(context: &PoolContext<'_>, name: &str, why: &str) -> Result<Command, Missing> {
+pub(super) fn end_without_policy(context: &PoolContext<'_>, name: &str, why: &str) -> Result<Command, Missing> {
     let end = match context.claim(name) {
         Some(claim) if !claim.metadata.is_deleting() => format!("the rotation of NodeClaim {name} is rolled back"),
         Some(_) => format!("the drain of NodeClaim {name} continues, but its outcome is not counted"),

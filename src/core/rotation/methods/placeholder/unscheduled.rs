@@ -17,7 +17,7 @@ use crate::{
 
 /// How long Karpenter gets to react to a placeholder. It records an Event within seconds, whether or not it can launch
 /// a node (`pkg/controllers/provisioning/scheduling/events.go`).
-pub const SILENCE: TimeDelta = TimeDelta::minutes(2);
+pub(super) const SILENCE: TimeDelta = TimeDelta::minutes(2);
 const SCHEDULER: &str = "default-scheduler";
 /// The reason of Karpenter's Event about a launch without capacity (`pkg/controllers/nodeclaim/lifecycle/events.go`).
 const NO_CAPACITY: &str = "InsufficientCapacityError";
@@ -26,7 +26,7 @@ const NO_OFFERING: &str = "the NodePool has no available offering, or is not Rea
 
 /// Makes `next` wait for an unscheduled placeholder, and explains why. It adds a warning Event only if something is
 /// wrong, not while Karpenter is launching a node.
-pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, next: Command) -> Result<Command, Missing> {
+pub(super) fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, next: Command) -> Result<Command, Missing> {
     let pod = &placeholder.metadata.name;
     let started = attempt_start(context.now, &claim.metadata);
     let new = context.claims.iter().filter(|new_claim| ready::came_after(new_claim, started)).filter_map(|new_claim| new_claim.node());
@@ -131,7 +131,7 @@ pub(super) fn warning(context: &PoolContext<'_>, claim: &NodeClaim, placeholder:
 
 /// Returns whether the cloud has no capacity for this placeholder. In a shortage Karpenter's latest Event changes every
 /// few minutes: it nominates a NodeClaim, fails to launch it, deletes it, and then has no offering for a while.
-pub fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
+pub(super) fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
     if launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).any(|new_claim| new_claim.is("Launched")) {
         return Ok(false);
     }
@@ -147,14 +147,14 @@ pub fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder:
 }
 
 /// Returns the reason why Karpenter can't schedule this placeholder, from its latest Event.
-pub fn karpenters_error(context: &PoolContext<'_>, placeholder: &Pod) -> Result<Option<String>, Missing> {
+pub(super) fn karpenters_error(context: &PoolContext<'_>, placeholder: &Pod) -> Result<Option<String>, Missing> {
     let mut events = context.view.events_about(&placeholder.metadata.name)?.iter();
     let error = events.find(|(reporter, event)| *reporter != SCHEDULER && event.reason == FAILED_SCHEDULING);
     Ok(error.map(|(_, event)| message_for_pool(context.name(), event)))
 }
 
 /// Returns whether a nomination Event names this NodeClaim or its Node.
-pub fn nominates_claim(event: &PodEvent, new_claim: &NodeClaim) -> bool {
+pub(super) fn nominates_claim(event: &PodEvent, new_claim: &NodeClaim) -> bool {
     let names_it = |word: &str| match word.split_once('/') {
         Some(("nodeclaim", name)) => name == new_claim.metadata.name,
         Some(("node", name)) => new_claim.node() == Some(name),

@@ -80,7 +80,7 @@ fn forced_end(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
 }
 
 /// Returns when such a rotation frees its slot.
-pub fn release_of_held(context: &PoolContext<'_>, claim: &str) -> Option<Time> {
+pub(super) fn release_of_held(context: &PoolContext<'_>, claim: &str) -> Option<Time> {
     let claim = context.claim(claim)?;
     let end = forced_end(context, claim)?;
     Some(first_backlog(context).into_iter().chain(release_at_last_chance(context, claim)).fold(end, Time::min))
@@ -100,7 +100,7 @@ fn may_have_overridden_a_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> b
 
 /// Returns when a stuck drain first frees its slot: its grace period ends, other nodes would otherwise expire, or it is
 /// blocked at its last chance. Returns `None` if none of these will happen.
-pub fn first_release(context: &PoolContext<'_>) -> Option<Time> {
+pub(super) fn first_release(context: &PoolContext<'_>) -> Option<Time> {
     let forced = drain::in_slots(context).filter_map(NodeClaim::forced_at);
     let blocked = drain::in_slots(context).filter(|claim| drain::is_held(context, claim) == Ok(true));
     let released = blocked.filter_map(|claim| release_at_last_chance(context, claim));

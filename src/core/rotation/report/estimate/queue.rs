@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// A node that gets a rotation if a window has time for it.
-pub struct Queued {
+pub(super) struct Queued {
     /// Its index in the forecast's nodes.
     pub index: usize,
     /// The earliest time at which its rotation can start.
@@ -42,7 +42,7 @@ enum Rank {
 }
 
 impl Queued {
-    pub fn new(
+    pub(super) fn new(
         context: &PoolContext<'_>,
         assessment: &Assessment,
         (index, node): (usize, &NodeEstimate),
@@ -78,7 +78,7 @@ fn rank_at_last_chance(context: &PoolContext<'_>, node: &NodeEstimate) -> Option
 
 /// Gives each start to the most urgent node that is due by then, and returns the start times by node index. The blocked
 /// drain of a requested node keeps its slot before its last chance.
-pub fn assign_starts(
+pub(super) fn assign_starts(
     context: &PoolContext<'_>,
     settings: &Settings,
     derivation: &Derivation,

@@ -44,7 +44,7 @@ enum DeadlineOutcome {
 
 /// Counts the recorded NodeClaims that have expired, records the next deadlines, and returns an Event for each
 /// expiration. `last_look` is the time of the previous pass, or `None` after missed passes.
-pub fn count_expirations(context: &PoolContext<'_>, history: &mut History, last_look: Option<Time>) -> Vec<Notice> {
+pub(super) fn count_expirations(context: &PoolContext<'_>, history: &mut History, last_look: Option<Time>) -> Vec<Notice> {
     let mut events = Vec::new();
     let mut open = BTreeMap::new();
     for (name, deadline) in std::mem::take(&mut history.deadlines) {

@@ -15,7 +15,7 @@ use crate::{
 
 /// Records the drains that `intents` begin and those that Karpenter performs for a rotation. Removes the entries of
 /// drains that never happened, and those that are older than the oldest window.
-pub fn record_drains(context: &PoolContext<'_>, history: &mut History, intents: &[&Intent]) {
+pub(super) fn record_drains(context: &PoolContext<'_>, history: &mut History, intents: &[&Intent]) {
     let is_called_off = |entry: &NodeEntry| {
         !context.is_in_flight(&entry.claim) && context.claim(&entry.claim).is_some_and(|claim| !claim.metadata.is_deleting())
     };
@@ -32,7 +32,7 @@ pub fn record_drains(context: &PoolContext<'_>, history: &mut History, intents: 
 }
 
 /// Records that Karpenter has expired a NodeClaim.
-pub fn record_expiration(context: &PoolContext<'_>, history: &mut History, claim: &str, deadline: Time) {
+pub(super) fn record_expiration(context: &PoolContext<'_>, history: &mut History, claim: &str, deadline: Time) {
     let entry = history.node_entry(claim, deadline);
     let node = context.claim(claim).and_then(NodeClaim::node).map(str::to_owned).or(entry.node.take());
     let outcome = Some(NodeOutcome::Expired);

@@ -20,7 +20,7 @@ const RECHECKED: usize = 3;
 
 /// Returns the write that updates the NodePool's annotation with the rejected dry runs; `None` if it is unchanged. What
 /// is needed to check stored ones again is added to `deferred`.
-pub fn update(context: &PoolContext<'_>, planning: &Planning, deferred: &mut Missing) -> Option<Planned> {
+pub(super) fn update(context: &PoolContext<'_>, planning: &Planning, deferred: &mut Missing) -> Option<Planned> {
     let mut rejections = Rejections::read(&context.pool.metadata);
     let is_starting = |name: &str| planning.start.as_ref().is_some_and(|start| start.candidate.claim == name);
     let is_waiting = |name: &str| context.is_due(name) && !context.view.has_drain_begun(name) && !context.is_in_flight(name);

@@ -40,7 +40,7 @@ const REJECTIONS: usize = 5;
 
 /// The result of the search for rotations to start in one NodePool.
 #[derive(Default)]
-pub struct Planning {
+pub(crate) struct Planning {
     pub start: Option<Start>,
     /// What the start does.
     pub intent: Intent,
@@ -62,28 +62,28 @@ pub struct Planning {
 
 impl Planning {
     /// Returns the result of a search that can't start anything before these facts are read.
-    pub fn unfinished(unread: Missing) -> Self {
+    pub(crate) fn unfinished(unread: Missing) -> Self {
         Self { unread, ..Self::default() }
     }
 
     /// Whether a candidate that the search has not checked might have started.
-    pub fn is_incomplete(&self) -> bool {
+    pub(crate) fn is_incomplete(&self) -> bool {
         self.is_narrowed || !self.unread.0.is_empty()
     }
 
     /// Whether nothing starts because of a limit of the pass, as opposed to a failed request.
-    pub fn is_postponed(&self, context: &PoolContext<'_>) -> bool {
+    pub(crate) fn is_postponed(&self, context: &PoolContext<'_>) -> bool {
         self.start.is_none() && self.is_incomplete() && context.view.unread(self.unread.clone()).is_err()
     }
 
     /// Returns the cause of the first skip that makes the pass fail.
-    pub fn error(&self) -> Option<String> {
+    pub(crate) fn error(&self) -> Option<String> {
         self.skipped.iter().find(|blocker| blocker.fails_pass()).map(|blocker| blocker.detail.clone())
     }
 
     /// Returns an empty result, for when rotations by placeholder leave no room for a start. No mark is added while a
     /// placeholder launches a node, because Karpenter would count on the same node.
-    pub fn without_start(context: &PoolContext<'_>) -> Self {
+    pub(crate) fn without_start(context: &PoolContext<'_>) -> Self {
         let wait = match context.settings().by {
             ReplacementMethod::Placeholder => Wait::NOTHING,
             ReplacementMethod::Karpenter => Wait::until(None),
@@ -92,13 +92,13 @@ impl Planning {
     }
 
     /// Adds the blockers of candidates that the search did not reach to the skipped ones, for `plan` and `status`.
-    pub fn add_preview(&mut self, skipped: Vec<Blocker>) {
+    pub(crate) fn add_preview(&mut self, skipped: Vec<Blocker>) {
         self.skipped.extend(skipped);
         self.forget_started();
     }
 
     /// Adds the search's Events and `more` to `events`, so that each reason and subject appears once in a step.
-    pub fn add_events(&self, events: &mut Vec<Notice>, more: Vec<Notice>) {
+    pub(crate) fn add_events(&self, events: &mut Vec<Notice>, more: Vec<Notice>) {
         let of_start = self.start.iter().flat_map(|start| &start.command.events);
         let skipped = self.skipped.iter().filter_map(Blocker::event);
         for event in self.command.events.iter().cloned().chain(skipped).chain(more) {
@@ -118,7 +118,7 @@ impl Planning {
 
 /// Searches the candidates for one to replace by placeholder, or several to mark as drifted for Karpenter. `marks` is
 /// the NodePool's record of marks after this pass's bookkeeping.
-pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>) -> Result<Planning, Missing> {
+pub(super) fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>) -> Result<Planning, Missing> {
     if let Some(closed) = result_if_gated(context, state)? {
         return Ok(closed);
     }

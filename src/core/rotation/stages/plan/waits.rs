@@ -18,7 +18,7 @@ use crate::{
 
 /// Who wants the slots of a NodePool's waits for Jobs.
 #[derive(Default)]
-pub struct Waits {
+pub(crate) struct Waits {
     /// The search among the nodes whose Jobs have finished. Other nodes ignore one while it waits, so it must pass the
     /// checks of any start.
     pub finished: Planning,
@@ -28,11 +28,11 @@ pub struct Waits {
 
 impl Waits {
     /// Returns the result of a search that lacks these facts: each wait keeps its slot.
-    pub fn unfinished(unread: Missing) -> Self {
+    pub(crate) fn unfinished(unread: Missing) -> Self {
         Self { finished: Planning::unfinished(unread), rival: None }
     }
 
-    pub fn queue(&self) -> Queue<'_> {
+    pub(crate) fn queue(&self) -> Queue<'_> {
         let Planning { start, skipped, command, .. } = &self.finished;
         let delay = match skipped.first() {
             _ if start.is_some() => None,
@@ -46,7 +46,7 @@ impl Waits {
 }
 
 /// Searches for a wait that can end, and otherwise for a rival. `context_of` builds the context of a NodePool from its name.
-pub fn search<'a>(context: &PoolContext<'a>, context_of: impl Fn(&str) -> PoolContext<'a>) -> Result<Waits, Missing> {
+pub(crate) fn search<'a>(context: &PoolContext<'a>, context_of: impl Fn(&str) -> PoolContext<'a>) -> Result<Waits, Missing> {
     let waiting = Vec::from_iter(context.anchored().filter(|claim| claim.awaits_jobs()));
     if waiting.is_empty() {
         return Ok(Waits::default());

@@ -6,7 +6,7 @@ use crate::api::quantity::{Quantity, Resources};
 
 /// The placeholder's request, and its differences from the Pods' requests.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SurgeRequest {
+pub(crate) struct SurgeRequest {
     pub request: Resources,
     /// Resources that were lowered to Karpenter's estimate: the Event `SurgeClamped`.
     pub clamped: Vec<Limited>,
@@ -20,7 +20,7 @@ pub struct SurgeRequest {
 /// A cap that the difference between Karpenter's estimate and the kubelet's value doesn't explain. The replacement may
 /// be too small for the Pods.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BeyondBand {
+pub(crate) struct BeyondBand {
     pub limited: Limited,
     /// The Node's allocatable minus that of its NodeClaim; may be negative.
     pub band: Quantity,
@@ -35,7 +35,7 @@ const WINDOWS_ADDRESSES: &str = "vpc.amazonaws.com/PrivateIPv4Address";
 
 /// A resource of which the Pods request more than Karpenter expects to be free.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limited {
+pub(crate) struct Limited {
     pub resource: String,
     pub wanted: Quantity,
     /// What Karpenter expects to be free on such a node after its DaemonSets; may be negative.
@@ -44,7 +44,7 @@ pub struct Limited {
 
 impl Limited {
     /// Returns by how much the Pods' requests exceed the limit.
-    pub fn shortfall(&self) -> Quantity {
+    pub(crate) fn shortfall(&self) -> Quantity {
         self.wanted.saturating_sub(self.limit)
     }
 }
@@ -52,7 +52,7 @@ impl Limited {
 impl SurgeRequest {
     /// Fills `beyond_band` with the resources that were lowered by more than the Node's allocatable exceeds its
     /// NodeClaim's. Resources that the Node doesn't report are left out.
-    pub fn check_band(mut self, node: &Resources, allocatable: &Resources) -> Self {
+    pub(crate) fn check_band(mut self, node: &Resources, allocatable: &Resources) -> Self {
         let evaluated = self.clamped.iter().filter_map(|limited| {
             let band = node.0.get(&limited.resource)?.saturating_sub(allocatable.get(&limited.resource));
             (limited.shortfall() > band).then(|| BeyondBand { limited: limited.clone(), band })
@@ -68,7 +68,7 @@ impl SurgeRequest {
 
     /// Raises CPU and memory to nearly all that the DaemonSets leave, so that the placeholder fits on no partly used node.
     /// A resource of which they leave nothing keeps the Pods' request. One Windows address is then enough.
-    pub fn reserve_whole_node(mut self, allocatable: &Resources, daemonsets: &Resources) -> Self {
+    pub(crate) fn reserve_whole_node(mut self, allocatable: &Resources, daemonsets: &Resources) -> Self {
         let limits = allocatable.saturating_sub(daemonsets);
         for resource in WHOLE {
             if let Some(limit) = limits.0.get(resource).filter(|limit| limit.is_positive()) {
@@ -96,7 +96,7 @@ fn margin(resource: &str, allocatable: Quantity, of_pods: Quantity) -> Quantity 
 
 /// Caps each resource at `allocatable - daemonsets`. A limit of 0 or less caps nothing, because the placeholder would
 /// be empty. Neither does a resource that `allocatable` lacks.
-pub fn clamp(wanted: Resources, allocatable: &Resources, daemonsets: &Resources) -> SurgeRequest {
+pub(super) fn clamp(wanted: Resources, allocatable: &Resources, daemonsets: &Resources) -> SurgeRequest {
     let mut clamp = SurgeRequest::default();
     let limits = allocatable.saturating_sub(daemonsets);
     for (resource, quantity) in wanted.0 {

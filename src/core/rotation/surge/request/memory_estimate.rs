@@ -20,7 +20,7 @@ const ARM_RESERVE: i64 = 64;
 
 /// Returns the NodeClaim's allocatable, `at_launch`, with its memory lowered to the least that the next such node may
 /// offer. `reported` is the allocatable of its Node, and `claims` are those of the NodePool.
-pub fn allocatable(claim: &NodeClaim, at_launch: Resources, reported: &Resources, claims: &[&NodeClaim]) -> Resources {
+pub(super) fn allocatable(claim: &NodeClaim, at_launch: Resources, reported: &Resources, claims: &[&NodeClaim]) -> Resources {
     let mut allocatable = at_launch;
     if let Some(memory) = allocatable.0.get_mut(MEMORY) {
         let others = [reported_memory(claim, reported), newest_claim_memory(claim, claims), provider_estimate(claim, *memory)];

@@ -24,7 +24,7 @@ pub mod step;
 pub mod surge;
 mod taints;
 
-pub use recovery::advice::without_advice;
+pub use recovery::advice::{advise_freeze, without_advice};
 
 #[cfg(test)]
 mod tests;

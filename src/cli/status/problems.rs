@@ -11,10 +11,10 @@ use noderotation_core::{
     },
     policy::resolve::governing,
     rotation::{
+        advise_freeze,
         blocker_table::BlockerKind,
         report::{
             estimate::{Fate, NodeEstimate, Obstacle},
-            next_start::advise_freeze,
             problems,
             problems::{Kind, Problem},
         },

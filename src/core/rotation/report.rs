@@ -9,7 +9,7 @@ pub(crate) mod force;
 pub mod history;
 pub mod incident;
 pub(super) mod missed_windows;
-pub mod next_start;
+pub(super) mod next_start;
 pub(super) mod one_off_window;
 pub(super) mod pace;
 pub(super) mod preview;

@@ -96,7 +96,7 @@ impl Shortage {
 
 /// The recovery of the workloads that the drains of this NodePool have moved.
 #[derive(Default)]
-pub struct Recovery {
+pub(crate) struct Recovery {
     /// The updated record of moved workloads.
     pub moved: Moved,
     /// The workloads that have not recovered. One is listed once for each drain that it has not recovered from.
@@ -118,7 +118,7 @@ pub struct Recovery {
 
 /// A workload that has not recovered after a drain.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Absence {
+pub(crate) struct Absence {
     pub workload: Workload,
     pub claim: String,
     /// When that rotation began.
@@ -144,7 +144,7 @@ pub struct Absence {
 
 /// How worrying it is that a workload has not recovered yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Stage {
+pub(crate) enum Stage {
     /// Its Pods are starting, as after every drain. This holds no node; otherwise a workload on all nodes would limit a
     /// large NodePool to one at a time.
     Starting,
@@ -156,7 +156,7 @@ pub enum Stage {
 
 impl Absence {
     /// Describes a workload of this entry, without the nodes of its Pods.
-    pub fn new(workload: &Workload, Watch { claim, since, .. }: &Watch, stage: Stage, why: &str) -> Self {
+    pub(crate) fn new(workload: &Workload, Watch { claim, since, .. }: &Watch, stage: Stage, why: &str) -> Self {
         let drain = if claim.is_empty() { "a drain".into() } else { format!("the drain of NodeClaim {claim}") };
         Self {
             workload: workload.clone(),
@@ -175,21 +175,21 @@ impl Absence {
         }
     }
 
-    pub fn is_overdue(&self) -> bool {
+    pub(crate) fn is_overdue(&self) -> bool {
         self.stage == Stage::Overdue
     }
 }
 
 impl Recovery {
     /// Returns each broken workload, once.
-    pub fn overdue(&self) -> impl Iterator<Item = &Absence> {
+    pub(crate) fn overdue(&self) -> impl Iterator<Item = &Absence> {
         let mut seen = BTreeSet::new();
         self.absent.iter().filter(move |absence| absence.is_overdue() && seen.insert(&absence.workload))
     }
 
     /// Returns whether a node runs unready Pods of overdue workloads, and no Ready Pod of any unrecovered workload.
     /// Replacing it can't harm them, and may fix them.
-    pub fn is_broken(&self, node: &str) -> bool {
+    pub(crate) fn is_broken(&self, node: &str) -> bool {
         let has_unready = self.absent.iter().any(|absence| absence.is_overdue() && absence.unready_nodes.contains(node));
         has_unready && !self.absent.iter().any(|absence| absence.ready_nodes.contains(node))
     }

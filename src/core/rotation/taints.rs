@@ -29,7 +29,7 @@ const FREE_NODES: usize = 2;
 
 /// The planned changes to the taints of a NodePool's due nodes.
 #[derive(Default)]
-pub struct Taints<'a> {
+pub(crate) struct Taints<'a> {
     /// The Nodes that need the taint while Pods may move, and lack it.
     missing: Vec<&'a str>,
     /// The Nodes that have the taint, and don't need it even then.
@@ -42,13 +42,13 @@ pub struct Taints<'a> {
 
 impl Taints<'_> {
     /// Returns the writes for a pass in which Pods may move.
-    pub fn while_moving(&self, context: &PoolContext<'_>) -> Vec<Planned> {
+    pub(crate) fn while_moving(&self, context: &PoolContext<'_>) -> Vec<Planned> {
         let added = self.missing.iter().map(|node| write(context, node, true));
         added.chain(self.stale.iter().map(|node| write(context, node, false))).take(TAINTS_IN_A_PASS).collect()
     }
 
     /// Returns the writes for any other pass, which remove all taints.
-    pub fn at_rest(&self, context: &PoolContext<'_>) -> Vec<Planned> {
+    pub(crate) fn at_rest(&self, context: &PoolContext<'_>) -> Vec<Planned> {
         self.tainted.iter().map(|node| write(context, node, false)).take(TAINTS_IN_A_PASS).collect()
     }
 }
@@ -58,7 +58,7 @@ fn write(context: &PoolContext<'_>, node: &str, is_due: bool) -> Planned {
 }
 
 /// Finds the due nodes of the open window that lack the taint, and the taints which are no longer needed.
-pub fn plan<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Result<Taints<'a>, Missing> {
+pub(crate) fn plan<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Result<Taints<'a>, Missing> {
     let may_need_some = may_need_some(context);
     if !may_need_some && !may_have_some(context) {
         return Ok(Taints::default());

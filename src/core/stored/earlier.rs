@@ -1,4 +1,4 @@
-//! Reads the older forms of the record of moved workloads, so that no rule needs to know them.
+//! Reads the record of moved workloads, and converts its older forms, so that no rule needs to know them.
 //!
 //! Other migrations stay with their rules, because they are writes or concern single objects:
 //!
@@ -12,6 +12,7 @@ use serde::Deserialize;
 
 use super::{
     canary::{Cause, Event, Halt, NewNodes},
+    encoded::Encoded,
     moved::Moved,
     watch::{Health, Watch},
 };
@@ -21,7 +22,7 @@ use crate::api::{keys, meta::Meta, safe_text::one_line, time::Time};
 const KEYS: [&str; 3] = [r#""trial""#, r#""overdue""#, r#""inDoubt""#];
 
 /// When a converted record must be stored.
-pub(super) enum WriteBack {
+enum WriteBack {
     Now,
     WithNextChange,
 }
@@ -72,8 +73,33 @@ struct Trial {
     failure: Option<String>,
 }
 
+impl Moved {
+    /// Parses the record of moved workloads from a NodePool's annotation. Returns an empty record if there is none, and
+    /// `None` if it is invalid.
+    pub fn of(pool: &Meta) -> Option<Self> {
+        Self::parse(pool).map(|(moved, _)| moved)
+    }
+
+    /// The same, with the text of the annotation.
+    pub fn read(pool: &Meta) -> Encoded<Self> {
+        let text = pool.annotation(keys::MOVED);
+        match Self::parse(pool) {
+            Some((moved, WriteBack::Now)) => Encoded::outdated(text, moved),
+            parsed => Encoded::found(text, parsed.map(|(moved, _)| moved)),
+        }
+    }
+
+    fn parse(pool: &Meta) -> Option<(Self, WriteBack)> {
+        let Some(text) = pool.annotation(keys::MOVED) else { return Some((Self::default(), WriteBack::WithNextChange)) };
+        let (moved, write_back) = upgrade(serde_json::from_str(text).ok()?, text, pool)?;
+        // Messages quote these strings, and anyone who can annotate the NodePool can set them.
+        let mut quoted = moved.drains.keys().chain(moved.watches.iter().map(|watch| &watch.claim));
+        quoted.all(|text| one_line(text) == *text).then_some((moved, write_back))
+    }
+}
+
 /// Adds the older fields of `text` to the record that was parsed from it. Returns `None` if they are invalid.
-pub(super) fn upgrade(mut moved: Moved, text: &str, pool: &Meta) -> Option<(Moved, WriteBack)> {
+fn upgrade(mut moved: Moved, text: &str, pool: &Meta) -> Option<(Moved, WriteBack)> {
     if !KEYS.iter().any(|key| text.contains(key)) {
         return Some((moved, WriteBack::WithNextChange));
     }

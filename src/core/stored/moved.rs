@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::earlier::{self, WriteBack};
 use crate::{
-    api::{keys, meta::Meta, safe_text::one_line, time::Time},
+    api::time::Time,
     pods::workload::Workload,
     stored::{
         canary::Canary,
@@ -83,29 +82,6 @@ pub struct Drained {
 }
 
 impl Moved {
-    /// Parses the record of moved workloads from a NodePool's annotation. Returns an empty record if there is none, and
-    /// `None` if it is invalid.
-    pub fn of(pool: &Meta) -> Option<Self> {
-        Self::parse(pool).map(|(moved, _)| moved)
-    }
-
-    /// The same, with the text of the annotation.
-    pub fn read(pool: &Meta) -> Encoded<Self> {
-        let text = pool.annotation(keys::MOVED);
-        match Self::parse(pool) {
-            Some((moved, WriteBack::Now)) => Encoded::outdated(text, moved),
-            parsed => Encoded::found(text, parsed.map(|(moved, _)| moved)),
-        }
-    }
-
-    fn parse(pool: &Meta) -> Option<(Self, WriteBack)> {
-        let Some(text) = pool.annotation(keys::MOVED) else { return Some((Self::default(), WriteBack::WithNextChange)) };
-        let (moved, write_back) = earlier::upgrade(serde_json::from_str(text).ok()?, text, pool)?;
-        // Messages quote these strings, and anyone who can annotate the NodePool can set them.
-        let mut quoted = moved.drains.keys().chain(moved.watches.iter().map(|watch| &watch.claim));
-        quoted.all(|text| one_line(text) == *text).then_some((moved, write_back))
-    }
-
     /// Returns how many bytes are left for more workloads, under the annotation's size limit.
     pub fn room(&self) -> usize {
         BYTES.saturating_sub(self.bytes())

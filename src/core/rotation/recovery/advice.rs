@@ -22,6 +22,11 @@ const ON_NODE: &str = " not Ready on Node ";
 /// The reasons of a container that waits for its image (`pkg/kubelet/images/types.go` in Kubernetes).
 const PULL_ERRORS: [&str; 4] = ["ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "InvalidImageName"];
 
+/// Returns the sentence, without its period, on how to stop `what` in a NodePool.
+pub fn advise_freeze(what: &str, pool: &str) -> String {
+    format!("To stop {what}: `noderotation freeze {pool}`")
+}
+
 /// Returns the message of a wait or a failure without the sentences that ask for an action.
 pub fn without_advice(message: &str) -> String {
     let facts = message.split(". ").filter(|sentence| !ADVICE.iter().any(|start| sentence.starts_with(start)));

@@ -1,13 +1,12 @@
 //! Finds the rollouts whose new Pods fail, for `status`. Their old Pods still serve, so nothing is down, but they may be
 //! the only sign of a bad AMI.
 
-use super::next_start::advise_freeze;
 use crate::{
     api::{karpenter::NodeClaim, meta::Stamp},
     rotation::{
         blockers::node::BATCH_SIZE,
         context::PoolContext,
-        recovery::advice,
+        recovery::{advice, advice::advise_freeze},
         rollouts::{self, best_effort},
     },
     stored::{

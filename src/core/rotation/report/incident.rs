@@ -19,7 +19,7 @@ use crate::{
     },
     rotation::{
         context::PoolContext,
-        recovery::{advice, canary, progress, repair},
+        recovery::{advice, advice::advise_freeze, canary, progress, repair},
         state::{Absence, Recovery, Stage},
         step::Assessment,
     },
@@ -114,7 +114,7 @@ fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment,
         Some(next) if halt.is_some() || !at_risk.is_empty() => format!("{} {next}", repair()),
         Some(next) => next.clone(),
         None if worst.is_overdue() || halt.is_some() || context.freeze() != Stamp::Absent => repair(),
-        None => next_start::advise_freeze("further rotations", context.name()) + ".",
+        None => advise_freeze("further rotations", context.name()) + ".",
     };
     let state = if halt.is_some() { " is halted" } else { "" };
     Some(Incident {

@@ -7,7 +7,7 @@ use crate::{
     rotation::{
         context::{LookAhead, PoolContext},
         notice::Notice,
-        recovery::canary,
+        recovery::{advice::advise_freeze, canary},
         state::Recovery,
         step::{Assessment, InFlight},
     },
@@ -24,11 +24,6 @@ pub(super) fn describe(context: &PoolContext<'_>, recovery: &Recovery, assessmen
         return Some("A rotation in flight continues".into());
     }
     describe_first_start(context, assessment, forecast)
-}
-
-/// Returns the sentence, without its period, on how to stop `what` in a NodePool.
-pub fn advise_freeze(what: &str, pool: &str) -> String {
-    format!("To stop {what}: `noderotation freeze {pool}`")
 }
 
 pub(super) fn how_to_stop(context: &PoolContext<'_>) -> String {
@@ -65,7 +60,7 @@ fn describe_first_start(context: &PoolContext<'_>, assessment: &Assessment, fore
 
 /// Appends those sentences to the Event of each broken workload that isn't recovering. A pass has not read the Pods of
 /// the waiting nodes. Commands have, so they append their own.
-pub fn add_to_events(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment, events: &mut [Notice]) {
+pub(crate) fn add_to_events(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment, events: &mut [Notice]) {
     let failing = recovery.overdue().filter(|absence| absence.recovers_at.is_none());
     let failing = Vec::from_iter(failing.map(|absence| absence.workload.to_string()));
     if failing.is_empty() || context.config.look_ahead != LookAhead::Nowhere {

@@ -49,7 +49,7 @@ pub(crate) struct Plan {
 }
 
 /// Plans the step of one NodePool. The error has what its rotations in flight and its safeguards still need.
-pub(crate) fn plan(mut context: PoolContext<'_>, state: PoolState, waits: Waits) -> Result<Plan, Missing> {
+pub(crate) fn plan(mut context: PoolContext<'_>, mut state: PoolState, waits: Waits) -> Result<Plan, Missing> {
     let running = placeholder::next_commands(&context, &state, waits.queue());
     let taints = taints::plan(&context, &state);
     let followed = karpenter::follow(&context, &state, taints.as_ref().is_ok_and(|taints| taints.is_any_left));
@@ -112,12 +112,7 @@ pub(crate) fn plan(mut context: PoolContext<'_>, state: PoolState, waits: Waits)
     let history = history::next_entry(&context, &state, &planning.skipped, &intents, events.iter().chain(of_start))?;
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
     let assessment = assessment::build(&context, &state, &running, flights, budget.state);
-    // Only the estimate for a broken workload reads the census again.
-    let census = if state.recovery.overdue().next().is_some() { context.census.clone() } else { context.census.take() };
-    let mut assessment = assessment::with_census(assessment, census.unwrap_or_default(), &planning.skipped);
-    assessment.gates.extend(planning.gate);
-    assessment.findings = state.findings;
-    assessment.findings.extend(planning.finding);
+    let assessment = complete(assessment, &mut context, &mut state, &mut planning);
     next_start::add_to_events(&context, &state.recovery, &assessment, &mut events);
     let step = Step {
         history,
@@ -282,6 +277,17 @@ fn wait_for_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planni
     let has_work = !context.candidates().is_empty() && state.blockers.gates().next().is_none();
     let is_free = has_work && surge::free_slots(context, state) > 0;
     state.wait().and(Wait::until(if is_free { Some(context.horizon()) } else { surge::next_cooldown_end(context) }))
+}
+
+/// Moves the census, the findings and the result of the search into the assessment.
+fn complete(assessment: Assessment, context: &mut PoolContext<'_>, state: &mut PoolState, planning: &mut Planning) -> Assessment {
+    // Only the estimate for a broken workload reads the census again.
+    let census = if state.recovery.overdue().next().is_some() { context.census.clone() } else { context.census.take() };
+    let mut assessment = assessment::with_census(assessment, census.unwrap_or_default(), &planning.skipped);
+    assessment.gates.extend(planning.gate.take());
+    assessment.findings = std::mem::take(&mut state.findings);
+    assessment.findings.extend(planning.finding.take());
+    assessment
 }
 
 /// Merges the commands of a NodePool's rotations into one summary, without writes. Its action is that of the first

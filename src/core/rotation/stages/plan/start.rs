@@ -167,14 +167,14 @@ fn result_if_gated(context: &PoolContext<'_>, state: &PoolState) -> Result<Optio
     }
     if let Some(first) = state.blockers.gates().next() {
         let details: Vec<&str> = state.blockers.gates().map(|gate| gate.detail.as_str()).collect();
-        return closed(Command::gated(&Blocker::new(first.kind, details.join("; ")).into()), None);
+        return closed(Command::gated(&Blocker::new(first.kind, details.join("; "))), None);
     }
     if context.candidates().is_empty() {
         return Ok(None);
     }
     // Anyone may create unscheduled Pods, so a list that can't be read blocks nothing.
     match context.view.or_default(volumes::stranded_pod_gate(context))? {
-        Some(gate) => closed(Command { events: Vec::from_iter(gate.event()), ..Command::gated(&gate.clone().into()) }, Some(gate)),
+        Some(gate) => closed(Command { events: Vec::from_iter(gate.event()), ..Command::gated(&gate.clone()) }, Some(gate)),
         None => Ok(None),
     }
 }

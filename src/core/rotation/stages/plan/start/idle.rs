@@ -55,7 +55,7 @@ pub(super) fn explain_idle(
 fn command_for_blocker(blocker: &Blocker) -> Option<Command> {
     match blocker.kind.row().shown {
         Shown::Error => Some(Command::new(Action::Undecided, &blocker.detail)),
-        Shown::Gate => Some(Command::gated(&blocker.clone().into())),
+        Shown::Gate => Some(Command::gated(&blocker.clone())),
         Shown::Unread | Shown::Held => Some(Command::new(Action::Idle, &blocker.event.as_ref()?.message)),
         Shown::Karpenter => Some(Command::new(Action::AwaitKarpenter, &blocker.detail)),
         Shown::Quiet => None,

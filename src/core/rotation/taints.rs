@@ -7,7 +7,7 @@ use std::{
 };
 
 use crate::{
-    api::{keys, meta::Meta, quantity::Resources, state::Due},
+    api::{keys, meta::Meta, quantity::Resources},
     candidates::Candidate,
     effect::{Effect, NodeWrite, is_tainted},
     headroom::{Spare, headroom},
@@ -89,21 +89,16 @@ pub(crate) fn plan<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Resul
 
 /// Returns those of the `avoided` Nodes that get no taint after all, so that [`FREE_NODES`] are left for the Pods of a
 /// deploy. They are the ones that are replaced last. A Node that is starting or being replaced is never free.
-fn spared<'a>(context: &'a PoolContext<'_>, avoided: &BTreeSet<&str>) -> Vec<&'a str> {
+fn spared<'a>(context: &PoolContext<'a>, avoided: &BTreeSet<&str>) -> Vec<&'a str> {
     let initialized = context.claims.iter().filter(|claim| claim.is("Initialized")).filter_map(|claim| claim.node());
     let staying = initialized.filter(|node| matches!(context.records.nodes.get(node), Some(None)));
     let (mut due, free): (Vec<_>, Vec<_>) = staying.partition(|node| avoided.contains(node));
     if free.len() >= FREE_NODES {
         return Vec::new();
     }
-    // With `driftInWindows`, Karpenter orders the drifted nodes. It begins with the one that has been drifted for longest.
-    let turn = |(index, candidate): (usize, &'a Candidate)| {
-        let is_left_to_karpenter = candidate.due == Due::Drift && context.settings().drift_in_windows;
-        let claim = context.claim(&candidate.claim).filter(|_| is_left_to_karpenter);
-        (candidate.node.as_str(), (claim.map(|claim| (claim.drifted_at(), &claim.metadata.name)), index))
-    };
-    let turns = BTreeMap::from_iter(context.candidates().iter().enumerate().map(turn));
-    due.sort_by_key(|node| (turns.contains_key(node), Reverse(turns.get(node))));
+    // Karpenter has its own order for drift. Following it lets more Pods gather on the spared nodes, and hold them.
+    let turns = BTreeMap::from_iter(context.candidates().iter().enumerate().map(|(turn, candidate)| (candidate.node.as_str(), turn)));
+    due.sort_by_key(|node| Reverse(turns.get(node).copied().unwrap_or(usize::MAX)));
     due.truncate(FREE_NODES - free.len());
     due
 }

@@ -29,15 +29,6 @@ fn the_nodes_that_are_replaced_last_are_spared_until_two_are_free() {
 }
 
 #[test]
-fn of_drifted_nodes_those_that_karpenter_takes_last_are_spared() {
-    let in_windows = marks::by_karpenter().setting("driftInWindows", json!(true));
-    let since = [("w", 1), ("x", 4), ("y", 3), ("z", 2)];
-    let drifted =
-        since.into_iter().fold(in_windows, |fleet, (name, ago)| fleet.host(name, |claim| claim.age(days(1)).drifted_since(hours(ago))));
-    assert_eq!(taints(&drifted), "+node-x +node-y");
-}
-
-#[test]
 fn a_node_in_flight_is_not_free() {
     let replacing = surged(mins(5)).claim("c", |claim| claim).claim("d", |claim| claim);
     assert_eq!(taints(&replacing), "+node-c");

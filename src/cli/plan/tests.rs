@@ -116,7 +116,7 @@ fn ec2_node_names_stay_whole_at_80_columns() {
 #[test]
 fn a_limit_of_the_pace_is_only_in_the_table_while_a_node_is_due() {
     let mut plan = plan(None);
-    plan.pools.iter_mut().for_each(|pool| pool.findings = vec![Finding { code: Code::PaceLimited, message: "bottleneck".into() }]);
+    plan.pools.iter_mut().for_each(|pool| pool.findings = vec![Finding::new(Code::PaceLimited, "bottleneck".into())]);
     assert!(summary::render_pools(&plan, SCREEN).contains("bottleneck"));
     plan.pools.iter_mut().flat_map(|pool| &mut pool.ends.nodes).for_each(|node| node.due = None);
     assert!(!summary::render_pools(&plan, SCREEN).contains("bottleneck"));

@@ -84,16 +84,15 @@ fn short_finding_text(finding: &Finding) -> Option<String> {
     match finding.code {
         // The verdict has an exception for it.
         Code::StaticNodePool => None,
-        Code::DriftSpansWindows => Some(format!("{}.", finding.windows_for_drift())),
         Code::ThroughputBurstShortfall => {
             Some("if all nodes ever have the same age, the windows are too short for them. `-o wide` has the figures.".into())
         }
-        _ => Some(finding_text(finding)),
+        _ => Some(finding.summary.as_ref().map_or_else(|| finding_text(finding), |summary| format!("{summary}."))),
     }
 }
 
 /// Formats a finding with its level, code and full message.
-fn finding_text(Finding { code, message }: &Finding) -> String {
+fn finding_text(Finding { code, message, .. }: &Finding) -> String {
     format!("{} {}: {message}", if code.is_only_a_pace() { "note" } else { code.level().name() }, code.name())
 }
 

@@ -54,9 +54,10 @@ macro_rules! findings {
         pub const FINDINGS: &[(Code, &str, Level, &str)] = &[$((Code::$name, stringify!($name), Level::$level, $meaning)),*];
 
         impl PoolCheck<'_> {
-            /// Returns the message of the finding `code` if it applies to this NodePool.
-            fn check(&self, code: Code) -> Option<String> {
-                match code { $(Code::$name => self.$check(),)* }
+            /// Returns the finding `code` if it applies to this NodePool.
+            fn check(&self, code: Code) -> Option<Finding> {
+                let Text { message, summary } = match code { $(Code::$name => self.$check()?.into(),)* };
+                Some(Finding { code, message, summary })
             }
         }
     };
@@ -105,6 +106,14 @@ pub struct Finding {
     pub code: Code,
     /// The explanation, with figures and advice.
     pub message: String,
+    /// The result without its figures and advice, if a short report shows only that.
+    pub summary: Option<String>,
+}
+
+impl Finding {
+    pub fn new(code: Code, message: String) -> Self {
+        Self { code, message, summary: None }
+    }
 }
 
 impl Serialize for Finding {
@@ -133,8 +142,7 @@ impl Code {
 /// [`all_opted_out`].
 pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: usize, derivation: &Derivation) -> Vec<Finding> {
     let on = PoolCheck::of(&policy.settings, schedule, pool, claims, derivation);
-    let mut found: Vec<Finding> =
-        FINDINGS.iter().filter_map(|(code, ..)| on.check(*code).map(|message| Finding { code: *code, message })).collect();
+    let mut found: Vec<Finding> = FINDINGS.iter().filter_map(|(code, ..)| on.check(*code)).collect();
     // Nothing starts in a static pool, whatever its windows are.
     found.retain(|finding| pool.spec.replicas.is_none() || finding.code == Code::HardCapExceeded || !WINDOW_FIT.contains(&finding.code));
     let worst = WINDOW_FIT.into_iter().find(|code| found.iter().any(|finding| finding.code == *code));
@@ -156,7 +164,19 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
     found
 }
 
-/// A NodePool with a policy's settings, to check for findings. Each check returns its message if the finding applies.
+/// What a check returns if its finding applies. Most return only the message.
+struct Text {
+    message: String,
+    summary: Option<String>,
+}
+
+impl From<String> for Text {
+    fn from(message: String) -> Self {
+        Self { message, summary: None }
+    }
+}
+
+/// A NodePool with a policy's settings, to check for findings.
 pub struct PoolCheck<'a> {
     settings: &'a Settings,
     schedule: &'a Schedule,

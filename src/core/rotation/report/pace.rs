@@ -44,6 +44,6 @@ pub(crate) fn correct_findings(
     findings.extend(corrected.into_iter().filter(|finding| OF_PACE.contains(&finding.code)));
     let pace = if nodes == 1 { "one node is".into() } else { format!("about {nodes} nodes are") };
     let message = format!("{pace} replaced at a time, and more slots wouldn't help: the limit is {cause}");
-    findings.push(Finding { code: Code::PaceLimited, message });
+    findings.push(Finding::new(Code::PaceLimited, message));
     Ok(Some(nodes))
 }

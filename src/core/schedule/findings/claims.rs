@@ -37,7 +37,7 @@ pub fn dearer_capacity_kept(pool: &NodePool, settings: &Settings, claims: &[&Nod
          set surge.matchNodeRequirements to {{required: [kubernetes.io/arch], preferred: [{}]}}. Pods that select on-demand stay on it",
         keys::ZONE_LABEL
     );
-    (kept > 0).then_some(Finding { code: Code::DearerCapacityKept, message })
+    (kept > 0).then_some(Finding::new(Code::DearerCapacityKept, message))
 }
 
 /// Returns `AllOptedOut` if all `due` NodeClaims are in `opted_out`: their Nodes have `karpenter.sh/do-not-disrupt`.
@@ -59,7 +59,7 @@ pub fn all_opted_out(pool: &NodePool, settings: &Settings, due: usize, opted_out
         "all due NodeClaims ({due}) have a Node with {key}: \"true\", so they will expire instead of being rotated: {names}; \
          {where_from}"
     );
-    Some(Finding { code: Code::AllOptedOut, message })
+    Some(Finding::new(Code::AllOptedOut, message))
 }
 
 /// Returns `BlackoutCutsChances` if a blackout is so long that every node expires in it. `nodes` is their number, if
@@ -97,7 +97,7 @@ pub fn blackout_outlasts_nodes(
     };
     let (life, closed) = (days(lifetime), days(gap.to - gap.from));
     let message = format!("{nodes} between {first} and {last}: they live {life} days, and no window opens for {closed} days. {advice}");
-    Some(Finding { code: Code::BlackoutCutsChances, message })
+    Some(Finding::new(Code::BlackoutCutsChances, message))
 }
 
 /// Returns `BlackoutCutsChances` if blackouts leave any NodeClaim fewer than `k` windows. `claims` has the names of
@@ -119,12 +119,9 @@ pub fn blackout_cuts_chances<'a>(
         format!("{claim} has {left} of {regular} windows left to start by {}", to_annotation(latest))
     });
     let names = list_first(names, NAMED);
-    (number > 0).then(|| Finding {
-        code: Code::BlackoutCutsChances,
-        message: format!(
-            "blackouts leave {number} NodeClaims fewer than {k} windows: {names}; open a window before the blackout, or shorten it"
-        ),
-    })
+    let message =
+        format!("blackouts leave {number} NodeClaims fewer than {k} windows: {names}; open a window before the blackout, or shorten it");
+    (number > 0).then(|| Finding::new(Code::BlackoutCutsChances, message))
 }
 
 /// Returns `BlackoutCutsChances` if a node created at the worst moment would get fewer than `minRotationChances`
@@ -156,7 +153,7 @@ pub fn blackout_cuts_lives(
         "a blackout leaves nodes fewer than {k} windows: a node created at {created} has {left} of {regular} windows until its latest \
          start at {latest}; {advice}"
     );
-    Some(Finding { code: Code::BlackoutCutsChances, message })
+    Some(Finding::new(Code::BlackoutCutsChances, message))
 }
 
 /// Returns the number of windows until `latest` with and without blackouts, but only if blackouts reduce it, and to

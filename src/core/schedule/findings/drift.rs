@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{Datelike, TimeDelta};
 use serde_json::{Value, json};
 
-use super::{Finding, PoolCheck, advice::UNLESS_LIMITED};
+use super::{PoolCheck, Text, advice::UNLESS_LIMITED};
 use crate::{
     api::{
         budget::{self, Obstacle},
@@ -51,7 +51,7 @@ impl PoolCheck<'_> {
     }
 
     /// Returns a message if drift is limited to the windows, and replacing all nodes takes more than one window.
-    pub(super) fn drift_spans_windows(&self) -> Option<String> {
+    pub(super) fn drift_spans_windows(&self) -> Option<Text> {
         let is_held = if self.settings.replace_drifted { can_replace(self.pool, self.settings) } else { self.is_drift_by_karpenter() };
         let window = self.schedule.usually_shortest.filter(|_| is_held && !keeps_nodes(self.pool, self.settings))?;
         let nodes = usize::try_from(self.claims).ok()?;
@@ -64,13 +64,13 @@ impl PoolCheck<'_> {
             (false, true) => format!("raise surge.maxSurge {UNLESS_LIMITED}"),
             (false, false) => format!("raise atOnce and the NodePool's disruption budgets {UNLESS_LIMITED}"),
         };
-        (windows > 1).then(|| {
-            format!(
-                "a new node image (AMI) or template takes {windows} windows{BECAUSE} about {starts} of the {nodes} nodes are replaced \
-                 in a window of {}: to roll out patches sooner, make the windows longer, or {faster}",
-                show(window)
-            )
-        })
+        let summary = (windows > 1).then(|| format!("a new node image (AMI) or template takes {windows} windows"))?;
+        let message = format!(
+            "{summary}, because about {starts} of the {nodes} nodes are replaced in a window of {}: to roll out patches sooner, make the \
+             windows longer, or {faster}",
+            show(window)
+        );
+        Some(Text { message, summary: Some(summary) })
     }
 
     /// Whether `driftInWindows` is set and works, so that Karpenter replaces drifted nodes in the windows.
@@ -108,14 +108,4 @@ pub fn weekly(schedule: &Schedule, now: Time, reason: &str) -> Vec<Value> {
         json!({"nodes": "0", "reasons": [reason], "schedule": schedule, "duration": duration})
     });
     entries.collect()
-}
-
-/// Separates the number of windows from the figures and the advice, in the message of `DriftSpansWindows`.
-const BECAUSE: &str = ", because";
-
-impl Finding {
-    /// Returns the part of a `DriftSpansWindows` message that says how many windows a new AMI takes.
-    pub fn windows_for_drift(&self) -> &str {
-        self.message.split_once(BECAUSE).map_or(&self.message, |(how_many, _)| how_many)
-    }
 }

@@ -34,7 +34,7 @@ pub fn add_slow_launches(found: &mut Vec<Finding>, settings: &Settings, claims: 
     let slow = claims.iter().filter_map(took).filter(|took| *took > REPLACEMENT_TIMEOUT).count();
     if slow * 2 > claims.len() {
         let message = too_slow(&format!("{slow} of {} nodes took longer to initialize", claims.len()));
-        found.push(Finding { code: Code::LaunchesTooSlow, message });
+        found.push(Finding::new(Code::LaunchesTooSlow, message));
     }
 }
 

@@ -36,7 +36,7 @@ pub fn max_age_not_kept(
         }
         Err(why) => why,
     };
-    Some(Finding { code: Code::MaxAgeNotKept, message: format!("nodes may get older than maxAge {}: {why}", duration_in_words(max_age)) })
+    Some(Finding::new(Code::MaxAgeNotKept, format!("nodes may get older than maxAge {}: {why}", duration_in_words(max_age))))
 }
 
 /// Returns the largest NodePool size at which no unblocked node exceeds `maxAge`, even if all have the same age. The

@@ -24,7 +24,7 @@ fn found(spec: Value, pool: Value, claims: usize) -> Vec<String> {
     let derivation = Derivation::of(&policy.settings, &schedule, lifetime, TimeDelta::minutes(1));
     let derivation = derivation.in_pool(&policy.settings, &schedule, &pool, claims);
     let findings = findings(&policy, &schedule, &pool, claims, &derivation);
-    let format_finding = |Finding { code, message }| {
+    let format_finding = |Finding { code, message, .. }| {
         let advice = message.strip_suffix(&format!(". {}", template_warning(&pool, &policy.settings)));
         let changes_template = ["set expireAfter", "NodePool's template"].iter().any(|phrase| message.contains(phrase));
         assert_eq!(advice.is_some(), changes_template, "the warning of drift: {message}");
@@ -404,14 +404,4 @@ fn a_higher_max_surge_is_advised_for_drift_only_if_no_pdb_limits_the_pace() {
     let found = found(json!({"replaceDrifted": true}), json!({}), 11);
     let spans = found.iter().find(|finding| finding.starts_with("DriftSpansWindows")).unwrap();
     assert!(spans.ends_with("or raise surge.maxSurge (unless `noderotation plan` reports a PDB or another limit on the pace)"), "{spans}");
-}
-
-#[test]
-fn the_number_of_windows_for_drift_is_read_back_from_its_finding() {
-    let found = found(json!({"replaceDrifted": true}), json!({}), 11);
-    let message = found.iter().find_map(|finding| finding.strip_prefix("DriftSpansWindows: ")).unwrap().into();
-    assert_eq!(
-        Finding { code: Code::DriftSpansWindows, message }.windows_for_drift(),
-        "a new node image (AMI) or template takes 2 windows"
-    );
 }

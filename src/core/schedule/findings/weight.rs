@@ -20,7 +20,7 @@ pub fn of_weights(pool: &NodePool, settings: &Settings, pools: &[&NodePool], nod
         return Vec::new();
     }
     let found = [(Code::FullPoolOverflows, overflows(pool, pools, nodes, claims)), (Code::CheaperPoolHasRoom, cheaper(pool, pools, nodes))];
-    found.into_iter().filter_map(|(code, message)| Some(Finding { code, message: message? })).collect()
+    found.into_iter().filter_map(|(code, message)| Some(Finding::new(code, message?))).collect()
 }
 
 /// Returns a warning if the NodePool is at its limits, and its Pods overflow to one with a lower weight.

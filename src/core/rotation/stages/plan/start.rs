@@ -289,7 +289,7 @@ impl<'a> Search<'a> {
              otherwise move by a rollout. Add maintenance windows, or raise minRotationChances",
             self.context.backlog.beyond_placeholder
         );
-        Ok(Some(Finding { code: Code::RolloutsDoNotFit, message }))
+        Ok(Some(Finding::new(Code::RolloutsDoNotFit, message)))
     }
 
     /// Counts the marked nodes that are not draining yet, including those marked in this pass.

@@ -15,7 +15,7 @@ use noderotation_core::{
         zone::Zone,
     },
     policy::{Policy, resolve::governing},
-    rotation::context::Config,
+    rotation::{context::Config, notice::Notice},
     schedule::{
         derive::Derivation,
         findings::Finding,
@@ -70,7 +70,7 @@ pub(crate) struct Played {
     pub history: Vec<Entry>,
     pub conditions: BTreeMap<&'static str, Condition>,
     pub pace: Vec<Finding>,
-    pub held: BTreeMap<String, String>,
+    pub held: BTreeMap<String, Notice>,
     pub totals: Totals,
     pub most_down: MostDown,
     pub moved: Moved,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use noderotation_core::{pods::eviction, schedule::findings::Code};
+use noderotation_core::schedule::findings::Code;
 
 use super::advice::{drain_ratio_in_tenths, list_pools_where};
 use crate::{
@@ -70,8 +70,7 @@ fn describe_held_nodes(forecast: &Forecast) -> String {
     if forecast.pools.iter().any(|pool| are_only_held_nodes_forced(forecast, pool)) {
         phrase += " and their forced drains";
     }
-    let mut warnings = forecast.pools.iter().filter_map(|pool| pool.verdict.exceptions.get(&Exception::HeldNodes));
-    match warnings.find_map(|warning| eviction::first_described(warning)) {
+    match forecast.pools.iter().find_map(|pool| pool.verdict.holding_pod.as_ref()) {
         Some(pod) if !forecast.lacks_pods => format!("{phrase}, such as the node of Pod {pod}"),
         Some(_) | None => phrase,
     }

@@ -180,12 +180,6 @@ pub fn describe(held: &[HeldPod<'_>]) -> String {
     summary(&Vec::from_iter(held.iter().map(|held| RemainingPod::new(held.pod, &held.holds))))
 }
 
-/// Returns the first Pod, as `namespace/name`, in a message that quotes [`describe`]. A forecast keeps only that message.
-pub fn first_described(message: &str) -> Option<&str> {
-    let mut after_pod = message.split(" Pod ").skip(1).filter_map(|rest| rest.split([' ', ':']).next());
-    after_pod.find(|word| word.contains('/'))
-}
-
 /// Whether the Pod has `noderotation.io/move: drain`, which lets a rotation evict it despite its protection and its
 /// PDB.
 pub fn has_opted_in(pod: &Pod) -> bool {

@@ -32,6 +32,9 @@ pub struct Blocker {
     /// Advice that is specific to this hold.
     #[serde(skip)]
     pub remedy: Option<String>,
+    /// The first Pod of the node that causes this hold, as `namespace/name`.
+    #[serde(skip)]
+    pub pod: Option<String>,
     /// The fatal finding behind a blocker of the kind [`BlockerKind::Finding`].
     #[serde(skip)]
     pub finding: Option<findings::Code>,
@@ -43,7 +46,7 @@ pub struct Blockers(pub Vec<Blocker>);
 
 impl Blocker {
     pub fn new(kind: BlockerKind, detail: impl Into<String>) -> Self {
-        Self { kind, detail: detail.into(), until: None, event: None, remedy: None, finding: None }
+        Self { kind, detail: detail.into(), until: None, event: None, remedy: None, pod: None, finding: None }
     }
 
     /// Creates a blocker that ends at a known time, and appends that time to its detail.

@@ -80,6 +80,8 @@ pub struct Notice {
     pub explains: Option<Explains>,
     /// The NodeClaim that it is about, if the subject has more than that name.
     pub about_claim: Option<String>,
+    /// The first Pod that holds the node, as `namespace/name`.
+    pub pod: Option<String>,
     /// Whether a rotation in flight shows this message as what it waits for.
     pub is_awaited: bool,
     /// The sentences of `NodeHeld` before and after its outlook, between which commands put their estimate.
@@ -109,6 +111,7 @@ impl Notice {
             message,
             explains: None,
             about_claim: None,
+            pod: None,
             is_awaited: false,
             around_outlook: None,
         }

@@ -207,7 +207,7 @@ impl World {
         let is_ending = || self.hosts.leaving().any(|host| host.ending && notice.subject.split(':').next() == Some(&host.claim));
         let Some(pool) = self.pool_named(&notice.pool) else { return };
         if HOLDS.iter().any(|reason| notice.is(*reason)) {
-            self.pools[pool].held.entry(notice.subject.clone()).or_insert_with(|| notice.message.clone());
+            self.pools[pool].held.entry(notice.subject.clone()).or_insert_with(|| notice.clone());
         }
         if notice.is(Reason::AwaitingJobs) {
             self.pools[pool].held.remove(&notice.subject);

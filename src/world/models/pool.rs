@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 use k8s_openapi::api::core::v1::{NodeAffinity, NodeSelectorRequirement};
 use noderotation_core::{
     api::{karpenter::Node, shared::Shared, time::Time},
+    rotation::notice::Notice,
     schedule::{findings::Finding, window::Occurrence},
 };
 use rand::{Rng, SeedableRng};
@@ -29,8 +30,8 @@ pub struct Pool {
     pub conditions: BTreeMap<&'static str, Condition>,
     /// The initial findings about the rate of rotations, if something other than the number of slots limits it.
     pub pace: Vec<Finding>,
-    /// The message of the first Event about each NodeClaim that was held.
-    pub held: BTreeMap<String, String>,
+    /// The first Event about each NodeClaim that was held.
+    pub held: BTreeMap<String, Notice>,
     pub most_down: MostDown,
     pub moved: Moved,
     /// The outages of workloads so far.

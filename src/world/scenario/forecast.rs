@@ -12,7 +12,7 @@ use noderotation_core::{
     },
     candidates::{Population, Rules},
     policy::{Policy, drift},
-    rotation::rollouts::label_without_effect,
+    rotation::{notice::Notice, rollouts::label_without_effect},
     schedule::{
         findings::Finding,
         window::{Closure, Occurrence},
@@ -135,7 +135,7 @@ pub(crate) struct PoolForecast {
     pub drift_remedy: Option<String>,
     /// The NodeClaims that were held, each with the first Event about that.
     #[serde(skip)]
-    pub held: BTreeMap<String, String>,
+    pub held: BTreeMap<String, Notice>,
     /// The outages of workloads with noderotation.
     #[serde(skip)]
     pub outages: Vec<WorkloadOutage>,

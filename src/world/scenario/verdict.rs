@@ -18,6 +18,7 @@ use noderotation_core::{
     },
     candidates::is_opted_out,
     policy::drift::{is_built_in, keeps_nodes},
+    rotation::notice::Notice,
     schedule::findings::{Code, Finding, Level},
 };
 use serde::Serialize;
@@ -39,6 +40,8 @@ pub(crate) struct Verdict {
     pub trouble: Option<Trouble>,
     /// The problems that no policy can fix, each with its message.
     pub exceptions: BTreeMap<Exception, String>,
+    /// The Pod that the message about held nodes gives as an example.
+    pub holding_pod: Option<String>,
 }
 
 /// A problem that other settings or other windows could fix.
@@ -85,6 +88,9 @@ impl Verdict {
     /// Merges the verdict of another forecast for the same NodePool into this one. Existing entries take precedence.
     pub(crate) fn add(&mut self, other: &Self) {
         self.trouble = self.trouble.or(other.trouble);
+        if !self.exceptions.contains_key(&Exception::HeldNodes) {
+            self.holding_pod.clone_from(&other.holding_pod);
+        }
         for (kind, message) in &other.exceptions {
             self.exceptions.entry(*kind).or_insert_with(|| message.clone());
         }
@@ -95,7 +101,7 @@ impl Verdict {
 pub(super) fn evaluate(scenario: &Scenario, rule: &Rule<'_>, played: &Played, findings: &[Finding]) -> Verdict {
     let case = VerdictInput { scenario, rule, played, held: held_claims(rule, played) };
     let trouble = case.trouble(findings);
-    Verdict { trouble, exceptions: case.exceptions(trouble) }
+    Verdict { trouble, exceptions: case.exceptions(trouble), holding_pod: case.example_hold().and_then(|event| event.pod.clone()) }
 }
 
 /// Whether the forecast shows that a finding about throughput is harmless. That requires simulating a whole node
@@ -201,15 +207,8 @@ impl VerdictInput<'_> {
                 .hanging
                 .first()
                 .map(|(claim, _)| format!("{claim} has expired, and its drain is stuck: `noderotation status` shows why."));
-            // The successors of a held node are held as well, but exist only in the simulation.
-            let is_launched = |claim: &&str| self.events(Event::Launched).any(|entry| entry.claim == *claim);
-            let (launched, given): (Vec<&str>, Vec<&str>) = self.held.iter().copied().partition(is_launched);
-            let mut named = if given.is_empty() { launched } else { given };
-            // Nodes that expire come first, so that they are named and explained.
-            named.sort_by_cached_key(|claim| self.events(Event::Expired).position(|entry| entry.claim == *claim).unwrap_or(usize::MAX));
-            let example =
-                hanging.or_else(|| named.iter().find_map(|claim| self.played.held.get(*claim).cloned())).unwrap_or_else(unmovable);
-            let claims = list_first(named, NAMED);
+            let example = hanging.or_else(|| self.example_hold().map(|event| event.message.clone())).unwrap_or_else(unmovable);
+            let claims = list_first(self.named_held(), NAMED);
             add(Exception::HeldNodes, &format!("These nodes are held, so they may expire or be forcibly drained: {claims}. {example}"));
         }
         if let early @ 1.. = self.events(Event::Expired).filter(|entry| self.is_before_first_window_closes(entry)).count() {
@@ -221,6 +220,22 @@ impl VerdictInput<'_> {
             add(Exception::OldAlready, &format!("{old} of its nodes are already so old that they exceed maxAge before they are replaced."));
         }
         found
+    }
+
+    /// Returns the held NodeClaims in the order in which a message names them.
+    fn named_held(&self) -> Vec<&str> {
+        // The successors of a held node are held as well, but exist only in the simulation.
+        let is_launched = |claim: &&str| self.events(Event::Launched).any(|entry| entry.claim == *claim);
+        let (launched, given): (Vec<&str>, Vec<&str>) = self.held.iter().copied().partition(is_launched);
+        let mut named = if given.is_empty() { launched } else { given };
+        // Nodes that expire come first, so that they are named and explained.
+        named.sort_by_cached_key(|claim| self.events(Event::Expired).position(|entry| entry.claim == *claim).unwrap_or(usize::MAX));
+        named
+    }
+
+    /// Returns the Event that serves as the example of a held node. There is none if a stuck drain is the example.
+    fn example_hold(&self) -> Option<&Notice> {
+        self.named_held().into_iter().find_map(|claim| self.played.held.get(claim)).filter(|_| self.rule.pool.hanging.is_empty())
     }
 
     /// Returns the history entries of this kind of event.

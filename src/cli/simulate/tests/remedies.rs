@@ -66,7 +66,11 @@ impl Workload {
         let items = [pool("web", &life(), [240, 10, 10]), self.objects(), vec![policy]].concat();
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
         let web = of_yaml(&list.to_string(), "--days 1 --rollouts --drains").unwrap().pools.remove(0);
-        Night { advice: web.held.into_values().collect(), is_replaced: web.outcomes.success == 1, has_outage: web.with.outages.all() > 0 }
+        Night {
+            advice: web.held.into_values().map(|event| event.message).collect(),
+            is_replaced: web.outcomes.success == 1,
+            has_outage: web.with.outages.all() > 0,
+        }
     }
 
     /// Asserts that the advice has these words, and that the change which they describe releases the node. If that causes

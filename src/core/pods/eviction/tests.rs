@@ -214,11 +214,3 @@ fn without_a_drain_period_a_terminating_pod_holds_if_its_grace_period_exceeds_fi
     let held = holding(pods.iter().map(|pod| (pod, None)), &BTreeMap::new(), now());
     assert_eq!(Vec::from_iter(held.iter().map(|held| pod_name(held.pod))), ["shop/annotated", "shop/hour", "shop/last-second"]);
 }
-
-#[test]
-fn the_first_held_pod_is_read_back_from_a_message() {
-    let pods = [pod("b", protected("true")), pod("a", protected("true"))];
-    let held = holding(pods.iter().map(|pod| (pod, None)), &BTreeMap::new(), now());
-    assert_eq!(first_described(&format!("A Pod holds it: {}.", describe(&held))), Some("shop/a"));
-    assert_eq!(first_described("A Pod holds it."), None);
-}

@@ -270,7 +270,8 @@ fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
     let (why, advice) = (format!("{NODE_OF_CLAIM} {name} can't be drained now: {}.", hold.detail), advice(hold));
     let outlook = if context.config.look_ahead == LookAhead::Nowhere { describe_last_resort(context, claim, hold) } else { ".".into() };
     let event = context.notice(Reason::NodeHeld, format!("{why} Other nodes are replaced first{outlook}{advice}"));
-    Notice { around_outlook: Some((why, advice).into()), ..event.on(name).explaining(root_cause(context, claim, hold)) }
+    let event = event.on(name).explaining(root_cause(context, claim, hold));
+    Notice { around_outlook: Some((why, advice).into()), pod: hold.pod.clone(), ..event }
 }
 
 /// Returns the kind of a hold, or `WorkloadNotBack` if all holds of the node follow from moved workloads that lack Pods.

@@ -29,7 +29,7 @@ pub(crate) fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Optio
         keys::BY_EVICTION,
         claim.node().unwrap_or_default()
     );
-    Ok(Some(Blocker { remedy: Some(remedy), ..Blocker::new(BlockerKind::PodPinned, detail) }))
+    Ok(Some(Blocker { remedy: Some(remedy), pod: Some(pod_name(pod)), ..Blocker::new(BlockerKind::PodPinned, detail) }))
 }
 
 /// Whether the node has such a Pod, even one that doesn't hold it. Karpenter finds no other node for that Pod, so it

@@ -17,7 +17,13 @@ use crate::{
         fit, is_pass, is_placeholder, limits, never_completes, pod_name, template,
         workload::{Unready, Workload, is_serving},
     },
-    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
+    rotation::{
+        blocker::Blocker,
+        blocker_table::BlockerKind,
+        context::PoolContext,
+        notice::{NODE_OF_CLAIM, Notice},
+        rollouts,
+    },
     view::{Missing, Unread},
 };
 
@@ -59,7 +65,7 @@ pub(crate) fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeC
     let outlook = claim.deadline().map(|at| format!(" Unless that changes, the node will expire on {}.", to_annotation(at)));
     let message = format!("NodeClaim {name} is skipped, because {detail}.{}", outlook.unwrap_or_default());
     let event = context.notice(Reason::PodFitsNoNewNode, message).on(name).explaining(BlockerKind::FitsNoNewNode);
-    Ok(Some(Blocker::new(BlockerKind::FitsNoNewNode, detail).with_event(event)))
+    Ok(Some(Blocker::new(BlockerKind::FitsNoNewNode, detail).with_event(Notice { pod: Some(pod), ..event })))
 }
 
 /// Converts cluster data that failed to load, or exceeds a size limit, into a hold for the node. Returns `Err` if the
@@ -80,9 +86,7 @@ fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer)
         Ok(blocking) => blocking,
         Err(excess) => return Ok(Some(unchecked_node_hold(context, claim, BlockerKind::OverLimit, &excess))),
     };
-    if held.is_empty() {
-        return Ok(None);
-    }
+    let Some(pod) = held.first().map(|held| pod_name(held.pod)) else { return Ok(None) };
     let kind = if held.iter().any(HeldPod::would_lose_data) {
         BlockerKind::LocalVolume
     } else if held.iter().all(HeldPod::ends_by_itself) {
@@ -93,7 +97,8 @@ fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer)
     let mut detail = eviction::describe(&held);
     detail.extend(context.view.or_default(unready_replica(context, &held))?.map(|unready| format!(". {unready}")));
     let until = if kind == BlockerKind::Work { spared_until(context, claim, &held) } else { None };
-    Ok(Some(Blocker { until, remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)), ..Blocker::new(kind, detail) }))
+    let remedy = obstacle.or_else(|| remedy::for_held_pods(context, claim, &held));
+    Ok(Some(Blocker { until, remedy, pod: Some(pod), ..Blocker::new(kind, detail) }))
 }
 
 /// Returns until when a drain would be forced before the node's deadline, and so kill Jobs that expiration lets finish. It is

@@ -22,7 +22,7 @@ use crate::{
         blockers::node,
         context::PoolContext,
         drain,
-        notice::NODE_OF_CLAIM,
+        notice::{NODE_OF_CLAIM, Notice},
         rollouts,
         step::{Action, Command, Next, OnLanded, Planned, Wait},
         surge::{self, dry_run, labels, pod::placeholder_name},
@@ -74,7 +74,8 @@ pub(super) fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, ho
         return next.waiting(format!("its drain begins when this has passed: {why}. {timeout}"));
     }
     let message = format!("{NODE_OF_CLAIM} {name} is cordoned, but can't be drained now: {why}. {timeout}{}", node::advice(hold));
-    next.waiting_on(context.notice(Reason::NodeHeld, message).on(name).explaining(node::root_cause(context, claim, hold)))
+    let event = context.notice(Reason::NodeHeld, message).on(name).explaining(node::root_cause(context, claim, hold));
+    next.waiting_on(Notice { pod: hold.pod.clone(), ..event })
 }
 
 /// Returns whether the old Node has Karpenter's disruption taint. Old versions of Karpenter show an attempt only by

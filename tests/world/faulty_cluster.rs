@@ -361,7 +361,7 @@ impl FaultyCluster {
     }
 
     /// The API server's answer to a dry run.
-    fn rehearsed(&self, effect: &Effect) -> Answer {
+    fn answer_dry_run(&self, effect: &Effect) -> Answer {
         match self.admitted(effect, &self.world.borrow()) {
             Ok(Effect::Placeholder(PlaceholderWrite::Create { pod, .. })) => Answer::Agreed { after: Some(Box::new(Fresh::Pod(pod))) },
             Ok(_) => Answer::Agreed { after: None },
@@ -423,7 +423,7 @@ impl Cluster for FaultyCluster {
                 self.reads.borrow_mut().newest_pod.insert(node.clone(), newest.unwrap_or_default());
             }
             match need {
-                Need::DryRun(rehearsal) => drop(view.facts.dry_runs.insert(rehearsal.clone(), self.rehearsed(&rehearsal.0))),
+                Need::DryRun(dry_run) => drop(view.facts.dry_runs.insert(dry_run.clone(), self.answer_dry_run(&dry_run.0))),
                 Need::Query(query) if self.is_incident => {
                     view.facts.queries.insert(query.clone(), QueryResult::Found { series: 1, names: "Outage".into() });
                 }

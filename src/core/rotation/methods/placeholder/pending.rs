@@ -208,6 +208,10 @@ fn reason_to_recreate(
         // Karpenter evicts no protected Pod, so the placeholder would hold the drain of that node.
         return Ok(Some(Recreation::SameSize(format!("the placeholder's node {node} is being deleted"))));
     }
+    // It can't grow any further, so `await_replacement` rejects its host instead.
+    if rotation.asks_for_whole_node() {
+        return Ok(None);
+    }
     // With a short lifetime, a node launched for this attempt may be due from its first second.
     let is_due = !ready::came_after(host, rotation.started) && context.is_due(&host.metadata.name);
     // The Pods would move twice. Not every version of Karpenter accepts a term that keeps a Pod off one node, but a Pod
@@ -220,9 +224,6 @@ fn reason_to_recreate(
         let of_spread = placement::objection_of_spread(context, claim, node)?;
         of_spread.or(context.view.or_default(placement::objection_of_preferences(context, claim, node))?)
     };
-    if rotation.asks_for_whole_node() {
-        return Ok(None);
-    }
     Recreation::for_objection(context, claim, objection)
 }
 

@@ -1,4 +1,4 @@
-//! Parses the URL of a Pushgateway or of Prometheus. The URL may contain a password, which is never displayed.
+//! Parses the URL of a Pushgateway or of Prometheus, and decides which part of any address a message may show.
 
 use std::fmt;
 
@@ -12,9 +12,11 @@ pub(crate) struct Address(Url);
 impl Address {
     /// Parses an HTTP(S) address and appends `path` to its path. `expected` describes the server in the error message.
     pub(crate) fn new(address: &str, path: &str, expected: &str) -> Result<Self, String> {
-        // The part before an @ may be a password: errors leave it out.
-        let shown = address.rsplit_once('@').map_or(address, |(_, rest)| rest);
-        let wrong = |why: &str| format!("{shown:?} is not the address of {expected}: {why}");
+        let wrong = |why: &str| format!("{:?} is not the address of {expected}: {why}", without_secrets(address));
+        // The parser would take a part of the password for the host, and send the rest to it.
+        if has_at_after_host(address) {
+            return Err(wrong("in a user name or password, write / as %2F, \\ as %5C, ? as %3F and # as %23. Elsewhere, write @ as %40"));
+        }
         let mut url = Url::parse(address).map_err(|error| wrong(&error.to_string()))?;
         if !matches!(url.scheme(), "http" | "https") {
             return Err(wrong("it must start with http:// or https://"));
@@ -51,4 +53,18 @@ impl fmt::Display for Address {
         let _ = url.set_password(None);
         url.fmt(formatter)
     }
+}
+
+/// Returns an address for a message: without its query, its fragment, and everything before its last `@`. It needs no
+/// valid URL, because a parser misreads a password that contains a slash.
+pub(crate) fn without_secrets(address: &str) -> String {
+    let end = address.find(['?', '#']).unwrap_or(address.len());
+    let Some(at) = address.rfind('@') else { return address[..end].into() };
+    format!("…@{}", address.get(at + 1..end).unwrap_or_default())
+}
+
+/// Whether an `@` follows one of the characters that end the host of a URL.
+fn has_at_after_host(address: &str) -> bool {
+    let after_scheme = address.split_once(':').map_or(address, |(_, rest)| rest).trim_start_matches(['/', '\\']);
+    after_scheme.rsplit_once('@').is_some_and(|(before, _)| before.contains(['/', '\\', '?', '#']))
 }

@@ -9,7 +9,6 @@ use std::{
 };
 
 use clap::{ArgAction, Args};
-use http::Uri;
 use noderotation_core::{
     api::{keys::DEFAULT_NAMESPACE, safe_text::shell_word},
     rotation::context::{Config, LookAhead},
@@ -85,7 +84,7 @@ pub(crate) struct ConnectionArgs {
 pub(crate) struct Connection {
     client: kube::Client,
     /// The API server's URL, for messages.
-    server: Uri,
+    server: String,
     /// The kubeconfig context from which the client was built. `None` for a Pod's own ServiceAccount.
     context: Option<String>,
     /// The namespace, time limits and stop signal of each session.
@@ -105,7 +104,7 @@ pub(crate) type Lease = Result<Option<Record>, Failure>;
 
 impl ClusterAccessArgs {
     /// Builds a client from the kubeconfig, and returns it with the API server's URL.
-    pub(crate) async fn connect(&self) -> Result<(kube::Client, Uri), ConnectError> {
+    pub(crate) async fn connect(&self) -> Result<(kube::Client, String), ConnectError> {
         connect(&self.target()).await.map(|(client, server, _)| (client, server))
     }
 

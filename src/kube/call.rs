@@ -3,6 +3,7 @@
 //!
 //! Every write passes [`Api::write`], which refuses it if this pass may no longer write.
 
+use serde::Deserialize;
 use std::{
     error::Error as StdError,
     sync::{Arc, atomic::AtomicBool},
@@ -11,7 +12,7 @@ use std::{
 
 use bytes::Bytes;
 use chrono::TimeDelta;
-use http::{HeaderMap, Request, header};
+use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::BodyExt;
 use noderotation_core::{
     api::{
@@ -363,12 +364,21 @@ fn transport_error(error: &kube::Error) -> CallError {
     CallError::Broken(format!("{message}{hint}"))
 }
 
-/// Converts an HTTP error response to a [`CallError`], with the message of its `Status` object or else the start of its
-/// body.
+/// The object with which the API server explains an error.
+#[derive(Deserialize)]
+#[serde(tag = "kind")]
+enum Explanation {
+    Status { message: String },
+}
+
+/// Converts an HTTP error response to a [`CallError`], with the API server's message. The page of a proxy is not quoted,
+/// because it may echo the request, with its token. Only the API server sends an `Audit-Id`.
 fn status_error(code: u16, headers: &HeaderMap, body: &[u8]) -> CallError {
-    let status = serde_json::from_slice::<kube::core::Status>(body).ok();
-    let text = status.map(|status| status.message).filter(|message| !message.is_empty());
-    let text = text.unwrap_or_else(|| String::from_utf8_lossy(body).trim().chars().take(QUOTED).collect());
+    let text = match serde_json::from_slice(body) {
+        Ok(Explanation::Status { message }) if !message.is_empty() => message,
+        _ if headers.contains_key("audit-id") => String::from_utf8_lossy(body).trim().chars().take(QUOTED).collect(),
+        _ => StatusCode::from_u16(code).ok().and_then(|status| status.canonical_reason()).unwrap_or("no message").into(),
+    };
     let seconds = headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.trim().parse().ok());
     CallError::Status { code, words: one_line(&text).into_owned(), retry_after: seconds.map(Duration::from_secs) }
 }

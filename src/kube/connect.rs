@@ -1,8 +1,13 @@
 //! Creates the client for a cluster. `--kubeconfig`, `--context` and `$KUBECONFIG` select a kubeconfig. Without them, a
 //! Pod's ServiceAccount takes precedence over `~/.kube/config`.
 
-use std::{collections::BTreeSet, path::Path};
-use std::{ffi::OsStr, io::ErrorKind, path::PathBuf, time::Duration};
+use std::{
+    collections::BTreeSet,
+    ffi::OsStr,
+    io::ErrorKind,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use http::{HeaderValue, Uri, header};
 use hyper_util::{
@@ -26,7 +31,10 @@ use super::{
     call::chain,
     plugin::{self, PluginError},
 };
-use crate::tls::{self, is_loopback};
+use crate::{
+    address::without_secrets,
+    tls::{self, is_loopback},
+};
 
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 const PROXIES: [&str; 3] = ["http", "https", "socks5"];
@@ -53,9 +61,9 @@ pub enum ConnectError {
     #[error("{}", context_error_message(.name, .known))]
     Context { name: String, known: Vec<String> },
     #[error("the server address {0} must start with https:// or http:// and include a host")]
-    Server(Uri),
+    Server(String),
     #[error("refusing to send the kubeconfig's credentials to {0} without TLS: use https://, or a port-forward to localhost")]
-    Unencrypted(Uri),
+    Unencrypted(String),
     #[error("the token can't be sent: it contains a line break or another control character")]
     Token,
     #[error("the proxy address must start with http://, https:// or socks5://")]
@@ -63,7 +71,7 @@ pub enum ConnectError {
     #[error(transparent)]
     Plugin(#[from] PluginError),
     #[error("failed to create a client for {server}: {}", chain(.cause.as_ref()))]
-    Client { server: Uri, cause: Box<kube::Error> },
+    Client { server: String, cause: Box<kube::Error> },
 }
 
 /// Returns the error message for an unknown or unset context, which lists the `known` ones.
@@ -85,11 +93,11 @@ impl From<KubeconfigError> for ConnectError {
     }
 }
 
-/// Creates a client, and returns it with the URL of its server and the name of the kubeconfig context that it uses.
+/// Creates a client, and returns it with its server's address for messages, and the name of its kubeconfig context.
 /// There is no context if the client uses the Pod's ServiceAccount.
 ///
 /// Sends no request yet, but may run the user's exec plugin. Needs a Tokio runtime.
-pub async fn connect(target: &Target) -> Result<(Client, Uri, Option<String>), ConnectError> {
+pub async fn connect(target: &Target) -> Result<(Client, String, Option<String>), ConnectError> {
     tls::choose_provider();
     let (mut config, context) = configure(target).await?;
     plugin::resolve(&mut config.auth_info).await?;
@@ -102,7 +110,7 @@ pub async fn connect(target: &Target) -> Result<(Client, Uri, Option<String>), C
     config.default_retry = false;
     let agent = HeaderValue::from_static(concat!("noderotation/", env!("CARGO_PKG_VERSION")));
     config.headers.push((header::USER_AGENT, agent));
-    let server = config.cluster_url.clone();
+    let server = without_secrets(&config.cluster_url.to_string());
     let client =
         if config.proxy_url.is_some() { ClientBuilder::try_from(config).map(ClientBuilder::build) } else { client_with_nodelay(config) };
     match client {
@@ -266,9 +274,9 @@ fn env_proxy(server: &Uri, env: impl Fn(&str) -> Option<String>) -> Option<Strin
 /// would panic or print a password.
 fn validate_config(config: &Config) -> Result<(), ConnectError> {
     let (server, AuthInfo { token, token_file, username, password, auth_provider, .. }) = (&config.cluster_url, &config.auth_info);
-    let host = server.host().unwrap_or_default();
+    let (host, shown) = (server.host().unwrap_or_default(), without_secrets(&server.to_string()));
     if !matches!(server.scheme_str(), Some("http" | "https")) || host.is_empty() {
-        return Err(ConnectError::Server(server.clone()));
+        return Err(ConnectError::Server(shown));
     }
     if config.proxy_url.as_ref().is_some_and(|proxy| !PROXIES.contains(&proxy.scheme_str().unwrap_or_default())) {
         return Err(ConnectError::Proxy);
@@ -277,12 +285,12 @@ fn validate_config(config: &Config) -> Result<(), ConnectError> {
         return Err(ConnectError::Token);
     }
     if config.accept_invalid_certs {
-        tracing::warn!("insecure-skip-tls-verify is set: traffic to {server} can be intercepted and modified");
+        tracing::warn!("insecure-skip-tls-verify is set: traffic to {shown} can be intercepted and modified");
     }
     let has_credentials = token.is_some() || token_file.is_some() || username.is_some() || password.is_some() || auth_provider.is_some();
     let is_local = is_loopback(host) && config.proxy_url.as_ref().is_none_or(|proxy| is_loopback(proxy.host().unwrap_or_default()));
     if has_credentials && server.scheme_str() == Some("http") && !is_local {
-        return Err(ConnectError::Unencrypted(server.clone()));
+        return Err(ConnectError::Unencrypted(shown));
     }
     Ok(())
 }

@@ -19,8 +19,6 @@ use crate::cluster::Failure;
 pub const PAGE: u32 = 500;
 /// The page size after a response that was too large.
 const FEW: u32 = 8;
-/// The number of characters quoted from a response that is not a list.
-const QUOTED: usize = 60;
 /// Enough turns of the runtime for a request to pass through the client's tasks. Too few only cost time.
 const TURNS: usize = 4;
 /// The maximum number of times that a list is started if its continue token expires (410).
@@ -67,10 +65,9 @@ impl<'a> Page<'a> {
     /// Parses one page of a list response. A truncated page is an error, even if the connection ended properly.
     fn parse(body: &'a [u8]) -> Result<Self, CallError> {
         serde_json::from_slice(body).map_err(|error| {
-            let begin: String = String::from_utf8_lossy(body).chars().take(QUOTED).collect();
             CallError::Broken(match error.is_eof() {
                 true => "the response is truncated".into(),
-                false => format!("the response can't be parsed: {error}; it starts with {begin:?}"),
+                false => format!("the response can't be parsed: {error}; a proxy may have sent it"),
             })
         })
     }

@@ -149,9 +149,8 @@ fn parse_response(status: StatusCode, body: &[u8]) -> Result<QueryResult, String
             (data, warnings)
         }
         Ok(QueryResponse::Error { error }) => return Err(format!("HTTP {status}: {error}")),
-        Ok(QueryResponse::Success { .. }) | Err(_) => {
-            return Err(format!("HTTP {status}, and the response is not a query result: {}", String::from_utf8_lossy(body).trim()));
-        }
+        // An error page may echo the request, with its credentials.
+        Ok(QueryResponse::Success { .. }) | Err(_) => return Err(format!("HTTP {status}, and the response is not a query result")),
     };
     let Data::Vector(series) = data else {
         return Err("the query returns a scalar or string, which is never empty: it must select series".into());

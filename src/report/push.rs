@@ -12,16 +12,13 @@ use std::{
 
 use noderotation_core::api::keys::PROGRAM;
 use prometheus::TEXT_FORMAT;
-use reqwest::{Client, Method, Response, StatusCode, header::CONTENT_TYPE, redirect::Policy};
+use reqwest::{Client, Method, StatusCode, header::CONTENT_TYPE, redirect::Policy};
 
 use super::{grouping, grouping::Grouping, metrics::Extent};
 use crate::{address::Address, tls};
 
 /// How long each of the two tries of a push may take.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The number of bytes that an error quotes from a response.
-const QUOTED: usize = 500;
 
 const REDIRECTS: usize = 3;
 
@@ -35,8 +32,9 @@ pub struct Gateway {
 pub enum Error {
     #[error("pushing metrics to {group}")]
     Send { group: String, source: reqwest::Error },
-    #[error("pushing metrics to {group}: the Pushgateway returned {status}: {words}")]
-    Refused { group: String, status: StatusCode, words: String },
+    /// The body is not quoted, because an error page may echo the request, with its credentials.
+    #[error("pushing metrics to {group}: the Pushgateway returned {status}; see its log, or that of a proxy before it")]
+    Refused { group: String, status: StatusCode },
     #[error("writing metrics to {}", path.display())]
     Write { path: PathBuf, source: io::Error },
 }
@@ -65,24 +63,12 @@ impl Gateway {
         if response.as_ref().is_err_and(reqwest::Error::is_timeout) {
             response = send().await;
         }
-        let response = response.map_err(failed)?;
-        let status = response.status();
+        let status = response.map_err(failed)?.status();
         if status.is_success() {
             return Ok(());
         }
-        Err(Error::Refused { group: self.group.to_string(), status, words: body_excerpt(response).await })
+        Err(Error::Refused { group: self.group.to_string(), status })
     }
-}
-
-/// Returns the first [`QUOTED`] characters of a response body, for an error message.
-async fn body_excerpt(mut response: Response) -> String {
-    let mut message = Vec::new();
-    while message.len() < QUOTED
-        && let Ok(Some(piece)) = response.chunk().await
-    {
-        message.extend_from_slice(&piece[..piece.len().min(QUOTED)]);
-    }
-    String::from_utf8_lossy(&message).trim().chars().take(QUOTED).collect()
 }
 
 /// Returns a policy that follows only redirects that keep the method and body. Others turn the push into a GET, perhaps

@@ -37,6 +37,7 @@ mod replaced_nodes;
 mod repositories;
 mod rollouts;
 mod screens;
+mod secrets;
 mod server;
 mod setup;
 mod slots;

@@ -45,7 +45,7 @@ fn a_push_to_a_login_page_is_an_error() {
 #[test]
 fn a_refusal_and_a_broken_connection_are_reported_without_credentials() {
     let gateway = gateway("400", "inconsistent\n");
-    push_to(&gateway).logs(&format!("{}/metrics/job/noderotation: the Pushgateway returned 400 Bad Request: inconsistent\n", gateway.url));
+    push_to(&gateway).logs(&format!("{}/metrics/job/noderotation: the Pushgateway returned 400 Bad Request; see its log", gateway.url));
     push_to(&Server::start(|_, _| Some(Reply::Raw(Vec::new(), Duration::ZERO)))).logs("not pushed: pushing metrics to http://127.0.0.1:");
 }
 

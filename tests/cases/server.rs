@@ -94,7 +94,8 @@ impl Server {
         self.configured(json!({}), user)
     }
 
-    fn configured(self, mut cluster: Value, user: Value) -> Self {
+    /// Writes the kubeconfig with these fields of its cluster, and this user.
+    pub fn configured(self, mut cluster: Value, user: Value) -> Self {
         cluster.as_object_mut().unwrap().entry("server").or_insert(json!(self.url));
         let config = json!({
             "current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],

@@ -6,7 +6,6 @@ use std::{
 };
 
 use chrono::{SubsecRound, TimeDelta};
-use http::Uri;
 use noderotation_core::{
     api::{
         state::anchor,
@@ -93,7 +92,7 @@ impl PassResult {
     }
 
     /// Logs why the pass couldn't start, and returns a failed result with the exit code for that cause.
-    fn from_startup_failure(failure: &Failure, server: &Uri) -> Self {
+    fn from_startup_failure(failure: &Failure, server: &str) -> Self {
         match failure {
             Failure::Preflight(message) | Failure::NotInstalled(message) => {
                 tracing::error!(%server, "preflight failed: {message}");
@@ -184,7 +183,7 @@ async fn connect_and_run(args: &RunArgs, prometheus: Prometheus, stop: &Stop, cl
 }
 
 /// Runs the pass while holding the Lease, then releases the Lease with a summary of the result.
-async fn run_with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri) -> PassResult {
+async fn run_with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &str) -> PassResult {
     session.clock().warn_if_local();
     let Record { since, last: before, freezes_seen, .. } = session.lease().await.ok().flatten().unwrap_or_default();
     let late =

@@ -38,16 +38,16 @@ async fn a_page_that_breaks_off_is_read_again_and_no_part_of_it_counts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_no_list_is_reported_with_its_beginning() {
+async fn what_is_no_list_is_reported_without_its_text() {
     let cases = [
-        ("<html>Sign in</html>", "expected value at line 1 column 1; it starts with \"<html>Sign in</html>\""),
-        ("{}", "missing field `items` at line 1 column 2; it starts with \"{}\""),
-        (r#"{"items":{}}"#, "invalid type: map, expected a sequence at line 1 column 9; it starts with \"{\\\"items\\\":{}}\""),
+        ("<html>Sign in</html>", "expected value at line 1 column 1"),
+        ("{}", "missing field `items` at line 1 column 2"),
+        (r#"{"items":{}}"#, "invalid type: map, expected a sequence at line 1 column 9"),
     ];
     for (body, message) in cases {
         assert_eq!(
             listed(times(3, || Fault::Answer(200, body.into()))).await,
-            format!("list NodeClaims: the response can't be parsed: {message}")
+            format!("list NodeClaims: the response can't be parsed: {message}; a proxy may have sent it")
         );
     }
 }
@@ -98,7 +98,10 @@ async fn of_several_lists_that_are_refused_the_same_one_is_named_whichever_answe
         let refused = tower::service_fn(move |request: http::Request<kube::client::Body>| async move {
             let wait = if request.uri().path() == first { 0 } else { 1 };
             tokio::time::sleep(std::time::Duration::from_secs(wait)).await;
-            let answer = http::Response::builder().status(404).body(kube::client::Body::from(b"404 page not found".to_vec()));
+            let answer = http::Response::builder()
+                .status(404)
+                .header("audit-id", "1")
+                .body(kube::client::Body::from(b"404 page not found".to_vec()));
             Ok::<_, std::io::Error>(answer.unwrap())
         });
         let api = api(kube::Client::new(refused, "default"));

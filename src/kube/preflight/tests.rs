@@ -22,7 +22,7 @@ async fn a_missing_crd_a_missing_verb_and_bad_credentials_are_named_with_the_ser
     let cases = [
         (
             Fault::Answer(404, "404 page not found".into()),
-            "the API server does not serve nodepools.karpenter.sh/v1: is Karpenter v1 installed? (API server: 404 page not found)",
+            "the API server does not serve nodepools.karpenter.sh/v1: is Karpenter v1 installed? (API server: Not Found)",
         ),
         (
             refuse(403, "nodepools is forbidden"),

@@ -60,7 +60,7 @@ fn a_metrics_file_is_replaced_whole_and_follows_no_link() {
 }
 
 #[tokio::test]
-async fn only_the_beginning_of_an_answer_is_read() {
+async fn the_body_of_an_answer_is_not_read() {
     const MEBIBYTES: usize = 256;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let gateway = Gateway::new(&format!("http://{}", listener.local_addr().unwrap()), &[]).unwrap();
@@ -75,6 +75,6 @@ async fn only_the_beginning_of_an_answer_is_read() {
         sent
     };
     let (pushed, sent) = tokio::join!(gateway.push(Extent::Complete, "up 1\n".into()), answer);
-    assert!(matches!(&pushed, Err(Error::Refused { words, .. }) if words.len() == QUOTED), "{pushed:?}");
+    assert!(matches!(&pushed, Err(Error::Refused { status: StatusCode::BAD_REQUEST, .. })), "{pushed:?}");
     assert!(sent < MEBIBYTES);
 }

@@ -196,6 +196,17 @@ fn the_network_policy_admits_passes_to_the_pushgateway() {
     assert_eq!(rule["ports"][0]["port"], gateway["spec"]["containers"][0]["ports"][0]["name"]);
 }
 
+/// A tenant can give its Pods any label.
+#[test]
+fn the_network_policy_admits_no_other_namespace_than_monitoring() {
+    let policy = documents("kustomize/overlays/pushgateway/networkpolicy.yaml").remove(0);
+    let peers = policy["spec"]["ingress"].as_array().unwrap().iter().flat_map(|rule| rule["from"].as_array().unwrap());
+    let monitoring = json!({"matchExpressions": [{"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["monitoring"]}]});
+    let prometheus = json!({"matchLabels": {"app.kubernetes.io/name": "prometheus"}});
+    let from_elsewhere = Vec::from_iter(peers.filter(|peer| peer.get("namespaceSelector").is_some() || peer.get("ipBlock").is_some()));
+    assert_eq!(from_elsewhere, [&json!({"namespaceSelector": monitoring, "podSelector": prometheus})]);
+}
+
 #[test]
 fn the_image_has_the_version_of_the_program() {
     let image = &documents("cronjob/cronjob.yaml")[0]["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]["image"];

@@ -115,8 +115,8 @@ pushgateway:
   affinity: {}
   networkPolicy:
     enabled: true
-    # Allows the Pods of this namespace to connect, instead of all Pods with the label `app.kubernetes.io/name:
-    # prometheus`.
+    # Allows all Pods of this namespace to connect, instead of those in `monitoring` with the label
+    # `app.kubernetes.io/name: prometheus`.
     monitoringNamespace: ""
 
 monitoring:

@@ -1,5 +1,5 @@
-# Allows the Pods of `monitoring-namespace` in the settings (../README.md) to reach the Pushgateway, instead of all
-# Pods that have the Prometheus label.
+# Allows all Pods of `monitoring-namespace` in the settings (../README.md) to reach the Pushgateway, instead of the
+# Prometheus Pods in `monitoring`.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -49,7 +49,7 @@ const CHANGES: [(&str, usize, &str); 19] = [
     ("runbook-links", 27, r#""runbook_url":"https://git.example.com/noderotation/docs/runbook.md#noderotation"#),
     ("rollouts", 1, r#"{"name":"NODEROTATION_ROLLOUTS","value":"true"}"#),
     ("drains", 1, r#"{"name":"NODEROTATION_DRAINS","value":"true"}"#),
-    ("monitoring-namespace", 1, r#""values":["monitoring"]"#),
+    ("monitoring-namespace", 1, r#""values":["monitoring"]}]}}"#),
     ("eks-auto-mode", 1, "CriticalAddonsOnly"),
     ("none", 0, "settings"),
 ];

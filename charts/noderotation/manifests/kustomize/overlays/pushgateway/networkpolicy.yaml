@@ -1,5 +1,6 @@
-# Allows traffic only from passes and Prometheus. The Prometheus operator and the Helm chart `prometheus` set this label
-# on their Pods. docs/monitoring.md shows how to allow another scraper.
+# Allows traffic only from passes, and from Prometheus in the namespace `monitoring`. The Prometheus operator and the
+# Helm chart `prometheus` set this label on their Pods, but so can any tenant. docs/monitoring.md shows how to allow
+# another scraper.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -19,7 +20,9 @@ spec:
         - podSelector:
             matchLabels:
               app.kubernetes.io/name: noderotation
-        - namespaceSelector: {}
+        - namespaceSelector:
+            matchExpressions:
+              - {key: kubernetes.io/metadata.name, operator: In, values: [monitoring]}
           podSelector:
             matchLabels:
               app.kubernetes.io/name: prometheus

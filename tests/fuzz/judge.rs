@@ -33,6 +33,9 @@ fn ruling(store: &Store, write: &Write<'_>) -> Ruling {
         ("PATCH", ["api", "v1", "namespaces", _, "pods", _]) => unprotect(store, write),
         ("PATCH", ["apis", "apps", "v1", "namespaces", _, "deployments", _]) => deployment(store, write),
         ("POST", ["apis", "events.k8s.io", "v1", "namespaces", _, "events"]) if write.body["regarding"]["kind"] == "Deployment" => Ok(()),
+        ("POST", ["apis", "events.k8s.io", "v1", "namespaces", namespace, "events"]) if write.body["reason"] == "EvictedByRotation" => {
+            must(write.body["regarding"]["namespace"] == *namespace, "an Event about the workload of another namespace")
+        }
         _ => Err("a write that is none of ours".into()),
     }
 }

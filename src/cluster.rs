@@ -35,6 +35,9 @@ pub trait Cluster {
     /// Logs the notices and publishes them as Events. An Event that can't be written is only logged.
     async fn publish(&self, notices: &[Notice]);
 
+    /// Publishes Events about tenants' workloads, within a time limit. Simulated clusters have no use for them.
+    async fn publish_to_tenants(&self, _notices: &[Notice]) {}
+
     /// Writes the status of a RotationPolicy. A conflict is ignored.
     async fn write_status(&self, policy: &str, resource_version: &str, status: &serde_json::Value) -> Result<(), Failure>;
 }

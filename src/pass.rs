@@ -13,6 +13,7 @@ use noderotation_core::{
         context::Config,
         decide::{Decision, Draft, Schedules, schedules},
         methods::placeholder::flight,
+        notice::Notice,
         records,
         records::Records,
         report::{
@@ -49,6 +50,8 @@ pub struct PassReport {
     pub digests: Vec<Digest>,
     /// Whether the history of a NodePool may be missing something that this pass has observed.
     pub is_history_behind: bool,
+    /// The Events for the workloads of the drains that have begun. They are published last.
+    pub evictions: Vec<Notice>,
 }
 
 /// The result of a pass for one NodePool.
@@ -205,6 +208,7 @@ pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -
     }
     report.is_history_behind |= report.aborted.is_some();
     write_status(cluster, &view, now, &mut report).await;
+    cluster.publish_to_tenants(&report.evictions).await;
     report
 }
 
@@ -227,6 +231,7 @@ async fn apply_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, conc
             report.count_error(Stage::Decide);
         }
         report.record_errors(&pool, &performed);
+        report.evictions.extend_from_slice(&performed.evictions);
         report.wake_at = soonest(report.wake_at, step.wait.until);
         let failed = step.error.is_some() || performed.failed();
         let totals = performed.totals().unwrap_or_else(|| step.assessment.totals.clone());

@@ -38,8 +38,8 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims, persistentvolumes]
     verbs: [get]
-  # Duplicates the Role noderotation-events, which kustomize's `namespace` would move out of `default`. An admission
-  # policy allows new Events only in `default`.
+  # Tell the owner of a workload why its Pod is evicted. An admission policy allows no other Event outside `default`.
+  # This also covers the Role noderotation-events, which kustomize's `namespace` would move out of `default`.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, list]

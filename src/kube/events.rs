@@ -2,7 +2,10 @@
 //! the name of a condition's Event is derived from its object, reason and subject, and while that Event exists, no
 //! other is written. Failing to publish never fails a pass.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures::{StreamExt, stream};
 use kube::{api::PostParams, core::Request};
@@ -23,7 +26,7 @@ use tokio::sync::OnceCell;
 use super::{
     call::{Api, CallError},
     list::{List, PAGE},
-    resource::{create, events},
+    resource::{create, deployments, events},
 };
 
 /// The namespace of Events about cluster-scoped objects.
@@ -36,6 +39,10 @@ const INSTANCE: usize = 128;
 const NAME: usize = 200;
 /// How many Events are written concurrently.
 const AT_ONCE: usize = 4;
+/// How long a pass may spend on all Events in tenants' namespaces, whose admission webhooks can be slow.
+const TIME_FOR_TENANTS: Duration = Duration::from_secs(5);
+/// How many of those are written concurrently.
+const AT_ONCE_FOR_TENANTS: usize = 10;
 
 /// Publishes the Events of one pass.
 #[derive(Debug, Default)]
@@ -65,6 +72,22 @@ impl EventPublisher {
         let existing = if lasts { self.names.get_or_init(|| existing_event_names(api)).await.clone() } else { BTreeSet::new() };
         let due = named.into_iter().filter(|(name, _)| !existing.contains(name));
         stream::iter(due).for_each_concurrent(AT_ONCE, |(name, notice)| self.write(api, name, notice, now)).await;
+    }
+
+    /// Creates an Event for each notice, until [`TIME_FOR_TENANTS`] has passed. Logs one line for all that are missing.
+    pub(crate) async fn publish_to_tenants(&self, api: &Api, notices: &[Notice]) {
+        let now = api.clock.now();
+        let write = async |(index, notice): (usize, &Notice)| {
+            let notice = &with_uid(api, notice.clone()).await;
+            let event = build_event(&event_name(notice, &self.pass, now, index), notice, &self.instance, now);
+            api.write(create(&events(namespace(notice)), &event)).await.map_err(|error| format!("{}: {error}", notice.regarding))
+        };
+        let writes = stream::iter(notices.iter().enumerate()).map(write).buffer_unordered(AT_ONCE_FOR_TENANTS);
+        let results: Vec<_> = writes.take_until(tokio::time::sleep(TIME_FOR_TENANTS)).collect().await;
+        if let missing @ 1.. = notices.len() - results.iter().flatten().count() {
+            let why = results.into_iter().find_map(Result::err).unwrap_or_else(|| format!("timed out after {TIME_FOR_TENANTS:?}"));
+            tracing::warn!("{missing} of {} evicted workloads got no Event: {why}", notices.len());
+        }
     }
 
     /// Creates the Event for a notice. An existing Event is ignored, and any other failure is only logged.
@@ -101,11 +124,23 @@ impl EventPublisher {
     }
 }
 
+/// Adds the UID to a notice about a Deployment, which its Pods don't record. Without it, `kubectl describe` hides the Event.
+async fn with_uid(api: &Api, mut notice: Notice) -> Notice {
+    if notice.regarding.uid.is_empty() && notice.regarding.kind == "Deployment" {
+        // Without `--rollouts`, a pass may only list them.
+        let list = List::new("Deployment", deployments(namespace(&notice))).metadata_only();
+        let list = list.with_field_selector(format!("metadata.name={}", notice.regarding.name));
+        let found = list.read_if_allowed(api, json::direct::<Node>).await.unwrap_or_default();
+        notice.regarding.uid = found.into_iter().next().unwrap_or_default().metadata.uid;
+    }
+    notice
+}
+
 /// Logs a notice at the level that matches its Event type.
 fn log(Notice { regarding, pool, reason, kind, message, .. }: &Notice) {
     match kind {
-        Kind::Normal => tracing::info!(nodepool = pool, reason, kind = regarding.kind, name = regarding.name, "{message}"),
-        Kind::Warning => tracing::warn!(nodepool = pool, reason, kind = regarding.kind, name = regarding.name, "{message}"),
+        Kind::Normal => tracing::info!(nodepool = pool, reason, kind = &*regarding.kind, name = regarding.name, "{message}"),
+        Kind::Warning => tracing::warn!(nodepool = pool, reason, kind = &*regarding.kind, name = regarding.name, "{message}"),
     }
 }
 
@@ -146,7 +181,7 @@ fn build_event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value 
         "reason": notice.reason,
         "type": match notice.kind { Kind::Normal => "Normal", Kind::Warning => "Warning" },
         "regarding": {
-            "apiVersion": "karpenter.sh/v1",
+            "apiVersion": notice.regarding.api_version,
             "kind": notice.regarding.kind,
             "name": notice.regarding.name,
             "uid": notice.regarding.uid,
@@ -154,7 +189,6 @@ fn build_event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value 
         "note": truncate_with_ellipsis(&notice.message, NOTE),
     });
     if let Some(namespace) = &notice.regarding.namespace {
-        event["regarding"]["apiVersion"] = json!("apps/v1");
         event["regarding"]["namespace"] = json!(namespace);
     }
     event
@@ -167,7 +201,7 @@ fn event_name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
     let identity = if regarding.uid.is_empty() { format!("{}/{}", regarding.kind, regarding.name) } else { regarding.uid.clone() };
     let parts = match notice.lasting {
         _ if notice.is(Reason::RotationExpired) || notice.is(Reason::NodeExpired) => {
-            vec![regarding.kind.to_owned(), regarding.name.clone(), reason.to_owned()]
+            vec![regarding.kind.to_string(), regarding.name.clone(), reason.to_owned()]
         }
         Lasting::Condition => vec![identity, reason.to_owned(), notice.subject.clone()],
         Lasting::Transition => vec![identity, reason.to_owned(), pass.to_owned(), to_micro(now), index.to_string(), notice.message.clone()],

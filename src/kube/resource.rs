@@ -34,6 +34,11 @@ pub(super) fn pod_disruption_budgets(namespace: &str) -> String {
     format!("/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets")
 }
 
+/// Returns the URL path of the Deployments in a namespace.
+pub(super) fn deployments(namespace: &str) -> String {
+    format!("/apis/apps/v1/namespaces/{namespace}/deployments")
+}
+
 /// Returns the URL path of the Events in a namespace.
 pub(super) fn events(namespace: &str) -> String {
     format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events")
@@ -46,7 +51,7 @@ pub(super) fn collection(target: &Target) -> String {
         Kind::NodeClaim => NODECLAIMS.into(),
         Kind::Node => NODES.into(),
         Kind::Pod => pods(&target.namespace),
-        Kind::Deployment => format!("/apis/apps/v1/namespaces/{}/deployments", target.namespace),
+        Kind::Deployment => deployments(&target.namespace),
     }
 }
 

@@ -203,6 +203,10 @@ impl Cluster for Session {
         self.events.publish(&self.api, notices).await;
     }
 
+    async fn publish_to_tenants(&self, notices: &[Notice]) {
+        self.events.publish_to_tenants(&self.api, notices).await;
+    }
+
     /// Writes the status as a merge patch, so a field that must be removed has to be `null` in `status`.
     async fn write_status(&self, policy: &str, resource_version: &str, status: &Value) -> Result<(), Failure> {
         let patch = Patch::Merge(json!({"metadata": {"resourceVersion": resource_version}, "status": status}));

@@ -21,6 +21,8 @@ pub struct Performed {
     pub aborted: Option<Failure>,
     /// Notices about rejected writes, with the API server's messages.
     pub conditions: Vec<Notice>,
+    /// The Events for the workloads of the drains that have begun. They are not published yet.
+    pub evictions: Vec<Notice>,
     /// The value of the NodePool's totals annotation, if a write has changed it.
     counted: Option<String>,
     /// The NodePool's anchors (its records of rotations in progress) after the last write to it; `None` without such a
@@ -174,6 +176,10 @@ async fn apply_write(cluster: &impl Cluster, planned: &Planned, performed: &mut 
         match report {
             OnLanded::Events(notices) => cluster.publish(notices).await,
             OnLanded::Log(line) => tracing::info!("{line}"),
+            OnLanded::Drain { log, events } => {
+                tracing::info!("{log}");
+                performed.evictions.extend_from_slice(events);
+            }
             OnLanded::Found(message) => cluster.publish(before.as_ref().and_then(|pool| message(pool, &planned.effect)).as_slice()).await,
         }
     }
@@ -200,6 +206,7 @@ impl Performed {
     pub fn then(mut self, later: Self) -> Self {
         self.errors.extend(later.errors);
         self.conditions.extend(later.conditions);
+        self.evictions.extend(later.evictions);
         self.aborted = self.aborted.or(later.aborted);
         self.counted = later.counted.or(self.counted);
         self.anchors = later.anchors.or(self.anchors);

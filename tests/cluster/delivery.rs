@@ -1,7 +1,7 @@
 //! Tests of everything that is shipped with the program: manifests, chart, rights, uninstall, documented commands,
 //! alerts, and the HTML page of `simulate` in a real browser.
 
-mod admission;
+pub mod admission;
 mod alerting;
 mod chart;
 pub mod commands;

@@ -70,6 +70,7 @@ mod stops;
 mod storm;
 mod stranded;
 mod surge;
+mod teams;
 mod tenants;
 mod trouble;
 mod twins;

@@ -29,7 +29,7 @@ mod best_effort;
 mod failed;
 mod reservation;
 
-const COMPONENT: &str = "components: [noderotation/kustomize/components/rollouts]";
+pub const COMPONENT: &str = "components: [noderotation/kustomize/components/rollouts]";
 
 pub async fn start(options: Options) -> Passes {
     let passes = Passes::start(options).await.with(&["--rollouts"]);

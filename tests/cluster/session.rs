@@ -117,7 +117,7 @@ async fn broken_leases(passes: &Passes, client: &Client) {
 }
 
 async fn events(passes: &Passes, session: &Session, claim: &str, uid: &str) {
-    let regarding = Regarding { kind: "NodeClaim", namespace: None, name: claim.into(), uid: uid.into() };
+    let regarding = Regarding::of_karpenter("NodeClaim", claim, uid);
     let condition = Notice::new(Reason::ShortLead, regarding.clone(), "web", "x".repeat(3000));
     let transition = Notice::new(Reason::RotationExpired, Regarding { uid: String::new(), ..regarding }, "web", "gone".into());
     for _ in 0..2 {

@@ -24,5 +24,5 @@ patches:
       - op: replace
         path: /spec/validations
         value:
-          - message: metadata.namespace must be default, unless the Event is about a Deployment
-            expression: request.namespace == 'default' || object.?regarding.?kind.orValue('') == 'Deployment'
+          - message: metadata.namespace must be default, unless the Event is noderotation's EvictedByRotation, or about a Deployment
+            expression: request.namespace == 'default' || variables.isAboutAnEviction || object.?regarding.?kind.orValue('') == 'Deployment'

@@ -85,6 +85,7 @@ reasons! {
     ForceExpected, "NodePool", Warning, Condition, "A drain will probably be forced: a PDB allows no disruption, or evicts Pods too slowly for the node's terminationGracePeriod.";
     DrainForced, "NodePool", Warning, Transition, "terminationGracePeriod ended during a rotation's drain, so Karpenter deletes Pods that it could not evict.";
     ProtectionRemoved, "NodePool", Normal, Transition, "karpenter.sh/do-not-disrupt was removed from a Pod on a draining node, because the Pod has opted in.";
+    EvictedByRotation, "workload", Normal, Transition, "A drain by placeholder began, and evicts Pods of this workload. The message gives the node, the reason, and until when PDBs apply.";
     RolloutStarted, "Deployment", Normal, Transition, "noderotation started a rollout to move the Deployment's Pods off a node that is being replaced.";
     RolloutSkipped, "Deployment", Warning, Condition, "The Deployment has opted in to rollouts, but its Pod is evicted instead. The message says why.";
     RolloutAbandoned, "Deployment", Normal, Condition, "The Namespace label opts the Deployment in, but the rollout isn't possible, so its Pod is evicted. The message says why.";

@@ -180,6 +180,13 @@ pub fn describe(held: &[HeldPod<'_>]) -> String {
     summary(&Vec::from_iter(held.iter().map(|held| RemainingPod::new(held.pod, &held.holds))))
 }
 
+/// Returns the Pod's `terminationGracePeriodSeconds`. Karpenter deletes a Pod that long before its node's grace period
+/// ends (its `pkg/controllers/node/termination/terminator/eviction.go`).
+pub(crate) fn pod_grace_period(pod: &Pod) -> TimeDelta {
+    let seconds = pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds).unwrap_or(30);
+    TimeDelta::seconds(seconds.clamp(0, i32::MAX.into()))
+}
+
 /// Whether the Pod has `noderotation.io/move: drain`, which lets a rotation evict it despite its protection and its
 /// PDB.
 pub fn has_opted_in(pod: &Pod) -> bool {

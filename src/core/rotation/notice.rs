@@ -1,5 +1,7 @@
 //! Defines what a step reports to users: a Kubernetes Event, which is also logged.
 
+use std::{borrow::Cow, fmt};
+
 use crate::{
     api::{
         events::{Kind, Lasting, Reason},
@@ -15,34 +17,54 @@ pub const NODE_OF_CLAIM: &str = "The node of NodeClaim";
 /// The object that an Event is attached to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Regarding {
-    /// `NodePool`, `NodeClaim` or `Deployment`.
-    pub kind: &'static str,
-    /// The namespace, which only a Deployment has.
+    pub api_version: Cow<'static, str>,
+    pub kind: Cow<'static, str>,
+    /// `None` for the objects of Karpenter.
     pub namespace: Option<String>,
     pub name: String,
-    /// The object's UID; empty if the object is gone.
+    /// The object's UID; empty if the object is gone, or was not read.
     pub uid: String,
 }
 
 impl Regarding {
+    /// Refers to an object of Karpenter.
+    pub fn of_karpenter(kind: &'static str, name: &str, uid: &str) -> Self {
+        Self { api_version: "karpenter.sh/v1".into(), kind: kind.into(), namespace: None, name: name.into(), uid: uid.into() }
+    }
+
     /// Refers to the NodePool with this metadata.
     pub fn pool(meta: &Meta) -> Self {
-        Self { kind: "NodePool", namespace: None, name: meta.name.clone(), uid: meta.uid.clone() }
+        Self::of_karpenter("NodePool", &meta.name, &meta.uid)
     }
 
     /// Refers to a NodeClaim that no longer exists.
     pub fn gone(claim: &str) -> Self {
-        Self { kind: "NodeClaim", namespace: None, name: claim.into(), uid: String::new() }
+        Self::of_karpenter("NodeClaim", claim, "")
     }
 
     /// Refers to the NodeClaim with this metadata.
     pub fn claim(meta: &Meta) -> Self {
-        Self { kind: "NodeClaim", namespace: None, name: meta.name.clone(), uid: meta.uid.clone() }
+        Self::of_karpenter("NodeClaim", &meta.name, &meta.uid)
     }
 
     /// Refers to the Deployment with this metadata.
     pub fn deployment(meta: &Meta) -> Self {
-        Self { kind: "Deployment", namespace: Some(meta.namespace.clone()), name: meta.name.clone(), uid: meta.uid.clone() }
+        Self::namespaced("apps/v1", "Deployment", meta)
+    }
+
+    pub(crate) fn namespaced(api_version: &'static str, kind: &'static str, meta: &Meta) -> Self {
+        let (namespace, name, uid) = (Some(meta.namespace.clone()), meta.name.clone(), meta.uid.clone());
+        Self { api_version: api_version.into(), kind: kind.into(), namespace, name, uid }
+    }
+}
+
+/// Formats the kind and the name, with the namespace if there is one.
+impl fmt::Display for Regarding {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.namespace {
+            Some(namespace) => write!(formatter, "{} {namespace}/{}", self.kind, self.name),
+            None => write!(formatter, "{} {}", self.kind, self.name),
+        }
     }
 }
 
@@ -142,7 +164,7 @@ impl Notice {
     }
 
     /// Sets a subject that distinguishes several Events about one NodeClaim.
-    pub(crate) fn on_part_of(self, claim: &str, part: impl std::fmt::Display) -> Self {
+    pub(crate) fn on_part_of(self, claim: &str, part: impl fmt::Display) -> Self {
         Self { about_claim: Some(claim.into()), ..self.on(format!("{claim}: {part}")) }
     }
 

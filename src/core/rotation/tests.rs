@@ -25,6 +25,7 @@ mod draining;
 mod drift;
 mod drifted_replacement;
 mod dry_run;
+mod evictions;
 mod expired;
 mod failed;
 mod fallback;

@@ -1,5 +1,5 @@
 use control_plane::memory::{Fault, refuse};
-use noderotation_core::rotation::notice::Regarding;
+use noderotation_core::{api::meta::Meta, rotation::notice::Regarding};
 
 use super::*;
 use crate::{
@@ -10,7 +10,7 @@ use crate::{
 const EVENTS: &str = "/apis/events.k8s.io/v1/namespaces/default/events";
 
 fn notice(reason: Reason, kind: &'static str, name: &str, uid: &str) -> Notice {
-    Notice::new(reason, Regarding { kind, namespace: None, name: name.into(), uid: uid.into() }, "web", "7 of 8 cpu".into())
+    Notice::new(reason, Regarding::of_karpenter(kind, name, uid), "web", "7 of 8 cpu".into())
 }
 
 fn blocked() -> Notice {
@@ -111,4 +111,28 @@ async fn a_list_of_events_that_is_too_large_is_left_and_the_condition_is_publish
     session(&fake).await.publish(&[blocked()]).await;
     let log = fake.log();
     assert!(log.len() < 10 && log.last().unwrap().starts_with("POST "), "{log:#?}");
+}
+
+fn evicted(name: &str) -> Notice {
+    let deployment = Meta { namespace: "shop".into(), name: name.into(), ..Meta::default() };
+    Notice::new(Reason::EvictedByRotation, Regarding::deployment(&deployment), "web", "why".into())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejected_event_for_a_tenant_stops_no_other_and_raises_no_alert() {
+    let fake = server();
+    let session = session(&fake).await;
+    fake.fault("POST", refuse(403, "denied"));
+    session.publish_to_tenants(&[evicted("a"), evicted("b")]).await;
+    let stored = fake.store(|store| store.objects.keys().filter(|path| path.contains("/namespaces/shop/events/")).count());
+    assert_eq!((stored, session.events_refused(false).await), (1, None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_events_for_tenants_cost_a_pass_a_fixed_time() {
+    let fake = server();
+    let (session, began) = (session(&fake).await, tokio::time::Instant::now());
+    (0..100).for_each(|_| fake.fault("POST", Fault::Hang));
+    session.publish_to_tenants(&vec![evicted("a"); 100]).await;
+    assert_eq!(began.elapsed(), TIME_FOR_TENANTS);
 }

@@ -153,7 +153,7 @@ pub(super) fn blocking_pods<'a>(
 
 /// Whether the Pod is a placeholder or runs a pass. Neither holds a node, even with `do-not-disrupt`: a rotation deletes
 /// its placeholder, and a pass ends within three minutes.
-fn is_own(context: &PoolContext<'_>, pod: &Pod) -> bool {
+pub(crate) fn is_own(context: &PoolContext<'_>, pod: &Pod) -> bool {
     let namespace = &context.config.placeholder.namespace;
     is_placeholder(pod, namespace) || is_pass(pod, namespace)
 }

@@ -70,6 +70,7 @@ pub(in crate::rotation) mod awaiting_jobs;
 mod draining;
 mod drifted;
 mod ending;
+mod evictions;
 mod failed;
 pub mod flight;
 mod gone;

@@ -12,7 +12,7 @@ use crate::{
         safe_text::{NAMED, list_first},
         time::{Time, format_duration, from_api, later, to_annotation},
     },
-    pods::{budgets::in_namespace_of, eviction, is_placeholder, limits, pod_name, workload::is_serving},
+    pods::{budgets::in_namespace_of, eviction, eviction::pod_grace_period, is_placeholder, limits, pod_name, workload::is_serving},
     rotation::{context::PoolContext, notice::Notice, rollouts},
     view::Missing,
 };
@@ -75,13 +75,6 @@ fn blocking_pdb_warning(context: &PoolContext<'_>, claim: &NodeClaim, budget: &s
 fn time_to_start(pod: &Pod) -> Option<TimeDelta> {
     let ready = pod.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")?;
     Some(from_api(ready.last_transition_time.as_ref()?) - pod.metadata.creation_timestamp?).filter(|time| *time <= LONGEST_START)
-}
-
-/// Returns the Pod's `terminationGracePeriodSeconds`. Karpenter deletes a Pod that long before its node's grace period
-/// ends (its `pkg/controllers/node/termination/terminator/eviction.go`).
-fn pod_grace_period(pod: &Pod) -> TimeDelta {
-    let seconds = pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds).unwrap_or(30);
-    TimeDelta::seconds(seconds.clamp(0, i32::MAX.into()))
 }
 
 /// Adds the rotations whose drains end by force to `counted`, and returns an Event for each new one. The NodeClaim can

@@ -130,7 +130,7 @@ fn sweep_write(view: &View, effect: Effect, pool: Option<&str>) -> Planned {
     let target = effect.target();
     let message = format!("{target} was not cleaned up after a rotation, because the API server rejected the write");
     let pool = pool.unwrap_or_default();
-    let gone = || Regarding { kind: "NodePool", namespace: None, name: pool.into(), uid: String::new() };
+    let gone = || Regarding::of_karpenter("NodePool", pool, "");
     let regarding = view.pools.get(pool).map_or_else(gone, |pool| Regarding::pool(&pool.metadata));
     let notice = Notice::new(Reason::CleanupRefused, regarding, pool, message).on(target.name);
     Planned::new(effect).gone_is_fine().dispensable(notice)

@@ -35,6 +35,11 @@ pub enum OnRefused {
 pub enum OnLanded {
     Events(Vec<Notice>),
     Log(String),
+    /// A drain has begun. The Events are for the owners of its workloads, and wait until all writes of the pass are sent.
+    Drain {
+        log: String,
+        events: Vec<Notice>,
+    },
     /// A function that builds an Event from the NodePool as it was just before the write.
     Found(fn(&NodePool, &Effect) -> Option<Notice>),
 }

@@ -152,14 +152,16 @@ fn effect(planned: &Planned) -> String {
         // In other words than the write itself, which tests search for.
         text += &format!(" | instead: {}", writes.replace("revert the rollout", "undo the rollout"));
     }
-    if let Some(say) = &planned.on_landed {
-        text += &format!(" | says {}", says(say));
+    if let Some(say) = planned.on_landed.as_ref().and_then(says) {
+        text += &format!(" | says {say}");
     }
     text
 }
 
-fn says(say: &OnLanded) -> String {
-    match say {
+fn says(say: &OnLanded) -> Option<String> {
+    Some(match say {
+        // `evictions.rs` has these.
+        OnLanded::Drain { .. } => return None,
         OnLanded::Found(_) => "the outcome".into(),
         OnLanded::Events(notices)
             if let [notice] = &notices[..]
@@ -169,7 +171,7 @@ fn says(say: &OnLanded) -> String {
         }
         OnLanded::Events(notices) => notices.iter().map(|notice| notice.reason).collect::<Vec<_>>().join(", "),
         OnLanded::Log(line) => format!("log: {line}"),
-    }
+    })
 }
 
 fn told(notice: &Notice, action: &str) -> String {

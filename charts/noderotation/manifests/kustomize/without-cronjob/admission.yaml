@@ -155,9 +155,15 @@ spec:
         || request.userInfo.username.matches('^system:serviceaccount:[^:]+:.*noderotation')
         && authorizer.group('noderotation.io').resource('rotationpolicies').subresource('status').check('patch').allowed()
         && !authorizer.group('noderotation.io').resource('rotationpolicies').check('patch').allowed()
+  variables:
+    - name: isAboutAnEviction
+      expression: >-
+        object.?reason.orValue('') == 'EvictedByRotation' && object.?type.orValue('') == 'Normal'
+        && object.?reportingController.orValue('') == 'noderotation.io/noderotation'
+  # The component `rollouts` replaces these.
   validations:
-    - message: metadata.namespace must be default
-      expression: request.namespace == 'default'
+    - message: metadata.namespace must be default, unless the Event is noderotation's EvictedByRotation
+      expression: request.namespace == 'default' || variables.isAboutAnEviction
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -4,6 +4,7 @@
 
 use super::{
     ending::{Cancellation, cancel, clean_up_and_release_anchor, delete_claim, required_write},
+    evictions::Surge,
     phase::Rotation,
     replacement,
 };
@@ -39,7 +40,7 @@ pub(super) fn draining(context: &PoolContext<'_>, state: &PoolState, anchor: &An
     } else {
         let mut next = Command::new(Action::Drain, format!("deleting NodeClaim {name}, whose replacement node is Ready"));
         next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
-        next.effects.push(delete_claim(context, claim));
+        next.effects.push(delete_claim(context, claim, Surge::Ready));
         next
     };
     next.effects.insert(0, mirror_draining(context, name));
@@ -139,5 +140,5 @@ pub(super) fn resume_fallback(context: &PoolContext<'_>, claim: &NodeClaim) -> R
 pub(super) fn delete_without_replacement(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Planned> {
     let from = &[State::None, State::Pending, State::Failed, State::Expired];
     let mark = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::SetDraining { from });
-    vec![required_write(context, claim, mark), delete_claim(context, claim)]
+    vec![required_write(context, claim, mark), delete_claim(context, claim, Surge::Skipped)]
 }

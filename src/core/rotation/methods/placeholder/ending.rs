@@ -44,6 +44,7 @@
 //!
 //! Unmarking doesn't stop an attempt that Karpenter has started. The record follows that attempt to its outcome.
 
+use super::evictions::{self, Surge};
 use chrono::TimeDelta;
 
 use crate::{
@@ -158,12 +159,13 @@ fn revert_started_rollouts(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<
 
 /// Returns the write that deletes the old NodeClaim, so that Karpenter drains its node. If it is rejected, the rotation
 /// is canceled.
-pub(super) fn delete_claim(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
+pub(super) fn delete_claim(context: &PoolContext<'_>, claim: &NodeClaim, surge: Surge) -> Planned {
     let meta = &claim.metadata;
     let message = format!("The API server rejected the deletion of NodeClaim {}", meta.name);
     let notice = context.notice(Reason::DeleteRefused, message).on(meta.name.clone());
     let delete = Effect::Claim(meta.name.clone(), ClaimWrite::Delete { uid: meta.uid.clone() });
-    Planned::new(delete).gone_is_fine().refused(notice, cancellation_writes(context, claim, Cancellation::WriteRejected))
+    let delete = Planned::new(delete).gone_is_fine().on_landed(evictions::report(context, claim, surge));
+    delete.refused(notice, cancellation_writes(context, claim, Cancellation::WriteRejected))
 }
 
 /// Returns the Event for a rejected write of this rotation. The API server's error is appended later.

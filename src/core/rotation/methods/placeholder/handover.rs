@@ -4,6 +4,7 @@ use chrono::TimeDelta;
 
 use super::{
     ending::{delete_claim, required_write},
+    evictions::Surge,
     launches,
     phase::Rotation,
     placement, rolling_out, room,
@@ -127,7 +128,7 @@ fn start_drain(
         Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: name.clone(), at: context.now, surge: Some((wait, path)) }),
         required_write(context, claim, set_draining).on_landed(OnLanded::Log(log)),
         surge::delete(context, &placeholder_name(&name), &name),
-        delete_claim(context, claim),
+        delete_claim(context, claim, Surge::Ready),
     ]);
     next
 }

@@ -1,7 +1,8 @@
-//! Parses the URL of a Pushgateway or of Prometheus, and decides which part of any address a message may show.
+//! Parses the URL of a Pushgateway or of Prometheus. The URL may contain a password, which is never displayed.
 
 use std::fmt;
 
+use noderotation_core::api::safe_text::without_secrets;
 use reqwest::Url;
 
 use crate::tls;
@@ -53,14 +54,6 @@ impl fmt::Display for Address {
         let _ = url.set_password(None);
         url.fmt(formatter)
     }
-}
-
-/// Returns an address for a message: without its query, its fragment, and everything before its last `@`. It needs no
-/// valid URL, because a parser misreads a password that contains a slash.
-pub(crate) fn without_secrets(address: &str) -> String {
-    let end = address.find(['?', '#']).unwrap_or(address.len());
-    let Some(at) = address.rfind('@') else { return address[..end].into() };
-    format!("…@{}", address.get(at + 1..end).unwrap_or_default())
 }
 
 /// Whether an `@` follows one of the characters that end the host of a URL.

@@ -27,6 +27,9 @@ use validate::{CheckOptions, validate_all};
 /// other kinds are ignored. In a directory, invalid files are skipped unless they may define a NodePool or a policy.
 /// Each problem is reported with its file, line and field, and an example of a valid value.
 ///
+/// If a directory has a kustomization that does more or less than list its files, the result is for the output of
+/// `kubectl kustomize`, which may fetch remote bases.
+///
 /// NodePools in the files are checked against the policy that selects them. If you have no NodePool manifests, describe
 /// a NodePool with --expire-after and --tgp.
 #[derive(Debug, Args)]

@@ -2,7 +2,11 @@
 //!
 //! Objects are read as the API server would store them, and fields that it would reject or drop are reported.
 
-use std::{collections::BTreeMap, io, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    path::PathBuf,
+};
 
 use k8s_openapi::{api::policy::v1::PodDisruptionBudget, apimachinery::pkg::util::intstr::IntOrString};
 use noderotation_core::{
@@ -12,6 +16,7 @@ use noderotation_core::{
         json::from_value,
         karpenter::{NodeClaim, NodePool},
         keys,
+        safe_text::one_line,
         scale::{Controller, Scalable},
         time::format_duration,
     },
@@ -32,6 +37,7 @@ mod files;
 mod json;
 pub(crate) mod kustomization;
 mod nodepool;
+pub(crate) mod overlay;
 mod paths;
 mod policy;
 mod signs;
@@ -42,8 +48,8 @@ mod variables;
 mod yaml;
 
 use diagnostic::{Diagnostic, FileObject, Severity};
+use kustomization::{Kustomization, Unbuilt};
 pub(super) use paths::names;
-use signs::Reach;
 pub(super) use text::FileContents;
 use tree::ParseError;
 pub(super) use tree::Position;
@@ -65,6 +71,13 @@ pub(super) struct Input {
     pub flaws: Vec<Diagnostic>,
     /// The first error of each file that is skipped.
     pub skipped: Vec<Diagnostic>,
+    /// The directories whose builds were read, each with the command.
+    pub builds: Vec<(PathBuf, String)>,
+    /// Why the result may not hold for what is deployed: the first kustomization that matters and was not built.
+    pub not_built: Option<String>,
+    kustomizations: Vec<Kustomization>,
+    /// The identities of the kustomizations that were given to kubectl.
+    overlays: BTreeSet<PathBuf>,
     /// Warnings about PDBs, which become flaws if the fleet has Pods.
     about_pdbs: Vec<Diagnostic>,
     /// The PersistentVolume of each PersistentVolumeClaim, by namespace and name.
@@ -84,7 +97,9 @@ impl Input {
 
     /// Adds the objects in these files and directories, where `-` is standard input. Fails if a file can't be read.
     pub(super) fn read(mut self, arguments: &[PathBuf]) -> Result<Self, String> {
-        files::add_all(&mut self, arguments)?;
+        let others = overlay::add_builds(&mut self, arguments)?;
+        files::add_files(&mut self, &others)?;
+        kustomization::report(&mut self);
         variables::report(&mut self);
         let bound = |(claim, name): (_, String)| Some((claim, self.volumes.get(&name)?.clone()));
         if let Some(fleet) = &mut self.fleet {
@@ -99,7 +114,7 @@ impl Input {
     /// Adds the objects in one file. A syntax error becomes a diagnostic, and only an I/O or size error fails.
     pub(super) fn add(&mut self, file: &str, text: FileContents<'_>) -> io::Result<()> {
         self.first_file.get_or_insert_with(|| file.into());
-        match text.for_each_object(&mut |node| self.add_object(&FileObject { file: file.into(), node })) {
+        match text.for_each_object(&mut |node| self.add_object(&FileObject { file: file.into(), node, is_built: false })) {
             Ok(()) => {}
             Err(ParseError::Syntax(at, why)) => self.errors.push(Diagnostic::file_error(INVALID_YAML, file, at, &why)),
             Err(ParseError::Unreadable(error)) => return Err(error),
@@ -121,7 +136,7 @@ impl Input {
                 let message = format!("{kind:?}: unknown kind, so the object is ignored: did you mean NodePool?");
                 return self.flaws.push(Diagnostic::new(Severity::Warning, "UnknownKind", object, "kind", &message));
             }
-            _ if kustomization::is_kustomization(object) => return self.add_kustomization(object),
+            _ if kustomization::is_kustomization(object) => return self.kustomizations.push(Kustomization::new(object.clone())),
             _ => {
                 self.flaws.extend(unread::embedded_pool_warning(object));
                 self.add_fleet_object(object)
@@ -131,13 +146,13 @@ impl Input {
         self.errors.extend(taken.err().into_iter().flatten().map(error));
     }
 
-    /// Records the warning for a Kustomization whose patches may change the result.
-    fn add_kustomization(&mut self, object: &FileObject) {
-        match kustomization::warning(object) {
-            Some((Reach::PoolsOrPolicies, warning)) => self.flaws.push(warning),
-            Some((Reach::Pdbs, warning)) => self.about_pdbs.push(warning),
-            Some((Reach::Unrelated, _)) | None => {}
-        }
+    fn add_unbuilt(&mut self, Unbuilt { cause, warning }: Unbuilt) {
+        self.not_built.get_or_insert_with(|| one_line(&cause).into());
+        self.flaws.push(warning);
+    }
+
+    fn pools_and_policies(&self) -> impl Iterator<Item = &FileObject> {
+        self.pools.iter().map(|(_, object)| object).chain(self.policies.iter().map(|(_, object)| object))
     }
 
     /// Parses and stores a RotationPolicy, even an invalid one, and records its errors.

@@ -22,6 +22,7 @@ use kube::{
     client::{ClientBuilder, ConfigExt},
     config::{AuthInfo, KubeConfigOptions, Kubeconfig, KubeconfigError, NamedCluster},
 };
+use noderotation_core::api::safe_text::without_secrets;
 use secrecy::{ExposeSecret, SecretString};
 use tower::{BoxError, ServiceBuilder};
 use tower_http::decompression::DecompressionLayer;
@@ -31,10 +32,7 @@ use super::{
     call::chain,
     plugin::{self, PluginError},
 };
-use crate::{
-    address::without_secrets,
-    tls::{self, is_loopback},
-};
+use crate::tls::{self, is_loopback};
 
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 const PROXIES: [&str; 3] = ["http", "https", "socks5"];

@@ -96,6 +96,8 @@ pub struct Given {
     /// The namespaces whose label opts their Deployments in to rollouts.
     pub rollout_namespaces: BTreeSet<String>,
     pub left_out: Vec<LeftOut>,
+    /// Why the result may not hold for what is deployed: a kustomization was not built.
+    pub not_built: Option<String>,
     /// Whether the input has no Pods, so that all are generated.
     pub lacks_pods: bool,
 }

@@ -1,6 +1,6 @@
 //! Manifests that don't mean what they seem to: overlays that aren't built, and fields at the wrong level.
 
-use std::fs;
+use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use serde_json::{Value, json};
 
@@ -19,7 +19,7 @@ fn with_overlay(command: &str, overlay: &str) -> Ended {
     fs::create_dir_all(git.join("my staging")).unwrap();
     fs::write(git.join("base.yaml"), format!("{POLICY}---\n{}", pool("web"))).unwrap();
     fs::write(git.join("my staging/kustomization.yaml"), overlay).unwrap();
-    ended(noderotation(command).current_dir(&folder))
+    ended(noderotation(command).current_dir(&folder).env("PATH", "/without-kubectl"))
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn a_kustomization_with_patches_gets_one_warning_with_the_command_that_builds_it
             assert_eq!(said.matches(BUILD).count(), 1, "{said}");
         }
         let only_overlay = with_overlay(&format!("{command} -f 'git/my staging'"), patches).exits(2).to_string();
-        assert!(only_overlay.contains(BUILD), "{only_overlay}");
+        assert!(only_overlay.contains("because kubectl is not installed"), "{only_overlay}");
         with_overlay(&format!("{command} -f git"), "resources: [../base.yaml]\npatches: []").exits(0).never_says("kubectl kustomize");
     }
 }
@@ -72,4 +72,74 @@ fn a_field_at_the_wrong_level_is_reported_with_its_right_place() {
     check(json!({"disruption": {"schedule": "@daily"}})).exits(1).prints("write it as spec.disruption.budgets[].schedule");
     let resources = json!({"cpu": 100, "memory": "1Ti", "nodes": 9, "pods": 900, "example.com/weight": 8});
     check(json!({"limits": resources})).exits(0).never_says("UnknownField");
+}
+
+/// Returns the line with the answer. `init` prints it on standard error.
+fn first_line(ended: &Ended) -> &str {
+    if ended.log.is_empty() { &ended.stdout } else { &ended.log }.lines().next().unwrap()
+}
+
+#[test]
+fn a_kustomization_below_that_may_change_the_answer_makes_it_unknown() {
+    let selecting = POLICY.replace("{}", "{matchExpressions: [{key: team, operator: DoesNotExist}]}");
+    let run = |command: &str, overlay: &str| {
+        let folder = tempfile::tempdir().unwrap();
+        let component = "{apiVersion: kustomize.config.k8s.io/v1alpha1, kind: Component, patches: [{target: {kind: NodePool}}]}";
+        let files = [
+            ("git/base/all.yaml", &*format!("{selecting}---\n{}", pool("web"))),
+            ("git/base/kustomization.yaml", "resources: [all.yaml]"),
+            ("git/prod/kustomization.yaml", overlay),
+            ("git/prod/app.yaml", "kind: Deployment"),
+            ("short/kustomization.yaml", component),
+        ];
+        write_all(folder.path(), &files);
+        ended(noderotation(&format!("{command} -f git")).current_dir(&folder)).exits(0)
+    };
+    let changes = ["namePrefix: prod-", "labels: [{pairs: {team: a}}]", "commonLabels: {team: a}", "components: [../../short]"];
+    for (command, change) in COMMANDS.into_iter().flat_map(|command| changes.map(|change| (command, change))) {
+        let overlay = format!("resources: [../base]\n{change}");
+        let unknown = run(command, &overlay);
+        let line = first_line(&unknown);
+        assert!(
+            line.contains("Unknown: git/prod/kustomization.yaml may change") && line.contains("Pass the directory git/prod"),
+            "{unknown}"
+        );
+        unknown.never_says("Yes").never_says("Ready to apply");
+        run(&format!("{command} -o json"), &overlay).prints("\"notBuilt\": \"git/prod/");
+        run(command, &format!("resources: [app.yaml]\n{change}")).never_says("Unknown");
+    }
+    run("check -o json", "resources: [../base]\ncommonLabels: {stage: prod}").never_says("notBuilt");
+}
+
+fn write_all(folder: &Path, files: &[(&str, &str)]) {
+    for (name, text) in files {
+        fs::create_dir_all(folder.join(name).parent().unwrap()).unwrap();
+        fs::write(folder.join(name), text).unwrap();
+    }
+}
+
+#[test]
+fn without_a_build_the_files_are_read_and_the_first_line_names_the_cause() {
+    let folder = tempfile::tempdir().unwrap();
+    let failing = "#!/bin/sh\necho \"error: can't fetch https://me:s3cret@git.example.com/base?token=s3cret\" >&2; exit 1";
+    let all = format!("{POLICY}---\n{}", pool("web"));
+    write_all(
+        folder.path(),
+        &[("prod/all.yaml", &all), ("prod/Kustomization", "resources: [all.yaml]\nnamespace: a"), ("bin/kubectl", failing)],
+    );
+    fs::set_permissions(folder.path().join("bin/kubectl"), fs::Permissions::from_mode(0o755)).unwrap();
+    for (path, cause) in [("none", "kubectl is not installed"), ("bin", "kubectl failed (can't fetch …@git.example.com/base)")] {
+        for command in COMMANDS {
+            let run = |flags: &str| {
+                let mut program = noderotation(&format!("{command} -f prod {flags}"));
+                ended(program.current_dir(&folder).env("PATH", folder.path().join(path))).exits(0).never_says("s3cret")
+            };
+            let unknown = run("");
+            assert!(first_line(&unknown).contains(&format!("Unknown: prod/Kustomization was not built, because {cause}")), "{unknown}");
+            unknown.never_says("Yes").never_says("Ready to apply");
+            run("-o json").prints("notBuilt");
+        }
+    }
+    write_all(folder.path(), &[("prod/Kustomization", "resources: [./all.yaml]\npatches: []")]);
+    ended(noderotation("check prod").current_dir(&folder).env("PATH", folder.path().join("bin"))).exits(0).prints("Ready to apply");
 }

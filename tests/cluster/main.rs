@@ -49,6 +49,7 @@ mod noise;
 #[path = "../world/operator.rs"]
 mod operator;
 mod ordinary;
+mod overlays;
 mod passes;
 mod pause;
 mod placeholder;

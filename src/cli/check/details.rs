@@ -43,6 +43,7 @@ pub(super) fn text(result: &CheckResult, options: &CheckOptions, screen: Screen)
 pub(super) fn headline(result: &CheckResult, screen: Screen) -> String {
     let count = |severity| result.diagnostics.iter().filter(|diagnostic| diagnostic.severity == severity).count();
     let (answer, tone) = match (count(Severity::Error), count(Severity::Warning)) {
+        _ if result.not_built.is_some() => ("Unknown", Tone::Warning),
         (0, 0) => ("Ready to apply", Tone::Good),
         (0, _) => ("Ready to apply, with warnings", Tone::Warning),
         _ => ("Not ready to apply", Tone::Bad),
@@ -50,7 +51,8 @@ pub(super) fn headline(result: &CheckResult, screen: Screen) -> String {
     let policies = counted(result.policies.len(), "policy", "policies");
     let errors = counted(count(Severity::Error), "error", "errors");
     let warnings = counted(count(Severity::Warning), "warning", "warnings");
-    let mut text = format!("{}: {policies}, {errors}, {warnings}\n", screen.paint(answer, tone));
+    let cause = result.not_built.as_ref().map(|cause| format!("{cause}. The files have ")).unwrap_or_default();
+    let mut text = format!("{}: {cause}{policies}, {errors}, {warnings}\n", screen.paint(answer, tone));
     for diagnostic in &result.diagnostics {
         let (place, code) = (diagnostic.location(), diagnostic.code);
         let line = format!("{place}: {}: {} [{code}]", severity_label(diagnostic.severity, screen), diagnostic.sentence());
@@ -120,7 +122,10 @@ fn format_figures(on: &PolicyOnPool) -> String {
 pub(super) fn json(result: &CheckResult, options: &CheckOptions) -> String {
     let policies: Vec<Value> = result.policies.iter().map(|checked| policy_json(checked, options.now)).collect();
     let pools: Vec<Value> = result.pools.iter().map(pool_json).collect();
-    let whole = json!({"policies": policies, "pools": pools, "diagnostics": result.diagnostics});
+    let mut whole = json!({"policies": policies, "pools": pools, "diagnostics": result.diagnostics});
+    if let Some(cause) = &result.not_built {
+        whole["notBuilt"] = json!(cause);
+    }
     format!("{whole:#}\n")
 }
 

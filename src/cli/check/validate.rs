@@ -47,6 +47,8 @@ pub(super) struct CheckResult {
     pub policies: Vec<CheckedPolicy>,
     /// One result for each NodePool that has a policy, and for each policy on the NodePool from the flags.
     pub pools: Vec<PolicyOnPool>,
+    /// Why the result may not hold for what is deployed.
+    pub not_built: Option<String>,
 }
 
 /// A policy that was read from a file, with the schedule of its windows.
@@ -84,7 +86,7 @@ impl CheckResult {
 
 /// Validates each policy on its own and on the NodePools that it selects, and collects all diagnostics.
 pub(super) fn validate_all(input: Input, options: &CheckOptions) -> CheckResult {
-    let Input { first_file, policies, pools, errors: mut diagnostics, flaws, .. } = input;
+    let Input { first_file, policies, pools, errors: mut diagnostics, flaws, not_built, .. } = input;
     let checked = |(policy, object): (Policy, FileObject)| CheckedPolicy {
         schedule: Schedule::from_settings(&policy.settings, options.now),
         policy,
@@ -106,7 +108,7 @@ pub(super) fn validate_all(input: Input, options: &CheckOptions) -> CheckResult 
     checked.extend(check_pools(&policies, &pools, options, &mut diagnostics));
     diagnostics.sort();
     diagnostics.dedup();
-    CheckResult { diagnostics, policies, pools: checked }
+    CheckResult { diagnostics, policies, pools: checked, not_built }
 }
 
 /// Returns an error for each policy that has the name of an earlier one, which it would overwrite.

@@ -41,6 +41,9 @@ pub(super) struct InitResult {
     /// Windows under which every NodePool would be safe. `None` if they aren't needed or none were found.
     pub better_windows: Option<Vec<Value>>,
     pub left_out: Vec<LeftOut>,
+    /// Why the result may not hold for what is deployed: a kustomization was not built.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_built: Option<String>,
     /// The policies as commented YAML.
     #[serde(skip)]
     pub manifests: Vec<String>,
@@ -121,6 +124,7 @@ impl InitResult {
             changes: best.changes,
             better_windows,
             left_out: forecast.left_out.clone(),
+            not_built: forecast.not_built.clone(),
             manifests: best.policies.into_iter().map(|policy| policy.yaml).collect(),
             forecast,
         }

@@ -20,6 +20,8 @@ pub(super) fn manifest(answer: &InitResult) -> String {
         "# NOT SAFE: the forecast left out all nodes, so it proves nothing about these policies.\n"
     } else if !answer.is_safe {
         "# NOT SAFE: no policy keeps every node safe with these windows. These are the least disruptive settings.\n"
+    } else if answer.not_built.is_some() {
+        "# NOT VERIFIED: a kustomization was not built, so the deployed NodePools may differ from those of the forecast.\n"
     } else {
         ""
     };

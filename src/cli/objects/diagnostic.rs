@@ -13,6 +13,8 @@ pub(crate) struct FileObject {
     /// The path as given on the command line, or `-` for standard input.
     pub file: String,
     pub(super) node: ParsedValue,
+    /// Whether it is output of the kustomization `file`, so that its positions are those of no file.
+    pub(super) is_built: bool,
 }
 
 impl FileObject {
@@ -37,7 +39,7 @@ impl FileObject {
 
     /// Returns the position of the field at `path`, or of its nearest parent if it is missing.
     pub(crate) fn position_of(&self, path: &str) -> Position {
-        self.node.locate(path)
+        if self.is_built { Position::START } else { self.node.locate(path) }
     }
 }
 

@@ -26,7 +26,7 @@ struct Skipped {
 }
 
 /// Adds the objects of these files and directories to `input`. Fails if a file can't be read, and can't be skipped.
-pub(super) fn add_all(input: &mut Input, arguments: &[PathBuf]) -> Result<(), String> {
+pub(super) fn add_files(input: &mut Input, arguments: &[PathBuf]) -> Result<(), String> {
     let mut skipped = Skipped::default();
     let files = paths::all_files(arguments)?;
     let patches = kustomization::patch_files(files.iter().map(|(path, _)| path.as_path()));
@@ -52,7 +52,7 @@ pub(super) fn add_all(input: &mut Input, arguments: &[PathBuf]) -> Result<(), St
 }
 
 /// Whether a NodePool or policy was found, even one that is invalid or left out.
-fn has_pool_or_policy(input: &Input) -> bool {
+pub(super) fn has_pool_or_policy(input: &Input) -> bool {
     let is_left_out = input.flaws.iter().any(|flaw| flaw.code == unread::LEFT_OUT);
     !input.pools.is_empty() || !input.policies.is_empty() || !input.errors.is_empty() || is_left_out
 }

@@ -117,7 +117,7 @@ fn files_under(folder: &Path) -> Result<Vec<(PathBuf, Origin)>, String> {
             }
             if entry.file_type().map_err(failed)?.is_dir() {
                 folders.push(path);
-            } else if has_extension(&path, &EXTENSIONS) && path.is_file() {
+            } else if (has_extension(&path, &EXTENSIONS) || entry.file_name() == "Kustomization") && path.is_file() {
                 files.push((path, Origin::Directory));
             } else if has_extension(&path, &TEMPLATE_EXTENSIONS) && signs::read(&path).is_some_and(|text| signs::defines_pool(&text)) {
                 files.push((path, Origin::PoolTemplate));

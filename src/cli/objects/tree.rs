@@ -258,6 +258,8 @@ fn expand_merge_keys(fields: &mut Vec<Field>) -> Result<(), ParseError> {
 }
 
 impl ParsedValue {
+    pub(super) const NULL: Self = Self { at: Position::START, content: Content::Scalar(Value::Null) };
+
     /// Converts the value to JSON, dropping null fields as the API server does.
     pub(crate) fn json(&self) -> Value {
         self.json_with(false)

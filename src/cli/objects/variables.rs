@@ -22,19 +22,20 @@ pub(super) fn report(input: &mut Input) {
         None => read.iter().any(|read| read == key),
     };
     let mut note = None;
-    let objects = input.pools.iter().map(|(_, object)| object).chain(input.policies.iter().map(|(_, object)| object));
-    for object in objects {
+    let mut errors = Vec::new();
+    for object in input.pools_and_policies() {
         for (parent, key) in find(object) {
             let path = format!("{parent}.{key}");
             if object.kind() == "NodePool" && parent == OWN_LABELS && may_be_read(&key) {
                 let message = format!("has a variable, and a policy selects by this label: {RENDER}");
-                input.errors.push(Diagnostic::error("InvalidField", object, &path, &message));
+                errors.push(Diagnostic::error("InvalidField", object, &path, &message));
             } else if note.is_none() {
                 let message = format!("variables in labels and taints are not filled in. To check their values, {RENDER}");
                 note = Some(Diagnostic::new(Severity::Note, "VariableNotRendered", object, &path, &message));
             }
         }
     }
+    input.errors.extend(errors);
     input.flaws.extend(note);
 }
 

@@ -8,7 +8,7 @@ use crate::{
     cli::objects::{
         Input,
         diagnostic::{Diagnostic, FileObject, Severity},
-        kustomization, names, unread,
+        kustomization, names, overlay, unread,
         unread::Listing,
     },
     world::scenario::objects::Objects,
@@ -19,6 +19,8 @@ use crate::{
 pub(crate) struct FleetInput {
     /// The name of the cluster or of the files.
     pub source: Option<String>,
+    /// Whether the source includes the output of a kustomization.
+    pub has_build: bool,
     pub objects: Objects,
     pub policies: BTreeMap<String, Policy>,
     /// The API server's time, if the fleet comes from a cluster.
@@ -29,6 +31,8 @@ pub(crate) struct FleetInput {
     pub notes: Vec<String>,
     /// Messages about the objects that can't be read, and the Kustomizations whose patches were not applied.
     pub left_out: Vec<String>,
+    /// Why the forecast may not hold for what is deployed: a kustomization was not built.
+    pub not_built: Option<String>,
     /// Messages about the invalid files that were skipped.
     pub skipped: Vec<String>,
     /// The first NodePool error that would make `check` fail.
@@ -54,14 +58,16 @@ pub(crate) fn read_or(paths: &[PathBuf], found: FleetInput, listing: Listing) ->
     let found = read(paths, listing)?;
     if found.has_no_fleet() {
         let error = format!("there is no NodePool in {}: is it the output of `kubectl get -o yaml`?", names(paths));
-        return Err(with_cause(error, &found.left_out));
+        return Err(with_cause(error, &[Vec::from_iter(found.not_built), found.left_out].concat()));
     }
     Ok(found)
 }
 
 /// Reads the fleet and policies in these files. Fails with the first problem that makes an object unusable.
 pub(crate) fn read(paths: &[PathBuf], listing: Listing) -> Result<FleetInput, String> {
-    let Input { policies, pools, fleet, errors, flaws, skipped, .. } = Input::with_fleet().read(paths)?;
+    let Input { policies, pools, fleet, errors, mut flaws, skipped, builds, not_built, .. } = Input::with_fleet().read(paths)?;
+    // The source says that.
+    flaws.retain(|flaw| flaw.code != overlay::BUILT);
     let line = |diagnostic: &Diagnostic| format!("{}: {}", diagnostic.location(), diagnostic.sentence());
     let is_left_out = |flaw: &Diagnostic| [kustomization::NOT_APPLIED, unread::LEFT_OUT].contains(&flaw.code);
     let (left_out, flaws): (Vec<_>, Vec<_>) = flaws.into_iter().partition(is_left_out);
@@ -81,8 +87,12 @@ pub(crate) fn read(paths: &[PathBuf], listing: Listing) -> Result<FleetInput, St
     let has_no_managers =
         pools.iter().filter(|(_, object)| object.is_stored_without_managers()).map(|(pool, _)| pool.metadata.name.clone()).collect();
     let pools = pools.into_iter().map(|(pool, _)| (pool.metadata.name.clone(), pool.into())).collect();
+    let source_of =
+        |path: &PathBuf| builds.iter().find(|(built, _)| built == path).map_or(path.clone(), |(_, command)| format!("`{command}`").into());
     Ok(FleetInput {
-        source: Some(names(paths)),
+        source: Some(names(&Vec::from_iter(paths.iter().map(source_of)))),
+        has_build: !builds.is_empty(),
+        not_built,
         objects: Objects { pools, ..fleet.unwrap_or_default() },
         policies: policies.into_iter().map(|(policy, _)| (policy.name.clone(), policy)).collect(),
         now: None,

@@ -47,7 +47,9 @@ pub(crate) fn build(args: &ScenarioArgs<'_>, found: FleetInput) -> Result<Scenar
     let until = later(from, TimeDelta::days(args.what_if.days));
     let is_read = found.now.is_some() || !args.cluster.fleet.files.is_empty();
     let mut assumed = [found.notes, found.skipped].concat();
-    let policies = resolve_policies(args, found.policies, is_read, &mut assumed)?;
+    let named = files::read(&args.policy.policies, Listing::Count)?;
+    assumed.extend(named.source.filter(|_| named.has_build).map(|source| format!("the policies are those of {source}")));
+    let policies = resolve_policies(args, (named.policies, found.policies), is_read, &mut assumed)?;
     let suspended = policies.values().filter(|policy| policy.settings.suspend);
     assumed.extend(suspended.map(|policy| format!("the policy {} is suspended, so it starts no rotations", policy.name)));
     let pausing = policies.values().filter(|policy| policy.settings.pause_while.is_some());
@@ -70,6 +72,7 @@ pub(crate) fn build(args: &ScenarioArgs<'_>, found: FleetInput) -> Result<Scenar
     }));
     let Fleet { mut pools, mut given, assumed } = build_fleet(args, found.objects, &policies, from, assumed)?;
     given.left_out.extend(found.left_out.into_iter().map(LeftOut::Unread));
+    given.not_built = found.not_built.or(named.not_built);
     pools.iter_mut().for_each(|pool| pool.start = pool.start.filter(|_| args.what_if.provisioning.is_none()));
     for (flag, at) in [("--drift-at", args.what_if.drift_at), ("--bad-image-at", args.what_if.bad_image_at)] {
         if let Some(at) = at.filter(|at| !(from..until).contains(at)) {
@@ -111,17 +114,16 @@ pub(crate) fn build(args: &ScenarioArgs<'_>, found: FleetInput) -> Result<Scenar
 /// They come from the first of: `--policy`, `--window`, the objects that were read, and an example policy.
 fn resolve_policies(
     args: &ScenarioArgs<'_>,
-    read: BTreeMap<String, Policy>,
+    (named, read): (BTreeMap<String, Policy>, BTreeMap<String, Policy>),
     is_read: bool,
     assumed: &mut Vec<String>,
 ) -> Result<BTreeMap<String, Policy>, String> {
     let of_windows = |windows| whatif::policy_with_windows(windows).map(|policy| BTreeMap::from([(policy.name.clone(), policy)]));
     let mut policies = if !args.policy.policies.is_empty() {
-        let policies = files::read(&args.policy.policies, Listing::Count)?.policies;
-        if policies.is_empty() {
+        if named.is_empty() {
             return Err(format!("there is no RotationPolicy in {}", names(&args.policy.policies)));
         }
-        policies
+        named
     } else if !args.policy.windows.is_empty() {
         of_windows(args.policy.windows.clone())?
     } else if !read.is_empty() {

@@ -42,12 +42,14 @@ fn about_nodes(forecast: &Forecast) -> Styled {
     };
     let left_out = (!forecast.left_out.is_empty()).then(|| "objects that were left out".to_owned());
     let exceptions = Vec::from_iter(exceptions.into_iter().map(phrase).chain(left_out.clone()));
-    if forecast.has_left_out_all_nodes() {
+    if let Some(cause) = &forecast.not_built {
+        let (trouble, tone) = first_trouble(forecast).map_or((String::new(), Tone::Warning), |trouble| (format!(": {trouble}"), Tone::Bad));
+        Styled(format!("Unknown: {cause}. This forecast is for the files as they are{trouble}."), tone)
+    } else if forecast.has_left_out_all_nodes() {
         Styled("Unknown: all nodes were left out.".into(), Tone::Bad)
-    } else if let Some(trouble) = forecast.pools.iter().find_map(|pool| pool.verdict.trouble) {
-        let pools = list_pools_where(forecast, |pool| pool.verdict.trouble.map(describe_trouble) == Some(describe_trouble(trouble)));
+    } else if let Some(trouble) = first_trouble(forecast) {
         let left_out = if left_out.is_some() { ", and some objects were left out" } else { "" };
-        Styled(format!("No: {} in {pools}{left_out}.", describe_trouble(trouble)), Tone::Bad)
+        Styled(format!("No: {trouble}{left_out}."), Tone::Bad)
     } else if !exceptions.is_empty() {
         Styled(format!("Yes, except for {}.", exceptions.join(", and for ")), Tone::Warning)
     } else if forecast.needs_no_passes() {
@@ -55,6 +57,13 @@ fn about_nodes(forecast: &Forecast) -> Styled {
     } else {
         Styled("Yes. With noderotation, no node expires.".into(), Tone::Good)
     }
+}
+
+/// Describes why the first unsafe NodePool is unsafe, with all NodePools that have this cause.
+fn first_trouble(forecast: &Forecast) -> Option<String> {
+    let cause_of = |pool: &PoolForecast| pool.verdict.trouble.map(describe_trouble);
+    let cause = forecast.pools.iter().find_map(cause_of)?;
+    Some(format!("{cause} in {}", list_pools_where(forecast, |pool| cause_of(pool) == Some(cause))))
 }
 
 /// Whether the NodePool has forced drains, and each is that of a held node.

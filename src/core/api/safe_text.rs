@@ -50,6 +50,14 @@ pub fn shell_word(text: &str) -> Cow<'_, str> {
     if !text.is_empty() && text.chars().all(is_plain) { text.into() } else { format!("'{}'", text.replace('\'', r"'\''")).into() }
 }
 
+/// Returns an address for a message: without its query, its fragment, and everything before its last `@`. It needs no
+/// valid URL, because a parser misreads a password that contains a slash.
+pub fn without_secrets(address: &str) -> String {
+    let end = address.find(['?', '#']).unwrap_or(address.len());
+    let Some(at) = address.rfind('@') else { return address[..end].into() };
+    format!("…@{}", address.get(at + 1..end).unwrap_or_default())
+}
+
 /// Escapes text so that it creates no mentions or links in a chat. Slack interprets `<` even without `mrkdwn`.
 /// Compatible receivers also interpret `@everyone` and Markdown, unless a zero-width space breaks them up.
 pub fn for_chat(text: &str) -> String {

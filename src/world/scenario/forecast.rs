@@ -39,6 +39,9 @@ pub(crate) struct Forecast {
     #[serde(skip)]
     pub lacks_pods: bool,
     pub left_out: Vec<LeftOut>,
+    /// Why the result may not hold for what is deployed: a kustomization was not built.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_built: Option<String>,
     /// Whether the fleet is a synthetic example.
     #[serde(rename = "example")]
     pub is_example: bool,
@@ -198,6 +201,7 @@ impl Forecast {
             assumed: scenario.assumed.clone(),
             lacks_pods: scenario.given.lacks_pods,
             left_out: scenario.given.left_out.clone(),
+            not_built: scenario.given.not_built.clone(),
             is_example: false,
             outages: outages::by_workload(forecasts.iter().map(|pool| (&pool.windows[..], [&pool.outages[..], &pool.outages_without]))),
             pools: forecasts,

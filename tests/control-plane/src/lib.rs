@@ -73,6 +73,7 @@ pub use loopback::is_isolated;
 pub use monitoring::{Alertmanager, Prometheus, Pushgateway};
 pub use options::{Kubelet, Options, Provider};
 pub use peak::peak_memory;
+pub use programs::kubectl_folder;
 pub use sample::one_in;
 pub use stages::{BUSY_LABEL, DELAY_ANNOTATION, NEVER_READY_LABEL, SLOW_START_ANNOTATION};
 pub use until_signal::until_signal;

@@ -39,3 +39,8 @@ impl Programs {
         self.root.join("runs")
     }
 }
+
+/// Returns the folder with `kubectl`, for a test that needs no cluster.
+pub fn kubectl_folder() -> Result<PathBuf, Error> {
+    Ok(Programs::built()?.root.join("bin"))
+}

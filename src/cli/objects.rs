@@ -44,7 +44,7 @@ mod signs;
 mod text;
 mod tree;
 pub(crate) mod unread;
-mod variables;
+pub(crate) mod variables;
 mod yaml;
 
 use diagnostic::{Diagnostic, FileObject, Severity};

@@ -248,3 +248,20 @@ fn a_file_that_is_only_a_patch_is_not_read_unless_it_is_named() {
         repository.with("dev/kustomization.yaml", "resources: [../prod/a-limits.yaml]").run(CHECK).exits(1).prints("spec.template");
     }
 }
+
+#[test]
+fn init_selects_by_no_label_that_has_a_variable_in_another_nodepool() {
+    let pool = |name: &str, team: &str, spec: &str| {
+        POOL.replace("web", &format!("{name}\n  labels: {{team: '{team}'}}")).replace("spec: {template", spec)
+    };
+    let pools = [pool("web", "${team}", "spec: {template"), pool("fixed", "data", "spec: {replicas: 2, template")];
+    let repository = Repository::empty().with("pools.yaml", pools.join("---\n"));
+    let policies = repository.run(&INIT.replace("--nodes 1", "--nodes 2")).exits(0).prints("matchLabels").stdout;
+    repository.with("policies.yaml", policies).run(CHECK).never_says("has a variable");
+}
+
+#[test]
+fn sarif_has_a_uri_for_any_file_name() {
+    let repository = Repository::empty().with("my nodes/100%#é.yaml", POLICY.replace("01:00", "1:00"));
+    repository.run("check -o sarif").exits(1).prints(r#""uri": "./my%20nodes/100%25%23%C3%A9.yaml""#);
+}

@@ -3,9 +3,13 @@
 use std::collections::BTreeSet;
 
 use noderotation_core::{api::keys::PROGRAM, schedule::findings::FINDINGS};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use crate::cli::objects::diagnostic::{Diagnostic, Severity};
+
+/// The characters of a file's path that a URI must escape.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_').remove(b'~');
 
 /// Returns a GitHub Actions workflow command for each diagnostic, without the leading `::`.
 pub(super) fn github(diagnostics: &[Diagnostic]) -> Vec<String> {
@@ -54,6 +58,7 @@ fn sarif_rule(code: &str) -> Value {
 /// Converts a diagnostic to a SARIF result.
 fn sarif_result(diagnostic: &Diagnostic) -> Value {
     let Diagnostic { file, line, column, severity, code, .. } = diagnostic;
-    let place = json!({"artifactLocation": {"uri": file}, "region": {"startLine": line, "startColumn": column}});
+    let uri = utf8_percent_encode(file, RESERVED).to_string();
+    let place = json!({"artifactLocation": {"uri": uri}, "region": {"startLine": line, "startColumn": column}});
     json!({"ruleId": code, "level": severity, "message": {"text": diagnostic.sentence()}, "locations": [{"physicalLocation": place}]})
 }

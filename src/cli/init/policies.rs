@@ -17,7 +17,7 @@ use super::{
     preserved_fields,
     preserved_fields::{PreservedFields, format_days},
 };
-use crate::cli::objects::envelope::is_subdomain;
+use crate::cli::objects::{envelope::is_subdomain, variables::may_have_variable};
 
 /// The label that `init` adds to NodePools which no existing label can select.
 pub(super) const LABEL: &str = "rotation-policy";
@@ -82,10 +82,11 @@ pub(super) fn generate(pools: &[&NodePool], chosen: &[Chosen], input: &PolicyInp
 }
 
 /// Returns a YAML selector on one existing label that matches exactly `members`, or `None` if there is no such label.
-/// Labels that change with each release, such as versions, are ignored.
+/// Labels that change with each release, such as versions, are ignored, and so are those with a variable in any NodePool.
 fn selector_yaml(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
     let is_lasting = |key: &&str| !["version", "chart", "revision", "hash", LABEL].iter().any(|word| key.contains(word));
     let keys = members.first()?.metadata.labels.keys().map(AsRef::as_ref).filter(is_lasting);
+    let keys = keys.filter(|key| !all.iter().any(|pool| may_have_variable(pool, key)));
     let fitting = keys.filter_map(|key| {
         let values: BTreeSet<&str> = members.iter().map(|pool| pool.metadata.label(key)).collect::<Option<_>>()?;
         let selected = all.iter().filter(|pool| pool.metadata.label(key).is_some_and(|value| values.contains(value)));

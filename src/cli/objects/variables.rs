@@ -1,7 +1,7 @@
 //! Accepts variables in labels and taints, such as `${cluster_name}`, which Flux or `envsubst` fills in later. They
 //! change no result, unless a policy selects by that label.
 
-use noderotation_core::policy::resolve::constraints;
+use noderotation_core::{api::karpenter::NodePool, policy::resolve::constraints};
 use serde_json::Value;
 
 use super::{
@@ -17,10 +17,7 @@ const OWN_LABELS: &str = "metadata.labels";
 pub(super) fn report(input: &mut Input) {
     let selectors = input.policies.iter().filter_map(|(policy, _)| policy.selector.as_ref());
     let read = Vec::from_iter(selectors.flat_map(constraints).map(|(key, ..)| key));
-    let may_be_read = |key: &str| match key.split_once(VARIABLE) {
-        Some((prefix, _)) => read.iter().any(|read| read.starts_with(prefix)),
-        None => read.iter().any(|read| read == key),
-    };
+    let may_be_read = |key: &str| read.iter().any(|read| may_be_same(key, read));
     let mut note = None;
     let mut errors = Vec::new();
     for object in input.pools_and_policies() {
@@ -37,6 +34,16 @@ pub(super) fn report(input: &mut Input) {
     }
     input.errors.extend(errors);
     input.flaws.extend(note);
+}
+
+/// Whether this label of the NodePool is only known after rendering, so that no policy may select by it.
+pub(crate) fn may_have_variable(pool: &NodePool, label: &str) -> bool {
+    pool.metadata.labels.iter().any(|(key, value)| (key.contains(VARIABLE) || value.contains(VARIABLE)) && may_be_same(key, label))
+}
+
+/// Whether a key, which may have a variable, can be that of this label.
+fn may_be_same(key: &str, label: &str) -> bool {
+    key.split_once(VARIABLE).map_or(key == label, |(prefix, _)| label.starts_with(prefix))
 }
 
 /// Returns the labels and the fields of taints that have a variable, each as the path of its parent and its key.

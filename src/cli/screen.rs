@@ -23,6 +23,11 @@ const COLORS: [&str; 10] = ["0", "1", "2", "31", "32", "33", "38;5;1", "38;5;2",
 /// The ANSI sequence that moves the cursor home and clears the screen from there, which avoids flicker.
 pub(super) const CLEAR: &str = "\u{1b}[H\u{1b}[J";
 
+/// How the commands in a text begin.
+const COMMANDS: [&str; 4] = ["`noderotation ", "`kubectl ", "`flux ", "`helm "];
+/// Stands for the spaces of a command while its text is wrapped. It is a private-use character, one column wide.
+const GLUE: &str = "\u{e000}";
+
 /// The terminal width below which tables use shorter cells.
 const NARROW_BELOW: u16 = 130;
 
@@ -94,12 +99,14 @@ impl Screen {
         self.table_with_optional_columns(headers, rows, &[])
     }
 
-    /// Renders a table, dropping the columns named in `spare`, in that order, until no word has to be broken.
+    /// Renders a table, dropping the columns named in `spare`, in that order, until no word has to be broken. If a
+    /// command would still be, renders a list.
     pub(super) fn table_with_optional_columns(self, headers: &[&str], mut rows: Vec<Vec<Styled>>, spare: &[&str]) -> String {
         if rows.is_empty() {
             return String::new();
         }
-        rows.iter_mut().flatten().for_each(|Styled(text, _)| *text = self.flags.add_to(text));
+        let (all_headers, all_rows) = (headers, rows.iter().flatten().any(|Styled(text, _)| has_command(text)).then(|| rows.clone()));
+        rows.iter_mut().flatten().for_each(|Styled(text, _)| *text = glue_commands(&self.flags.add_to(text)));
         let mut headers = headers.to_vec();
         let fits =
             |widths: &[u16]| self.width.is_none_or(|width| widths.iter().fold(0, |sum: u16, word| sum.saturating_add(*word)) <= width);
@@ -112,6 +119,9 @@ impl Screen {
             headers.remove(column);
             rows.iter_mut().for_each(|row| drop(row.remove(column)));
             widths = min_column_widths(&headers, &rows);
+        }
+        if let Some(rows) = all_rows.filter(|_| !fits(&widths)) {
+            return rows.iter().map(|row| self.list_entry(all_headers, row)).collect();
         }
         let mut table = Table::new();
         table.load_style(NOTHING).force_no_tty();
@@ -127,7 +137,7 @@ impl Screen {
         }
         let unwrapped = table.trim_fmt();
         let Some(width) = self.width.filter(|width| unwrapped.lines().any(|line| display_width(line) > usize::from(*width))) else {
-            return format!("{unwrapped}\n");
+            return unwrapped.replace(GLUE, " ") + "\n";
         };
         table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
         let (whole, mut left) = (fits(&widths), width * 3 / 5);
@@ -138,7 +148,7 @@ impl Screen {
             }
             left = left.saturating_sub(word);
         }
-        format!("{}\n", table.trim_fmt())
+        table.trim_fmt().replace(GLUE, " ") + "\n"
     }
 
     /// Renders a table like [`Self::table_with_optional_columns`]. If it would still have to break a word, such as a
@@ -192,7 +202,7 @@ impl Screen {
     /// Renders each item as its own colored paragraph, wrapped with a hanging indent.
     pub(super) fn lines(self, lines: &[Styled]) -> String {
         let wrapped = |text: &str| match self.width.map(usize::from).filter(|width| *width > 20) {
-            Some(width) => textwrap::fill(text, wrap_options(width).subsequent_indent("  ")),
+            Some(width) => fill(text, wrap_options(width).subsequent_indent("  ")),
             None => text.to_owned(),
         };
         lines.iter().map(|Styled(text, tone)| self.paint(&wrapped(&self.flags.add_to(text)), *tone) + "\n").collect()
@@ -205,8 +215,24 @@ impl Screen {
         let Some(width) = self.width.map(usize::from).filter(|width| *width > indent + 20) else { return text };
         let spaces = " ".repeat(indent);
         let options = wrap_options(width).initial_indent(&spaces).subsequent_indent(&spaces);
-        textwrap::fill(&text, options).get(indent..).unwrap_or_default().to_owned()
+        fill(&text, options).get(indent..).unwrap_or_default().to_owned()
     }
+}
+
+/// Wraps text, but no command in it. Its first part may be a command too, which acts on another cluster when pasted.
+fn fill(text: &str, options: Options<'_>) -> String {
+    textwrap::fill(&glue_commands(text), options).replace(GLUE, " ")
+}
+
+fn has_command(text: &str) -> bool {
+    COMMANDS.iter().any(|start| text.contains(start))
+}
+
+/// Makes one word of each command in backticks.
+fn glue_commands(text: &str) -> String {
+    let is_command = |part: &str| COMMANDS.iter().any(|start| part.starts_with(&start[1..]));
+    let parts = text.split('`').enumerate();
+    Vec::from_iter(parts.map(|(index, part)| if index > 0 && is_command(part) { part.replace(' ', GLUE) } else { part.into() })).join("`")
 }
 
 /// Returns wrapping options that never split a word, so that names can be copied.
@@ -371,6 +397,20 @@ mod tests {
             let wrapped = SCREEN.wrap(&text, 2);
             assert!(wrapped.contains('\n') && wrapped.lines().all(|line| !line.trim_start().starts_with("kubectl")), "{wrapped}");
             assert_eq!(wrapped.replace("\n  ", " "), text);
+        }
+    }
+
+    #[test]
+    fn a_command_is_never_wrapped() {
+        let command = "`noderotation run --context arn:aws:eks:eu-central-1:111122223333:cluster/blue`";
+        let text = format!("Pod a`b is Pending, so run {command} here, and then `kubectl get pods -A`.");
+        for width in 30..130 {
+            let screen = Screen { width: Some(width), ..Screen::PIPE };
+            let rows = || vec![row(["web", "late", &text])];
+            let [table, list] = [screen.table(&["A", "B", "C"], rows()), screen.table_or_list(&["A", "B", "C"], rows(), &[])];
+            for shown in [screen.wrap(&text, 2), screen.lines(&[Styled::plain(&text)]), table, list] {
+                assert!(shown.contains(command) && shown.contains("`kubectl get pods -A`"), "{width}:\n{shown}");
+            }
         }
     }
 

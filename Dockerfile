@@ -3,6 +3,8 @@ ARG RUST_IMAGE=docker.io/library/rust:1.95.0
 # The compiler runs on this machine's own architecture, for each --platform. Emulated, it would take hours.
 FROM --platform=$BUILDPLATFORM ${RUST_IMAGE} AS build
 ARG TARGETARCH
+# For `--version` and the metrics. The build has no .git.
+ARG NODEROTATION_COMMIT
 WORKDIR /src
 COPY . .
 # A static program, as in `.ci/image`. gcc's fortified functions are glibc's.

@@ -73,7 +73,7 @@ pub use {
 /// Replacing one node is called a rotation. No controller runs: a CronJob starts `noderotation run` every minute, and
 /// each of these short runs is called a pass.
 #[derive(Debug, Parser)]
-#[command(name = "noderotation", version, max_term_width = 100, after_help = EXAMPLES)]
+#[command(name = "noderotation", version = env!("BUILT_VERSION"), max_term_width = 100, after_help = EXAMPLES)]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,

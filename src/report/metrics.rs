@@ -25,6 +25,9 @@ pub use table::METRICS;
 
 pub const POOL_LABEL: &str = "nodepool";
 const REASON_LABEL: &str = "reason";
+const COMMIT_LABEL: &str = "commit";
+/// The labels of metrics that users may also have as grouping labels.
+const SHARED_LABELS: [&str; 2] = [REASON_LABEL, COMMIT_LABEL];
 
 #[derive(Debug, Clone, Copy)]
 pub struct Metric {
@@ -47,6 +50,8 @@ pub enum Source {
     PoolHistograms(fn(&Totals) -> Vec<(&'static str, &Histogram)>),
     /// Gauges of the pass, by the values of the only label, if there is one.
     PassGauges(fn(&PassFacts) -> Vec<(&'static str, f64)>),
+    /// A gauge of 1 with the version and the commit.
+    Build,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,6 +85,8 @@ pub struct PassFacts {
     pub errors: BTreeMap<Stage, u64>,
     pub extent: Extent,
     pub version: &'static str,
+    /// Empty if the build doesn't know it.
+    pub commit: &'static str,
 }
 
 impl Metric {
@@ -87,7 +94,7 @@ impl Metric {
     pub fn kind(&self) -> Kind {
         match self.source {
             Source::PoolGauge(_) if self.name.ends_with("_count") => Kind::Untyped,
-            Source::PoolGauge(_) | Source::Problems | Source::PassGauges(_) => Kind::Gauge,
+            Source::PoolGauge(_) | Source::Problems | Source::PassGauges(_) | Source::Build => Kind::Gauge,
             Source::PoolCounters(_) => Kind::Counter,
             Source::PoolHistograms(_) => Kind::Histogram,
         }
@@ -120,17 +127,20 @@ impl Metric {
                 _ => {}
             }
         }
-        if let Source::PassGauges(read) = self.source {
-            read(pass).into_iter().for_each(|(of, value)| add(&[of], gauge(value)));
+        match self.source {
+            Source::PassGauges(read) => read(pass).into_iter().for_each(|(of, value)| add(&[of], gauge(value))),
+            Source::Build => add(&[pass.version, pass.commit], gauge(1.0)),
+            _ => {}
         }
         family
     }
 }
 
-/// Returns the label names that a grouping label must not use: `job`, `le`, and the labels of [`METRICS`] except `reason`.
+/// Returns the label names that a grouping label must not use: `job`, `le`, and the labels of [`METRICS`] except the
+/// shared ones.
 pub fn reserved_labels() -> Vec<&'static str> {
     let mut names: Vec<&str> = METRICS.iter().flat_map(|metric| metric.labels.iter().copied()).chain(["job", "le"]).collect();
-    names.retain(|name| *name != REASON_LABEL);
+    names.retain(|name| !SHARED_LABELS.contains(name));
     names.sort_unstable();
     names.dedup();
     names
@@ -146,10 +156,13 @@ pub fn text(pass: &PassFacts, pools: &[&PoolOutcome]) -> String {
     METRICS.iter().filter(|metric| pass.extent != Extent::NoView || metric.name.starts_with("noderotation_pass_")).map(encoded).collect()
 }
 
-/// Renames the label `reason` in rendered metrics if a grouping label has this name, as Prometheus does in a conflict.
+/// Renames a shared label in rendered metrics if a grouping label has this name, as Prometheus does in a conflict.
 #[cfg(feature = "cluster")]
 pub(super) fn make_room_for(grouping_label: &str, text: String) -> String {
-    if grouping_label == REASON_LABEL { text.replace(",reason=\"", ",exported_reason=\"") } else { text }
+    if !SHARED_LABELS.contains(&grouping_label) {
+        return text;
+    }
+    text.replace(&format!(",{grouping_label}=\""), &format!(",exported_{grouping_label}=\""))
 }
 
 type Series = (MetricType, proto::Metric);

@@ -56,3 +56,10 @@ fn a_password_for_a_pushgateway_without_tls_is_sent_with_a_warning() {
     ended(command.env("HOST", &host).env("http_proxy", &proxy.url)).exits(0).logs("are sent unencrypted").never_says("secret");
     assert_eq!([&format!("PUT http://{host}/metrics/job/noderotation "), "Basic dXNlcjpzZWNyZXQ="].map(|part| proxy.heard(part)), [1; 2]);
 }
+
+#[test]
+fn a_grouping_label_may_be_named_commit() {
+    let gateway = gateway("200", "");
+    Server::healthy().run(&format!("run --pushgateway {} --grouping commit=a", gateway.url)).exits(0);
+    assert!(gateway.bodies().concat().contains(",exported_commit=\""));
+}

@@ -94,6 +94,9 @@ fn names() -> Lines {
     let codes = [Done, Failed, Usage, NotConnected, LeaseLost, Interrupted, Terminated];
     let mut lines = Lines::from(codes.map(|code| format!("exit {} {code:?}", code as u8)));
     lines.extend(METRICS.iter().map(|metric| format!("metric {} {:?} {{{}}}", metric.name, metric.kind(), metric.labels.join(","))));
+    // Queries select an info metric by some of its labels, so it can gain others.
+    let info = METRICS.iter().filter(|metric| metric.name.ends_with("_info"));
+    lines.extend(info.map(|metric| format!("metric {} {:?} {{{}}}", metric.name, metric.kind(), metric.labels[0])));
     lines.extend(REASONS.iter().map(|reason| format!("event {} {} {:?}", reason.name, reason.on, reason.kind)));
     lines.extend(FINDINGS.iter().map(|(_, name, ..)| format!("finding {name}")));
     let listed = Kind::ALL.iter().filter(|kind| kind.needs_action() || kind.is_warning() || kind.is_note());

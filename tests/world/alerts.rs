@@ -35,7 +35,8 @@ fn series(pushed: &[(Time, Vec<PoolOutcome>)]) -> Vec<Value> {
     for minute in 0..=MONTH.num_minutes() {
         let now = later(begin(), TimeDelta::minutes(minute));
         let (_, pools) = &pushed[pushed.partition_point(|(at, _)| *at <= now) - 1];
-        let facts = PassFacts { finished: now, duration: TimeDelta::zero(), errors: [].into(), extent: Extent::Complete, version: "" };
+        let facts =
+            PassFacts { finished: now, duration: TimeDelta::zero(), errors: [].into(), extent: Extent::Complete, version: "", commit: "" };
         for line in text(&facts, &Vec::from_iter(pools)).lines().filter(|line| !line.starts_with('#')) {
             let (name, value) = line.rsplit_once(' ').unwrap();
             let mut value: f64 = value.parse().unwrap();

@@ -260,6 +260,7 @@ async fn report(args: &RunArgs, gateway: Option<&Gateway>, result: &PassResult, 
         errors: result.report.errors.clone(),
         extent: result.extent,
         version: env!("CARGO_PKG_VERSION"),
+        commit: env!("BUILT_COMMIT"),
     };
     let pools: Vec<_> = result.report.pools.values().collect();
     let failed = pools.iter().filter(|pool| pool.failed).count();

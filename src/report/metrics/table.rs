@@ -12,7 +12,7 @@ use noderotation_core::{
     schedule::{derive::Derivation, findings::Level},
 };
 
-use super::{Assessment, Extent, Metric, POOL_LABEL, REASON_LABEL, Source, Stage};
+use super::{Assessment, COMMIT_LABEL, Extent, Metric, POOL_LABEL, REASON_LABEL, Source, Stage};
 
 const POOL: &[&str] = &[POOL_LABEL];
 
@@ -212,9 +212,9 @@ pub const METRICS: &[Metric] = &[
     },
     Metric {
         name: "noderotation_build_info",
-        labels: &["version"],
-        help: "Always 1; the label shows the version that ran the last pass.",
-        source: Source::PassGauges(|pass| vec![(pass.version, 1.0)]),
+        labels: &["version", COMMIT_LABEL],
+        help: "Always 1; the labels show the version that ran the last pass, and its commit if the build knows it.",
+        source: Source::Build,
     },
 ];
 

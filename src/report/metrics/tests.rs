@@ -19,7 +19,7 @@ use crate::fixture::at;
 /// Renders the metrics of a pass over one NodePool.
 fn render(extent: Extent, assessment: Assessment, totals: Totals) -> String {
     let (finished, duration) = (at("2030-01-02T02:00:03Z"), TimeDelta::milliseconds(1250));
-    let pass = PassFacts { finished, duration, errors: [(Stage::Execute, 2)].into(), extent, version: "0.0.0" };
+    let pass = PassFacts { finished, duration, errors: [(Stage::Execute, 2)].into(), extent, version: "0.0.0", commit: "0a1b2c3d" };
     text(&pass, &[&PoolOutcome { assessment, totals, failed: false }])
 }
 

@@ -13,7 +13,7 @@ const PROGRAMS: [&str; 9] = ["helm ", "kubectl ", "noderotation ", "make ", "car
 pub const BY_NOBODY: [&str; 8] = [
     "cargo install --locked --path noderotation",
     "docker buildx create --name noderotation --driver docker-container",
-    "docker buildx build --builder noderotation --push --platform linux/amd64,linux/arm64 --tag YOUR/REPOSITORY/noderotation:$(git -C noderotation rev-parse HEAD) noderotation",
+    "docker buildx build --builder noderotation --push --platform linux/amd64,linux/arm64 --build-arg NODEROTATION_COMMIT=$(git -C noderotation rev-parse HEAD) --tag YOUR/REPOSITORY/noderotation:$(git -C noderotation rev-parse HEAD) noderotation",
     "make bench",
     "make bench-cluster",
     "make bench-large",

@@ -6,7 +6,7 @@ use noderotation_core::{api::karpenter::NodeClaim, rotation::context::Config, vi
 
 use super::{
     connection::{ClusterAccessArgs, Connection},
-    exit::{CommandError, ExitCode, print},
+    exit::{CommandError, ExitCode, print, print_to_stderr},
     forecast,
     forecast::Depth,
     overdue_pass::missed_passes_warning,
@@ -42,7 +42,7 @@ pub(super) struct NodesArgs {
     #[arg(value_name = "NAME")]
     name: Option<String>,
 
-    /// Exit with code 1 if a node is older than this, such as 21d
+    /// Exit with code 1 if a node that Karpenter manages is older than this, such as 21d
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::parse_span)]
     max_age: Option<TimeDelta>,
 
@@ -124,6 +124,10 @@ async fn nodes(args: &NodesArgs, connection: &Connection) -> Result<ExitCode, Co
     nodes.replaced = replaced;
     let is_governed = look.decision.steps.values().any(|step| step.assessment.governed);
     nodes.without_passes = missed_passes_warning(&lease, look.now, config.cadence, nodes.calendar).filter(|_| is_governed);
+    let has_summary = matches!(args.output, Format::Table | Format::Wide) && !args.no_headers && !nodes.nodes.is_empty();
+    if args.max_age.is_some() && !has_summary {
+        print_to_stderr(show::COVERAGE);
+    }
     Ok(match print(&render(&nodes, args.output, Screen::stdout(!args.no_headers))) {
         ExitCode::Done if !nodes.errors.is_empty() => ExitCode::Failed,
         ExitCode::Done if args.max_age.is_some() && nodes.nodes.iter().any(|node| node.too_old) => ExitCode::Failed,

@@ -242,3 +242,12 @@ fn made_up_nodes_obey_the_pool_and_advice_changes_something() {
         simulate(json!({}), "Never", gpu.clone(), window).never_says("minRotationChances").prints("Next steps: none");
     }
 }
+
+#[test]
+fn a_maximum_age_says_once_which_nodes_it_covers() {
+    for format in ["table", "csv", "json", "table --no-headers"] {
+        let said = evening().run(&format!("nodes --max-age 90d -o {format}")).exits(0);
+        assert_eq!(said.to_string().matches("only Karpenter's nodes").count(), 1, "{said}");
+        assert_eq!(said.log.is_empty(), format == "table");
+    }
+}

@@ -3,6 +3,7 @@
 
 pub mod admission;
 mod alerting;
+mod audit;
 mod chart;
 pub mod commands;
 mod container;

@@ -35,6 +35,8 @@ const COLUMNS: [&str; 15] = [
     "why",
     "checked",
 ];
+/// What an answer about the age of nodes leaves out.
+pub(super) const COVERAGE: &str = "This covers only Karpenter's nodes, and not those of managed node groups or Fargate.";
 /// The width of the image column without `-o wide`, which is the length of an AMI ID.
 const IMAGE: usize = 21;
 
@@ -93,9 +95,10 @@ fn summary_lines(nodes: &NodeList) -> Vec<Styled> {
         [Some(limit)] => Some(duration_in_words(limit).to_string()),
         _ => Some("their maxAge".into()),
     };
+    let coverage = limit.as_ref().map(|_| Styled::plain(COVERAGE));
     let Styled(mut answer, tone) = match (limit, nodes.nodes.iter().filter(|row| row.too_old).count()) {
         (None, _) => Styled::plain(fleet),
-        (Some(limit), 0) => Styled(format!("No node is older than {limit}. {fleet}"), Tone::Good),
+        (Some(limit), 0) => Styled(format!("No listed node is older than {limit}. {fleet}"), Tone::Good),
         (Some(limit), count) => Styled(format!("{} older than {limit}. {fleet}", counted(count, "node is", "nodes are")), Tone::Bad),
     };
     let coming = nodes.nodes.iter().filter_map(|row| row.too_old_at);
@@ -103,6 +106,7 @@ fn summary_lines(nodes: &NodeList) -> Vec<Styled> {
         answer += &format!(" {} will exceed the limit, the first on {}.", coming.count(), nodes.calendar.day(first));
     }
     lines.push(Styled(format!("{answer} Times are in {}.", nodes.calendar.zone), tone));
+    lines.extend(coverage);
     lines.extend(nodes.without_passes.clone().map(|line| Styled(line, Tone::Bad)));
     lines
 }

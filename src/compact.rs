@@ -65,9 +65,9 @@ impl Compactor {
         drop_unused_annotations(&mut pod.metadata);
         self.labels.share(&mut pod.metadata.labels);
         self.labels.share(&mut pod.metadata.annotations);
-        let start_error = pod.start_error().map(str::to_owned);
+        let waiting_reason = pod.waiting_reason().map(str::to_owned);
         if let Some(spec) = &mut pod.spec {
-            pod.status.iter_mut().for_each(|of_pod| compact_status(of_pod, spec, start_error.as_deref()));
+            pod.status.iter_mut().for_each(|of_pod| compact_status(of_pod, spec, waiting_reason.as_deref()));
             retain_and_shrink(spec.volumes.as_mut(), |volume| *volume != Default::default());
             let mut sibling = self.sibling.borrow_mut();
             share_if_equal(&mut spec.containers, &sibling.containers);
@@ -123,9 +123,9 @@ fn retain_and_shrink<T>(items: Option<&mut Vec<T>>, is_used: impl FnMut(&T) -> b
     }
 }
 
-/// Drops unused Pod conditions, and the statuses of containers that are not being resized. Of a container that can't
-/// start, only the reason is kept.
-fn compact_status(status: &mut PodStatus, spec: &PodSpec, start_error: Option<&str>) {
+/// Drops unused Pod conditions, and the statuses of containers that are not being resized. Of a container that
+/// waits, only the reason is kept.
+fn compact_status(status: &mut PodStatus, spec: &PodSpec, waiting_reason: Option<&str>) {
     retain_and_shrink(status.conditions.as_deref_mut(), |condition| POD_CONDITIONS.contains(&condition.type_.as_str()));
     let is_pending = status.conditions.iter().flatten().any(|condition| condition.type_ == RESIZE_PENDING);
     let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
@@ -136,7 +136,7 @@ fn compact_status(status: &mut PodStatus, spec: &PodSpec, start_error: Option<&s
             is_pending || has.any(|has| asked.get(&one.name) != Some(&has))
         });
     }
-    if let Some(reason) = start_error {
+    if let Some(reason) = waiting_reason {
         let waiting = Some(ContainerStateWaiting { reason: Some(reason.into()), message: None });
         let state = Some(ContainerState { waiting, terminated: None });
         status.container_statuses.get_or_insert_default().push(ContainerStatus { state, ..ContainerStatus::default() });

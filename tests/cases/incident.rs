@@ -211,17 +211,18 @@ fn a_piped_kubeconfig_names_its_cluster() {
 
 #[test]
 fn a_protected_job_that_cannot_start_is_named_with_its_reason() {
-    let status_with = |reason: &str| {
+    let status_with = |reason: &str, minutes| {
         let owner = json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "report", "uid": "report", "controller": true}]);
         let annotations = json!({"karpenter.sh/do-not-disrupt": "true"});
         let server = evening();
-        let created = ago(&server, 3000);
+        let created = ago(&server, minutes);
         let metadata = json!({"name": "report", "namespace": "shop", "creationTimestamp": created, "annotations": annotations, "ownerReferences": owner});
         let node = &server.cluster.get(&format!("{CLAIMS}/web-1")).unwrap()["status"]["nodeName"];
         let spec = json!({"nodeName": node, "restartPolicy": "Never", "containers": [{"name": "app"}]});
         let status = json!({"phase": "Pending", "containerStatuses": [{"name": "app", "state": {"waiting": {"reason": reason}}}]});
         server.with([json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status})]).run("status web")
     };
-    status_with("ImagePullBackOff").prints("can't start (ImagePullBackOff)").prints("Fix or delete the Pod").never_says("Wait until");
-    status_with("ContainerCreating").prints("Wait until the Pod completes").never_says("can't start");
+    status_with("ImagePullBackOff", 1).prints("can't start (ImagePullBackOff)").prints("Fix or delete the Pod").never_says("Wait until");
+    status_with("ContainerCreating", 3000).prints("can't start (ContainerCreating)").never_says("Wait until");
+    status_with("ContainerCreating", 30).prints("Wait until the Pod completes").never_says("can't start");
 }

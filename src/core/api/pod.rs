@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use chrono::TimeDelta;
 use k8s_openapi::{
     api::core::v1::{
         ContainerPort, LocalObjectReference, NodeAffinity, PodAffinity, PodAntiAffinity, PodCondition, PodSecurityContext,
@@ -18,7 +19,13 @@ use super::{
     meta::{Meta, null_is_empty},
     safe_text,
     shared::Shared,
+    time::{Time as Instant, from_api},
 };
+
+/// The reasons of a container that has yet to be created. They stay if a volume can't be mounted, as for a missing Secret.
+const CREATING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+/// No container image takes longer than this to pull.
+const LONGEST_CREATION: TimeDelta = TimeDelta::hours(2);
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default)]
@@ -140,14 +147,21 @@ pub struct ContainerStateWaiting {
 
 impl Pod {
     /// Returns why a Pod with `do-not-disrupt` can't start, such as `ImagePullBackOff`. It then never completes.
-    pub fn start_error(&self) -> Option<&str> {
+    pub fn start_error(&self, now: Instant) -> Option<&str> {
+        let since = || self.status.as_ref()?.start_time.as_ref().map(from_api).or(self.metadata.creation_timestamp);
+        self.waiting_reason().filter(|reason| !CREATING.contains(reason) || since().is_some_and(|since| now - since > LONGEST_CREATION))
+    }
+
+    /// Returns why the containers of a Pending Pod with `do-not-disrupt` wait, unless that is only for an init container.
+    pub fn waiting_reason(&self) -> Option<&str> {
         let status = self.status.as_ref()?;
         if status.phase.as_deref() != Some("Pending") || self.metadata.annotation(keys::DO_NOT_DISRUPT).is_none() {
             return None;
         }
         let containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
-        let mut reasons = containers.filter_map(|container| container.state.as_ref()?.waiting.as_ref()?.reason.as_deref());
-        reasons.find(|reason| !["ContainerCreating", "PodInitializing"].contains(reason))
+        let reasons = Vec::from_iter(containers.map(|container| container.state.as_ref()?.waiting.as_ref()?.reason.as_deref()));
+        let error = reasons.iter().flatten().find(|reason| !CREATING.contains(reason)).copied();
+        error.or_else(|| reasons.iter().all(Option::is_some).then_some(*reasons.first()?)?)
     }
 }
 

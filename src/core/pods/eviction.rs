@@ -240,7 +240,7 @@ fn holds(pod: &Pod, budgets: &Budgets, now: Time) -> Vec<Hold> {
     }
     let mut protection = do_not_disrupt(pod, now);
     if let Some(hold) = &mut protection
-        && let Some(reason) = pod.start_error()
+        && let Some(reason) = pod.start_error(now)
     {
         hold.words += &format!(", and it can't start ({reason})");
     }

@@ -19,12 +19,12 @@ const DOWNTIME: &str = "That means downtime for a single replica";
 /// Returns advice on how to release a held node. It is about the first held Pod that would lose data, or else the first
 /// that doesn't end by itself, or else the first.
 pub(crate) fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<String> {
-    let stays = |held: &&HeldPod<'_>| !held.ends_by_itself() || held.pod.start_error().is_some();
+    let stays = |held: &&HeldPod<'_>| !held.ends_by_itself() || held.pod.start_error(context.now).is_some();
     let HeldPod { pod, holds } = held.iter().find(|held| held.would_lose_data()).or(held.iter().find(stays)).or(held.first())?;
     let unprotect = format!("annotate it with {}: {}{}", keys::MOVE, keys::BY_DRAIN, missing_component(context.config.drains, "drains"));
     Some(match holds.last()?.cause {
         Cause::Terminating => "Wait until the Pod has terminated".into(),
-        _ if pod.start_error().is_some() => "Fix or delete the Pod".into(),
+        _ if pod.start_error(context.now).is_some() => "Fix or delete the Pod".into(),
         Cause::Protected | Cause::ProtectedForAWhile if runs_to_completion(pod) => {
             format!("Wait until the Pod completes. To allow its eviction during a window, {unprotect}")
         }

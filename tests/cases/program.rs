@@ -79,26 +79,26 @@ impl Ended {
 
     #[track_caller]
     pub fn prints(self, words: &str) -> Self {
-        assert!(self.stdout.contains(words), "no {words:?} in stdout: self");
+        assert!(self.stdout.contains(words), "no {words:?} in stdout: {self}");
         self
     }
 
     #[track_caller]
     pub fn logs(self, words: &str) -> Self {
-        assert!(self.log.contains(words), "no {words:?} in stderr: self");
+        assert!(self.log.contains(words), "no {words:?} in stderr: {self}");
         self
     }
 
     #[track_caller]
     pub fn never_says(self, words: &str) -> Self {
-        assert!(!self.to_string().contains(words), "{words:?} in: self");
+        assert!(!self.to_string().contains(words), "{words:?} in: {self}");
         self
     }
 
     /// It has printed nothing but an error that begins with these words.
     #[track_caller]
     pub fn fails(self, code: i32, words: &str) -> Self {
-        assert!(self.stdout.is_empty() && self.log.starts_with(&format!("error: {words}")), "no error {words:?}: self");
+        assert!(self.stdout.is_empty() && self.log.starts_with(&format!("error: {words}")), "no error {words:?}: {self}");
         self.exits(code)
     }
 }

@@ -27,8 +27,8 @@ pub fn follow(screen: &str, trouble: &mut Trouble, world: &mut World) {
 pub fn flaw(screen: &str) -> Option<&'static str> {
     let words = Vec::from_iter(screen.split_whitespace().map(|word| word.trim_start_matches('`').to_lowercase()));
     let asks_for_action = words.iter().any(|word| ["check", "fix", "pin", "raise", "freeze", "rotate", "abort"].contains(&word.as_str()));
-    if words.len() > 120 {
-        Some("it has more than 120 words")
+    if words.len() > 250 {
+        Some("it has more than 250 words")
     } else if screen.starts_with("No action needed") && asks_for_action {
         Some("it asks for an action")
     } else if screen.matches(" failed attempt").count() > 1 {

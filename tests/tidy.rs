@@ -109,7 +109,7 @@ fn comments_cite_no_numbered_section() {
 fn one_place_prints() {
     forbid(
         &["println!", "print!"],
-        |source, index, line| source.ships(index, line) && source.path != "src/cli/exit.rs",
+        |source, index, line| source.ships(index, line) && !["src/cli/exit.rs", "src/build.rs"].contains(&source.path.as_str()),
         "only src/cli/exit.rs prints: it keeps others' text from commanding a terminal",
     );
 }
@@ -305,7 +305,7 @@ fn is_root(path: &str) -> bool {
     // A test, benchmark or program of several files has a `main.rs`.
     let is_target =
         matches!(parts[..], [.., folder, _] | [.., folder, _, "main.rs"] if ["tests", "benches", "examples", "bin"].contains(&folder));
-    is_target || matches!(parts[..], ["build.rs"] | [.., "src" | "core", "lib.rs"] | [.., "src", "main.rs"])
+    is_target || matches!(parts[..], ["src", "build.rs"] | [.., "src" | "core", "lib.rs"] | [.., "src", "main.rs"])
 }
 
 #[test]

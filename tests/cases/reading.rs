@@ -248,6 +248,6 @@ fn a_maximum_age_says_once_which_nodes_it_covers() {
     for format in ["table", "csv", "json", "table --no-headers"] {
         let said = evening().run(&format!("nodes --max-age 90d -o {format}")).exits(0);
         assert_eq!(said.to_string().matches("only Karpenter's nodes").count(), 1, "{said}");
-        assert_eq!(said.log.is_empty(), format == "table");
+        assert_eq!(said.stdout.contains("only Karpenter's nodes"), format == "table");
     }
 }

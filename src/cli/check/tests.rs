@@ -95,7 +95,7 @@ fn ci_systems_get_each_diagnostic_with_its_place() {
     let sarif: serde_json::Value = serde_json::from_str(&ci::sarif(&diagnostics)).unwrap();
     let expected = serde_json::json!([{
         "ruleId": "InvalidField", "level": "error", "message": {"text": message},
-        "locations": [{"physicalLocation": {"artifactLocation": {"uri": "a,b.yaml"}, "region": {"startLine": 12, "startColumn": 12}}}],
+        "locations": [{"physicalLocation": {"artifactLocation": {"uri": "a%2Cb.yaml"}, "region": {"startLine": 12, "startColumn": 12}}}],
     }]);
     assert_eq!(sarif["runs"][0]["results"], expected);
 }

@@ -19,7 +19,7 @@ use super::{
     meta::{Meta, null_is_empty},
     safe_text,
     shared::Shared,
-    time::{Time as Instant, from_api},
+    time::{self, from_api},
 };
 
 /// The reasons of a container that has yet to be created. They stay if a volume can't be mounted, as for a missing Secret.
@@ -147,7 +147,7 @@ pub struct ContainerStateWaiting {
 
 impl Pod {
     /// Returns why a Pod with `do-not-disrupt` can't start, such as `ImagePullBackOff`. It then never completes.
-    pub fn start_error(&self, now: Instant) -> Option<&str> {
+    pub fn start_error(&self, now: time::Time) -> Option<&str> {
         let since = || self.status.as_ref()?.start_time.as_ref().map(from_api).or(self.metadata.creation_timestamp);
         self.waiting_reason().filter(|reason| !CREATING.contains(reason) || since().is_some_and(|since| now - since > LONGEST_CREATION))
     }

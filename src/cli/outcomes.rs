@@ -20,16 +20,9 @@ pub(super) struct PoolOutcomes<'a> {
     pub held: u32,
 }
 
-/// Whether a summary lists the broken workloads and the overridden safeguards, or only says that there were some.
-#[derive(Clone, Copy)]
-pub(super) enum Names {
-    Listed,
-    Omitted,
-}
-
 /// Summarizes the outcomes, such as `11 nodes replaced (web), 2 nodes expired (jobs)`. Returns `None` if nothing
 /// happened.
-pub(super) fn summarize(pools: &[PoolOutcomes<'_>], names: Names) -> Option<String> {
+pub(super) fn summarize(pools: &[PoolOutcomes<'_>]) -> Option<String> {
     let part = |count: fn(&PoolOutcomes<'_>) -> u32, one: &str, more: &str| {
         let named: Vec<&str> = pools.iter().filter(|pool| count(pool) > 0).map(|pool| pool.pool).collect();
         let sum = pools.iter().map(|pool| count(pool) as usize).sum();
@@ -44,14 +37,8 @@ pub(super) fn summarize(pools: &[PoolOutcomes<'_>], names: Names) -> Option<Stri
         part(|pool| pool.tally.unseen.count, "node probably expired while no pass ran", "nodes probably expired while no pass ran"),
         part(|pool| pool.held, "node held", "nodes held"),
         part(|pool| pool.tally.halted.into(), "NodePool halted", "NodePools halted"),
-        list_broken(pools).map(|list| match names {
-            Names::Listed => format!("workloads were broken after their move ({list})"),
-            Names::Omitted => "workloads were broken after their move".into(),
-        }),
-        list_overrides(pools).map(|list| match names {
-            Names::Listed => format!("a safeguard was overridden for {list}"),
-            Names::Omitted => "a safeguard was overridden".into(),
-        }),
+        list_broken(pools).map(|list| format!("workloads were broken after their move ({list})")),
+        list_overrides(pools).map(|list| format!("a safeguard was overridden for {list}")),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     (!parts.is_empty()).then(|| parts.join(", "))

@@ -18,7 +18,6 @@ use super::{
     exit::{CommandError, ExitCode, fail, print},
     forecast,
     forecast::Depth,
-    outcomes::Names,
     pool_filter::PoolFilterArgs,
     relative_time::TimeFormatter,
     screen::{CLEAR, Format, OutputArgs, Screen, to_json_or_yaml},
@@ -190,7 +189,7 @@ pub(super) fn render(status: &Status, format: Format, screen: Screen, formatter:
         Format::Name => status.in_flight.iter().map(|flight| format!("nodeclaim.karpenter.sh/{}\n", flight.claim)).collect(),
         Format::Table => summary::render(status, screen),
         Format::Wide if screen.headers => {
-            let history = screen.lines(&summary::describe_history(status, Names::Listed));
+            let history = screen.lines(&summary::describe_history(status));
             summary::full_headline(status, screen) + &history + "\n" + &wide::render(status, screen, formatter)
         }
         Format::Wide => wide::render(status, screen, formatter),

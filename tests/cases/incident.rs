@@ -211,7 +211,7 @@ fn a_piped_kubeconfig_names_its_cluster() {
 
 #[test]
 fn a_protected_job_that_cannot_start_is_named_with_its_reason() {
-    let status_with = |reason: &str, minutes| {
+    let with_job = |reason: &str, minutes| {
         let owner = json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "report", "uid": "report", "controller": true}]);
         let annotations = json!({"karpenter.sh/do-not-disrupt": "true"});
         let server = evening();
@@ -220,9 +220,18 @@ fn a_protected_job_that_cannot_start_is_named_with_its_reason() {
         let node = &server.cluster.get(&format!("{CLAIMS}/web-1")).unwrap()["status"]["nodeName"];
         let spec = json!({"nodeName": node, "restartPolicy": "Never", "containers": [{"name": "app"}]});
         let status = json!({"phase": "Pending", "containerStatuses": [{"name": "app", "state": {"waiting": {"reason": reason}}}]});
-        server.with([json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status})]).run("status web")
+        server.with([json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status})])
     };
-    status_with("ImagePullBackOff", 1).prints("can't start (ImagePullBackOff)").prints("Fix or delete the Pod").never_says("Wait until");
+    let status_with = |reason, minutes| with_job(reason, minutes).run("status web");
+    status_with("ImagePullBackOff", 3000).prints("can't start (ImagePullBackOff)").prints("Fix or delete the Pod").never_says("Wait until");
     status_with("ContainerCreating", 3000).prints("can't start (ContainerCreating)").never_says("Wait until");
-    status_with("ContainerCreating", 30).prints("Wait until the Pod completes").never_says("can't start");
+    with_job("ContainerCreating", 100).run("nodes web-1").prints("Pod shop/report").never_says("can't start");
+}
+
+#[test]
+fn nodes_says_from_the_first_minute_why_the_drain_of_an_expired_node_hangs() {
+    let server = evening();
+    let metadata = json!({"creationTimestamp": ago(&server, 720 * 60 + 1), "deletionTimestamp": ago(&server, 1)});
+    change(&server, &format!("{CLAIMS}/db-1"), json!({"metadata": metadata}));
+    server.run("nodes db-1").prints("its drain is blocked").prints("shop/db");
 }

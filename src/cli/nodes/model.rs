@@ -105,6 +105,7 @@ fn estimate_without_pool(claim: &NodeClaim, error: Option<&String>, now: Time) -
         created: claim.metadata.creation_timestamp.unwrap_or(now),
         deadline: claim.deadline(),
         due: None,
+        backoff_until: None,
         fate: if error.is_some() { Fate::Waits } else { claim.deadline().map_or(Fate::Stays, Fate::Expires) },
         obstacle: Some(error.cloned().map_or(Obstacle::NoPolicy, Obstacle::NotEvaluated)),
         is_checked: false,

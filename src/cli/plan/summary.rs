@@ -136,7 +136,7 @@ fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
     if let Some(first) = days.peek().copied() {
         let count = days.filter(|at| calendar.day(*at) == calendar.day(first)).count();
         let when = if first <= calendar.now {
-            "starting now".into()
+            if count == 1 { "starting now" } else { "today, the first now" }.into()
         } else if nodes.iter().any(NodeEstimate::awaits_settling) {
             format!("on {}, the first by {}", calendar.day(first), calendar.time_of_day(first))
         } else {
@@ -159,7 +159,7 @@ fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
 /// Returns a phrase that names the NodePool's findings (configuration problems) and the command that explains them, or
 /// `None` if it has none. `PaceLimited` is quoted in full, and only while a node is due.
 fn describe_findings(pool: &PoolPlan, now: Time) -> Option<Styled> {
-    let is_any_due = pool.ends.nodes.iter().any(|node| node.due.is_some_and(|(_, since)| since <= now));
+    let is_any_due = pool.ends.nodes.iter().any(|node| node.is_due(now));
     let (limit, others): (Vec<_>, Vec<_>) = pool.findings.iter().partition(|finding| finding.code == Code::PaceLimited);
     if is_any_due && let Some(limit) = limit.first() {
         return Some(Styled(format!("{} (run `noderotation plan {}` for all findings)", limit.message, pool.name), Tone::Warning));

@@ -8,11 +8,7 @@ use serde_json::{Value, json};
 
 use super::ReportingArgs;
 use crate::{
-    cli::{
-        calendar::Calendar,
-        outcomes,
-        outcomes::{Names, PoolOutcomes},
-    },
+    cli::{calendar::Calendar, outcomes, outcomes::PoolOutcomes},
     report::{grouping, webhook::Webhook},
 };
 
@@ -55,7 +51,7 @@ fn build_message(digest: &Digest, cluster: Option<&str>) -> Value {
         "{}{policy}, {} {zone}: {}.",
         cluster.map(|cluster| format!("{cluster}, ")).unwrap_or_default(),
         calendar.time_range(window.start, window.end),
-        outcomes::summarize(&of_pools, Names::Listed).unwrap_or("no node was replaced".into()),
+        outcomes::summarize(&of_pools).unwrap_or("no node was replaced".into()),
     );
     if !not_back.is_empty() {
         text += &format!(" Not recovered after a drain: {}.", list_first(not_back, NAMED));

@@ -47,14 +47,14 @@ fn describe_nodes(status: &Status, failed: &[&FailedClaim]) -> String {
     }
 }
 
-/// Describes why the NodePool's last attempt failed. Returns `None` if the NodeClaim is no longer listed as failed, and
-/// the failure is from before the last window.
+/// Describes why the NodePool's last attempt failed. Returns `None` if its node is gone, because the message may promise
+/// what no longer holds. The same if the NodeClaim is no longer listed as failed, and the failure is from before the last window.
 fn describe_last_failure(status: &Status, pool: &str, failure: &LastFailure) -> Option<Styled> {
     let past = status.history.iter().find(|past| past.pool == pool);
     let tallies = past.into_iter().flat_map(|past| past.windows.last().map(|window| &window.tally).into_iter().chain([&past.current]));
     let is_counted = tallies.flat_map(|tally| &tally.failed.claims).any(|claim| *claim == failure.claim);
     let is_waiting = status.failed.iter().any(|failed| failed.claim == failure.claim);
-    let node = status.nodes.get(&failure.claim).unwrap_or(&failure.claim);
+    let node = status.nodes.get(&failure.claim)?;
     let sentence =
         format!("The attempt on {node} failed on {}: {}", status.calendar.date_time(failure.at), status.localize_message(&failure.why));
     (is_counted || is_waiting).then_some(Styled(sentence, Tone::Warning))

@@ -38,7 +38,7 @@ pub(super) fn summarize(look: &Look, basis: Basis<'_>, forecasts: &Forecasts, pr
     let mut summaries = Vec::new();
     for (pool, _) in basis.view.pools.iter().filter(|(_, pool)| pool.metadata.annotation(keys::MOVED).is_some()) {
         let (Some(step), Some(forecast)) = (look.decision.steps.get(pool), forecasts.get(pool)) else { continue };
-        let Some(incident) = Incident::with_forecast(basis, &step.assessment, forecast) else { continue };
+        let Some(incident) = Incident::with_forecast(basis, &step.assessment, forecasts) else { continue };
         let entry = |kind| Note::new(pool, kind, String::new());
         let is_held =
             |note: &mut Note| basis.view.claims.get(&note.claim).and_then(|claim| claim.node()).is_some_and(|node| incident.holds(node));
@@ -56,7 +56,7 @@ pub(super) fn summarize(look: &Look, basis: Basis<'_>, forecasts: &Forecasts, pr
         if let Some(next) = incident.next_start() {
             let broken = problems.iter_mut().filter(|note| note.pool == *pool && note.reason == Kind::WorkloadNotBack);
             broken.for_each(|note| note.message += &format!(" {next}"));
-            entries.extend(forecast.next_start().map(|(node, _)| entry(Kind::Outage).about(&node.claim)));
+            entries.extend(forecast.next_start(look.now).map(|(node, _)| entry(Kind::Outage).about(&node.claim)));
         }
         let hidden = Vec::from_iter(problems.iter().filter(|note| note.is_hidden(&entries)));
         if hidden.is_empty() && !repaired.iter().any(|note| note.is_hidden(&entries)) {

@@ -132,8 +132,6 @@ pub(crate) struct RotationStatus {
     /// The action of the next pass: `await-surge`, `drain`, `await-drain`, `rollback`, …
     pub next: Action,
     pub waiting_for: String,
-    #[serde(skip)]
-    pub wait_kind: WaitKind,
     /// The step of the next pass, if the rotation waits for nothing else.
     #[serde(skip)]
     pub next_step: Option<String>,
@@ -402,7 +400,6 @@ impl RotationStatus {
                 ReplacementMethod::Placeholder => Action::AwaitDrain,
                 ReplacementMethod::Karpenter => step.action,
             },
-            wait_kind: flight.wait_kind,
             next_step: flight.waiting_for.is_empty().then(|| step.detail.clone()),
             waiting_for: Some(flight.waiting_for).filter(|waits| !waits.is_empty()).unwrap_or_else(next),
             until,

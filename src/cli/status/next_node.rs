@@ -1,7 +1,7 @@
 //! Says until when, and why, the due nodes of a NodePool wait in an open window, or after a sign of a bad AMI.
 
 use noderotation_core::{
-    api::time::{format_duration, to_annotation},
+    api::time::{Time, format_duration, to_annotation},
     rotation::{
         blocker_table::BlockerKind,
         report::{
@@ -40,7 +40,7 @@ pub(super) fn notes(look: &Look, forecasts: &Forecasts, problems: &[Note]) -> Ve
             is_held || seen.flights().any(|flight| flight.claim == node.claim)
         };
         let mut waiting = Vec::from_iter(forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes));
-        waiting.retain(|node| node.due.is_some_and(|(_, since)| since <= look.now));
+        waiting.retain(|node| node.is_due(look.now));
         waiting.retain(|node| !matches!(node.fate, Fate::Leaving | Fate::Drifts) && !has_own_entry(node));
         notes.extend(describe_wait(look, step, &waiting).map(|message| Note::new(pool, Kind::NextNode, message)));
     }
@@ -55,15 +55,18 @@ fn describe_wait(look: &Look, step: &Step, waiting: &[&NodeEstimate]) -> Option<
     }
     let cooldown = format_duration(look.view.policies.get(seen.policy.as_ref()?)?.settings.cooldown_after);
     let last_gate = seen.gates.iter().max_by_key(|gate| (gate.until.is_none(), gate.until));
+    let gates_end = last_gate.map_or(look.now, |gate| gate.until.unwrap_or(Time::MAX_UTC));
     let (flights, slots) = (seen.flights().count(), usize::try_from(seen.derivation?.at_once).ok()?);
     let (preposition, why) = match last_gate {
         _ if describe::shown_obstacle(first).is_some() => ("by", describe::explain(first, forecast::calendar(look))),
+        _ if first.backoff_until > Some(gates_end) && (flights == 0 || first.backoff_until >= first.fate.start()) => {
+            ("at", "retryBackoff".into())
+        }
         Some(gate) if gate.kind == BlockerKind::Cooldown => ("at", format!("cooldownAfter {cooldown}")),
         Some(gate) if gate.kind == BlockerKind::Settling => ("by", "moved Pods are starting".into()),
         Some(gate) => ("around", gate.detail.clone()),
         None if flights > 0 && flights >= slots => ("around", "no free slot".into()),
         None if flights > 0 => ("around", "waiting for earlier rotations".into()),
-        None if seen.candidates.is_empty() && seen.retry_count > 0 => ("at", "retryBackoff".into()),
         None => ("around", step.detail.clone()),
     };
     Some(match first.fate.start() {

@@ -45,15 +45,8 @@ pub(super) fn describe_progress(rollout: &Progress, calendar: Calendar) -> Style
     Styled::plain(format!("{kind}: {count}{end}"))
 }
 
-/// How much the line of a rotation in flight says.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Detail {
-    State,
-    StateAndWait,
-}
-
 /// Describes a rotation in flight: its node, its state, and what it is waiting for.
-pub(super) fn describe_rotation(flight: &RotationStatus, status: &Status, detail: Detail) -> Styled {
+pub(super) fn describe_rotation(flight: &RotationStatus, status: &Status) -> Styled {
     let calendar = status.calendar;
     let is_held = status.held.iter().any(|held| held.claim == flight.claim);
     let name = flight.node.as_ref().unwrap_or(&flight.claim);
@@ -77,7 +70,7 @@ pub(super) fn describe_rotation(flight: &RotationStatus, status: &Status, detail
     let is_draining = flight.state == State::Draining && flight.is_deleting;
     // What blocks a drain is among the problems.
     let is_explained = is_draining || status.needs_you.iter().any(|need| need.is_awaited && need.claim == flight.claim);
-    if is_explained || flight.is_on_schedule || detail == Detail::State {
+    if is_explained || flight.is_on_schedule {
         return Styled::plain(format!("{name} {state}{since}"));
     }
     if flight.state == State::Pending && flight.next == Action::Rollback {

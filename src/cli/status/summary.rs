@@ -8,7 +8,7 @@ use noderotation_core::{
         safe_text::{first_of, list_first},
         time::Time,
     },
-    rotation::{blocker_table::BlockerKind, report::problems::Kind, step::WaitKind, without_advice},
+    rotation::{report::problems::Kind, without_advice},
     stored::history::{Gap, Tally},
 };
 
@@ -17,16 +17,15 @@ use super::{
     freezes::FrozenPool,
     history::{PoolHistory, Progress},
     incidents::Level,
-    model::{RotationStatus, Status},
+    model::Status,
     note::Note,
-    rotations::{Detail, describe_progress, describe_rotation, last_rollouts},
+    rotations::{describe_progress, describe_rotation, last_rollouts},
     wide,
 };
 use crate::cli::{
     calendar::Calendar,
-    cluster_flags::ClusterFlags,
     outcomes,
-    outcomes::{Names, PoolOutcomes},
+    outcomes::PoolOutcomes,
     screen::{Screen, Styled, Tone, counted},
 };
 
@@ -35,95 +34,25 @@ const RECENT: TimeDelta = TimeDelta::days(7);
 /// The maximum number of lines of one kind, and of NodePools in a sentence.
 const NAMED: usize = 10;
 const RUNBOOK: &str = "docs/runbook.md";
-
-/// After a failure, the screen has at most this many words for each busy NodePool, if leaving out details is enough for that.
-const WORDS: usize = 120;
-
-/// What a screen that is too long leaves out. Each step includes the earlier ones.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Omitted {
-    Nothing,
-    /// The names of the workloads that were broken, and of the safeguards that were overridden.
-    NamesInHistory,
-    /// The outcomes of windows in which nothing came to harm, unless nodes are only held.
-    RoutineHistory,
-    /// All but the first of a NodePool's problems of one kind, which are then counted.
-    SimilarProblems,
-    /// What each rotation in flight waits for, unless something stops its drain.
-    Waits,
-    /// The failed attempts, if the first lines show a problem.
-    FailedAttempts,
-    /// The progress of restarts and drift replacements, which failures have made uncertain.
-    Progress,
-    /// Why the last attempt failed.
-    LastFailure,
-    /// The advice below the first lines.
-    Advice,
-    /// All but the first sentence of each problem after the most serious one.
-    LaterProblems,
-    /// When the last pass ended, if passes need no action.
-    HealthyPasses,
-}
+/// The maximum number of a NodePool's problems of one kind. Further ones are counted.
+const SIMILAR: usize = 3;
 
 /// Renders the whole default screen of `status`.
 pub(super) fn render(status: &Status, screen: Screen) -> String {
-    let noted = status.needs_you.iter().chain(&status.warnings).map(|note| &note.pool);
-    let busy = status.failed.iter().map(|failed| &failed.pool).chain(status.in_flight.iter().map(|flight| &flight.pool));
-    let pools = BTreeSet::from_iter(noted.chain(busy)).len().max(1);
-    let without_flags = Screen { flags: ClusterFlags::NONE, ..screen };
-    let fits = |omitted: &Omitted| render_without(*omitted, status, without_flags).split_whitespace().count() <= WORDS * pools;
-    let steps = allowed_omissions(status, screen);
-    render_without(steps.iter().copied().find(fits).unwrap_or(steps[steps.len() - 1]), status, screen)
-}
-
-/// Returns the steps by which this screen may be shortened, in order. A healthy screen keeps all its details.
-fn allowed_omissions(status: &Status, screen: Screen) -> Vec<Omitted> {
-    let has_failed_attempt = !status.failed.is_empty() || !failed_attempts::cause_rows(status).is_empty();
-    let has_earlier_harm = describe_history(status, Names::Omitted).iter().any(|Styled(_, tone)| *tone != Tone::Plain);
-    let mut steps = vec![Omitted::Nothing];
-    if has_failed_attempt || has_earlier_harm || has_problem(status, screen) {
-        steps.extend([Omitted::NamesInHistory, Omitted::RoutineHistory, Omitted::SimilarProblems, Omitted::Waits]);
-    }
-    if has_failed_attempt || (has_earlier_harm && has_problem(status, screen)) {
-        steps.extend([Omitted::FailedAttempts, Omitted::Progress]);
-    }
-    if has_failed_attempt {
-        steps.extend([Omitted::LastFailure, Omitted::Advice, Omitted::LaterProblems, Omitted::HealthyPasses]);
-    }
-    steps
-}
-
-fn render_without(omitted: Omitted, status: &Status, screen: Screen) -> String {
-    let mut text = headline(status, screen, omitted);
+    let mut text = headline(status, screen);
     // A long freeze is among the problems, unless an outage hides it.
     let is_listed = |frozen: &FrozenPool| frozen.is_long(status.now) && (frozen.freeze.all || !has_outage(status, &frozen.pool));
     text += &screen.lines(&freezes::describe(status.freezes.iter().filter(|frozen| !is_listed(frozen)), status.calendar));
     let has_problem = has_problem(status, screen);
     let table = |rows: Vec<(&str, Styled)>| {
-        let shows_advice = has_problem && omitted < Omitted::Advice;
-        let shown = |Styled(text, tone)| Styled(if shows_advice { text } else { without_advice(&text) }, tone);
+        let shown = |Styled(text, tone)| Styled(if has_problem { text } else { without_advice(&text) }, tone);
         let rows = rows.into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), shown(sentence)]).collect();
         Screen { headers: false, ..screen }.table_or_list(&["", ""], rows, &[])
     };
-    let shows_passes = !status.passes.need_action() && omitted < Omitted::HealthyPasses;
-    let passes = if shows_passes { screen.wrap(&wide::describe_passes(status, screen), 0) + "\n" } else { String::new() };
-    let mut history = describe_history(status, if omitted < Omitted::NamesInHistory { Names::Listed } else { Names::Omitted });
-    if omitted >= Omitted::RoutineHistory && !has_only_holds(status) {
-        history.retain(|Styled(_, tone)| *tone != Tone::Plain);
-    }
-    let mut past = Vec::new();
-    if omitted < Omitted::FailedAttempts || !has_problem {
-        past.extend(failed_attempts::node_rows(status));
-        if omitted < Omitted::LastFailure {
-            past.extend(failed_attempts::cause_rows(status));
-        }
-    }
-    if omitted < Omitted::Progress {
-        past.extend(ended_rows(status));
-    }
+    let passes = if status.passes.need_action() { String::new() } else { screen.wrap(&wide::describe_passes(status, screen), 0) + "\n" };
+    let mut past = [failed_attempts::node_rows(status), failed_attempts::cause_rows(status), ended_rows(status)].concat();
     past.sort_by_key(|(pool, _)| *pool);
-    let more = if omitted == Omitted::Nothing { "" } else { "Use -o json for more.\n" };
-    let parts = [table(present_rows(status, omitted)), table(past), screen.lines(&history), passes + more];
+    let parts = [table(present_rows(status)), table(past), screen.lines(&describe_history(status)), passes];
     let rest = String::from_iter(parts.iter().filter(|part| !part.is_empty()).map(|part| format!("\n{part}")));
     // The message of a node that keeps failing has its own link.
     if !text.contains(RUNBOOK) && !rest.contains(RUNBOOK) {
@@ -146,14 +75,6 @@ fn alert_of_failure(status: &Status) -> Option<String> {
     } else {
         None
     }
-}
-
-/// Whether nothing has failed, and the only problems are held nodes. Those can last for weeks, in which users still want
-/// to know how the last window went.
-fn has_only_holds(status: &Status) -> bool {
-    let mut problems = status.needs_you.iter().chain(&status.warnings);
-    let are_all_holds = problems.all(|note| [Kind::NodeHeld, Kind::ForcedSoon].contains(&note.reason));
-    are_all_holds && !status.needs_you.is_empty() && status.failed.is_empty()
 }
 
 /// Whether the first lines show a problem or a warning, instead of "No action needed".
@@ -183,17 +104,15 @@ fn describe_shown(status: &Status, notes: &[Note]) -> Vec<String> {
     notes.iter().filter(|note| status.shows(note)).map(|note| describe_note(status, note)).collect()
 }
 
-/// The same, or with only the first of each NodePool's notes of one kind if the screen is too long.
-fn describe_unless_similar(status: &Status, notes: &[Note], omitted: Omitted) -> Vec<String> {
-    if omitted < Omitted::SimilarProblems {
-        return describe_shown(status, notes);
-    }
+/// The same with only the first few of each NodePool's notes of one kind.
+fn describe_first_of_each_kind(status: &Status, notes: &[Note]) -> Vec<String> {
     let shown = Vec::from_iter(notes.iter().filter(|note| status.shows(note)));
-    let describe = |similar: &[&Note]| match similar.len() - 1 {
-        0 => describe_note(status, similar[0]),
-        more => format!("{} ({more} more of this kind)", describe_note(status, similar[0])),
+    let describe = |similar: &[&Note]| {
+        let more = (similar.len() > SIMILAR)
+            .then(|| format!("{}: {} more of this kind. Use -o wide to list more.", similar[0].pool, similar.len() - SIMILAR));
+        Vec::from_iter(similar.iter().take(SIMILAR).map(|note| describe_note(status, note)).chain(more))
     };
-    shown.chunk_by(|one, other| one.pool == other.pool && one.reason == other.reason).map(describe).collect()
+    shown.chunk_by(|one, other| one.pool == other.pool && one.reason == other.reason).flat_map(describe).collect()
 }
 
 fn describe_failing_passes(status: &Status, screen: Screen) -> Option<String> {
@@ -209,23 +128,15 @@ fn describe_note(status: &Status, note: &Note) -> String {
 }
 
 /// Renders the first lines of the default screen: what is down, the other problems, and the number of rotations in flight.
-fn headline(status: &Status, screen: Screen, omitted: Omitted) -> String {
+fn headline(status: &Status, screen: Screen) -> String {
     let lines = [
         action_lines(describe_incidents(status, Level::ActionNeeded)),
         warning_lines(describe_incidents(status, Level::Warning)),
-        action_lines(describe_unless_similar(status, &status.needs_you, omitted)),
+        action_lines(describe_first_of_each_kind(status, &status.needs_you)),
         action_lines(Vec::from_iter(describe_failing_passes(status, screen))),
-        warning_lines(describe_unless_similar(status, &status.warnings, omitted)),
+        warning_lines(describe_first_of_each_kind(status, &status.warnings)),
     ];
-    let mut lines = lines.concat();
-    if omitted >= Omitted::LaterProblems {
-        for Styled(problem, _) in lines.iter_mut().skip(1) {
-            if let Some(period) = problem.find(". ") {
-                problem.truncate(period + 1);
-            }
-        }
-    }
-    finish_headline(status, screen, lines)
+    finish_headline(status, screen, lines.concat())
 }
 
 /// Renders the first lines of `-o wide`, which has the entries behind each summary.
@@ -268,19 +179,15 @@ fn finish_headline(status: &Status, screen: Screen, mut lines: Vec<Styled>) -> S
 }
 
 /// Returns (NodePool, sentence) rows for rotations in flight, unfinished restarts and drift, and notes, sorted by NodePool.
-fn present_rows(status: &Status, omitted: Omitted) -> Vec<(&str, Styled)> {
+fn present_rows(status: &Status) -> Vec<(&str, Styled)> {
     let calendar = status.calendar;
     let mut rows = Vec::new();
     for of_pool in status.in_flight.chunk_by(|one, other| one.pool == other.pool) {
-        let detail =
-            |one: &RotationStatus| if omitted >= Omitted::Waits && !is_stopped(one) { Detail::State } else { Detail::StateAndWait };
-        rows.extend(of_pool.iter().take(NAMED).map(|one| (one.pool.as_str(), describe_rotation(one, status, detail(one)))));
+        rows.extend(of_pool.iter().take(NAMED).map(|one| (one.pool.as_str(), describe_rotation(one, status))));
         rows.extend(of_pool.get(NAMED).map(|one| (one.pool.as_str(), Styled::plain(format!("and {} more", of_pool.len() - NAMED)))));
     }
     let unfinished = last_rollouts(status).filter(|rollout| rollout.ended_at.is_none() && !has_outage(status, &rollout.pool));
-    if omitted < Omitted::Progress {
-        rows.extend(unfinished.map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
-    }
+    rows.extend(unfinished.map(|one| (one.pool.as_str(), describe_progress(one, calendar))));
     let notes = status.notes.iter().filter(|note| !note.reason.needs_action() && status.shows(note));
     for note in notes {
         let message = status.localize_message(&note.message);
@@ -290,14 +197,6 @@ fn present_rows(status: &Status, omitted: Omitted) -> Vec<(&str, Styled)> {
     rows
 }
 
-/// Whether something other than a freeze, which the first lines show, keeps the drain from beginning.
-fn is_stopped(flight: &RotationStatus) -> bool {
-    match flight.gate {
-        Some(gate) => gate != BlockerKind::Frozen,
-        None => flight.wait_kind == WaitKind::Stopped,
-    }
-}
-
 /// Returns (NodePool, sentence) rows for restarts and drift that have recently ended.
 fn ended_rows(status: &Status) -> Vec<(&str, Styled)> {
     let is_recent = |rollout: &&Progress| rollout.ended_at.is_some_and(|at| status.now - at < RECENT);
@@ -305,7 +204,7 @@ fn ended_rows(status: &Status) -> Vec<(&str, Styled)> {
 }
 
 /// Describes the outcomes of each NodePool's last window, the outcomes since then, and recent missed passes.
-pub(super) fn describe_history(status: &Status, names: Names) -> Vec<Styled> {
+pub(super) fn describe_history(status: &Status) -> Vec<Styled> {
     let calendar = status.calendar;
     let mut last: BTreeMap<(Time, Time), Vec<PoolOutcomes<'_>>> = BTreeMap::new();
     for PoolHistory { pool, windows, .. } in &status.history {
@@ -322,14 +221,14 @@ pub(super) fn describe_history(status: &Status, names: Names) -> Vec<Styled> {
         let mut windows = status.history.iter().filter_map(|past| past.windows.last());
         let once = if windows.any(|window| window.once && window.closes_at == *closes) { " (one-off)" } else { "" };
         let lead = format!("Last window{of_pools}{once}, {}", calendar.time_range(*opens, *closes));
-        lines.push(describe_outcomes(&lead, pools, names, calendar).unwrap_or(Styled::plain(format!("{lead}: no node was replaced."))));
+        lines.push(describe_outcomes(&lead, pools, calendar).unwrap_or(Styled::plain(format!("{lead}: no node was replaced."))));
     }
     // A NodePool records its window only when its last rotation has ended.
     let (with_window, without): (Vec<_>, Vec<_>) = status.history.iter().partition(|past| !past.windows.is_empty());
     for (lead, histories) in [("Since then", with_window), ("So far", without)] {
         let current = Vec::from_iter(histories.into_iter().map(|past| (&past.pool, current_outcomes(status, past))));
         let outcomes = Vec::from_iter(current.iter().map(|(pool, tally)| PoolOutcomes { pool, tally, held: 0 }));
-        lines.extend(describe_outcomes(lead, &outcomes, names, calendar));
+        lines.extend(describe_outcomes(lead, &outcomes, calendar));
     }
     let gaps = status.history.iter().flat_map(|past| &past.gaps).filter(|gap| status.now - gap.to < RECENT);
     let gaps: Vec<&Gap> = BTreeSet::from_iter(gaps).into_iter().rev().collect();
@@ -351,8 +250,8 @@ fn has_outage(status: &Status, pool: &str) -> bool {
 
 /// Returns a line with `lead` and the NodePools' outcomes, highlighted after any harm. Returns `None` if nothing
 /// happened.
-fn describe_outcomes(lead: &str, pools: &[PoolOutcomes<'_>], names: Names, calendar: Calendar) -> Option<Styled> {
-    let message = outcomes::summarize(pools, names)?;
+fn describe_outcomes(lead: &str, pools: &[PoolOutcomes<'_>], calendar: Calendar) -> Option<Styled> {
+    let message = outcomes::summarize(pools)?;
     Some(match pools.iter().flat_map(|of| outcomes::expired_nodes(of.tally)).filter_map(|nodes| nodes.last).max() {
         Some(at) => Styled(format!("{lead}: {message}. The last expiration was on {}.", calendar.date_time(at)), Tone::Bad),
         None if pools.iter().any(|of| of.tally.halted || !of.tally.broken.is_empty()) => {

@@ -36,6 +36,13 @@ fn with_history(fleet: Fleet, pool: &str) -> Fleet {
     fleet.change(Kind::NodePool, pool, |pool| pool.note(keys::HISTORY, history.to_string()))
 }
 
+/// One of three Pods of `db` crashes on `bad`, which is not due, and holds the nodes of the others.
+pub(super) fn one_member_down() -> Fleet {
+    let drain = json!({"since": ago(mins(24)), "ended": ago(mins(21)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 3]]});
+    let fleet = crashing(mins(22)).without(Kind::Pod, "redis-0").moved("web", "drains", json!({"old": drain}));
+    after_pass(fleet.when(now() - mins(10))).when(now())
+}
+
 /// The only Pod of `redis` and one of three of `db` have been crashing on `bad` for so long. Two due nodes run the others.
 fn crashing(age: TimeDelta) -> Fleet {
     let waiting = json!({"reason": "CrashLoopBackOff", "message": "back-off 5m0s restarting failed container=app pod=app-0_shop"});
@@ -229,7 +236,7 @@ fn after_two_failed_rollouts_the_screens_name_both_and_the_way_out_and_promise_n
         assert!(screen.contains("Deployments shop/x, shop/y") && screen.contains("`noderotation rotate node-x`"), "{screen}");
         assert!(!screen.contains("canary"), "{screen}");
     }
-    assert!(counted_screen(&fleet, 120).contains("`noderotation freeze web`"));
+    assert!(status_in(Format::Table, &fleet).contains("`noderotation freeze web`"));
 
     let in_flight = surged(mins(5)).failed_rollout("x", mins(50), CRASHED).failed_rollout("y", mins(20), CRASHED);
     let (nodes, others) = texts(&in_flight, &Config { rollouts: true, ..config() });
@@ -247,4 +254,77 @@ fn failed_rollouts_of_several_nodes_have_one_entry_and_each_keeps_its_hold_in_js
         "{status}"
     );
     assert_eq!(reasons_in("needsYou", &fleet), ["NodeHeld"; 2]);
+}
+
+#[test]
+fn a_broken_workload_has_its_repair_and_the_nodes_that_will_expire() {
+    let status = status_in(Format::Table, &one_member_down());
+    insta::assert_snapshot!(status);
+    assert!(status.contains("`noderotation rotate node-bad`") && status.contains("node-a, node-c") && !status.contains("resume"));
+}
+
+#[test]
+fn nodes_of_another_nodepool_or_that_are_not_due_yet_are_named_if_they_will_expire() {
+    let young = one_member_down().old_claim(|claim| claim.age(days(1)));
+    let moved = one_member_down().other_pool("data", days(6)).patch(
+        Kind::NodeClaim,
+        "a",
+        json!({"metadata": {"labels": {keys::NODEPOOL_LABEL: "data"}}}),
+    );
+    for fleet in [young, moved] {
+        let (mut look, config) = (look(&fleet, &config()), config());
+        let nodes = look.view.claims.values().filter_map(|claim| Some(Need::PodsOn(claim.node()?.into())));
+        let needs = BTreeSet::from_iter(nodes.chain([Need::Node("node-a".into())]));
+        fleet.answer(&mut look.view, &needs);
+        let status = status::tests::screen(&look, &config, Format::Table);
+        let at_risk = status.split("Without a repair").nth(1).unwrap_or_default();
+        assert!(at_risk.lines().next().unwrap_or_default().contains("node-a"), "{status}");
+    }
+}
+
+/// The rollout from `x` has failed, and that node is gone. Three nodes still lack the AMI.
+fn after_failed_rollout() -> Fleet {
+    let failure = json!({"at": ago(hours(1)), "claim": "x", "why": CRASHED});
+    let window = json!({"opensAt": ago(hours(97)), "closesAt": ago(hours(93)), "held": 0, "replaced": {"count": 3}});
+    let current = json!({"replaced": {"count": 1}, "failed": {"count": 1, "claims": ["x"]}});
+    let drift = json!([{"kind": "drift", "since": ago(hours(5)), "joinedAt": ago(hours(5)), "nodes": 4, "left": 0}]);
+    let history = json!({"policy": "uid-weekly/1", "since": ago(hours(93)), "windows": [window], "current": current, "rollouts": drift});
+    let fleet = fleet().setting("replaceDrifted", json!(true)).budget("0");
+    let fleet = ["a", "c", "d"].into_iter().fold(fleet, |fleet, name| fleet.claim(name, |claim| claim.drifted_since(hours(5))));
+    let held = fleet.pod("backup", "node-c", |pod| pod.note(keys::DO_NOT_DISRUPT, "true"));
+    held.note(keys::HISTORY, history.to_string()).note(keys::LAST_FAILURE, failure.to_string())
+}
+
+#[test]
+fn a_long_screen_keeps_what_is_current_and_drops_the_failure_of_a_node_that_is_gone() {
+    let status = status_in(Format::Table, &after_failed_rollout());
+    insta::assert_snapshot!(status);
+    assert!(["Drift", "Last window", "Since then"].iter().all(|words| status.contains(words)) && !status.contains("keeps its old Pod"));
+}
+
+#[test]
+fn more_than_three_problems_of_one_kind_are_counted() {
+    let hold = |fleet: Fleet, name: &str| {
+        fleet
+            .claim(name, |claim| claim)
+            .pod(&format!("backup-{name}"), &format!("node-{name}"), |pod| pod.note(keys::DO_NOT_DISRUPT, "true"))
+    };
+    let status = status_in(Format::Table, &["a", "c", "d", "e", "f"].into_iter().fold(fleet(), hold));
+    assert!(status.matches("can't be drained").count() == 3 && status.contains("web: 2 more of this kind"), "{status}");
+}
+
+#[test]
+fn the_next_node_has_the_reason_that_ends_last() {
+    let next_node = |fleet: Fleet| status_in(Format::Table, &fleet.note(keys::LAST_FAILURE_AT, ago(mins(2))));
+    let in_backoff = next_node(due().old_claim(|claim| claim.failed(mins(2))));
+    assert!(in_backoff.contains("Next node at 03:28 (retryBackoff)"), "{in_backoff}");
+    let paused = next_node(due());
+    assert!(paused.contains("Next node around 03:08") && !paused.contains("retryBackoff"), "{paused}");
+}
+
+#[test]
+fn plan_says_that_only_the_first_of_several_nodes_starts_now() {
+    let plan = |fleet: &Fleet| plan::default_plan_screen(&look_closely(fleet, &config()).0, &config());
+    assert!(plan(&due()).contains("1 node will be replaced starting now"));
+    assert!(plan(&due().claim("c", |claim| claim)).contains("2 nodes will be replaced today, the first now"));
 }

@@ -19,8 +19,8 @@ use noderotation_core::{
 };
 use serde_json::json;
 
-use super::{look, look_closely, stages};
-use crate::cli::{forecast::Forecasts, open::outlook::Outlook};
+use super::{incident::one_member_down, look, look_closely, stages};
+use crate::cli::{forecast::Forecasts, open::outlook::Outlook, screen::Format, status};
 
 /// The minutes of the window at which a pass runs. Its length is two hours.
 const PASSES: [i64; 7] = [0, 1, 6, 12, 25, 65, 115];
@@ -56,7 +56,8 @@ fn states() -> Vec<(String, Fleet, bool)> {
     let blocked =
         BlockerKind::ALL.iter().map(|kind| (format!("{kind:?}"), troubles::add(due.clone(), *kind), kind.row().ends == Ends::Soon));
     let halts = [("halted", 0, "1/0"), ("halted, and pinned since", 0, "0/0"), ("halted last night", 20, "1/0")];
-    blocked.chain(halts.map(|(name, hours, template)| (name.into(), halted(hours, template), false))).collect()
+    let halts = halts.map(|(name, hours, template)| (name.into(), halted(hours, template), false));
+    blocked.chain(halts).chain([("one member is down".into(), one_member_down(), false)]).collect()
 }
 
 /// Stores what a pass notes on the NodePool. Nothing else changes until a rotation starts.
@@ -109,6 +110,18 @@ fn the_passes_of_a_window_start_the_node_that_a_command_has_named() {
         }
     }
     assert!(wrong.is_empty(), "{wrong}");
+}
+
+/// "Resume" promises a start for a node that waits now, and not for one that only becomes due.
+#[test]
+fn status_says_that_rotations_resume_only_if_a_due_node_starts() {
+    for (state, fleet, _) in states() {
+        let (look, forecasts) = look_closely(&fleet, &Config { rollouts: fleet.rollouts, drains: fleet.drains, ..config() });
+        let starts = forecasts.values().flat_map(|all| &all.nodes).any(|node| node.is_due(now()) && node.fate.start().is_some());
+        let status = status::tests::screen(&look, &config(), Format::Table);
+        let has_time = ["at", "by", "around"].iter().any(|word| status.contains(&format!("Rotations resume {word} ")));
+        assert!(starts || !has_time, "{state}: {status}");
+    }
 }
 
 #[test]

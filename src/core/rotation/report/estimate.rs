@@ -108,6 +108,8 @@ pub struct NodeEstimate {
     pub deadline: Option<Time>,
     /// Why the node is due, and from when. It is `None` if the node never becomes due.
     pub due: Option<(Due, Time)>,
+    /// When its backoff after a failed attempt ends.
+    pub backoff_until: Option<Time>,
     pub fate: Fate,
     pub obstacle: Option<Obstacle>,
     /// Whether its Pods and its Node were read. Otherwise it may be held or protected.
@@ -149,13 +151,20 @@ impl Fate {
 }
 
 impl Estimate {
-    /// Returns the node whose rotation starts next and its time, apart from those that wait for their last chance.
-    pub fn next_start(&self) -> Option<(&NodeEstimate, Time)> {
-        self.nodes.iter().find_map(|node| if let Fate::Replaced(at) = node.fate { Some((node, at)) } else { None })
+    /// Returns the due node whose rotation starts next and its time, apart from those that wait for their last chance.
+    pub fn next_start(&self, now: Time) -> Option<(&NodeEstimate, Time)> {
+        self.nodes
+            .iter()
+            .filter(|node| node.is_due(now))
+            .find_map(|node| if let Fate::Replaced(at) = node.fate { Some((node, at)) } else { None })
     }
 }
 
 impl NodeEstimate {
+    pub fn is_due(&self, now: Time) -> bool {
+        self.due.is_some_and(|(_, since)| since <= now)
+    }
+
     /// Returns what blocks the node's drain, if the drain is stuck.
     pub fn hangs_on(&self) -> Option<&str> {
         match (self.fate, &self.obstacle) {
@@ -402,6 +411,7 @@ fn estimate_without_rotation(
         created: claim.metadata.creation_timestamp.unwrap_or(context.now),
         deadline: claim.deadline(),
         due: in_flight.or(candidate.map(|candidate| (candidate.due, candidate.triggered_at))),
+        backoff_until: context.rules().backoff_until(claim),
         fate,
         obstacle,
         is_checked: holds.contains_key(name) && of_pool.is_some(),
@@ -412,7 +422,7 @@ fn estimate_without_rotation(
 /// if no rotation will replace it.
 fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &NodeEstimate) -> Option<Time> {
     let (due, due_at) = node.due.filter(|_| !matches!(node.fate, Fate::Leaving | Fate::Drifts))?;
-    let from = due_at.max(context.rules().backoff_until(claim).unwrap_or(due_at));
+    let from = due_at.max(node.backoff_until.unwrap_or(due_at));
     let held = match &node.obstacle {
         None => return Some(from),
         Some(Obstacle::Held(held)) => held,

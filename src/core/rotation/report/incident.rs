@@ -1,11 +1,14 @@
 //! Summarizes the unrecovered workloads and the halt of a NodePool for `status`: what is down, and the one thing to do.
 
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use chrono::TimeDelta;
 
 use super::{
-    estimate::{Basis, Estimate, Fate, NodeEstimate},
+    estimate::{Basis, Estimate, Fate, NodeEstimate, Obstacle},
     next_start,
     problems::Kind,
 };
@@ -53,8 +56,8 @@ enum Phase {
 
 impl Incident {
     /// Returns the incident of a NodePool, if a moved workload is late, has no Ready Pod, or is broken.
-    pub fn with_forecast(basis: Basis<'_>, assessment: &Assessment, forecast: &Estimate) -> Option<Self> {
-        basis.in_pool(&assessment.pool, |context| find(context, &progress::observe_again(context), assessment, forecast))?
+    pub fn with_forecast(basis: Basis<'_>, assessment: &Assessment, forecasts: &BTreeMap<String, Estimate>) -> Option<Self> {
+        basis.in_pool(&assessment.pool, |context| find(context, &progress::observe_again(context), assessment, forecasts))?
     }
 
     /// Returns the sentences of its summary that say what the NodePool does next, and how to stop that.
@@ -91,7 +94,13 @@ pub fn unfreeze_command(pool: &NodePool) -> String {
     format!("noderotation unfreeze {argument}")
 }
 
-fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment, forecast: &Estimate) -> Option<Incident> {
+fn find(
+    context: &PoolContext<'_>,
+    recovery: &Recovery,
+    assessment: &Assessment,
+    forecasts: &BTreeMap<String, Estimate>,
+) -> Option<Incident> {
+    let forecast = forecasts.get(context.name())?;
     let failing = failing_workloads(context, recovery);
     let halt = recovery.canary.verdict.halt();
     let Some(worst) = failing.first() else {
@@ -107,12 +116,11 @@ fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment,
     let next = next.map(|next| format!("{next}. {}", next_start::how_to_stop(context)));
     let repair = || advice::replace_node(context, &alike).unwrap_or_else(|| describe_wait(context, &nodes, worst));
     let serving = BTreeSet::from_iter(failing.iter().flat_map(|absence| absence.ready_nodes.clone()));
-    let is_affected =
-        |node: &NodeEstimate| halt.is_some() || (worst.is_overdue() && node.node.as_ref().is_some_and(|name| serving.contains(name)));
-    let at_risk = describe_nodes_at_risk(forecast.nodes.iter().filter(|node| is_affected(node)), context.now);
+    let is_held = |node: &&NodeEstimate| worst.is_overdue() && node.node.as_ref().is_some_and(|name| serving.contains(name));
+    let held = forecasts.values().flat_map(|forecast| &forecast.nodes).filter(is_held);
+    let at_risk = describe_nodes_at_risk(held.chain(forecast.nodes.iter().filter(|_| halt.is_some())), context.now);
     let next_step = match &next {
-        Some(next) if halt.is_some() || !at_risk.is_empty() => format!("{} {next}", repair()),
-        Some(next) => next.clone(),
+        Some(next) => format!("{} {next}", repair()),
         None if worst.is_overdue() || halt.is_some() || context.freeze() != Stamp::Absent => repair(),
         None => advise_freeze("further rotations", context.name()) + ".",
     };
@@ -126,11 +134,11 @@ fn find(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment,
     })
 }
 
-/// Returns a sentence with a leading space that names those of these nodes that are due, and get no rotation before their
-/// deadlines. It is empty if there are none.
+/// Returns a sentence with a leading space that names those of these nodes that are due or held, and get no rotation before
+/// their deadlines. It is empty if there are none.
 pub fn describe_nodes_at_risk<'a>(nodes: impl IntoIterator<Item = &'a NodeEstimate>, now: Time) -> String {
-    let is_at_risk =
-        |node: &&NodeEstimate| matches!(node.fate, Fate::Waits | Fate::Expires(_)) && node.due.is_some_and(|(_, from)| from <= now);
+    let is_waiting = |node: &NodeEstimate| node.is_due(now) || matches!(node.obstacle, Some(Obstacle::Held(_)));
+    let is_at_risk = |node: &&NodeEstimate| matches!(node.fate, Fate::Waits | Fate::Expires(_)) && is_waiting(node);
     let at_risk = BTreeSet::from_iter(nodes.into_iter().filter(is_at_risk).filter_map(|node| Some((node.deadline?, node.node.as_ref()?))));
     let Some((first, _)) = at_risk.first() else { return String::new() };
     let (names, first) = (list_first(at_risk.iter().map(|(_, node)| node), NAMED), to_annotation(*first));

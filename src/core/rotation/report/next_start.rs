@@ -13,7 +13,7 @@ use crate::{
     },
 };
 
-/// Returns a sentence, without its period, on when the AMI may take another node. Returns `None` if it takes none, or if a
+/// Returns a sentence, without its period, on when the AMI may take a due node. Returns `None` if it takes none, or if a
 /// user has already acted.
 pub(super) fn describe(context: &PoolContext<'_>, recovery: &Recovery, assessment: &Assessment, forecast: &Estimate) -> Option<String> {
     if context.freeze() != Stamp::Absent || is_being_repaired(context, recovery) {
@@ -38,7 +38,7 @@ fn is_being_repaired(context: &PoolContext<'_>, recovery: &Recovery) -> bool {
 }
 
 fn describe_first_start(context: &PoolContext<'_>, assessment: &Assessment, forecast: &Estimate) -> Option<String> {
-    let Some((node, at)) = forecast.next_start() else {
+    let Some((node, at)) = forecast.next_start(context.now) else {
         let first = forecast.nodes.iter().find(|node| matches!(node.fate, Fate::LastChance(_)))?.fate.start()?;
         let from = if first > context.now { format!(", from {}", to_annotation(first)) } else { String::new() };
         return Some(format!("Only nodes that would expire are replaced{from}"));

@@ -53,7 +53,7 @@ pub fn of_status(screen: &str, now: Time) -> Vec<Promise> {
 /// Returns the next start that `plan` announces.
 pub fn of_plan(screen: &str, now: Time) -> Option<Time> {
     let row = screen.lines().find(|line| line.starts_with("web "))?.replace(", the first by ", " from ");
-    if row.contains("will be replaced starting now") {
+    if row.contains("will be replaced starting now") || row.contains("today, the first now") {
         return Some(now);
     }
     let time = after(&row, "will be replaced on ").or(after(&row, "as a canary on "))?;

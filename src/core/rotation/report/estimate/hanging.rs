@@ -34,7 +34,9 @@ impl Basis<'_> {
         self.in_pool(pool, |context| {
             let claims = forecast.nodes.iter_mut().filter_map(|node| Some((context.claim(&node.claim)?, node)));
             let drains = claims.filter(|(claim, _)| context.policy.is_some() && claim.metadata.is_deleting());
-            let suspects = drains.filter(|(claim, _)| drain::is_late(context, claim) || may_have_overridden_a_hold(context, claim));
+            let has_expired = |claim: &NodeClaim| claim.deadline().is_some_and(|deadline| deadline <= context.now);
+            let suspects = drains
+                .filter(|(claim, _)| drain::is_late(context, claim) || has_expired(claim) || may_have_overridden_a_hold(context, claim));
             for (index, (claim, node)) in suspects.enumerate() {
                 let pods = match (index < READ).then(|| drain::pods_left_on(context, claim)) {
                     Some(Ok(left)) => left.summary,
@@ -92,7 +94,7 @@ fn release_at_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Optio
     Some(hangs_at.max(deadline::last_chance(context, claim)?))
 }
 
-/// Whether a rotation may have begun this drain despite a hold. The Pods of other drains aren't read until they are
+/// Whether a rotation may have begun this drain despite a hold. The Pods of its other drains aren't read until they are
 /// late, because a pass has just found that nothing holds them.
 fn may_have_overridden_a_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     context.is_anchored(&claim.metadata.name) && (context.rules().is_asked_for(claim) || deadline::is_last_chance(context, claim))

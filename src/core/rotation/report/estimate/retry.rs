@@ -16,8 +16,7 @@ pub(super) fn name_canary(context: &PoolContext<'_>, assessment: &Assessment, fr
     let is_only_halted =
         |node: &&mut NodeEstimate| matches!(&node.obstacle, Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::NewNodesBad);
     let starts = nodes.iter_mut().filter(is_only_halted).filter_map(|node| {
-        let backoff = context.rules().backoff_until(context.claim(&node.claim)?);
-        let earliest = backoff.into_iter().chain([from, retry_from]).fold(node.due?.1, Time::max);
+        let earliest = node.backoff_until.into_iter().chain([from, retry_from]).fold(node.due?.1, Time::max);
         let start = context.open_from(earliest).next()?.start;
         node.deadline.is_none_or(|deadline| start < deadline).then_some((start, node))
     });

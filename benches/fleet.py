@@ -3,7 +3,7 @@
     python3 benches/fleet.py nodes=100 life=720 grace=0 >all.json
     noderotation init -f all.json --from 2026-12-01T12:00:00Z --window "daily 01:00-05:00"
 
-Every Pod is Ready, and every PodDisruptionBudget allows an eviction. There is no Job and no protected Pod.
+Unless it is untidy, every Pod is Ready, and every PodDisruptionBudget allows an eviction. There is no Job and no protected Pod.
 The options about budgets, lifetimes and ages leave each Pod where it is, so they make controls.
 
 Only REPLICAS is measured: the 9,338 long-running applications (68,224 replicas) of Alibaba's Tianchi data set, counted in
@@ -11,9 +11,13 @@ data/TClab/TClab_dataset_2D.csv of the GitHub repository DSSGroup-Leeds/LRA-binp
 """
 import collections, datetime, hashlib, json, math, random, sys, types, uuid
 
+sys.dont_write_bytecode = True
+import untidy  # noqa: E402
+
 USUAL = dict(
     nodes=100, seed=1,
-    pools=0,      # 1 to 6. 0: by the size of the cluster
+    pools=0,      # 0: by the size of the cluster
+    untidy=0,     # 1: with the broken and immovable Pods of untidy.py
     life=336,     # expireAfter, in hours
     grace=24,     # terminationGracePeriod, in hours. 0: none
     oldest=100,   # ages are spread at random up to this percentage of the life
@@ -221,8 +225,9 @@ def cluster(**changes):
     """The objects. `changes` are to USUAL."""
     o = Thing(**{**USUAL, **changes})
     dice, namespaces = random.Random(o.seed), {"kube-system"}
-    pools = dict(list(POOLS.items())[:o.pools or 3 + sum(o.nodes >= size for size in (100, 300, 1000))])
-    counts = {pool: max(3, o.nodes * weight // sum(pools.values())) for pool, weight in pools.items()}
+    known = [*POOLS.items(), *((f"pool-{number}", 10) for number in range(len(POOLS), o.pools))]
+    pools = dict(known[:o.pools or 3 + sum(o.nodes >= size for size in (100, 300, 1000))])
+    counts = {pool: max(min(3, o.nodes // len(pools)), o.nodes * weight // sum(pools.values())) for pool, weight in pools.items()}
     counts["general"] += o.nodes - sum(counts.values())
     for pool, count in counts.items():
         nodes = list(draw_nodes(o, dice, pool, count))
@@ -238,5 +243,7 @@ if __name__ == "__main__":
     if any(key not in USUAL or not value.isdigit() for key, _, value in words):
         sys.exit(f"{__doc__}\nOptions, with their defaults: {' '.join(f'{key}={value}' for key, value in USUAL.items())}")
     items = list(cluster(**{key: int(value) for key, _, value in words}))
+    if "untidy=1" in sys.argv:
+        items = untidy.litter(items, ago(9 * 86400))
     print(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
     print(", ".join(f"{count} {kind}" for kind, count in collections.Counter(one["kind"] for one in items).items()), file=sys.stderr)

@@ -18,6 +18,7 @@ pub mod safe_text;
 pub mod scale;
 pub mod shared;
 pub mod state;
+mod string_map;
 pub mod time;
 pub(crate) mod volume;
 pub mod zone;

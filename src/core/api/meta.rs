@@ -1,21 +1,16 @@
 //! The fields of `metadata` that noderotation uses.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+pub use super::string_map::{Key, StringMap};
 use super::{
     keys, safe_text,
     shared::Shared,
     time::{Time, parse_annotation},
 };
-
-/// A string that is usually a constant. A forecast uses millions of them, so constants aren't copied.
-pub type Key = Cow<'static, str>;
-/// Labels or annotations, as a sorted list.
-pub type StringMap = LiteMap<Key, String>;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -79,13 +74,6 @@ fn write_map<S: Serializer>(map: &StringMap, serializer: S) -> Result<S::Ok, S::
     serializer.collect_map(map.iter())
 }
 
-/// Looks up a key. Small maps are scanned, which is faster than a binary search because most keys differ in length.
-fn find<'a>(map: &'a StringMap, key: &str) -> Option<&'a str> {
-    const FEW: usize = 11;
-    let value = if map.len() <= FEW { map.iter().find(|(known, _)| *known == key).map(|(_, value)| value) } else { map.get(key) };
-    value.map(String::as_str)
-}
-
 /// The parsed value of an annotation that should hold a timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stamp {
@@ -104,12 +92,14 @@ impl Stamp {
 }
 
 impl Meta {
+    #[inline]
     pub fn annotation(&self, key: &str) -> Option<&str> {
-        find(&self.annotations, key)
+        self.annotations.get(key).map(String::as_str)
     }
 
+    #[inline]
     pub fn label(&self, key: &str) -> Option<&str> {
-        find(&self.labels, key)
+        self.labels.get(key).map(String::as_str)
     }
 
     /// Parses the annotation `key` as an RFC 3339 timestamp.

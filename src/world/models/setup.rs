@@ -90,8 +90,9 @@ impl World {
         // Karpenter gives each node these labels, so only a manually written file lacks them.
         for (key, value) in Shape::synthetic(&self.pools[pool].spec.pool, "zone-a").of_node.iter() {
             if WELL_KNOWN.contains(&key.as_ref()) && node.metadata.label(key).is_none() {
-                let value = claim.metadata.labels.entry(key.clone()).or_insert_with(|| value.clone());
-                node.metadata.labels.insert(key.clone(), value.clone());
+                let value = claim.metadata.labels.get(key).unwrap_or(value).clone();
+                claim.metadata.labels.insert(key.clone(), value.clone());
+                node.metadata.labels.insert(key.clone(), value);
             }
         }
         let daemons: Shared<Vec<_>> = residents.iter().filter(|pod| is_daemonset(pod)).cloned().collect();

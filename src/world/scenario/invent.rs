@@ -271,8 +271,8 @@ fn labels_matching(selector: &LabelSelector) -> StringMap {
         let same_key = selector.match_expressions.iter().flatten().filter(|other| other.key == *key).cloned().collect();
         let about_key = LabelSelector { match_expressions: Some(same_key), match_labels: None };
         let value = values.into_iter().find(|value| selects(&about_key, &StringMap::from_iter([(key.clone().into(), value.clone())])));
-        if let Some(value) = value {
-            labels.entry(key.clone().into()).or_insert(value);
+        if let Some(value) = value.filter(|_| !labels.contains_key(key)) {
+            labels.insert(key.clone().into(), value);
         }
     }
     labels

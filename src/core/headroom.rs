@@ -90,14 +90,12 @@ pub fn remedy(pool: &NodePool, pools: &[&NodePool]) -> String {
 /// Claims whose capacity is unknown, or can't be read, are left out.
 pub fn doubts(pool: &NodePool, request: &Resources, claims: &[&NodeClaim]) -> Result<Vec<Doubt>, UnreadableQuantity> {
     let limited = limited(pool, request, claims.len())?;
-    let capacity = |claim: &&NodeClaim| Some((Resources::from_raw(&claim.status.capacity).ok()?, claim.metadata.name.clone()));
-    let mut holders: Vec<(Resources, String)> =
-        claims.iter().filter_map(capacity).filter(|(capacity, _)| !capacity.0.is_empty() && request.fits(capacity)).collect();
-    holders.sort_by_key(|(capacity, name)| (capacity.get("cpu"), capacity.get("memory"), name.clone()));
     let is_over = |capacity: &Resources| limited.iter().any(|room| capacity.get(&room.resource) > room.remaining);
-    let Some((smallest, claim)) = holders.first().filter(|_| holders.iter().all(|(capacity, _)| is_over(capacity))) else {
-        return Ok(Vec::new());
-    };
+    let capacities = claims.iter().filter_map(|claim| Some((Resources::from_raw(&claim.status.capacity).ok()?, &claim.metadata.name)));
+    let holders = capacities.filter(|(capacity, _)| !capacity.0.is_empty() && request.fits(capacity));
+    let all_over: Option<Vec<_>> = holders.map(|holder| is_over(&holder.0).then_some(holder)).collect();
+    let smallest = all_over.into_iter().flatten().min_by_key(|(capacity, name)| (capacity.get("cpu"), capacity.get("memory"), *name));
+    let Some((smallest, claim)) = smallest else { return Ok(Vec::new()) };
     let doubt = |room: &Shortfall| Doubt { room: room.clone(), claim: claim.clone(), capacity: smallest.get(&room.resource) };
     Ok(limited.iter().map(doubt).filter(|doubt| doubt.capacity > doubt.room.remaining).collect())
 }
@@ -112,13 +110,9 @@ impl Spare {
     pub fn of(pool: &NodePool, claims: &[&NodeClaim]) -> Self {
         let spare = pool.spec.limits.iter().flatten().map(|(resource, limit)| {
             // A NodeClaim has its capacity only when it is launched.
-            let largest = claims.iter().filter_map(|claim| usage(claim, resource)).max().unwrap_or_default();
-            let add = |sum: Quantity, claim: &&NodeClaim| sum.saturating_add(usage(claim, resource).unwrap_or(largest));
-            let used = if resource == NODES {
-                Quantity::units(i64::try_from(claims.len()).unwrap_or(i64::MAX))
-            } else {
-                claims.iter().fold(Quantity::ZERO, add)
-            };
+            let usages = Vec::from_iter(claims.iter().map(|claim| usage(claim, resource)));
+            let largest = usages.iter().flatten().max().copied().unwrap_or_default();
+            let used = usages.iter().fold(Quantity::ZERO, |sum, usage| sum.saturating_add(usage.unwrap_or(largest)));
             (resource.clone(), Quantity::parse_value(limit).unwrap_or_default().saturating_sub(used))
         });
         Self(Resources(spare.collect()))

@@ -65,14 +65,13 @@ impl Size {
 
     /// Whether the NodePool's `spec.limits` allow this total capacity and this number of nodes. A malformed limit is ignored.
     pub fn is_within_limits(self, nodes: usize, pool: &NodePool) -> bool {
-        let Some(limits) = &pool.spec.limits else { return true };
-        let limit = Self::of_raw(limits);
-        let parsed = |resource: &str| limits.get(resource).and_then(Quantity::parse_value);
-        let has = |resource: &str| parsed(resource).is_some();
-        (!has("cpu") || self.cpu <= limit.cpu)
-            && (!has("memory") || self.memory <= limit.memory)
-            && DEVICES.iter().enumerate().all(|(index, device)| !has(device) || self.devices[index] <= limit.devices[index])
-            && parsed("nodes").is_none_or(|most| i64::try_from(nodes).is_ok_and(|nodes| nodes <= most.value()))
+        let mut limits = pool.spec.limits.iter().flatten().filter_map(|(resource, limit)| Some((resource, Quantity::parse_value(limit)?)));
+        limits.all(|(resource, limit)| match resource.as_str() {
+            "cpu" => self.cpu <= millicores(limit),
+            "memory" => self.memory <= mebibytes(limit),
+            "nodes" => i64::try_from(nodes).is_ok_and(|nodes| nodes <= limit.value()),
+            device => DEVICES.iter().position(|known| *known == device).is_none_or(|index| self.devices[index] <= limit.value()),
+        })
     }
 
     /// Converts the size to a Kubernetes resource list, as in a Node's `status.capacity`.
@@ -113,10 +112,9 @@ impl Size {
     /// Converts parsed resource quantities to a size, ignoring resources that the simulation does not count.
     pub fn of(resources: &Resources) -> Self {
         let of = |resource: &str| resources.get(resource);
-        let thousandths = Quantity(of("cpu").0.saturating_mul(1000)).value();
         Self {
-            cpu: thousandths,
-            memory: of("memory").value() >> 20,
+            cpu: millicores(of("cpu")),
+            memory: mebibytes(of("memory")),
             pods: of("pods").value(),
             devices: DEVICES.map(|device| of(device).value()),
         }
@@ -126,6 +124,14 @@ impl Size {
     pub fn requested_by(pod: &Pod) -> Self {
         Self { pods: 1, ..effective_requests(pod).map(|resources| Self::of(&resources)).unwrap_or_default() }
     }
+}
+
+fn millicores(cpu: Quantity) -> i64 {
+    Quantity(cpu.0.saturating_mul(1000)).value()
+}
+
+fn mebibytes(memory: Quantity) -> i64 {
+    memory.value() >> 20
 }
 
 impl Add for Size {

@@ -4,10 +4,7 @@ use chrono::TimeDelta;
 
 use super::{Census, Rules};
 use crate::{
-    api::{
-        karpenter::NodeClaim,
-        time::{Time, later},
-    },
+    api::time::{Time, later},
     policy::ReplacementMethod,
     schedule::{
         derive::{Case, Derivation},
@@ -39,16 +36,13 @@ pub struct Excess {
 
 impl LastMoment {
     /// Counts the due NodeClaims that the remaining window time can't replace before their deadlines.
-    pub fn of(rules: &Rules<'_>, derivation: &Derivation, census: &Census, claims: &[&NodeClaim]) -> Self {
-        let waiting = claims.iter().filter(|claim| census.is_waiting(claim));
-        let mut latest_starts: Vec<Time> = waiting.filter_map(|claim| rules.latest_start(claim)).collect();
+    pub fn of(rules: &Rules<'_>, derivation: &Derivation, Census { latest_starts, .. }: &Census) -> Self {
         if latest_starts.is_empty() {
             return Self::default();
         }
-        latest_starts.sort();
         Self {
-            nodes: beyond_time_left(rules, derivation, &latest_starts).nodes,
-            beyond_placeholder: beyond_placeholder(rules, derivation, &latest_starts),
+            nodes: beyond_time_left(rules, derivation, latest_starts).nodes,
+            beyond_placeholder: beyond_placeholder(rules, derivation, latest_starts),
         }
     }
 }

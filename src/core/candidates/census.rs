@@ -56,6 +56,8 @@ pub struct Census {
     /// The sorted times at which the NodeClaims that are eligible or in backoff became due. They decide whether a
     /// window was missed.
     pub outstanding: Vec<Time>,
+    /// The latest starts of the NodeClaims that [are waiting](Self::is_waiting) and expire, sorted.
+    pub latest_starts: Vec<Time>,
     /// The earliest deadline of a NodeClaim that isn't being deleted.
     pub next_deadline: Option<Time>,
     /// The next time at which a NodeClaim becomes due or leaves its backoff.
@@ -81,11 +83,13 @@ impl Rules<'_> {
         if !lives.iter().any(Life::is_due) {
             around.nodes = None;
         }
-        let mut census = Census { claims: claims.len(), ..Census::default() };
+        let triggered = lives.iter().filter(|life| life.is_due()).map(|life| life.claim.metadata.name.clone()).collect();
+        let mut census = Census { claims: claims.len(), triggered, ..Census::default() };
         for life in &lives {
             self.count(&mut census, life, around);
         }
         census.outstanding.sort();
+        census.latest_starts.sort();
         census.candidates.sort_by(|a, b| (urgency(a), &a.claim).cmp(&(urgency(b), &b.claim)));
         self.spread(&mut census, claims);
         census
@@ -149,7 +153,6 @@ impl Rules<'_> {
         census.retry_count = census.retry_count.max(retry_count(&claim.metadata));
         census.oldest = soonest(census.oldest, claim.metadata.creation_timestamp);
         if is_triggered {
-            census.triggered.insert(name.clone());
             census.due += usize::from(!matches!(bucket, Bucket::Deleting | Bucket::Terminal | Bucket::Disrupting));
             census.opted_out.extend((bucket == Bucket::OptedOut).then(|| name.clone()));
         }
@@ -162,6 +165,7 @@ impl Rules<'_> {
         }
         if let Some(due) = due {
             *census.reasons.entry(due).or_default() += 1;
+            census.latest_starts.extend(life.latest_start().filter(|_| bucket != Bucket::OptedOut));
         }
         census.next_deadline = soonest(census.next_deadline, life.deadline);
         census.short_lead.extend(life.is_short_lead.then(|| name.clone()));

@@ -62,6 +62,8 @@ pub(super) struct Life<'c> {
     /// Whether its lifetime is no longer than its lead time.
     pub is_short_lead: bool,
     pub trigger: Option<Trigger>,
+    /// Whether drift makes it due.
+    follows_drift: bool,
     age_threshold: Option<TimeDelta>,
     cautious_age: Option<TimeDelta>,
     /// The maximum length of its rotation.
@@ -102,7 +104,7 @@ impl Life<'_> {
     }
 
     /// Returns the latest time at which a rotation can start and still finish before the deadline.
-    fn latest_start(&self) -> Option<Time> {
+    pub(super) fn latest_start(&self) -> Option<Time> {
         Some(later(self.deadline?, -self.t_rot))
     }
 }
@@ -156,6 +158,7 @@ impl Rules<'_> {
             let is_short_lead = derivation.is_short_lead();
             // A window must not replace the nodes that it has just launched.
             let cautious_age = cautious_age.zip(expire_after).map(|(age, life)| age.max(self.schedule.youngest_due(life) * 2));
+            let follows_drift = self.settings.holds_drift() && !keeps_node(self.pool, self.settings, alike[0]);
             lives.extend(alike.iter().map(|claim| {
                 let at = |age: Option<TimeDelta>| Some(later(claim.metadata.creation_timestamp?, age?));
                 Life {
@@ -163,6 +166,7 @@ impl Rules<'_> {
                     deadline: at(expire_after),
                     is_short_lead,
                     trigger: None,
+                    follows_drift,
                     age_threshold,
                     cautious_age,
                     t_rot,
@@ -266,8 +270,8 @@ fn requested_at(claim: &NodeClaim) -> Option<Time> {
 }
 
 /// Returns since when drift has made the NodeClaim due, if it has.
-fn due_by_drift(Rules { pool, settings, .. }: &Rules<'_>, Life { claim, .. }: &Life<'_>) -> Option<Time> {
-    settings.holds_drift().then(|| claim.drifted_at())?.filter(|_| !keeps_node(pool, settings, claim))
+fn due_by_drift(_: &Rules<'_>, life: &Life<'_>) -> Option<Time> {
+    life.follows_drift.then(|| life.claim.drifted_at())?
 }
 
 /// Returns when a blackout makes the NodeClaim due: once at most `minRotationChances` windows are left for it, or at

@@ -180,7 +180,7 @@ impl<'a> PoolContext<'a> {
         let size = claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count();
         let staying = if settings.allows_several() { size - replacements(anchors, claims) } else { size };
         let derivation = Derivation::of_pool(settings, schedule, pool, staying, config.cadence);
-        let backlog = census.as_ref().map(|census| LastMoment::of(&rules, &derivation, census, claims)).unwrap_or_default();
+        let backlog = census.as_ref().map(|census| LastMoment::of(&rules, &derivation, census)).unwrap_or_default();
         Self {
             view,
             now,

@@ -92,14 +92,15 @@ pub(crate) fn plan<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Resul
 fn spared<'a>(context: &PoolContext<'a>, avoided: &BTreeSet<&str>) -> Vec<&'a str> {
     let initialized = context.claims.iter().filter(|claim| claim.is("Initialized")).filter_map(|claim| claim.node());
     let staying = initialized.filter(|node| matches!(context.records.nodes.get(node), Some(None)));
-    let (mut due, free): (Vec<_>, Vec<_>) = staying.partition(|node| avoided.contains(node));
-    if free.len() >= FREE_NODES {
+    let free = staying.clone().filter(|node| !avoided.contains(node)).take(FREE_NODES).count();
+    if free == FREE_NODES {
         return Vec::new();
     }
+    let mut due = Vec::from_iter(staying.filter(|node| avoided.contains(node)));
     // Karpenter has its own order for drift. Following it lets more Pods gather on the spared nodes, and hold them.
     let turns = BTreeMap::from_iter(context.candidates().iter().enumerate().map(|(turn, candidate)| (candidate.node.as_str(), turn)));
     due.sort_by_key(|node| Reverse(turns.get(node).copied().unwrap_or(usize::MAX)));
-    due.truncate(FREE_NODES - free.len());
+    due.truncate(FREE_NODES - free);
     due
 }
 

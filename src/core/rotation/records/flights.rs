@@ -1,6 +1,6 @@
 //! Lists Karpenter's Nodes in all NodePools, and which of them are being replaced or deleted.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::{
     api::{karpenter::NodeClaim, keys, time::Time},
@@ -57,7 +57,9 @@ pub(crate) enum By {
 /// by NodePool name.
 pub(crate) fn collect<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>) -> Index {
     let of_claim = |claim: &NodeClaim| Some((claim.node()?.to_owned(), flight(view, claim, claim.pool().and_then(&records))));
-    Index(view.claims.values().filter_map(|claim| of_claim(claim)).collect())
+    let mut index = FxHashMap::with_capacity_and_hasher(view.claims.len(), FxBuildHasher);
+    index.extend(view.claims.values().filter_map(|claim| of_claim(claim)));
+    Index(index)
 }
 
 /// Returns how far this NodeClaim's replacement has progressed and who started it, or `None` if it isn't being

@@ -98,8 +98,10 @@ fn by_turns<T>(workloads: &BTreeMap<Regarding, T>) -> impl Iterator<Item = (&Reg
 
 /// Returns the clause that says why the node is replaced. It is empty if that reason has ended since the rotation began.
 fn describe_cause(context: &PoolContext<'_>, claim: &NodeClaim) -> &'static str {
-    let mut due = context.rules().upcoming(&context.claims).into_iter().filter(|candidate| candidate.triggered_at <= context.now);
-    match due.find(|candidate| candidate.claim == claim.metadata.name).map(|candidate| candidate.due) {
+    let name = &claim.metadata.name;
+    // A forceful fallback drains a candidate at once.
+    let of_candidate = || context.candidates().iter().find(|candidate| candidate.claim == *name).map(|candidate| candidate.due);
+    match context.census.as_ref().and_then(|census| census.anchored.get(name).copied()).or_else(of_candidate) {
         Some(Due::Asked | Due::Restart) => " at an administrator's request",
         Some(Due::Age) => " because of its age",
         Some(Due::Blackout) => " because of its age, ahead of a period without maintenance",

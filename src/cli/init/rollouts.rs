@@ -10,7 +10,7 @@ use crate::{
     world::{history::Remedy, scenario::forecast::Forecast},
 };
 
-/// The optional step of enabling rollouts, with the number of outages before and after.
+/// The step of enabling rollouts, with the number of outages before and after.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct RolloutComparison {

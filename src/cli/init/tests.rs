@@ -304,10 +304,11 @@ fn single_deployments_get_the_offer_of_rollouts_with_a_column_in_the_table() {
     assert_eq!(Vec::from_iter(outages.split_whitespace()), ["0", "3", "0"], "{output}");
     assert!(output.contains("kubectl label namespace shop noderotation.io/move=rollout --field-manager=noderotation\n"), "{output}");
     assert!(
-        output.contains("no node expires. Drains still cause 3 outages.") && output.contains("assuming a new AMI on Thu 3 Dec"),
+        output.contains("no node expires. Drains cause 3 outages, more than today (2).")
+            && output.contains("assuming a new AMI on Thu 3 Dec"),
         "{output}"
     );
-    assert!(!output.contains("leave out rollouts"), "{output}");
+    assert!(output.contains("(Recommended) Move single-replica") && !output.contains("leave out rollouts"), "{output}");
     assert!(output.contains("revisionHistoryLimit") && output.contains("are assumed to allow a rollout: shop/cart"), "{output}");
 
     fleet.push(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"}, "spec": {}}));

@@ -180,12 +180,18 @@ pub(crate) fn may_advise_label(forecast: &Forecast, namespace: &str) -> bool {
     !namespace.starts_with("kube-") || forecast.rollout_namespaces.contains(namespace)
 }
 
+/// Whether workloads have more outages than without noderotation, as they can because nodes are replaced earlier.
+pub(super) fn has_more_outages(forecast: &Forecast) -> bool {
+    forecast.sum(|pool| pool.with.outages.all()) > forecast.sum(|pool| pool.without.outages.all())
+}
+
 /// Returns the step that installs the rollouts component if needed, and labels these namespaces.
 pub(crate) fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> NextStep {
     let step = NextStep::optional(
         "Move single-replica Deployments by a rollout, without an outage. Each must tolerate an old and a new Pod running at the same \
          time, and each move uses one entry of its revisionHistoryLimit.",
     );
+    let step = if has_more_outages(forecast) { NextStep { priority: Priority::Recommended, ..step } } else { step };
     let install = "Install noderotation with the component `rollouts` (docs/workloads.md).";
     let install = (!forecast.has_rollouts).then(|| Detail::Text(install.into()));
     let label = (!unlabeled.is_empty()).then(|| label_command(unlabeled));

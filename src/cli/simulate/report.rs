@@ -68,7 +68,7 @@ impl<'a> ForecastReport<'a> {
     /// Builds the report of `simulate`. An unsafe forecast always gets at least one required step.
     pub(crate) fn for_simulate(forecast: &'a Forecast, with_rollouts: Option<&'a Forecast>, command: &CommandLine) -> Self {
         let mut steps = Vec::from_iter(advice::rollouts_for_outages(forecast).into_iter().chain(advice::steps(forecast, command)));
-        if !forecast.is_safe() && steps.iter().all(|step| step.priority == Priority::Optional) {
+        if !forecast.is_safe() && steps.iter().all(|step| step.priority != Priority::Required) {
             steps.push(NextStep::required("Open longer windows, or let `noderotation init` choose the settings."));
         }
         if forecast.is_example && steps.is_empty() {

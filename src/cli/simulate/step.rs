@@ -16,6 +16,8 @@ pub(crate) struct NextStep {
 pub(crate) enum Priority {
     /// The verdict depends on the step, or it removes an exception.
     Required,
+    /// Without the step, something gets worse than it is today.
+    Recommended,
     Optional,
 }
 
@@ -45,10 +47,11 @@ impl NextStep {
         self
     }
 
-    /// Returns the step's text, prefixed with `(Optional)` if it is optional.
+    /// Returns the step's text, prefixed with its priority unless it is required.
     pub(crate) fn heading(&self) -> String {
         match self.priority {
             Priority::Required => self.text.clone(),
+            Priority::Recommended => format!("(Recommended) {}", self.text),
             Priority::Optional => format!("(Optional) {}", self.text),
         }
     }

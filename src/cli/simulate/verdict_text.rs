@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use noderotation_core::schedule::findings::Code;
 
-use super::advice::{drain_ratio_in_tenths, list_pools_where};
+use super::advice::{drain_ratio_in_tenths, has_more_outages, list_pools_where};
 use crate::{
     cli::screen::{Styled, Tone, counted},
     world::{
@@ -24,6 +24,10 @@ pub(super) fn verdict(forecast: &Forecast) -> Styled {
     }
     match forecast.sum(|pool| pool.with.outages.all()) {
         0 => Styled(answer, tone),
+        outages if has_more_outages(forecast) => {
+            let (outages, today) = (counted(outages, "outage", "outages"), forecast.sum(|pool| pool.without.outages.all()));
+            Styled(format!("{answer} Drains cause {outages}, more than today ({today})."), tone.max(Tone::Warning))
+        }
         outages => Styled(format!("{answer} Drains still cause {}.", counted(outages, "outage", "outages")), tone.max(Tone::Warning)),
     }
 }

@@ -128,19 +128,22 @@ pub async fn look(cluster: &impl Cluster, config: &Config) -> Result<Look, Failu
 /// Decides the next step of each NodePool. If the decision needs more data (facts), such as the Pods of a node, reads
 /// it and decides again.
 pub async fn decide_with_facts(cluster: &impl Cluster, view: View, config: &Config, schedules: &Schedules) -> Look {
-    decide_for(cluster, view, config, schedules, &|_| true).await
+    decide_for(cluster, view, config, schedules, &|_| true, &[]).await
 }
 
-/// Decides like [`decide_with_facts`], but previews only the selected NodePools, and reads them first.
+/// Decides like [`decide_with_facts`], but previews only the selected NodePools, and reads them first. The `skipped`
+/// ones get no step.
 pub(crate) async fn decide_for(
     cluster: &impl Cluster,
     mut view: View,
     config: &Config,
     schedules: &Schedules,
     is_selected: &(dyn Fn(&str) -> bool + Sync),
+    skipped: &[&str],
 ) -> Look {
     let records = records::read(&view);
     let mut draft = Draft::new(&records, &view, config, schedules, is_selected);
+    draft.skip(skipped);
     loop {
         let now = cluster.now();
         draft.update(&view, now);

@@ -17,7 +17,7 @@ const NAMED: usize = 5;
 /// Decides what a pass would do. NodePools that aren't selected only matter for the limits of the cluster.
 pub(super) async fn decide(cluster: &impl Cluster, view: View, config: &Config, is_selected: impl Fn(&str) -> bool + Sync) -> Look {
     let schedules = schedules(&view, cluster.now());
-    let mut look = decide_for(cluster, view, config, &schedules, &is_selected).await;
+    let mut look = decide_for(cluster, view, config, &schedules, &is_selected, &[]).await;
     // Later reads of the command have limits of their own, and can try these again.
     look.view.facts.failed.retain(|_, why| !matches!(why, Unread::Postponed(_)));
     let postponed = look.decision.steps.values_mut().filter(|step| step.assessment.postponed_for.is_some());

@@ -31,13 +31,13 @@ use crate::{
 /// Everything that a pass has read, by name.
 #[derive(Debug, Clone, Default)]
 pub struct View {
-    pub policies: BTreeMap<String, Policy>,
+    pub policies: Shared<BTreeMap<String, Policy>>,
     pub pools: BTreeMap<String, Shared<NodePool>>,
-    pub claims: BTreeMap<String, Shared<NodeClaim>>,
+    pub claims: Shared<BTreeMap<String, Shared<NodeClaim>>>,
     /// The placeholder Pods in noderotation's namespace.
     pub placeholders: BTreeMap<String, Shared<Pod>>,
     /// Metadata of the Nodes that carry [`crate::api::keys::MARKED`].
-    pub marked: BTreeMap<String, Shared<Node>>,
+    pub marked: Shared<BTreeMap<String, Shared<Node>>>,
     pub unreadable: Vec<Unreadable>,
     /// The data that was read on demand.
     pub facts: Facts,

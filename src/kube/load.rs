@@ -36,7 +36,7 @@ pub(super) async fn load(api: &Api) -> Result<View, Failure> {
     let mut view = view?;
     add_policies(&mut view, policies?);
     view.placeholders = by_name(placeholders?, &mut view.unreadable, |pod| pod.metadata.name.clone());
-    view.marked = by_name(marked?, &mut view.unreadable, |node| node.metadata.name.clone());
+    view.marked = by_name(marked?, &mut view.unreadable, |node| node.metadata.name.clone()).into();
     Ok(view)
 }
 
@@ -48,7 +48,7 @@ pub(super) async fn karpenter(api: &Api) -> Result<View, Failure> {
     let mut unreadable = Vec::new();
     Ok(View {
         pools: by_name(pools?, &mut unreadable, |pool| pool.metadata.name.clone()),
-        claims: by_name(claims?, &mut unreadable, |claim| claim.metadata.name.clone()),
+        claims: by_name(claims?, &mut unreadable, |claim| claim.metadata.name.clone()).into(),
         unreadable,
         ..View::default()
     })
@@ -60,7 +60,7 @@ pub(super) async fn policies(api: &Api) -> Result<Listed<Policy>, Failure> {
 }
 
 pub(super) fn add_policies(view: &mut View, policies: Listed<Policy>) {
-    view.policies = by_name(policies, &mut view.unreadable, |policy| policy.name.clone());
+    view.policies = by_name(policies, &mut view.unreadable, |policy| policy.name.clone()).into();
 }
 
 /// Indexes the listed items by name, and appends those that could not be parsed to `unreadable`.

@@ -136,7 +136,7 @@ impl World {
     pub fn new(pools: Vec<Pool>, given: &Given, policies: &BTreeMap<String, Policy>, now: Time) -> Self {
         let mut world = Self {
             now,
-            view: View { policies: policies.clone(), ..View::default() },
+            view: View { policies: policies.clone().into(), ..View::default() },
             hosts: Hosts::in_pools(pools.len()),
             pools,
             history: Vec::new(),

@@ -1,6 +1,9 @@
 //! Advances simulated time: the models act, and real passes run. A pass is skipped while every NodePool is waiting.
 
-use std::{cell::RefCell, collections::BTreeMap};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use chrono::{NaiveDate, TimeDelta};
 use futures::FutureExt;
@@ -19,7 +22,7 @@ use super::{
 };
 use crate::{
     cluster::Cluster,
-    pass::{Look, alone, decide_with_facts, take_step},
+    pass::{Look, alone, decide_for, decide_with_facts, take_step},
 };
 
 /// The configuration and the schedule of the passes in a simulation.
@@ -78,14 +81,21 @@ impl Passes {
     ) {
         let client = FakeClient(world);
         let mut waits = BTreeMap::new();
+        // These NodePools may have bookkeeping left. It starts no pass, but the next one does it.
+        let mut have_written = BTreeSet::new();
         let mut calendar = None;
         let mut now = self.next(client.now());
         while now <= until {
             world.borrow_mut().advance(now);
-            if !world.borrow_mut().is_waiting(&waits) {
+            world.borrow_mut().keep_unfinished(&mut waits);
+            if waits.len() < world.borrow().pools.len() {
+                // Without a cache, each pass decides all NodePools. Tests compare both ways.
+                let is_skipped = |pool: &&String| kept.is_some() && !have_written.contains(*pool);
+                let waiting = Vec::from_iter(waits.keys().filter(is_skipped).map(String::as_str));
                 // Simulated clusters answer at once.
-                let steps = self.pass(&client, &mut calendar, kept.as_mut()).now_or_never().flatten().unwrap_or_default();
-                waits = steps.into_iter().map(|(pool, step)| (pool, wait_after(step))).collect();
+                let steps = self.pass(&client, &mut calendar, kept.as_mut(), &waiting).now_or_never().flatten().unwrap_or_default();
+                have_written = steps.iter().filter(|(_, step)| step.writes().next().is_some()).map(|(pool, _)| pool.clone()).collect();
+                waits.extend(steps.into_iter().map(|(pool, step)| (pool, wait_after(step))));
                 on_progress(now);
             }
             now = self.next(later(now, TimeDelta::seconds(1)));
@@ -104,13 +114,14 @@ impl Passes {
         next
     }
 
-    /// Runs one simulated pass, and returns the step that it took in each NodePool. `calendar` caches the window
-    /// schedules, which are the same for a whole UTC day.
+    /// Runs one simulated pass, and returns the step that it took in each NodePool that isn't `waiting`. `calendar` caches the
+    /// window schedules, which are the same for a whole UTC day.
     async fn pass(
         &self,
         client: &FakeClient<'_>,
         calendar: &mut Option<(NaiveDate, Schedules)>,
         mut kept: Option<&mut FactCache>,
+        waiting: &[&str],
     ) -> Option<BTreeMap<String, Step>> {
         let (mut view, now) = (client.load().await.ok()?, client.now());
         if let Some(kept) = &mut kept {
@@ -118,7 +129,7 @@ impl Passes {
         }
         calendar.take_if(|(day, _)| *day != now.date_naive());
         let (_, schedules) = calendar.get_or_insert_with(|| (now.date_naive(), schedules(&view, now)));
-        let Look { view, decision, .. } = decide_with_facts(client, view, &self.config, schedules).await;
+        let Look { view, decision, .. } = decide_for(client, view, &self.config, schedules, &|_| true, waiting).await;
         match kept {
             Some(kept) => kept.keep(view, &decision),
             // The world would have to copy each object that it changes while the View shares it.

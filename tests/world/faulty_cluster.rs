@@ -265,8 +265,8 @@ impl FaultyCluster {
         self.recorded.set(Some(self.history.borrow_mut().begin_pass(self.snapshot())));
         let pass = async {
             let (view, day) = (self.load().await.unwrap(), self.now().date_naive());
-            if !matches!(&*self.schedules.borrow(), (then, policies, _) if *then == day && *policies == view.policies) {
-                self.schedules.replace((day, view.policies.clone(), schedules(&view, self.now())));
+            if !matches!(&*self.schedules.borrow(), (then, policies, _) if *then == day && *policies == *view.policies) {
+                self.schedules.replace((day, view.policies.clone().into_inner(), schedules(&view, self.now())));
             }
             let schedules = self.schedules.borrow().2.clone();
             let now = self.now();

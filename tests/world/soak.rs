@@ -238,7 +238,7 @@ impl Player<'_> {
     fn govern(&mut self, governed: bool) {
         self.generation += 1;
         let policies = if governed { policies(&self.policy, self.generation) } else { Default::default() };
-        self.cluster.world.borrow_mut().view.policies = policies;
+        self.cluster.world.borrow_mut().view.policies = policies.into();
         self.cluster.world.borrow_mut().note_change();
     }
 

@@ -46,6 +46,7 @@ pub(crate) fn read_fleet(args: &ClusterArgs) -> Result<FleetInput, ExitCode> {
 async fn load(connection: &Connection) -> Result<FleetInput, CommandError> {
     let session = connection.unchecked_session();
     let View { policies, pools, claims, unreadable, .. } = fleet(&session).await.map_err(|error| connection.preflight_error(&error))?;
+    let (policies, claims) = (policies.into_inner(), claims.into_inner());
     let config = connection.config(&session).await;
     let left_out = unreadable.iter().map(|Unreadable { kind, name, why, .. }| format!("{kind} {name} can't be read: {why}")).collect();
     let mut reader = FleetReader { connection, objects: Objects { pools, claims, left_out, ..Objects::default() } };

@@ -4,6 +4,7 @@ use std::{borrow::Cow, collections::BTreeMap, fmt, sync::Arc};
 
 use chrono::TimeDelta;
 use serde::{Deserialize, Serialize, Serializer};
+use smallvec::SmallVec;
 
 use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, requests::is_pinned, runs_to_completion, start_time};
 use crate::api::{
@@ -18,6 +19,8 @@ const LABELS: [&str; 4] = ["app.kubernetes.io/name", "app", "k8s-app", "app.kube
 /// Controllers of ReplicaSets, each with the label that ends the names of its ReplicaSets.
 const DEPLOYMENT: (&str, &str) = ("Deployment", "pod-template-hash");
 const ARGO_ROLLOUT: (&str, &str) = ("Rollout", "rollouts-pod-template-hash");
+/// No part of a workload contains this, and it sorts before all that they do.
+const SEPARATOR: &str = "\0";
 /// The maximum number of characters kept of the reason why a Pod isn't Ready.
 const REASON: usize = 200;
 /// How far apart the timestamps of one status update can be. They have whole seconds.
@@ -27,15 +30,12 @@ const SAME_UPDATE: TimeDelta = TimeDelta::seconds(1);
 /// ReplicaSet of an Argo Rollout is a separate workload, because a preview serves no traffic.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "StoredWorkload<'de>")]
-pub struct Workload(Arc<Name>);
-
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Name {
-    namespace: String,
-    kind: String,
-    name: String,
-    /// The key and the value of one label of its Pods.
-    label: Option<(&'static str, String)>,
+pub struct Workload {
+    /// The namespace, the kind, the name, and optionally the key and the value of one label of its Pods, with [`SEPARATOR`]
+    /// between them. Workloads are the keys of many maps, and one text is quicker to compare than five.
+    text: Arc<str>,
+    /// The lengths of the namespace, the kind and the name.
+    lengths: [u8; 3],
 }
 
 /// The compact stored form of a workload; one annotation holds thousands. A label value that equals the name is empty.
@@ -83,32 +83,43 @@ impl Workload {
         if !(is_label_value(namespace) && is_label_value(kind) && is_name_plain && is_label_plain) {
             return None;
         }
-        let label = label.map(|(key, value)| (key, value.into()));
-        Some(Self(Name { namespace: namespace.into(), kind: kind.into(), name: name.into(), label }.into()))
+        let text = match label {
+            Some((key, value)) => [namespace, kind, name, key, value].join(SEPARATOR),
+            None => [namespace, kind, name].join(SEPARATOR),
+        };
+        let length = |part: &str| u8::try_from(part.len()).ok();
+        Some(Self { text: text.into(), lengths: [length(namespace)?, length(kind)?, length(name)?] })
     }
 
     pub fn namespace(&self) -> &str {
-        &self.0.namespace
+        self.part(0)
     }
 
     pub fn kind(&self) -> &str {
-        &self.0.kind
+        self.part(1)
     }
 
     pub fn name(&self) -> &str {
-        &self.0.name
+        self.part(2)
     }
 
     /// Returns the key and value of a label that narrows the list of the workload's Pods, if it has one.
     pub fn label(&self) -> Option<(&str, &str)> {
-        self.0.label.as_ref().map(|(key, value)| (*key, value.as_str()))
+        self.text.get(self.start_of(3)..)?.split_once(SEPARATOR)
     }
 
     /// Estimates the size of the workload's stored form in bytes, including a Pod count.
     pub fn bytes(&self) -> usize {
-        let Name { namespace, kind, name, label } = &*self.0;
-        let value = label.as_ref().map_or(0, |(_, value)| if value == name { 0 } else { value.len() });
-        namespace.len() + kind.len() + name.len() + value + 28
+        let value = self.label().map_or(0, |(_, value)| if value == self.name() { 0 } else { value.len() });
+        self.namespace().len() + self.kind().len() + self.name().len() + value + 28
+    }
+
+    fn part(&self, index: usize) -> &str {
+        &self.text[self.start_of(index)..][..self.lengths[index].into()]
+    }
+
+    fn start_of(&self, index: usize) -> usize {
+        self.lengths[..index].iter().map(|length| usize::from(*length) + SEPARATOR.len()).sum()
     }
 }
 
@@ -125,12 +136,11 @@ impl fmt::Display for Workload {
 
 impl Serialize for Workload {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Name { namespace, kind, name, label } = &*self.0;
-        let label = label.as_ref().and_then(|(key, value)| {
-            let index = LABELS.iter().position(|known| known == key)?;
-            Some((index, if value == name { "" } else { value }.into()))
+        let label = self.label().and_then(|(key, value)| {
+            let index = LABELS.iter().position(|known| *known == key)?;
+            Some((index, if value == self.name() { "" } else { value }.into()))
         });
-        StoredWorkload(namespace.into(), kind.into(), name.into(), label).serialize(serializer)
+        StoredWorkload(self.namespace().into(), self.kind().into(), self.name().into(), label).serialize(serializer)
     }
 }
 
@@ -151,8 +161,6 @@ pub struct Replicas {
     pub unready: Vec<Unready>,
     /// The terminating Pods. Here `created` is the end of the grace period.
     pub terminating: Vec<Unready>,
-    /// When each Ready Pod was created, and when it last became Ready.
-    pub ready_times: Vec<(Time, Time)>,
     /// The Pods with a container that has restarted at least twice. They may be Ready now.
     pub restarted: Vec<Unready>,
 }
@@ -165,6 +173,8 @@ pub struct Ready {
     pub pod: String,
     /// When the last of them became Ready.
     pub since: Option<Time>,
+    /// When each was created, and when it last became Ready.
+    times: SmallVec<[(Time, Time); 1]>,
 }
 
 /// A Pod that is not Ready, or is terminating.
@@ -208,17 +218,28 @@ impl Replicas {
             Some(end) => self.terminating.push(unready(end, &["terminating"])),
             None if is_serving(pod) => {
                 let since = last_transition_to("True", pod);
-                let first = || Ready { pods: 0, pod: meta.name.clone(), since: None };
+                let first = || Ready { pods: 0, pod: meta.name.clone(), since: None, times: SmallVec::new() };
                 let ready = self.ready.entry(node.unwrap_or_default().into()).or_insert_with(first);
                 ready.pods += 1;
                 ready.since = ready.since.max(since);
-                self.ready_times.extend(meta.creation_timestamp.zip(since));
+                ready.times.extend(meta.creation_timestamp.zip(since));
             }
             None => {
                 let unexplained = format!("{}, and not Ready", phase(pod));
                 self.unready.push(unready(meta.creation_timestamp.unwrap_or_default(), &reason(pod).unwrap_or(vec![&unexplained])));
             }
         }
+    }
+
+    /// Removes the Ready Pods on these nodes, and all Pods from the other lists, so that they can be added again.
+    pub fn keep_only_ready_outside<'a>(&mut self, nodes: impl IntoIterator<Item = &'a str>) {
+        *self = Self { ready: std::mem::take(&mut self.ready), ..Self::default() };
+        nodes.into_iter().for_each(|node| drop(self.ready.remove(node)));
+    }
+
+    /// Returns when each Ready Pod was created, and when it last became Ready.
+    pub(crate) fn ready_times(&self) -> impl Iterator<Item = (Time, Time)> {
+        self.ready.values().flat_map(|ready| ready.times.iter().copied())
     }
 
     pub fn ready_pods(&self) -> usize {

@@ -100,6 +100,11 @@ impl<'a> Draft<'a> {
         Self { records, config, schedules, is_selected, in_flight, plans: BTreeMap::new(), queue: Queue::default(), outdated }
     }
 
+    /// Leaves out NodePools that are known to be waiting. They get no step.
+    pub fn skip(&mut self, pools: &[&str]) {
+        self.outdated.retain(|pool| !pools.contains(&pool.as_str()));
+    }
+
     /// Decides the NodePools whose facts have just been read, or at first all of them.
     pub fn update(&mut self, view: &View, now: Time) {
         let claims = claims_by_pool(view);

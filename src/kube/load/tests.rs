@@ -70,7 +70,7 @@ async fn an_object_that_cannot_be_read_harms_only_itself() {
         )
         .with(&format!("{NODEPOOLS}/web"), json!({"metadata": {"name": "web"}, "spec": {"replicas": "many"}}));
     let view = load(&api(fake.client())).await.unwrap();
-    assert_eq!(String::from_iter(view.claims.into_keys()), "abcde");
+    assert_eq!(String::from_iter(view.claims.into_inner().into_keys()), "abcde");
     let actual = view.unreadable.iter().map(|one| (one.kind, &*one.name, one.pool.as_deref(), one.why.split(" at line").next().unwrap()));
     let expected = [
         ("NodePool", "web", Some("web"), "spec.replicas: invalid type: string \"many\", expected i64"),

@@ -173,8 +173,8 @@ impl World {
     }
 
     /// Returns the Pod objects on a node, including those of DaemonSets. For [`NO_NODE`], returns the pending Pods.
-    pub fn objects_on(&self, node: &str) -> Vec<Pod> {
-        let object = |id: &u32| Some(Pod::clone(&self.pods.get(id)?.object));
+    pub fn objects_on(&self, node: &str) -> Vec<Shared<Pod>> {
+        let object = |id: &u32| Some(self.pods.get(id)?.object.clone());
         if node == NO_NODE {
             return self.pending.iter().chain(&self.unschedulable).filter_map(object).collect();
         }
@@ -182,12 +182,12 @@ impl World {
     }
 
     /// Returns the Pods of a host that are never rescheduled, such as those of DaemonSets.
-    fn residents(&self, host: &Host) -> Vec<Pod> {
+    fn residents(&self, host: &Host) -> Vec<Shared<Pod>> {
         let created = self.view.claims.get(&host.claim).and_then(|claim| claim.metadata.creation_timestamp);
         let failing_since = created.filter(|_| self.has_failing_daemon_sets(&host.claim));
         let copy = |daemon: &Shared<Pod>| {
-            let mut pod = Pod::clone(daemon);
-            let owner = pod.metadata.owner_references.first().map_or("", |owner| &owner.name);
+            let mut pod = daemon.clone();
+            let owner = daemon.metadata.owner_references.first().map_or("", |owner| &owner.name);
             pod.metadata.name = format!("{owner}-{}", host.node);
             pod.spec.get_or_insert_default().node_name = Some(host.node.clone());
             if let Some(since) = failing_since {
@@ -196,8 +196,9 @@ impl World {
             pod
         };
         match &host.residents {
-            Some(given) => given.iter().map(|pod| Pod::clone(pod)).collect(),
-            None => host.shape.daemons.iter().map(copy).collect(),
+            Some(given) => given.clone(),
+            None if failing_since.is_some() => host.shape.daemons.iter().map(copy).collect(),
+            None => host.healthy_daemons.get_or_init(|| host.shape.daemons.iter().map(copy).collect()).clone(),
         }
     }
 

@@ -3,10 +3,11 @@
 //! A real pass starts without facts, and decides all NodePools again whenever one lacks some. That is cheap next to its
 //! requests, but it is most of the time of a simulated pass. Facts that are not cached here are still read on demand.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use noderotation_core::{
     effect::Kind,
+    pods::{node_of, workload::Replicas},
     rotation::{decide::Decision, step::Step},
     view::{Facts, NO_NODE, NO_POOL, Need, View},
 };
@@ -27,21 +28,23 @@ pub(crate) struct FactCache {
     patched: BTreeSet<Need>,
 }
 
-/// The workload and the host of a Pod.
-#[derive(Clone, Copy)]
+/// The workload, the host and the Node of a Pod.
+#[derive(Clone)]
 struct Place {
     workload: Option<usize>,
     host: Option<u32>,
+    node: String,
 }
 
 impl Place {
-    /// Returns the workload and the host that a Pod has now.
     fn from_pod(pod: &Pod) -> Self {
-        match pod.owner {
-            Owner::Workload(index) => Self { workload: Some(index), host: pod.host },
-            Owner::Placeholder(_) => Self { workload: None, host: pod.host },
-        }
+        let workload = if let Owner::Workload(index) = pod.owner { Some(index) } else { None };
+        Self { workload, host: pod.host, node: node_name(pod).into() }
     }
+}
+
+fn node_name(pod: &Pod) -> &str {
+    node_of(&pod.object).unwrap_or(NO_NODE)
 }
 
 impl FactCache {
@@ -55,11 +58,13 @@ impl FactCache {
     /// Refreshes the cached facts (Pods, Nodes, PDBs and so on) and moves them out. Return them with [`Self::keep`]
     /// after the pass has decided.
     pub(crate) fn take(&mut self, world: &mut World) -> Facts {
-        let (mut hosts, mut workloads) = (world.hosts.take_changed(), BTreeSet::new());
+        let (mut hosts, mut workloads) = (world.hosts.take_changed(), BTreeMap::<usize, Vec<Place>>::new());
         for id in world.pods.take_changed() {
             for place in self.follow_pod(world, id) {
                 hosts.extend(place.host);
-                workloads.extend(place.workload);
+                if let Some(index) = place.workload {
+                    workloads.entry(index).or_default().push(place);
+                }
             }
         }
         let mut outdated = std::mem::take(&mut self.patched);
@@ -67,7 +72,7 @@ impl FactCache {
         outdated.extend(world.pools.iter().map(|pool| Need::NodesOfPool(pool.name.clone())));
         outdated.extend(world.placeholders.keys().cloned().map(Need::EventsAbout));
         hosts.into_iter().for_each(|id| self.follow_host(world, id, &mut outdated));
-        workloads.into_iter().for_each(|index| self.follow_workload(world, index, &mut outdated));
+        workloads.into_iter().for_each(|(index, places)| self.follow_workload(world, index, &places, &mut outdated));
         outdated.iter().for_each(|need| world.answer(need, &mut self.facts));
         std::mem::take(&mut self.facts)
     }
@@ -107,8 +112,8 @@ impl FactCache {
     /// Updates the recorded workload and host of a changed Pod, and returns both the old and the new ones.
     fn follow_pod(&mut self, world: &World, id: u32) -> impl Iterator<Item = Place> + use<> {
         let now = world.pods.get(&id).map(Place::from_pod);
-        let before = match now {
-            Some(place) => self.places.insert(id, place),
+        let before = match &now {
+            Some(place) => self.places.insert(id, place.clone()),
             None => self.places.remove(&id),
         };
         before.into_iter().chain(now)
@@ -126,17 +131,31 @@ impl FactCache {
     }
 
     /// Adds the facts about a changed workload (its Pods, PDBs and Deployment) to `outdated`.
-    fn follow_workload(&mut self, world: &World, index: usize, outdated: &mut BTreeSet<Need>) {
+    fn follow_workload(&mut self, world: &World, index: usize, changed: &[Place], outdated: &mut BTreeSet<Need>) {
         let workload = &world.workloads[index];
         // Pods that belong to no workload also count in PodDisruptionBudgets.
         let namespace = &workload.template.object.metadata.namespace;
         outdated.insert(Need::BudgetsIn(namespace.clone()));
         let Some(name) = &workload.name else { return };
-        // Reading the fact adds to the known Pods, so those are cleared first.
-        self.facts.pods_of.remove(name);
-        outdated.insert(Need::PodsOf(name.clone()));
+        match self.facts.pods_of.get_mut(name) {
+            Some(replicas) => update_replicas(replicas, world, &workload.pods, changed),
+            None => drop(outdated.insert(Need::PodsOf(name.clone()))),
+        }
         if self.facts.deployments.contains_key(&(namespace.clone(), name.name().into())) {
             outdated.insert(Need::Deployment(namespace.clone(), name.name().into()));
         }
     }
+}
+
+/// Reads those of a workload's `pods` again that share a host with a changed Pod, or with one that isn't simply Ready. A
+/// workload can have hundreds of others.
+fn update_replicas(replicas: &mut Replicas, world: &World, pods: &BTreeSet<u32>, changed: &[Place]) {
+    let listed = [&replicas.unready, &replicas.terminating, &replicas.restarted].into_iter().flatten();
+    let listed = listed.filter_map(|pod| world.host_of.get(pod.node.as_ref()?).copied());
+    let hosts = Vec::from_iter(changed.iter().filter_map(|place| place.host).chain(listed));
+    // A Pod can outlast its host.
+    let is_outdated = |pod: &&Pod| pod.host.is_none_or(|host| hosts.contains(&host) || world.hosts.get(host).is_none());
+    let outdated = Vec::from_iter(pods.iter().filter_map(|id| world.pods.get(id)).filter(is_outdated));
+    replicas.keep_only_ready_outside(changed.iter().map(|place| place.node.as_str()).chain(outdated.iter().map(|pod| node_name(pod))));
+    outdated.iter().for_each(|pod| replicas.add(&pod.object));
 }

@@ -1,6 +1,9 @@
 //! Stores hosts, each a NodeClaim with its Node, and indexes them by NodePool and free CPU.
 
-use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
+use std::{
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    sync::OnceLock,
+};
 
 use k8s_openapi::api::core::v1::Taint;
 use noderotation_core::{
@@ -48,6 +51,8 @@ pub(super) struct Host {
     pub taints: Vec<Taint>,
     /// Its Pods from the input that never move. If `None`, it runs copies of its shape's DaemonSet Pods.
     pub residents: Option<Vec<Shared<Pod>>>,
+    /// Caches those copies. They only change if the DaemonSets fail.
+    pub healthy_daemons: OnceLock<Vec<Shared<Pod>>>,
     pub capacity: Size,
     /// The allocatable resources minus the requests of the DaemonSets.
     pub room: Size,
@@ -82,6 +87,7 @@ impl Host {
             labels: shape.of_node.clone(),
             taints: Vec::new(),
             residents: None,
+            healthy_daemons: OnceLock::new(),
             capacity,
             room: usable - shape.reserved,
             shape,

@@ -13,11 +13,10 @@ use noderotation_core::{
 use super::{World, pods::Phase};
 
 impl World {
-    /// Whether every NodePool is still waiting for what it waited for in the last pass (`waits`), so that this pass can
-    /// be skipped.
-    pub fn is_waiting(&mut self, waits: &BTreeMap<String, Wait>) -> bool {
+    /// Removes the waits that have ended. The NodePools that keep theirs need no pass.
+    pub fn keep_unfinished(&mut self, waits: &mut BTreeMap<String, Wait>) {
         let has_changed = self.take_changed();
-        self.pools.iter().all(|pool| waits.get(&pool.name).is_some_and(|wait| self.is_still_waiting(wait, has_changed)))
+        waits.retain(|_, wait| self.is_still_waiting(wait, has_changed));
     }
 
     /// Whether one NodePool's wait continues. `has_changed` says whether the cluster has changed since the last check.

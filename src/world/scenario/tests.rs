@@ -46,6 +46,7 @@ fn weekly(labels: Value, end: &str) -> BTreeMap<String, Policy> {
         .surge("readyTimeout", json!("20m"))
         .load()
         .policies
+        .into_inner()
 }
 
 fn numbers() -> Numbers {

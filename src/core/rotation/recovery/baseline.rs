@@ -135,7 +135,7 @@ fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, s
         let is_degraded = is_still_broken(context, workload)?
             || (is_unhealthy && !context.records.is_in_doubt(context.view, workload))
             || pinned.contains(workload);
-        let settled = status.replicas.ready_times.iter().filter(|(_, ready)| context.now - *ready >= context.settings().settle_timeout);
+        let settled = status.replicas.ready_times().filter(|(_, ready)| context.now - *ready >= context.settings().settle_timeout);
         let (earlier, is_steady) = (context.baselines_of(workload), settled.count() >= ready);
         Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded, is_steady })))
     }))

@@ -108,7 +108,7 @@ pub(crate) fn is_moved_back(context: &PoolContext<'_>, watch: &Watch, workload: 
     let Ok(replicas) = context.view.pods_of(workload) else { return false };
     let mut new_claims = context.view.claims.values().filter(|claim| claim.metadata.creation_timestamp >= Some(watch.since));
     let is_on_new_node = new_claims.any(|claim| claim.node().is_some_and(|node| replicas.ready.contains_key(node)));
-    !is_on_new_node && replicas.ready_times.iter().any(|(created, _)| Some(*created) > watch.health.broken_at)
+    !is_on_new_node && replicas.ready_times().any(|(created, _)| Some(created) > watch.health.broken_at)
 }
 
 impl Move<'_> {
@@ -171,7 +171,7 @@ impl Move<'_> {
 
     /// Returns when each new Pod that is Ready became so.
     fn new_ready_times(&self) -> impl Iterator<Item = Time> {
-        self.status.replicas.ready_times.iter().filter(|(created, _)| *created >= self.watch.since).map(|(_, ready)| *ready)
+        self.status.replicas.ready_times().filter(|(created, _)| *created >= self.watch.since).map(|(_, ready)| ready)
     }
 
     /// Returns the Pod that it has lacked for longest, or `None` if it lacks none, or not because of this move.

@@ -14,7 +14,7 @@ use crate::{
         time::Time,
     },
     effect::{DeploymentWrite, Effect},
-    pods::workload::{Workload, is_serving},
+    pods::workload::Workload,
     rotation::{
         context::{Config, PoolContext},
         notice::{Notice, Regarding},
@@ -126,8 +126,8 @@ fn is_covered_by_label(context: &PoolContext<'_>, workload: &Workload) -> Result
 pub(super) fn not_opted_out<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
     let has_opted_out = |pod: &Pod| matches!(pod.metadata.annotation(keys::MOVE), Some(keys::BY_DRAIN | keys::BY_EVICTION));
     let mut workloads: BTreeMap<Workload, Vec<&Pod>> = BTreeMap::new();
-    for pod in context.view.pods_of_claim(claim)?.iter().filter(|pod| is_serving(pod) && !has_opted_out(pod)) {
-        Workload::of(pod).into_iter().for_each(|workload| workloads.entry(workload).or_default().push(pod));
+    for (pod, workload) in context.view.pods_of_claim(claim)?.ready_replicas().filter(|(pod, _)| !has_opted_out(pod)) {
+        workloads.entry(workload.clone()).or_default().push(pod);
     }
     let opted = workloads.into_iter().filter_map(|(workload, mut pods)| {
         pods.sort_by_key(|pod| &pod.metadata.name);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Fleet, Object, typed};
 use crate::{
-    api::{karpenter::Node, keys, query::QueryResult, shared::Shared},
+    api::{karpenter::Node, keys, pod::Pod, query::QueryResult, shared::Shared},
     effect::{ClaimWrite, Effect, Kind},
     pods::workload::Workload,
     policy::read,
@@ -72,8 +72,8 @@ impl Fleet {
                     facts.nodes.insert(name.clone(), node);
                 }
                 Need::PodsOn(node) => {
-                    let pods = self.all(Kind::Pod).filter(|(_, pod)| pod.0["spec"]["nodeName"] == *node).map(|(_, pod)| typed(&pod.0));
-                    facts.pods_on.insert(node.clone(), pods.collect());
+                    let pods = self.all(Kind::Pod).filter(|(_, pod)| pod.0["spec"]["nodeName"] == *node);
+                    facts.pods_on.insert(node.clone(), pods.map(|(_, pod)| typed::<Pod>(&pod.0)).collect());
                 }
                 Need::PodsOf(workload) => {
                     let replicas = facts.pods_of.entry(workload.clone()).or_default();

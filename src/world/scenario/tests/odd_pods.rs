@@ -13,9 +13,13 @@ use noderotation_core::{
     },
     effect::{Effect, Outcome},
     pods::{budgets::selects, is_ready, node_of, workload::Workload},
-    rotation::{decide::ROUNDS, notice::Notice, report::estimate::Holds},
+    rotation::{
+        decide::{Decision, ROUNDS},
+        notice::Notice,
+        report::estimate::Holds,
+    },
     testing::fleet::{merged, typed},
-    view::{Need, View, Volume},
+    view::{Facts, Need, View, Volume},
 };
 use rand::{Rng, SeedableRng, seq::IndexedRandom};
 use rand_pcg::Pcg64Mcg;
@@ -29,7 +33,7 @@ use crate::{
         client::FakeClient,
         fleet::desired_healthy,
         history::{Condition, Event},
-        models::World,
+        models::{World, fact_cache::FactCache},
         run::{run, run_reporting},
         scenario::{
             Scenario,
@@ -163,7 +167,12 @@ impl Cluster for AsGiven {
     }
 
     async fn load(&self) -> Result<View, Failure> {
-        Ok(View { policies: scenario().policies, pools: self.0.pools.clone(), claims: self.0.claims.clone(), ..View::default() })
+        Ok(View {
+            policies: scenario().policies.into(),
+            pools: self.0.pools.clone(),
+            claims: self.0.claims.clone().into(),
+            ..View::default()
+        })
     }
 
     async fn read(&self, view: &mut View, needs: &BTreeSet<Need>) {
@@ -320,4 +329,26 @@ fn a_forecast_that_keeps_its_facts_has_the_history_of_one_that_reads_them_on_dem
         events.extend(kept.history.iter().map(|entry| entry.event));
     }
     assert!(events.is_superset(&[Event::Started, Event::Completed, Event::Expired].into()), "{events:?}");
+}
+
+#[test]
+fn the_cached_replicas_of_each_workload_are_those_of_a_new_read() {
+    let mut unready = 0;
+    for seed in (0..SEEDS).step_by(control_plane::one_in(5)) {
+        let Fleet { pools, given, .. } = cluster(seed).fleet(&Numbers::default(), &LifetimeOverrides::default(), now());
+        let mut scenario = Scenario { pools, given, from: now(), until: now() + TimeDelta::hours(1), ..scenario() };
+        // Karpenter replaces all nodes, and Pods fail on the first new ones.
+        scenario.model.bad_image = Some(now()..now() + TimeDelta::minutes(5));
+        let mut world = scenario.world(&scenario.rules(), false);
+        let mut cache = FactCache::new(&world);
+        for step in 0..180 {
+            world.advance(now() + TimeDelta::seconds(step * 20));
+            let (facts, mut read) = (cache.take(&mut world), Facts::default());
+            facts.pods_of.keys().for_each(|workload| world.answer(&Need::PodsOf(workload.clone()), &mut read));
+            assert_eq!(facts.pods_of, read.pods_of, "seed {seed}, step {step}");
+            unready += read.pods_of.values().flat_map(|replicas| replicas.unready_since(now())).count();
+            cache.keep(View { facts, ..View::default() }, &Decision::default());
+        }
+    }
+    assert!(unready > 0, "no Pod has moved");
 }

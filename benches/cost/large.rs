@@ -3,7 +3,7 @@
 
 use std::{env, process::Command, time::Instant};
 
-use crate::process::program;
+use crate::process::{cpu_of_children, program};
 
 mod mock;
 mod tenants;
@@ -16,7 +16,18 @@ const COUNTED: [&str; 6] = ["postponed", "NodeUnjudged", "exceeded quota", "Acti
 pub fn bench(arguments: &[&str]) {
     let all_due = |pools, nodes| Shape { pools, nodes, due: nodes, ..Shape::default() };
     let laptop = Shape { is_from_laptop: true, ..all_due(10, 100) };
-    let cases: [(&str, Shape, &[&str]); 9] = [
+    let idle = |pools, nodes| Shape { due: 0, ..all_due(pools, nodes) };
+    let each_command = &["status", "plan", "nodes", "run"];
+    let cases: [(&str, Shape, &[&str]); 17] = [
+        // These show how the CPU time grows with ten times the nodes or NodePools.
+        ("3x33", all_due(3, 33), each_command),
+        ("3x333", all_due(3, 333), each_command),
+        ("10x100", all_due(10, 100), each_command),
+        ("100x10", all_due(100, 10), each_command),
+        ("3x33-idle", idle(3, 33), &["run"; 3]),
+        ("3x333-idle", idle(3, 333), &["run"; 3]),
+        ("10x100-idle", idle(10, 100), &["run"; 3]),
+        ("100x10-idle", idle(100, 10), &["run"; 3]),
         ("30x50", all_due(30, 50), &["run"; 6]),
         ("100x20", all_due(100, 20), &["run"; 6]),
         ("100x50-held", Shape { held: 1, ..all_due(100, 50) }, &["run"; 6]),
@@ -41,11 +52,15 @@ pub fn bench(arguments: &[&str]) {
 
 /// Runs one command, lets Karpenter react, and prints a line about both.
 fn measure(mock: &Mock, program: &str, command: &str) {
-    let begun = Instant::now();
+    let (begun, cpu_before) = (Instant::now(), cpu_of_children());
     let output = Command::new(program).args(command.split(' ')).arg("--kubeconfig").arg(mock.kubeconfig.path()).output().unwrap();
-    let seconds = begun.elapsed().as_secs_f64();
+    let (seconds, cpu) = (begun.elapsed().as_secs_f64(), (cpu_of_children() - cpu_before).as_secs_f64());
     let (requests, bytes) = std::mem::take(&mut *mock.traffic.lock().unwrap());
-    print!("  {command:14} {} {seconds:5.1} s {requests:6} requests {:6.1} MiB", output.status, bytes as f64 / f64::from(1 << 20));
+    print!(
+        "  {command:14} {} {seconds:5.1} s {cpu:6.3} s of CPU {requests:6} requests {:6.1} MiB",
+        output.status,
+        bytes as f64 / f64::from(1 << 20)
+    );
     print!(" {:3} started {:3} drained", mock.launch(), mock.drain());
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     for words in COUNTED.into_iter().filter(|words| text.contains(words)) {

@@ -5,7 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::{
+    resource::{UsageWho, getrusage},
+    time::TimeValLike,
+};
 
 /// The cost of a process.
 #[derive(Debug, Clone, Copy, Default)]
@@ -51,14 +54,18 @@ pub fn cost(command: &[&str]) -> Cost {
     Cost { wall: Duration::from_micros(wall), cpu: Duration::from_micros(cpu), memory }
 }
 
+/// Returns the CPU time of all child processes that have ended.
+pub fn cpu_of_children() -> Duration {
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).unwrap();
+    Duration::from_micros((usage.user_time() + usage.system_time()).num_microseconds().unsigned_abs())
+}
+
 /// Runs in the small process.
 pub fn measure(program: &str, arguments: &[&str]) -> ExitCode {
     let start = Instant::now();
     let output = Command::new(program).args(arguments).stdin(Stdio::null()).output().unwrap();
     let wall = start.elapsed().as_micros();
-    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).unwrap();
-    let microseconds = |time: nix::sys::time::TimeVal| time.tv_sec() * 1_000_000 + time.tv_usec();
-    println!("{wall} {} {}", microseconds(usage.user_time()) + microseconds(usage.system_time()), usage.max_rss());
+    println!("{wall} {} {}", cpu_of_children().as_micros(), getrusage(UsageWho::RUSAGE_CHILDREN).unwrap().max_rss());
     if output.status.success() {
         return ExitCode::SUCCESS;
     }

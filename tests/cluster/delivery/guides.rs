@@ -40,7 +40,7 @@ async fn a_new_ami_waits_for_the_window_and_no_guide_undoes_another() {
     let opens = minute_after(90);
     let hours = format!("{}-{} UTC", opens.format("%R"), (opens + TimeDelta::hours(4)).format("%R"));
     for command in of_page(&root(), "README.md", RunBy::ControlPlane) {
-        let command = command.replace("01:00-05:00 Europe/Berlin", &hours).replace("POOL", POOL);
+        let command = command.replace("01:00-05:00 Europe/Berlin", &hours).replace("POOL", POOL).replace("NAMESPACE", "default");
         bash(&plane, folder.path(), &command).succeeded();
     }
     let reader = Reader { passes: Passes::on(plane).await, folder };

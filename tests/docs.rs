@@ -156,12 +156,12 @@ fn blockers_are_documented() {
 
 /// Each name of the enum, from its source: the program itself needs no list of them.
 #[test]
-fn the_runbook_explains_every_group() {
-    let runbook = fs::read_to_string("docs/runbook.md").unwrap().replace('-', "");
+fn every_bucket_is_documented() {
+    let page = fs::read_to_string("docs/json.md").unwrap().replace('-', "");
     let source = fs::read_to_string("src/core/candidates.rs").unwrap();
     let lines = source.split_once("enum Bucket {\n").unwrap().1.lines().take_while(|line| *line != "}");
     for variant in lines.filter(|line| !line.contains("//")).filter_map(|line| line.trim().strip_suffix(',')) {
-        assert!(runbook.contains(&code(&variant.to_lowercase())), "docs/runbook.md lacks Bucket::{variant}");
+        assert!(page.contains(&code(&variant.to_lowercase())), "docs/json.md lacks Bucket::{variant}");
     }
 }
 
@@ -371,7 +371,7 @@ const FORECAST: &str = "noderotation simulate --from 2026-12-01 --policy policie
 
 #[test]
 fn the_picture_in_the_readme_is_true() {
-    assert!(fs::read_to_string("README.md").unwrap().contains(FORECAST));
+    assert!(fs::read_to_string("benches/README.md").unwrap().contains(FORECAST));
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("policies.yaml"), block("README.md", "# policies.yaml").to_string()).unwrap();
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_noderotation"));

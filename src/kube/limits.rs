@@ -1,5 +1,5 @@
 //! Limits the size of lists that tenants control: Pods, PodDisruptionBudgets and Events. Without limits, one tenant
-//! could use up the memory or the time of every pass. `docs/security.md` states the numbers.
+//! could use up the memory or the time of every pass.
 //!
 //! If a namespace's list is too large, its workloads are read one by one. Rotations in flight are read first, and then the
 //! nodes with the earliest deadlines.

@@ -84,7 +84,7 @@ keys! {
     DO_NOT_DISRUPT_WAS = "noderotation.io/do-not-disrupt-was", "Node", "any", "The previous value of `karpenter.sh/do-not-disrupt`, which is restored afterwards.";
     CORDONED = "noderotation.io/cordoned", "Node", "`true`", "noderotation cordoned this Node.";
     MARKED = "noderotation.io/marked", "Node (label)", "`true`, `due`", "The Node has noderotation's annotations (`true`), or only its taint (`due`). If the API server rejects the label, the Node is cordoned without it.";
-    DUE = "noderotation.io/due", "Node (label, taint)", "`true`", "`PreferNoSchedule`: Pods are moving, and this node is replaced later in the open window. Without the label, it is left from an earlier version, and a pass removes it.";
+    DUE = "noderotation.io/due", "Node (label, taint)", "`true`", "`PreferNoSchedule`: Pods are moving, and this node is replaced later in the open window.";
     WRITTEN_BY = "noderotation.io/written-by", "NodePool, NodeClaim", "pass id", "The pass that last wrote the object during a rotation.";
     LAST_PASS = "noderotation.io/last-pass", "Lease", "JSON", "The result of the last pass, and the CronJob's flags that other commands need.";
     FREEZES_SEEN = "noderotation.io/freezes-seen", "Lease", "JSON", "Lets the next pass notice a removed freeze.";

@@ -1,5 +1,5 @@
 //! Size limits on Pods and PDBs, which any tenant can write. Rules compare their terms with one another, so these
-//! limits bound the time of a decision. `docs/security.md` states them.
+//! limits bound the time of a decision.
 
 use std::collections::BTreeMap;
 

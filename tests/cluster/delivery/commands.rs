@@ -93,7 +93,9 @@ impl Command {
 /// All pages for users and contributors.
 pub fn pages(root: &Path) -> Vec<PathBuf> {
     let mut pages =
-        ["README.md", "CHANGELOG.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "kustomize/components/README.md"].map(PathBuf::from).to_vec();
+        ["README.md", "CHANGELOG.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "kustomize/components/README.md", "benches/README.md"]
+            .map(PathBuf::from)
+            .to_vec();
     for folder in ["docs", "docs/guides"] {
         let entries = fs::read_dir(root.join(folder)).unwrap().map(|entry| entry.unwrap().path());
         let texts = entries.filter(|path| path.extension().is_some_and(|extension| extension == "md"));

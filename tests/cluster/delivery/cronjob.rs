@@ -178,7 +178,7 @@ async fn played(passes: &Passes, gateway: &Pushgateway, pod: &Value) {
     let start = std::time::Instant::now();
     while passes.totals("web").await["success"].as_u64().unwrap_or(0) == before {
         let log = as_in_pod(&passes.plane, pod).await.env("http_proxy", gateway.url()).finish().await.succeeded().log;
-        assert!(log.starts_with('{') && !log.contains("push"), "JSON lines, and no failed push: {log}");
+        assert!(log.starts_with('{') && !log.contains("not pushed"), "JSON lines, and no failed push: {log}");
         assert!(start.elapsed() < Duration::from_secs(150), "no node is rotated: {log}\n{}", passes.plane.describe_state().await);
         tokio::time::sleep(CADENCE).await;
     }

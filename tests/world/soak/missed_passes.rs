@@ -63,12 +63,14 @@ fn avoidable_expirations(without: &Told, with: &Told, from: Time) -> Vec<String>
 }
 
 /// Objects if the bad AMI harms more nodes after `first_pass` than it does in all without a gap. The canary is always
-/// exposed: whether its rollouts meet the AMI before its drain does depends on where the scheduler puts them.
+/// exposed: whether its rollouts meet the AMI before its drain does depends on where the scheduler puts them. So does the
+/// harm of a node that is drained in both worlds, because its Pods may move to old nodes in one of them.
 fn further_harm(without: &Told, with: &Told, first_pass: Time) -> Vec<String> {
+    let drains = drains::of(&without.history);
+    let is_drained_anyway = |node: &String| drains.iter().any(|drain| drain.name() == node && drain.now() < minute(END_OF_FAULT));
     let [without, with] = [harmed_nodes(without, minute(0)), harmed_nodes(with, first_pass)];
-    Vec::from_iter(
-        (with.len() > without.len().max(1)).then(|| format!("(harm) the AMI harms {with:?} after the gap, and {without:?} without one")),
-    )
+    let is_worse = with.len() > without.len().max(1) && !with.iter().all(is_drained_anyway);
+    Vec::from_iter(is_worse.then(|| format!("(harm) the AMI harms {with:?} after the gap, and {without:?} without one")))
 }
 
 /// Returns the nodes whose drain was decided from this time on, and moved a Ready Pod onto the bad AMI.

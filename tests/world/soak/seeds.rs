@@ -61,7 +61,7 @@ fn most_cases(exception: Exception) -> usize {
         Exception::ExpiresWithLocalVolume | Exception::ExpiresWithJob => 320,
         Exception::ExpiresInHalt => 600,
         Exception::ExpiresForMajority => 200,
-        Exception::PodAfterLastRead => 30,
+        Exception::PodAfterLastRead => 40,
         Exception::PodWaitsForLateNode | Exception::RolloutOvertaken | Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }

@@ -1,14 +1,13 @@
 //! Measures the CPU time of `simulate` as a whole process, for one pool and 30 days. Seconds depend on the machine, so each
 //! forecast is also given as a multiple of the example fleet's. Numbers on the command line are other sizes of the pool.
 
-#![allow(clippy::unwrap_used, reason = "a benchmark ends where something unexpected happens")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a benchmark ends where something unexpected happens")]
 
 use std::process::Command;
 
-use nix::sys::{
-    resource::{UsageWho, getrusage},
-    time::TimeValLike,
-};
+#[allow(dead_code, reason = "the benchmark `cost` uses the rest")]
+#[path = "cost/process.rs"]
+mod process;
 
 const SIZES: [usize; 2] = [50, 500];
 /// Each with the settings of its policy, and the budget of its NodePool.
@@ -55,13 +54,8 @@ spec:
 fn cpu_seconds(flags: &[&str]) -> f64 {
     let mut simulate = Command::new(env!("CARGO_BIN_EXE_noderotation"));
     simulate.args(["simulate", "--from", "2026-12-01"]).args(flags);
-    let before = cpu_seconds_of_children();
+    let before = process::cpu_of_children();
     let output = simulate.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    cpu_seconds_of_children() - before
-}
-
-fn cpu_seconds_of_children() -> f64 {
-    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).unwrap();
-    (usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1e6
+    (process::cpu_of_children() - before).as_secs_f64()
 }

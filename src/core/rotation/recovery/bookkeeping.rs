@@ -93,7 +93,7 @@ fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> No
         return context.notice(Reason::NewNodesBad, message);
     }
     let consequence = match recovery.canary.verdict {
-        Verdict::Retrying(_) => "One canary node is tried in each window. Other nodes are not replaced, and may expire",
+        Verdict::Retrying(_) => "Canary nodes are tried one at a time, until one passes or fails. Other nodes wait, and may expire",
         _ if halt.is_unwatched => "A broken workload is too large to watch, so the halt lasts until a new canary succeeds",
         _ if halt.is_moved_back => "Their Pods now run on old nodes. No node is replaced for the rest of this window, so nodes may expire",
         _ => "No node is replaced until the failing Pods recover or a new canary succeeds in the next window, so nodes may expire",

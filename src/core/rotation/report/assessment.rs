@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    api::{keys, state::State, time::Time},
+    api::{
+        keys,
+        state::State,
+        time::{Time, later},
+    },
     candidates::{Bucket, Census},
     policy::ReplacementMethod,
     rotation::{
@@ -11,7 +15,7 @@ use crate::{
         blocker_table::{Act, Shown},
         blockers::{canary::halt_gate, pool},
         context::PoolContext,
-        recovery::canary::next_retry,
+        recovery::canary::{is_undecided, next_retry},
         state::{Absence, PoolState, Recovery},
         step::{Assessment, Command, Drift, InFlight},
     },
@@ -97,13 +101,24 @@ pub(crate) fn with_census(assessment: Assessment, mut census: Census, skipped: &
     }
 }
 
-/// Returns from when a halted NodePool can try a canary, unless the outcome of one is pending.
+/// Returns from when a halted NodePool can try a canary, unless the Pods of the last one are still moving.
 fn retry_from(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
     let is_retrying = matches!(recovery.canary.verdict, Verdict::Retrying(_));
     if is_retrying && (!context.anchors.is_empty() || recovery.canary.run.is_some() || halt_gate(context, recovery).is_some()) {
-        return None;
+        // The next node follows a retry that passes, and also one that shows nothing.
+        return end_of_watches(context, recovery);
     }
     next_retry(context, &recovery.canary.verdict)
+}
+
+/// Returns when the moved workloads that aren't broken have recovered, or `None` unless they only have to stay Ready.
+fn end_of_watches(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
+    if !context.anchors.is_empty() || !recovery.moved.drains.is_empty() || !recovery.absent.iter().all(Absence::is_overdue) {
+        return None;
+    }
+    let undecided = recovery.moved.watches.iter().filter(|watch| is_undecided(context, watch));
+    let ready_times: Vec<Time> = undecided.map(|watch| watch.health.ready_at).collect::<Option<_>>()?;
+    Some(later(ready_times.into_iter().max()?, context.settings().settle_timeout)).filter(|end| context.now < *end)
 }
 
 /// Returns a message for each moved workload that has no Ready Pod, and is not broken yet: first those of forced drains,

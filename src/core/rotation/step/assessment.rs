@@ -71,7 +71,7 @@ pub struct Assessment {
     pub down_for_now: Vec<String>,
     /// Whether the NodePool is halted because workloads don't recover on its new nodes.
     pub are_nodes_bad: bool,
-    /// From when the halted NodePool can try a canary; `None` while it is trying one.
+    /// From when the halted NodePool can try a canary; `None` while the Pods of the last one are still moving.
     pub retry_from: Option<Time>,
     /// The Nodes that run only unready Pods of broken workloads. They are replaced first.
     pub broken_nodes: Vec<String>,

@@ -228,6 +228,15 @@ fn a_halt_ends_when_the_workloads_of_a_later_canary_have_recovered_and_not_when_
 }
 
 #[test]
+fn the_node_after_a_retry_has_a_time_once_the_moved_pods_only_have_to_stay_ready() {
+    let retry = after_pass(with_canary(losing(due(), &["one", "two"]), retrying(), "workloads"), mins(5));
+    let retry_from = |fleet: Fleet| only_step(&fleet).assessment.retry_from;
+    assert_eq!(retry_from(retry), Some(now() + mins(10)));
+    let starting = losing(due(), &["one", "two"]).moved("web", "drains", json!({"old": drain_of("db", mins(2))}));
+    assert_eq!(retry_from(starting.unready("node-a", mins(1)).canary(json!({"verdict": retrying()}))), None);
+}
+
+#[test]
 fn the_next_window_retries_one_node_and_halts_again_if_its_pod_crashes() {
     assert_step_contains(&halted(due()).when(now() + days(3)), &["web: start:", "Warning NewNodesBad"]);
     let retried = after_pass(with_canary(losing(due(), &["one", "two"]), retrying(), "workloads"), mins(5));
@@ -299,7 +308,7 @@ fn the_events_say_what_follows_a_broken_workload_and_a_halt() {
         (frozen(losing(due().host("bad", |claim| claim), &["one"])), "pin a good one, then run `noderotation rotate node-bad`"),
         (halted(due().host("bad", |claim| claim)), "pin a good one, then run `noderotation rotate node-bad`"),
         (halted(due()), "until the failing Pods recover or a new canary succeeds in the next window"),
-        (halted(due()).when(now() + days(3)), "One canary node is tried in each window"),
+        (halted(due()).when(now() + days(3)), "Canary nodes are tried one at a time"),
         (new_ami.clone(), "so one node tests it as a canary. "),
         (frozen(new_ami), "so one node tests it as a canary after the freeze. "),
     ] {

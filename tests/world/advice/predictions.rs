@@ -60,6 +60,8 @@ enum Excuse {
     /// An attempt has failed or been the first to succeed after that, a workload has broken or recovered, or a halt has begun
     /// or ended since the look.
     TroubleChanged,
+    /// A retry was moving Pods at the look. Only its outcome decides whether another node follows.
+    RetryInFlight,
     /// The time is an estimate of how long the rotation in flight, or the start of its Pods, takes.
     Estimate,
 }
@@ -72,6 +74,7 @@ struct Minute {
     user_input: Vec<String>,
     trouble: String,
     is_moving: bool,
+    is_retrying: bool,
 }
 
 /// What the screens said after one pass.
@@ -106,6 +109,8 @@ impl Verdict {
             Excuse::UserActed
         } else if minutes.iter().any(|later| later.trouble != first.trouble) {
             Excuse::TroubleChanged
+        } else if flaw == Flaw::UnannouncedStart && first.is_retrying && first.is_moving {
+            Excuse::RetryInFlight
         } else if is_estimate {
             Excuse::Estimate
         } else {
@@ -190,6 +195,7 @@ fn record(night: &Night, trouble: &Trouble, seen: &Assessment) -> Minute {
         user_input: user_input.map(|input| input.unwrap_or_default().to_owned()).into(),
         trouble: format!("{:?}", (failed_at, has_succeeded_since, seen.not_back, seen.are_nodes_bad)),
         is_moving: !started.is_empty() || seen.flights().next().is_some() || is_settling || down(&world).len() > seen.down,
+        is_retrying: seen.are_nodes_bad && seen.retry_from.is_none(),
         started,
     }
 }

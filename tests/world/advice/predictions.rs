@@ -302,9 +302,11 @@ fn play(seed: u64, script: &Script) -> Verdict {
 /// `make test` plays a sample, and `make soak` 100 seeds. `--nocapture` shows the failing seeds and the excuses.
 #[test]
 fn what_the_screens_announce_happens_in_a_soak_of_troubled_nights() {
-    let seeds = if std::env::var_os("NODEROTATION_SEEDS").is_some() { 100 } else { 9 };
+    // In 48, one retry follows another. In 97, the canary finds no capacity.
+    let sample = [0, 1, 2, 3, 4, 5, 6, 7, 8, 48, 97];
+    let seeds = if std::env::var_os("NODEROTATION_SEEDS").is_some() { Vec::from_iter(0..100) } else { sample.into() };
     let (mut all, mut failing) = (Verdict::default(), BTreeMap::<_, Vec<_>>::new());
-    for seed in 0..seeds {
+    for seed in seeds {
         let script = Script::of(seed);
         let verdict = play(seed, &script);
         for (flaw, example) in verdict.flaws {

@@ -445,11 +445,12 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &NodeEstim
 }
 
 /// Returns the earliest time at which the NodePool can start a rotation: its timed gates have ended, and a slot is
-/// free. Until a canary has passed, there is one slot. `slot_time` is how long a rotation occupies its slot.
+/// free. Until a canary has passed, there is one slot, but a rotation that finds no capacity doesn't keep it.
+/// `slot_time` is how long a rotation occupies its slot.
 fn first_start(context: &PoolContext<'_>, assessment: &Assessment, slot_time: TimeDelta) -> Time {
     let has_passed = matches!(context.stored.moved.canary.verdict, Verdict::Passed(_));
     let slots = if has_passed || context.settings().settle_timeout.is_zero() { context.max_surge() } else { 1 };
-    let oldest = assessment.in_flight.first().filter(|_| assessment.in_flight.len() >= slots);
+    let oldest = assessment.in_flight.first().filter(|_| assessment.in_flight.len() >= slots && !assessment.can_start);
     let after_flight = oldest.map(|flight| later(flight.begun.unwrap_or(context.now), slot_time).max(context.horizon()));
     // The first slot is free sooner unless all have a held node.
     let after_hold =

@@ -284,6 +284,7 @@ fn complete(assessment: Assessment, context: &mut PoolContext<'_>, state: &mut P
     // Only the estimate for a broken workload reads the census again.
     let census = if state.recovery.overdue().next().is_some() { context.census.clone() } else { context.census.take() };
     let mut assessment = assessment::with_census(assessment, census.unwrap_or_default(), &planning.skipped);
+    assessment.can_start = planning.start.is_some();
     assessment.gates.extend(planning.gate.take());
     assessment.findings = std::mem::take(&mut state.findings);
     assessment.findings.extend(planning.finding.take());

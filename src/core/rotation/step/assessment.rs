@@ -55,6 +55,8 @@ pub struct Assessment {
     pub in_flight: Vec<InFlight>,
     /// The status of each rotation in which Karpenter replaces a NodeClaim as drifted.
     pub marked: Vec<InFlight>,
+    /// Whether the NodePool has a slot and a node for another rotation. A cluster-wide limit can still withhold its start.
+    pub can_start: bool,
     /// The worst state of all drains in the NodePool.
     pub drain: Drain,
     /// The number of NodeClaims that are due and not being deleted, by reason.

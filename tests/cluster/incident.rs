@@ -173,7 +173,8 @@ async fn the_runbook_brings_both_workloads_back_from_a_bad_ami_without_a_cooldow
 
     pin_good_ami(&passes).await;
     passes.good_pass().await;
-    assert_status_begins_with(&passes, &["web is halted", "pin a good one, then run `noderotation rotate"]);
+    // The command is never wrapped, and KWOK's random node names can push it to the sixth line.
+    assert!(assert_status_begins_with(&passes, &["web is halted", "pin a good one"]).contains("`noderotation rotate"));
 
     request_bad_nodes_and_resume(&passes).await;
     passes.until("the first bad node is replaced", async || passes.totals("web").await["success"] == 3).await;

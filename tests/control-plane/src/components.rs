@@ -146,7 +146,8 @@ pub(crate) fn start_kwok(programs: &Programs, folder: &Path, ports: &Ports, opti
         format!("--config={}", folder.join("stages.yaml").display()),
         "--manage-all-nodes=false".into(),
         "--manage-nodes-with-annotation-selector=kwok.x-k8s.io/node=fake".into(),
-        "--node-lease-duration-seconds=40".into(),
+        // After a restart, kwok takes a Lease over within 5/4 of this. From 40 s on, a Node can become NotReady before that.
+        "--node-lease-duration-seconds=30".into(),
     ];
     if options.kubelet.is_some() {
         arguments.extend([

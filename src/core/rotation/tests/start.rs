@@ -73,7 +73,7 @@ fn a_placeholder_whose_request_is_lowered_gets_a_whole_node() {
             .change(Kind::Pod, "app-a", |pod| pod.requesting(json!({"cpu": "1", "nvidia.com/gpu": gpus})))
     };
     assert_step_contains(&sharing("1"), &["create the placeholder of a (cpu 1"]);
-    assert_step_contains(&sharing("3"), &["create the placeholder of a (cpu 3800m", "SurgeClamped"]);
+    assert_step_contains(&sharing("3"), &["create the placeholder of a (cpu 4", "SurgeClamped"]);
 }
 
 #[test]

@@ -73,8 +73,9 @@ impl SurgeRequest {
         for resource in WHOLE {
             if let Some(limit) = limits.0.get(resource).filter(|limit| limit.is_positive()) {
                 let of_pods = self.request.get(resource);
-                let whole = limit.saturating_sub(margin(resource, allocatable.get(resource), of_pods));
-                self.request.0.insert(resource.into(), whole.max(of_pods));
+                // Only an empty node is known to have what the placeholder can't request, such as all slices of a GPU.
+                let free = if self.falls_short() { Quantity::default() } else { margin(resource, allocatable.get(resource), of_pods) };
+                self.request.0.insert(resource.into(), limit.saturating_sub(free).max(of_pods));
             }
         }
         if let Some(addresses) = self.request.0.get_mut(WINDOWS_ADDRESSES) {
@@ -171,6 +172,17 @@ mod tests {
         assert_eq!(whole(&[("cpu", "1")], &resources(&[("cpu", "2")])), resources(&[("cpu", "1"), ("memory", "3033Mi")]));
         let unknown = SurgeRequest { request: resources(&[("cpu", "1")]), ..SurgeRequest::default() };
         assert_eq!(unknown.clone().reserve_whole_node(&Resources::default(), &daemonsets), unknown);
+    }
+
+    #[test]
+    fn a_placeholder_that_cannot_request_all_devices_fits_beside_no_pod() {
+        let allocatable = resources(&[("cpu", "7900m"), ("example.com/gpu", "2")]);
+        let cpu = |device, count| {
+            let clamp = clamp(resources(&[("cpu", "400m"), (device, count)]), &allocatable, &Resources::default());
+            clamp.reserve_whole_node(&allocatable, &Resources::default()).request.get("cpu")
+        };
+        let requests = [cpu("example.com/gpu", "2"), cpu("example.com/gpu", "4"), cpu(WINDOWS_ADDRESSES, "4")];
+        assert_eq!(requests, [7700, 7900, 7900].map(Quantity::millis));
     }
 
     #[test]

@@ -309,9 +309,9 @@ async fn check_events(passes: &Passes) {
         // A worse finding on the same problem stands for it.
         ("doubted", ["OverrideGBelowOne", "RetryBackoffShort"].map(str::to_owned).into()),
         ("full", reasons(&["InsufficientHeadroom"])),
-        ("held", reasons(&["FreezeRemoved", "RetryBackoffShort", "RotationCompleted", "RotationStarted"])),
+        ("held", reasons(&["EvictedByRotation", "FreezeRemoved", "RetryBackoffShort", "RotationCompleted", "RotationStarted"])),
         ("outlast", reasons(&["FreezeRemoved", "RetryBackoffShort", "RotationStarted"])),
-        ("absorb", reasons(&["AllOptedOut", "RotationCompleted", "RotationStarted"])),
+        ("absorb", reasons(&["AllOptedOut", "EvictedByRotation", "RotationCompleted", "RotationStarted"])),
     ]);
     let mut told = BTreeMap::new();
     for pool in expected.keys() {

@@ -50,7 +50,7 @@ async fn a_rotation_that_cannot_end_well_buys_no_node_and_fails_no_pool() {
     // That check has suspended them. Each step below applies its own.
     passes.kubectl("delete rotationpolicies --all").await;
 
-    given_up(&passes, local).await;
+    left_to_expire(&passes, local).await;
     no_launches(&passes).await;
     passes.assert_rights_sufficed();
     without_the_right_to_read_volumes(&passes).await;
@@ -114,12 +114,13 @@ fn hasty(name: &str) -> Value {
     policy(name).with("surge.readyTimeout", "5s").with("surge.retryBackoff", "1s")
 }
 
-/// A node stays held at its last chance: its hour of life is shorter than the default `drainTimeout`.
-async fn given_up(passes: &Passes, claim: &str) {
+/// A node with a local volume gets no attempt at its last chance: its hour of life is shorter than the default `drainTimeout`.
+async fn left_to_expire(passes: &Passes, claim: &str) {
     let before = passes.marks(claim).await;
     passes.apply(&[hasty("local")]).await;
 
-    passes.until("it is given up", async || !passes.told("RotationReleased", claim).await.is_empty()).await;
+    assert!(passes.idle(3).await.iter().all(|pass| pass.log.contains("this one is left to expire")));
+    assert_eq!(passes.writes_on("nodeclaims", claim), [""; 0]);
     passes.kubectl("delete rotationpolicy local").await;
     assert_eq!((passes.outcomes("local").await, passes.pool_annotation("local", "last-failure-at").await), (json!({}), None));
     assert_eq!((passes.marks(claim).await, passes.only_claim("local").await.as_str()), (before, claim));

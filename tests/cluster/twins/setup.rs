@@ -211,8 +211,16 @@ impl Twin {
         };
         let account = format!("/api/v1/namespaces/{own}/serviceaccounts");
         passes.wait_for("the Namespace has its ServiceAccount", async || !passes.items(&account).await.is_empty()).await;
-        passes.apply(&Vec::from_iter(zones.iter().enumerate().map(filler))).await;
-        self.wait_for_ready_pods(passes, "filler", zones.len()).await;
+        let fillers = Vec::from_iter(zones.iter().enumerate().map(filler));
+        let are_ready = async || {
+            let pods = passes.items(&format!("/api/v1/namespaces/{own}/pods")).await;
+            // A busy controller manager can evict a Pod for the `unregistered` taint that its Node has just lost.
+            if pods.len() < fillers.len() {
+                passes.apply(&fillers).await;
+            }
+            pods.iter().filter(|pod| has_condition(pod, "Ready")).count() == fillers.len()
+        };
+        passes.wait_for(&format!("the fillers of {own} are Ready"), are_ready).await;
         let pods = control_plane::api(passes.plane.client(), "v1", "Pod", Some(&own));
         pods.delete_collection(&kube::api::DeleteParams::default().grace_period(0), &Default::default()).await.unwrap();
         passes.items(&format!("/api/v1/nodes?labelSelector={}={own}", keys::NODEPOOL_LABEL)).await.remove(0)

@@ -125,6 +125,7 @@ impl After {
     fn new(look: &Look, step: Option<&Step>) -> Self {
         let pool = &look.view.pools["web"];
         let mut moved = Moved::of(&pool.metadata).unwrap();
+        let stored_drains = BTreeSet::from_iter(moved.drains.keys().cloned());
         let mut budgets = budget::all(pool).to_vec();
         let mut disrupted = BTreeSet::new();
         let mut moves = BTreeSet::new();
@@ -146,6 +147,8 @@ impl After {
                 _ => {}
             }
         }
+        // A workload that has just recovered can run on the node that starts next. That entry continues no watch.
+        moved.drains.retain(|claim, _| stored_drains.contains(claim));
         let lists = moved.watches.iter().map(|watch| &watch.workloads).chain(moved.drains.values().map(|drained| &drained.workloads));
         Self {
             is_halted: moved.canary.verdict.halt().is_some(),

@@ -3,9 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chrono::TimeDelta;
 use serde::{Deserialize, Serialize};
 
-use crate::{api::time::Time, pods::workload::Workload, stored::encoded::Encoded};
+use crate::{
+    api::time::{Time, later},
+    pods::workload::Workload,
+    stored::encoded::Encoded,
+};
 
 /// The size of an entry without its workloads and the name of its NodeClaim.
 const OVERHEAD: usize = 249;
@@ -56,6 +61,11 @@ impl Health {
     /// Whether the workload has been neither Ready nor broken since its move.
     pub fn is_moving(self) -> bool {
         self.ready_at.is_none() && self.broken_at.is_none()
+    }
+
+    /// Returns when the workload has recovered if it stays Ready, or `None` if it isn't Ready.
+    pub(crate) fn recovers_at(self, settle_timeout: TimeDelta) -> Option<Time> {
+        self.ready_at.map(|ready_at| later(ready_at, settle_timeout))
     }
 }
 

@@ -248,7 +248,7 @@ fn next_look(context: &PoolContext<'_>, watch: &Watch) -> Option<Time> {
     if watch.health.is_moving() {
         return Some(context.now);
     }
-    watch.health.ready_at.map(|ready_at| later(ready_at, context.settings().settle_timeout))
+    watch.health.recovers_at(context.settings().settle_timeout)
 }
 
 /// Remembers a moved workload if no controller states its desired replicas, or if it has `minReadySeconds`.

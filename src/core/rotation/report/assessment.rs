@@ -3,11 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    api::{
-        keys,
-        state::State,
-        time::{Time, later},
-    },
+    api::{keys, state::State, time::Time},
     candidates::{Bucket, Census},
     policy::ReplacementMethod,
     rotation::{
@@ -117,8 +113,8 @@ fn end_of_watches(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time
         return None;
     }
     let undecided = recovery.moved.watches.iter().filter(|watch| is_undecided(context, watch));
-    let ready_times: Vec<Time> = undecided.map(|watch| watch.health.ready_at).collect::<Option<_>>()?;
-    Some(later(ready_times.into_iter().max()?, context.settings().settle_timeout)).filter(|end| context.now < *end)
+    let ends: Vec<Time> = undecided.map(|watch| watch.health.recovers_at(context.settings().settle_timeout)).collect::<Option<_>>()?;
+    ends.into_iter().max().filter(|end| context.now < *end)
 }
 
 /// Returns a message for each moved workload that has no Ready Pod, and is not broken yet: first those of forced drains,

@@ -110,7 +110,7 @@ async fn karpenter_replaces_marked_nodes_behind_our_budget() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn twelve_nodes_are_replaced_four_at_a_time_and_few_pods_move_twice() {
+async fn twelve_nodes_are_replaced_four_at_a_time_and_each_pod_moves_once() {
     let passes = Passes::start(Options::default()).await;
     let pools = ["marks", "placeholder"];
     for name in pools {
@@ -130,9 +130,7 @@ async fn twelve_nodes_are_replaced_four_at_a_time_and_few_pods_move_twice() {
     println!("12 nodes by Karpenter, and by placeholder without a cooldown: {times:.0?}");
     passes.assert_settled(&pools.map(|name| (name, json!({"success": 12})))).await;
     let history = chronicle.history().await;
-    assert_eq!(history.most_marks("marks"), 4);
-    // Each of the two nodes that are spared the taint has room for two of the 60 Pods.
-    assert!((120..=124).contains(&history.pods("marks")), "{} Pods", history.pods("marks"));
+    assert_eq!((history.pods("marks"), history.most_marks("marks")), (120, 4));
     assert!(history.ready_min("marks") >= 40);
 }
 

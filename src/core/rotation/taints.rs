@@ -1,10 +1,7 @@
 //! Taints the nodes that the open window will replace, so that evicted Pods don't move from one of them to the next. The
-//! taint outweighs soft spreading, so it only lasts while Pods may move, and leaves two nodes free.
+//! taint outweighs soft spreading, so it only lasts while Pods may move, and some nodes are spared.
 
-use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, BTreeSet},
-};
+mod spared;
 
 use crate::{
     api::{keys, meta::Meta, quantity::Resources},
@@ -24,8 +21,6 @@ use crate::{
 
 /// The maximum number of Nodes that one pass taints or untaints.
 const TAINTS_IN_A_PASS: usize = 100;
-/// The number of Nodes that stay free of the taint, so that the replicas of a deploy can spread.
-const FREE_NODES: usize = 2;
 
 /// The planned changes to the taints of a NodePool's due nodes.
 #[derive(Default)]
@@ -76,7 +71,7 @@ pub(crate) fn plan<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Resul
     let missing = Vec::from_iter(missing.map(|candidate| candidate.node.as_str()));
     let (kept, stale): (Vec<_>, Vec<_>) = tainted.iter().copied().partition(|(claim, _)| are_wanted && context.is_due(claim));
     let avoided = kept.iter().map(|(_, node)| *node).chain(missing.iter().copied()).collect();
-    let spared = spared(context, &avoided);
+    let spared = spared::pick(context, &avoided)?;
     let unclaimed = unclaimed(context);
     let stale = stale.into_iter().chain(kept.into_iter().filter(|(_, node)| spared.contains(node))).map(|(_, node)| node);
     Ok(Taints {
@@ -85,23 +80,6 @@ pub(crate) fn plan<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Resul
         tainted: tainted.iter().map(|(_, node)| node).chain(&unclaimed).copied().collect(),
         is_any_left: !next.is_empty() || !tainted.is_empty() || !unclaimed.is_empty(),
     })
-}
-
-/// Returns those of the `avoided` Nodes that get no taint after all, so that [`FREE_NODES`] are left for the Pods of a
-/// deploy. They are the ones that are replaced last. A Node that is starting or being replaced is never free.
-fn spared<'a>(context: &PoolContext<'a>, avoided: &BTreeSet<&str>) -> Vec<&'a str> {
-    let initialized = context.claims.iter().filter(|claim| claim.is("Initialized")).filter_map(|claim| claim.node());
-    let staying = initialized.filter(|node| matches!(context.records.nodes.get(node), Some(None)));
-    let free = staying.clone().filter(|node| !avoided.contains(node)).take(FREE_NODES).count();
-    if free == FREE_NODES {
-        return Vec::new();
-    }
-    let mut due = Vec::from_iter(staying.filter(|node| avoided.contains(node)));
-    // Karpenter has its own order for drift. Following it lets more Pods gather on the spared nodes, and hold them.
-    let turns = BTreeMap::from_iter(context.candidates().iter().enumerate().map(|(turn, candidate)| (candidate.node.as_str(), turn)));
-    due.sort_by_key(|node| Reverse(turns.get(node).copied().unwrap_or(usize::MAX)));
-    due.truncate(FREE_NODES - free);
-    due
 }
 
 /// Returns whether enough nodes are due that a Pod could move from one to another. With one slot, a single due node is

@@ -135,8 +135,7 @@ async fn the_script_deletes_placeholders_and_no_other_pod() {
 #[ignore = "make verify"]
 async fn the_script_removes_marks_taints_and_budgets() {
     let passes = Passes::quick().await;
-    // Two nodes are spared the taint.
-    crate::pools::fill(&passes.plane, &pool("web"), 3, 1).await;
+    crate::pools::fill(&passes.plane, &pool("web"), 1, 1).await;
     passes.plane.stop_karpenter();
     let fields = "get nodes,nodeclaims,nodepools -o jsonpath={.items[*].spec}{.items[*].metadata.annotations}{.items[*].metadata.labels}";
     let before = passes.kubectl(fields).await;

@@ -62,7 +62,7 @@ async fn nothing_is_left_after_the_nodepool_was_replaced_during_a_restart() {
     let taints = async || passes.kubectl("get nodes -o jsonpath={..taints}").await.matches("noderotation.io").count();
     passes.plane.stop_karpenter();
     passes.restart(by_karpenter("web", 1)).await;
-    passes.until("all but two nodes are tainted", async || taints().await >= 2).await;
+    passes.until("the other nodes are tainted", async || taints().await >= 3).await;
 
     let manifest = pool("web").objects().remove(1).to_string();
     passes.plane.run_kubectl(&["replace", "--validate=false", "-f", "-"], &manifest).await.unwrap();

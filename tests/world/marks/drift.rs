@@ -126,7 +126,7 @@ fn endless_drift_stops_after_two_new_nodes_until_one_stays_sound() {
     assert!(night.count(Event::Launched) == 2 && night.told("EndlessDrift", "NodePoolDrifted") > 0);
     night.pool().annotate(Kind::NodeClaim, "web-5", keys::ROTATE_REQUESTED, Some("2026-12-01T00:00:00Z"));
     night.until("04:05");
-    assert_eq!((night.told("RotationCompleted", "surge"), night.settled()), (1, Outcomes::of_successes(8)));
+    assert_eq!((night.told("RotationCompleted", "surge"), night.settled()), (1, Outcomes::of_successes(7)));
 }
 
 #[test]

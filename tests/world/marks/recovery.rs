@@ -149,8 +149,9 @@ fn a_wide_workload_does_not_slow_a_large_pool() {
             assert_eq!((night.count(Event::Gone), night.told("MarkRemoved", "")), (30, 0), "{way:?}");
             night.pool().history.iter().rfind(|entry| entry.event == Event::Gone).unwrap().at
         });
-        // Without the wait, drift has no first node that goes alone. And the nodes that are spared the taint differ in their Pods.
-        assert!(with <= without + TimeDelta::minutes(5), "{way:?}: {with}, {without}");
+        // Without the wait, drift has no first node that goes alone.
+        let first_node = TimeDelta::minutes(if matches!(way, Way::Drift) { 5 } else { 0 });
+        assert!(with <= without + first_node, "{way:?}: {with}, {without}");
     }
 }
 

@@ -29,6 +29,43 @@ fn the_nodes_that_are_replaced_last_are_spared_until_two_are_free() {
 }
 
 #[test]
+fn no_node_is_spared_while_karpenter_replaces() {
+    let three =
+        |fleet: Fleet, change: fn(Object) -> Object| ["a", "b", "c"].into_iter().fold(fleet, |fleet, name| fleet.hashed(name, change));
+    assert_eq!(taints(&three(marks::by_karpenter(), |claim| claim)), "+node-a +node-b +node-c");
+    let in_windows = fleet().setting("driftInWindows", json!(true));
+    assert_eq!(taints(&three(in_windows.clone(), Object::drifted)), "+node-a +node-b +node-c");
+    assert_eq!(taints(&three(in_windows, |claim| claim)), "+node-a");
+}
+
+#[test]
+fn a_node_with_all_other_replicas_of_a_moving_workload_is_not_spared() {
+    let with_replicas_on = |nodes: &[&str]| {
+        let replacing = surged(mins(5)).claim("c", |claim| claim).claim("d", |claim| claim);
+        let owner = json!({"metadata": {"ownerReferences": [{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "1", "controller": true}]}});
+        let add = |fleet: Fleet, node: &&str| {
+            let name = format!("db-{node}");
+            fleet.pod(&name, node, |pod| pod.condition("Ready", "True")).patch(Kind::Pod, &name, owner.clone())
+        };
+        taints(&nodes.iter().fold(replacing, add))
+    };
+    assert_eq!(with_replicas_on(&["node-a", "node-d"]), "+node-d");
+    assert_eq!(with_replicas_on(&["node-a", "node-c", "node-d"]), "+node-c");
+    assert_eq!(with_replicas_on(&["node-d"]), "+node-c", "it doesn't move");
+}
+
+#[test]
+fn a_node_whose_ami_was_withdrawn_is_not_spared() {
+    let after = |old: fn(Object) -> Object, age| {
+        let three = ["a", "b", "c"].into_iter().fold(fleet().setting("replaceDrifted", json!(true)), |fleet, name| fleet.claim(name, old));
+        taints(&three.claim("d", |claim| claim.age(age).drifted_since(mins(30))))
+    };
+    assert_eq!(after(|claim| claim, hours(1)), "+node-a +node-d", "the old AMI is pinned");
+    assert_eq!(after(|claim| claim.drifted_since(hours(2)), hours(1)), "+node-a +node-d", "a third AMI has the fix");
+    assert_eq!(after(|claim| claim.drifted_since(hours(2)), hours(3)), "+node-a +node-b", "all four have the same AMI");
+}
+
+#[test]
 fn a_node_in_flight_is_not_free() {
     let replacing = surged(mins(5)).claim("c", |claim| claim).claim("d", |claim| claim);
     assert_eq!(taints(&replacing), "+node-c");

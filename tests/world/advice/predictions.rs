@@ -71,6 +71,8 @@ struct Minute {
     at: Time,
     /// The nodes whose rotations the pass has started.
     started: Vec<String>,
+    /// The NodeClaims whose rotations are in flight.
+    in_flight: Vec<String>,
     user_input: Vec<String>,
     trouble: String,
     is_moving: bool,
@@ -179,10 +181,12 @@ impl Script {
     }
 }
 
-fn record(night: &Night, trouble: &Trouble, seen: &Assessment) -> Minute {
+fn record(night: &Night, trouble: &Trouble, seen: &Assessment, last: Option<&Minute>) -> Minute {
     let world = night.pool();
     let claims = || world.view.claims_of("web");
     let started = claims().filter(|claim| claim.metadata.stamp(keys::STARTED_AT).time() == Some(world.now));
+    // An attempt in flight gets a new start time after its rollouts.
+    let started = started.filter(|claim| !last.is_some_and(|last| last.in_flight.contains(&claim.metadata.name)));
     let started = Vec::from_iter(started.filter_map(|claim| claim.node().map(str::to_owned)));
     let pool = &world.view.pools["web"].metadata;
     let last_request = claims().filter_map(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED)).max();
@@ -197,6 +201,7 @@ fn record(night: &Night, trouble: &Trouble, seen: &Assessment) -> Minute {
         is_moving: !started.is_empty() || seen.flights().next().is_some() || is_settling || down(&world).len() > seen.down,
         is_retrying: seen.are_nodes_bad && seen.retry_from.is_none(),
         started,
+        in_flight: seen.flights().map(|flight| flight.claim.clone()).collect(),
     }
 }
 
@@ -284,7 +289,7 @@ fn play(seed: u64, script: &Script) -> Verdict {
         advance(&night, &trouble, count);
         script.act(count, &mut trouble, &night);
         let seen = pass(&mut night);
-        minutes.push(record(&night, &trouble, &seen));
+        minutes.push(record(&night, &trouble, &seen, minutes.last()));
         if count < LENGTH && count % PAUSE == 0 {
             let (reading, status) = read(&night, minutes.len() - 1, &mut verdict);
             readings.push(reading);
@@ -302,8 +307,8 @@ fn play(seed: u64, script: &Script) -> Verdict {
 /// `make test` plays a sample, and `make soak` 100 seeds. `--nocapture` shows the failing seeds and the excuses.
 #[test]
 fn what_the_screens_announce_happens_in_a_soak_of_troubled_nights() {
-    // In 48, one retry follows another. In 97, the canary finds no capacity.
-    let sample = [0, 1, 2, 3, 4, 5, 6, 7, 8, 48, 97];
+    // In 45, the last attempt gets a new start time. In 48, one retry follows another. In 97, the canary finds no capacity.
+    let sample = [0, 1, 2, 3, 4, 5, 6, 7, 8, 45, 48, 97];
     let seeds = if std::env::var_os("NODEROTATION_SEEDS").is_some() { Vec::from_iter(0..100) } else { sample.into() };
     let (mut all, mut failing) = (Verdict::default(), BTreeMap::<_, Vec<_>>::new());
     for seed in seeds {

@@ -28,6 +28,8 @@ use crate::{
 const KNOWN_FAILURES: &[&str] = &[];
 /// Karpenter's own results vary, so a row fails only if it is worse so many times in a row.
 const RUNS: usize = 3;
+/// With many more, a new AMI overloads a control plane on two cores, and passes run out of time.
+const ROWS_AT_ONCE: usize = 14;
 const AMIS: [&str; 2] = ["first", "second"];
 const POD_START: Duration = Duration::from_secs(3);
 const BOOT_SECONDS: i64 = 15;
@@ -82,7 +84,11 @@ async fn nobody_is_worse_off_than_with_karpenter_alone() {
     assert!(!rows.is_empty(), "no row has {wanted:?} in its name");
     for run in 1..=RUNS {
         println!("Run {run}. For noderotation, then for Karpenter alone: fewest Ready | Pending | wish | launched | replaced | CPUs");
-        rows = worse_rows(&rows).await;
+        let mut worse = Vec::new();
+        for batch in rows.chunks(ROWS_AT_ONCE) {
+            worse.extend(worse_rows(batch).await);
+        }
+        rows = worse;
         if rows.is_empty() {
             break;
         }

@@ -6,7 +6,7 @@ use super::{applications::Applications, platform::POLICY_DIRECTORY};
 use crate::{
     delivery::removal::{documented, installed},
     passes::Passes,
-    pools::pool,
+    pools::{large, pool},
 };
 
 /// How a placeholder, a cordon, a taint, a protected node and a disruption budget appear in the objects.
@@ -15,6 +15,10 @@ const TRACES: [&str; 5] = ["noderotation-surge-", "\"unschedulable\"", "PreferNo
 /// `application` has the policies, and `delete` are kubectl's arguments for the last step.
 pub async fn during_a_rotation(passes: &Passes, application: &str, delete: &str) {
     let (apps, manual) = (Applications(&passes.plane), documented());
+    // Two nodes are spared the taint, so it takes a third.
+    let third = large("web", 1).without_budget();
+    passes.deploy(&third).await;
+    passes.plane.wait_for_pods(&third).await.unwrap();
     passes.plane.hold_new_nodes().unwrap();
     passes.operator("rotate --yes --pool web").await.succeeded();
     passes.until("a rotation waits for its replacement node", async || traces(passes).await == TRACES).await;

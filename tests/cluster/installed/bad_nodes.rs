@@ -19,13 +19,18 @@ use crate::{
     surge::benchmark::slow_nodes,
 };
 
-/// An overlay that replaces the CronJob's tolerations and affinity. Our taint sends its passes to the new node.
+/// An overlay that replaces the CronJob's tolerations and affinity. Its passes prefer the new node.
 const OWN_PLACEMENT: &str = "
 patches:
   - target: {kind: CronJob}
     patch: |-
       - {op: add, path: /spec/jobTemplate/spec/template/spec/tolerations, value: [{key: example.com/ops, operator: Exists}]}
-      - {op: replace, path: /spec/jobTemplate/spec/template/spec/affinity, value: {}}";
+      - op: replace
+        path: /spec/jobTemplate/spec/template/spec/affinity
+        value:
+          nodeAffinity:
+            preferredDuringSchedulingIgnoredDuringExecution:
+              - {weight: 100, preference: {matchExpressions: [{key: example.com/old, operator: DoesNotExist}]}}";
 
 /// A cluster whose only nodes are those of the NodePool `web`.
 async fn with_nodes(count: u32) -> Passes {
@@ -153,6 +158,7 @@ async fn a_pass_deletes_the_node_that_it_runs_on_if_a_daemonset_fails_there() {
     json_patch::merge(&mut agent, &json!({"kind": "DaemonSet", "spec": {"replicas": null}}));
     passes.apply(&[agent]).await;
     passes.kubectl("rollout status daemonset/agent").await;
+    passes.kubectl("label nodes --all example.com/old=true").await;
     spoil_new_pods_if(&passes, "request.namespace == 'default'").await;
     restart(&passes, "4m").await;
     let mut kubelets = Kubelets::install(&passes, with_lines(over("base"), OWN_PLACEMENT).path()).await;

@@ -171,7 +171,9 @@ async fn too_small(cloud: &Cloud) -> Mistakes {
     let pods = fleet.pods(2, "100m", 3390);
     fleet.deploy(&pods).await;
     let rotation = fleet.rotate(by_placeholder("too-small"), &pods, 1).await;
-    unless(rotation.is_done && rotation.wait == 0 && rotation.after.len() == 1, &rotation)
+    // Karpenter may launch a second small node before the placeholder has grown, and a surplus node stays.
+    let small = rotation.after.iter().filter(|node| node.starts_with("m6i.large")).count();
+    unless(rotation.is_done && rotation.wait == 0 && small <= 1 && rotation.after.len() == small + 1, &rotation)
 }
 
 async fn short_zone(cloud: &Cloud) -> Mistakes {

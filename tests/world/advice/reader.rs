@@ -27,13 +27,15 @@ pub fn follow(screen: &str, trouble: &mut Trouble, world: &mut World) {
 pub fn flaw(screen: &str) -> Option<&'static str> {
     let words = Vec::from_iter(screen.split_whitespace().map(|word| word.trim_start_matches('`').to_lowercase()));
     let asks_for_action = words.iter().any(|word| ["check", "fix", "pin", "raise", "freeze", "rotate", "abort"].contains(&word.as_str()));
+    // The summary also counts failures that need no action any more.
+    let has_failure = screen.split("So far:").next().is_some_and(|present| present.contains("fail"));
     if words.len() > 250 {
         Some("it has more than 250 words")
     } else if screen.starts_with("No action needed") && asks_for_action {
         Some("it asks for an action")
     } else if screen.matches(" failed attempt").count() > 1 {
         Some("failed attempts have several lines")
-    } else if screen.starts_with("Action needed") && screen.contains("fail") && screen.matches("docs/runbook.md#").count() != 1 {
+    } else if screen.starts_with("Action needed") && has_failure && screen.matches("docs/runbook.md#").count() != 1 {
         Some("it doesn't name one section of the runbook")
     } else if screen.matches('(').count() != screen.matches(')').count() {
         Some("a parenthesis is not closed")

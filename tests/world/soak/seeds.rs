@@ -54,7 +54,7 @@ fn most_cases(exception: Exception) -> usize {
         Exception::IllAfterwards | Exception::OnlyUnreadyPods => 65,
         Exception::AskedFor => 36,
         Exception::LargerHost => 10,
-        Exception::KarpentersDrift => 8,
+        Exception::KarpentersDrift => 15,
         Exception::MoveEvict | Exception::EmptyDir | Exception::EphemeralVolume => 500,
         Exception::JobBesideProtectedService | Exception::KarpentersOwnDrain => 80,
         Exception::LossRequested | Exception::PinnedPod | Exception::OwnerlessPod => 50,

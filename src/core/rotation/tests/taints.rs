@@ -42,11 +42,7 @@ fn no_node_is_spared_while_karpenter_replaces() {
 fn a_node_with_all_other_replicas_of_a_moving_workload_is_not_spared() {
     let with_replicas_on = |nodes: &[&str]| {
         let replacing = surged(mins(5)).claim("c", |claim| claim).claim("d", |claim| claim);
-        let owner = json!({"metadata": {"ownerReferences": [{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "1", "controller": true}]}});
-        let add = |fleet: Fleet, node: &&str| {
-            let name = format!("db-{node}");
-            fleet.pod(&name, node, |pod| pod.condition("Ready", "True")).patch(Kind::Pod, &name, owner.clone())
-        };
+        let add = |fleet: Fleet, node: &&str| fleet.running("db", node, |pod| pod.condition("Ready", "True"));
         taints(&nodes.iter().fold(replacing, add))
     };
     assert_eq!(with_replicas_on(&["node-a", "node-d"]), "+node-d");

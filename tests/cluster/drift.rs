@@ -8,13 +8,15 @@ mod tofu;
 pub mod tools;
 mod unseen;
 
+use std::collections::BTreeSet;
+
 use chrono::TimeDelta;
 use control_plane::{INSTANCE_TYPE, Pool, has_condition};
 use noderotation_core::api::time::to_annotation;
 use serde_json::{Value, json};
 
 use crate::{
-    chronicle::Chronicle,
+    chronicle::{Chronicle, Version},
     marks::wide,
     passes::Passes,
     policy::{With, by_placeholder, ending, minute_after, now},
@@ -120,9 +122,15 @@ async fn nodes_that_are_drifted_from_birth_stop_after_the_second() {
         })
         .await;
     // The Event can precede the second drain, and Karpenter would only take a third node after that drain.
-    passes.until_totals(&[("web", json!({"success": 2}))]).await;
+    let is_disrupted = |node: &Value| node["spec"]["taints"].to_string().contains("karpenter.sh/disrupted");
+    passes.until("the drains are over", async || !passes.items("/api/v1/nodes").await.iter().any(is_disrupted)).await;
     passes.wait_for_karpenter().await;
-    assert_eq!((chronicle.history().await.claims("web").len(), passes.outcomes("web").await), (6, json!({"success": 2})));
+    let history = chronicle.history().await;
+    let taken: BTreeSet<_> = history.of("Node").filter(|node| is_disrupted(&node.object)).map(Version::name).collect();
+    let new_nodes = history.claims("web").len() - 4;
+    // Karpenter sometimes launches another node for the Pod that it is evicting, so one replacement can bring both new nodes.
+    assert!(new_nodes >= 2 && taken.len() <= 2, "{new_nodes} new nodes for {taken:?}");
+    assert_eq!(passes.outcomes("web").await, json!({"success": taken.len()}));
     assert!(passes.says("status").await.contains("two new nodes in a row also drifted"));
     assert!(passes.says("run --metrics-file -").await.contains(r#"noderotation_drift_endless{nodepool="web"} 1"#));
 

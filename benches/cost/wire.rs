@@ -1,4 +1,4 @@
-//! Counts bytes on the network, with TLS. A proxy on loopback passes them on.
+//! Counts bytes on the network, with TLS and without gzip. A proxy on loopback passes them on.
 
 use std::{
     path::{Path, PathBuf},
@@ -30,6 +30,8 @@ impl Wire {
     pub async fn before(kubeconfig: &Path) -> Self {
         let text = std::fs::read_to_string(kubeconfig).unwrap();
         let mut config: serde_json::Value = serde_json::from_str(&text).unwrap();
+        // Generated NodeClaims are so alike that gzip shrinks their list much more than anything else that a pass reads.
+        config["clusters"][0]["cluster"]["disable-compression"] = true.into();
         let server = &mut config["clusters"][0]["cluster"]["server"];
         let target = server.as_str().unwrap().trim_start_matches("https://").to_owned();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

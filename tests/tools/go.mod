@@ -1,7 +1,7 @@
 // The programs of the real control plane that the tests and `make cluster` start, and their versions. No Go code of ours.
 module noderotation/tests/tools
 
-go 1.26.9
+go 1.27.0
 
 // Kubernetes' own go.mod points at its staging folder; outside its repository each staging module is the published one.
 replace (

@@ -1,5 +1,5 @@
 # Builds the program and its image with nothing but Docker. `.ci/image` builds the images of a release.
-ARG RUST_IMAGE=docker.io/library/rust:1.95.0
+ARG RUST_IMAGE=docker.io/library/rust:1.100.1
 # The compiler runs on this machine's own architecture, for each --platform. Emulated, it would take hours.
 FROM --platform=$BUILDPLATFORM ${RUST_IMAGE} AS build
 ARG TARGETARCH

@@ -209,7 +209,7 @@ fn event_name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
     // The lengths distinguish ("a", "bc") from ("ab", "c").
     let digest = parts.iter().fold(Sha256::new(), |hash, part| hash.chain_update(part.len().to_be_bytes()).chain_update(part));
     let stem = truncate_at_char_boundary(&regarding.name, NAME).trim_end_matches(|last: char| !last.is_ascii_alphanumeric());
-    format!("{stem}.{:.16x}", digest.finalize())
+    format!("{stem}.{}", hex::encode(&digest.finalize()[..8]))
 }
 
 /// Shortens `text` to at most `bytes` bytes, ending with `…` if it was cut.

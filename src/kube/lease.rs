@@ -12,7 +12,7 @@ use noderotation_core::api::{
     keys::{LAST_PASS, PROGRAM},
     time::{Time, later, to_micro},
 };
-use rand::{RngCore, TryRngCore, rngs::OsRng};
+use rand::{Rng, rand_core::UnwrapErr, rngs::SysRng};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -59,7 +59,7 @@ impl Lease {
     /// Creates a unique holder identity for this process, without acquiring the Lease.
     pub(crate) fn untaken() -> Self {
         let host = gethostname::gethostname().to_string_lossy().into_owned();
-        let identity = format!("{host}_{}_{:08x}", std::process::id(), OsRng.unwrap_err().next_u32());
+        let identity = format!("{host}_{}_{:08x}", std::process::id(), UnwrapErr(SysRng).next_u32());
         Self { identity, version: None }
     }
 

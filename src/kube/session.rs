@@ -10,7 +10,7 @@ use noderotation_core::{
     rotation::{decide::Allowance, notice::Notice},
     view::{Need, View},
 };
-use rand::{RngCore, TryRngCore, rngs::OsRng};
+use rand::{Rng, rand_core::UnwrapErr, rngs::SysRng};
 use serde_json::{Value, json};
 use tokio::{sync::OnceCell, time::Instant};
 
@@ -69,7 +69,7 @@ impl Session {
             tracing::warn!("--deadline exceeds the maximum of 2 minutes: using 2m");
             settings.deadline = LONGEST_PASS;
         }
-        let (lease, pass) = (Lease::untaken(), format!("{:016x}", OsRng.unwrap_err().next_u64()));
+        let (lease, pass) = (Lease::untaken(), format!("{:016x}", UnwrapErr(SysRng).next_u64()));
         Self {
             api: Api::new(client, settings),
             events: EventPublisher::new(&lease.identity, &pass),

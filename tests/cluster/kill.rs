@@ -8,7 +8,7 @@ use std::{
 
 use control_plane::Request;
 use noderotation_core::stored::anchors::Anchor;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde_json::Value;
 use tokio::time::timeout;
 

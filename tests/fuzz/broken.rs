@@ -1,7 +1,7 @@
 //! Breaks an object in one place. Its name, UID and version stay, because the API server guarantees them.
 
 use noderotation_core::api::keys;
-use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
 /// Strings with a meaning somewhere, or with none.

@@ -15,7 +15,7 @@ use noderotation_core::{
     stored::marks,
     testing::fleet::{Fleet, Object, config, now},
 };
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
 use super::{

@@ -7,7 +7,7 @@ use noderotation_core::{
     stored::marks,
     testing::fleet::{Fleet, Object, ago, days, due, fleet, hours, merged, mins, surged},
 };
-use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
 use super::broken;

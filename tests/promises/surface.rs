@@ -32,7 +32,7 @@ type Lines = BTreeSet<String>;
 #[test]
 fn no_released_line_is_changed_or_removed() {
     let released: String = file("surface.txt").split_inclusive('\n').take(RELEASED.0).collect();
-    assert_eq!(format!("{:x}", Sha256::digest(released)), RELEASED.1, "put the line back, and keep what it names");
+    assert_eq!(hex::encode(Sha256::digest(released)), RELEASED.1, "put the line back, and keep what it names");
 }
 
 #[test]

@@ -30,7 +30,7 @@ use noderotation_core::{
     stored::moved::Moved,
     view::{Need, Unread, View},
 };
-use rand::{Rng, SeedableRng, seq::SliceRandom};
+use rand::{RngExt, SeedableRng, seq::SliceRandom};
 use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ use noderotation::world::{
     size::Size,
 };
 use noderotation_core::api::{keys, time::later};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::json;
 

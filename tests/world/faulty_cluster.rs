@@ -28,7 +28,7 @@ use noderotation_core::{
     },
     view::{Answer, NO_NODE, Need, View},
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 use crate::{

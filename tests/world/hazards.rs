@@ -12,7 +12,7 @@ use noderotation_core::api::{
     budget,
     time::{Time, later},
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 

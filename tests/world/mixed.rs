@@ -11,7 +11,7 @@ use noderotation_core::api::{
     keys,
     time::{Time, later},
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::json;
 

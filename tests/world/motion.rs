@@ -7,7 +7,7 @@ use noderotation::world::{
     size::Size,
 };
 use noderotation_core::api::time::{Time, later};
-use rand::{Rng, SeedableRng, seq::SliceRandom};
+use rand::{RngExt, SeedableRng, seq::SliceRandom};
 use rand_pcg::Pcg64Mcg;
 
 use crate::scenario::Scenario;

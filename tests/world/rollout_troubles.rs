@@ -13,7 +13,7 @@ use noderotation_core::{
     rotation::notice::Notice,
     view::Facts,
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 use crate::{

@@ -21,7 +21,7 @@ use noderotation_core::{
     policy::{Policy, read},
     rotation::context::{Config, Recording},
 };
-use rand::Rng;
+use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 

@@ -9,7 +9,7 @@ use noderotation_core::{
     api::{keys, pod::Pod},
     view::Volume,
 };
-use rand::Rng;
+use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 

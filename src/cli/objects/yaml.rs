@@ -106,17 +106,17 @@ fn build(characters: impl Iterator<Item = char>, lines_before: usize, builder: &
         let (event, span) = event.map_err(|error| place(error.marker()).syntax_error(error.info()))?;
         let at = place(&span.start);
         match event {
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 let is_typed = match tag {
                     Some(tag) => matches!(tag.core_suffix(), Some("int" | "float" | "bool" | "null")),
-                    None => style == ScalarStyle::Plain,
+                    None => matches!(style, ScalarStyle::Plain { .. }),
                 };
                 builder.scalar(at, if is_typed { parse_plain_scalar(text, at)? } else { text.into() }, anchor)?;
             }
-            Event::MappingStart(_, anchor, _) => builder.begin(at, Content::Object(Vec::new()), anchor)?,
-            Event::SequenceStart(_, anchor, _) => builder.begin(at, Content::List(Vec::new()), anchor)?,
-            Event::MappingEnd | Event::SequenceEnd => builder.end()?,
-            Event::Alias(anchor) => builder.alias(at, anchor)?,
+            Event::MappingStart { anchor_id: anchor, .. } => builder.begin(at, Content::Object(Vec::new()), anchor)?,
+            Event::SequenceStart { anchor_id: anchor, .. } => builder.begin(at, Content::List(Vec::new()), anchor)?,
+            Event::MappingEnd { .. } | Event::SequenceEnd { .. } => builder.end()?,
+            Event::Alias { anchor_id: anchor, .. } => builder.alias(at, anchor)?,
             _ => {}
         }
     }

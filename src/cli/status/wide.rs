@@ -22,7 +22,7 @@ use crate::{
 pub(super) fn render(status: &Status, screen: Screen, formatter: TimeFormatter) -> String {
     let now = status.now;
     // A narrow terminal only gets relative times.
-    let formatter = Some(formatter).filter(|_| !screen.is_narrow());
+    let formatter = (!screen.is_narrow()).then_some(formatter);
     let mut text = String::new();
     let headers = ["NODEPOOL", "NODECLAIM", "NODE", "STATE", "SINCE", "ATTEMPT", "TIMEOUT", "DEADLINE", "NEXT", "REASON"];
     let rows = status.in_flight.iter().map(|one| rotation_row(one, now, formatter)).collect();

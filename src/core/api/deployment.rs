@@ -125,7 +125,7 @@ impl From<Value> for Template {
                 _ => MoveAnnotation::Other,
             },
             moved_at: moved_at.as_ref().and_then(Value::as_str).map(str::to_owned),
-            digest: format!("{:.12x}", Sha256::digest(template.to_string())),
+            digest: hex::encode(&Sha256::digest(template.to_string())[..6]),
             exclusive: exclusive(&template["spec"]).map(str::to_owned),
         }
     }
@@ -269,5 +269,21 @@ impl Deployment {
             Some(IntOrString::Int(count)) => u32::try_from(*count).ok()?.checked_mul(100),
             Some(IntOrString::String(text)) => self.replicas().checked_mul(text.strip_suffix('%')?.parse().ok()?),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Deployments keep the digest across an upgrade. This one is from `sha256sum`.
+    #[test]
+    fn the_digest_is_the_start_of_the_sha_256_of_the_sorted_template() {
+        let metadata = json!({"annotations": {keys::MOVED_AT: "2026-12-28T05:39:45Z 426d32bd6823"}});
+        let template = Template::from(json!({"spec": {"containers": [{"name": "main", "image": "web"}]}, "metadata": metadata}));
+        assert_eq!(template.digest, "426d32bd6823");
+        assert!(template.is_unchanged_since_move());
     }
 }

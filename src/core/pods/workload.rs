@@ -174,7 +174,7 @@ pub struct Ready {
     /// When the last of them became Ready.
     pub since: Option<Time>,
     /// When each was created, and when it last became Ready.
-    times: SmallVec<[(Time, Time); 1]>,
+    times: SmallVec<(Time, Time), 1>,
 }
 
 /// A Pod that is not Ready, or is terminating.

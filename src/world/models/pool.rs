@@ -8,7 +8,7 @@ use noderotation_core::{
     rotation::notice::Notice,
     schedule::{findings::Finding, window::Occurrence},
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use rustc_hash::FxHashMap;
 use sha2::{Digest, Sha256};

@@ -4,7 +4,7 @@ use std::{fs, path::Path, process::Command};
 
 use control_plane::{ControlPlane, has_condition, one_in};
 use noderotation_core::policy::{Settings, drift::remedy};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
 use super::files::mutated;

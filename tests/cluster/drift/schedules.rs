@@ -7,7 +7,7 @@ use std::{
 
 use chrono::TimeDelta;
 use noderotation_core::api::{budget, budget::Nodes, time::Time};
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
 use crate::{delivery::root, shell::Pass};

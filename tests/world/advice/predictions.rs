@@ -23,7 +23,7 @@ use noderotation_core::{
     view::Need,
 };
 use promises::Promise;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 use super::{

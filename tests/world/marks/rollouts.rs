@@ -14,7 +14,7 @@ use noderotation_core::{
     pods::pinned_node,
     stored::{anchors::Anchor, canary::Scope, moved::Moved},
 };
-use rand::{Rng, SeedableRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 

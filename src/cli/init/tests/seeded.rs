@@ -1,7 +1,7 @@
 //! The answer of `init` for fleets that are drawn from seeds.
 
 use noderotation_core::{api::budget, schedule::findings::FINDINGS};
-use rand::{Rng, SeedableRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_pcg::Pcg64Mcg;
 
 use super::*;

@@ -1,6 +1,6 @@
 //! Under uneven windows, nodes come due as late as their chances allow.
 
-use rand::{Rng, SeedableRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 

@@ -52,7 +52,7 @@ fn shortened(text: &str, max: usize) -> String {
     if bytes.len() <= max && is_end(bytes.first()) && is_end(bytes.last()) && text.chars().all(is_inner) {
         return text.into();
     }
-    let hash: String = Sha256::digest(bytes).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let hash = hex::encode(&Sha256::digest(bytes)[..8]);
     let kept: String = text.chars().filter(|letter| is_inner(*letter)).take(max - hash.len() - 1).collect();
     // The parts of a name between dots must not end with a hyphen or begin with one.
     let kept = kept.trim_matches(|letter: char| !letter.is_ascii_alphanumeric());

@@ -21,7 +21,7 @@ use noderotation_core::{
     testing::fleet::{merged, typed},
     view::{Facts, Need, View, Volume},
 };
-use rand::{Rng, SeedableRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 

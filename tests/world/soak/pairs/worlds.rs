@@ -6,7 +6,7 @@ use noderotation::world::{
     models::pod_fault::{FaultyNodes, PodFault, Symptom},
     size::Size,
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-"""A seeded dump of a healthy, ordinary cluster, as `kubectl get ... -A -o json` prints it. It needs only Python.
+"""A seeded dump of a healthy, ordinary cluster, as `kubectl get ... -A -o json` prints it. It needs only Python 3.15.
 
     python3 benches/fleet.py nodes=100 life=720 grace=0 >all.json
     noderotation init -f all.json --from 2026-12-01T12:00:00Z --window "daily 01:00-05:00"

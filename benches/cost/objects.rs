@@ -136,7 +136,9 @@ pub fn deployment(name: &str, replicas: usize) -> [Value; 2] {
     let template = json!({"metadata": {"labels": labels}, "spec": {"containers": pod("", "")["spec"]["containers"]}});
     let spec = json!({"replicas": replicas, "selector": {"matchLabels": labels}, "template": template});
     let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": name, "uid": name, "controller": true});
-    let of_set = json!({"name": format!("{name}-5d4f8c7b9"), "namespace": "default", "labels": labels, "ownerReferences": [owner]});
+    // Kubernetes adds this label. Without it, a pass would add the ReplicaSet's replicas to the Deployment's.
+    let hashed = json!({"app": name, "pod-template-hash": "5d4f8c7b9"});
+    let of_set = json!({"name": format!("{name}-5d4f8c7b9"), "namespace": "default", "labels": hashed, "ownerReferences": [owner]});
     [("Deployment", json!({"name": name, "namespace": "default"})), ("ReplicaSet", of_set)]
         .map(|(kind, metadata)| json!({"apiVersion": "apps/v1", "kind": kind, "metadata": metadata, "spec": spec}))
 }

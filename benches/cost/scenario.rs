@@ -72,6 +72,9 @@ impl Stage {
         // After a pass that starts rotations, its changes must be undone. Otherwise the next pass has other work.
         for _ in 0..=self.runs {
             passes.push(self.pass(&self.kubeconfig));
+            if mood == Mood::Crowded {
+                assert_eq!(self.fleet.rotating().await.len(), 1, "the pass starts a rotation");
+            }
             self.settle(mood, true).await;
             lists.push(self.raw(&self.kubeconfig));
         }

@@ -192,6 +192,8 @@ async fn one_bad_node_has_one_short_entry_from_its_first_pod_until_it_is_repaire
     passes.deploy(&Workload::new("redis", "web").without_budget()).await;
     tokio::time::sleep(std::time::Duration::from_secs(2)).await;
     passes.deploy(&Workload::new("postgres", "web").cpu("5").replicas(3)).await;
+    // Otherwise redis may move to an old node that is spared our taint, and its Pod would be spoilt there too.
+    passes.kubectl("taint nodes --all example.com/old:PreferNoSchedule").await;
     spoil_new_pods_if(&passes, "request.namespace == 'default'").await;
     let assert_short = |words: &[&str]| {
         let screen = assert_status_begins_with(&passes, words);

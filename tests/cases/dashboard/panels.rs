@@ -75,8 +75,20 @@ impl Monitoring {
                 target["expr"].as_str().unwrap().replace("$cluster", cluster).replace("$nodepool", ".*").replace("$__interval", "1m");
             // Without passes, the Pushgateway keeps serving the same values, so only the clock changes.
             let later = query.replace("time()", &format!("(time() + {minutes} * 60)"));
-            series.extend(self.prometheus.query(&later).await.unwrap());
+            series.extend(self.query_while_up(&later).await);
         }
         series.iter().map(|series| series["value"][1].as_str().unwrap().parse().unwrap()).collect()
+    }
+
+    /// Repeats a query while the last scrape has failed. On a busy machine one can time out, and then all series are stale.
+    async fn query_while_up(&self, query: &str) -> Vec<Value> {
+        for _ in 0..240 {
+            let series = self.prometheus.query(&format!("({query}) or up == 0")).await.unwrap();
+            if series.iter().all(|series| series["metric"]["__name__"] != "up") {
+                return series;
+            }
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+        panic!("Prometheus can't scrape the Pushgateway");
     }
 }

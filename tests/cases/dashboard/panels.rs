@@ -41,13 +41,8 @@ impl Monitoring {
     pub async fn run_pass(&self, cluster: &str, server: &Server) {
         let pass = server.run(&format!("run --pushgateway {} --grouping cluster={cluster}", self.gateway.url()));
         let scraped = format!("count_over_time(noderotation_build_info{{cluster='{cluster}'}}[5m]) > 1");
-        for _ in 0..240 {
-            if !self.prometheus.query(&scraped).await.unwrap().is_empty() {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(500)).await;
-        }
-        panic!("Prometheus has no metrics of {cluster}: {pass}");
+        let found = self.query_until(&scraped, |series| !series.is_empty()).await;
+        assert!(found.is_some(), "Prometheus has no metrics of {cluster}: {pass}");
     }
 
     /// Returns the titles of the first screen's orange and red tiles, so many minutes after the last pass. All must have data.
@@ -82,13 +77,19 @@ impl Monitoring {
 
     /// Repeats a query while the last scrape has failed. On a busy machine one can time out, and then all series are stale.
     async fn query_while_up(&self, query: &str) -> Vec<Value> {
+        let is_up = |series: &[Value]| series.iter().all(|series| series["metric"]["__name__"] != "up");
+        self.query_until(&format!("({query}) or up == 0"), is_up).await.expect("Prometheus can't scrape the Pushgateway")
+    }
+
+    /// Returns the first answer that is wanted, or none after two minutes.
+    async fn query_until(&self, query: &str, is_wanted: impl Fn(&[Value]) -> bool) -> Option<Vec<Value>> {
         for _ in 0..240 {
-            let series = self.prometheus.query(&format!("({query}) or up == 0")).await.unwrap();
-            if series.iter().all(|series| series["metric"]["__name__"] != "up") {
-                return series;
+            let series = self.prometheus.query(query).await.unwrap();
+            if is_wanted(&series) {
+                return Some(series);
             }
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
-        panic!("Prometheus can't scrape the Pushgateway");
+        None
     }
 }

@@ -45,9 +45,12 @@ pub const EXCUSED: &str = "47931c1b";
 /// It has four overridden safeguards that are stored under their own names, and the drain of a Pod that selects its node by name.
 pub const OVERRIDES: &str = "2848624e";
 
+/// It has two waits for Jobs, of which one has finished, a due node behind the other, and an overridden local volume.
+pub const WAITS: &str = "51200d20";
+
 /// All versions after those of [`VERSIONS`].
-pub const LATER_VERSIONS: [&str; 10] =
-    [LATER, PARALLEL, CANARY, WATCHES, VERDICTS, POSTPONED, PROBLEMS, FAILED_ROLLOUTS, EXCUSED, OVERRIDES];
+pub const LATER_VERSIONS: [&str; 11] =
+    [LATER, PARALLEL, CANARY, WATCHES, VERDICTS, POSTPONED, PROBLEMS, FAILED_ROLLOUTS, EXCUSED, OVERRIDES, WAITS];
 
 pub fn file(name: &str) -> String {
     std::fs::read_to_string(format!("tests/promises/{name}")).unwrap()

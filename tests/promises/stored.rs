@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::recorded::{
     CANARY, EXCUSED, FAILED_ROLLOUTS, LATER, LATER_VERSIONS, LEASE, OVERRIDES, PARALLEL, POSTPONED, PROBLEMS, Recorded, VERDICTS, VERSIONS,
-    WATCHES, file, pool,
+    WAITS, WATCHES, file, pool,
 };
 
 /// The object of this pool in a list.
@@ -328,6 +328,23 @@ fn a_pinned_pod_that_a_drain_has_stranded_is_still_reported() {
     let cluster = Recorded::now(OVERRIDES);
     cluster.ok("run --rollouts");
     cluster.ok("status pinned --rollouts -o json").prints("StatefulSet default/pinned");
+}
+
+#[test]
+fn a_wait_for_jobs_goes_on_and_a_finished_one_gets_its_placeholder() {
+    let cluster = Recorded::now(WAITS);
+    let ended = cluster.ok("run");
+    assert!(!reports_unreadable(&ended.log) && ended.log.contains("NodeClaim jobs-5n27h is cordoned until its Jobs"), "{ended:?}");
+    let has_placeholder =
+        |claim: &str| cluster.server().store(|store| store.objects.keys().any(|path| path.ends_with(&format!("surge-{claim}"))));
+    assert_eq!(["jobs-5n27h", "finished-cx5tk"].map(has_placeholder), [false, true]);
+}
+
+#[test]
+fn the_override_of_a_local_volume_is_kept_and_shown() {
+    let cluster = Recorded::now(WAITS);
+    cluster.ok("run");
+    cluster.ok("status volume -o wide").prints("volume-lppvk (A local volume)");
 }
 
 #[test]

@@ -25,7 +25,7 @@ use sha2::{Digest, Sha256};
 use crate::recorded::{LATER_VERSIONS, LEASE, PROBLEMS, Recorded, VERSIONS, file, pool};
 
 /// The number of released lines, and their SHA-256. A release raises the number.
-const RELEASED: (usize, &str) = (1743, "92ac8282e2f0963051e725199d52cf713109b137da1ff74104faf14fb53325fc");
+const RELEASED: (usize, &str) = (1747, "014d92b397fb1916b1690bf028c1711ec855b9eb15eb4839a012a86edb765e38");
 
 type Lines = BTreeSet<String>;
 

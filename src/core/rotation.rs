@@ -23,6 +23,8 @@ pub(crate) mod state;
 pub mod step;
 pub mod surge;
 mod taints;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 
 pub use recovery::advice::{advise_freeze, without_advice};
 

@@ -92,12 +92,16 @@ pub fn database(spec: &PoolSpec, name: &str) -> Placed {
 
 /// Adds a database with local volumes to the NodePool of this index.
 pub fn add_local_database(scenario: &mut Scenario, pool: usize, disk: Disk, moves_by: Option<&'static str>) {
-    let spec = &mut scenario.pools[pool];
-    let name = format!("{LOCAL}{}", spec.pool.metadata.name);
-    let mut placed = database(spec, &name);
+    let spec = &scenario.pools[pool];
+    let mut placed = database(spec, &format!("{LOCAL}{}", spec.pool.metadata.name));
     placed.workload.moves_by = moves_by;
+    add_with_local_volumes(scenario, pool, placed, disk);
+}
+
+/// Adds a StatefulSet to the NodePool of this index, with a local volume on each of its nodes.
+pub fn add_with_local_volumes(scenario: &mut Scenario, pool: usize, placed: Placed, disk: Disk) {
     for (ordinal, node) in placed.nodes.iter().enumerate() {
-        let claim = format!("data-{name}-{ordinal}");
+        let claim = format!("data-{}-{ordinal}", placed.workload.name);
         let terms = json!([{"matchExpressions": [{"key": keys::HOSTNAME_LABEL, "operator": "In", "values": [node]}]}]);
         let volume = match disk {
             Disk::NodeAffinity => json!({"local": {"path": "/data"}, "nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}),
@@ -106,7 +110,7 @@ pub fn add_local_database(scenario: &mut Scenario, pool: usize, disk: Disk, move
         let volume = Volume::from_spec(&claim, &volume);
         Arc::make_mut(&mut scenario.given.volumes).insert((NAMESPACE.into(), claim), volume);
     }
-    spec.placed.push(placed);
+    scenario.pools[pool].placed.push(placed);
 }
 
 /// Adds some Pods of the kinds that are rare in the other simulated clusters, each on any node of the first NodePool.

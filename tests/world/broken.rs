@@ -12,7 +12,8 @@ use noderotation_core::{
 };
 
 use crate::{
-    faulty_cluster::{Fault, FaultyCluster},
+    faults::Fault,
+    faulty_cluster::FaultyCluster,
     operator::Operator,
     refused::{FIRST, Trouble, scenario},
 };

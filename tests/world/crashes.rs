@@ -6,7 +6,7 @@ use noderotation_core::api::time::later;
 use serde_json::json;
 
 use crate::{
-    faulty_cluster::FAULTS,
+    faults::FAULTS,
     scenario::{Meddling, Scenario, begin, pool},
     soak::play,
 };

@@ -9,7 +9,7 @@ use chrono::{NaiveDate, TimeDelta};
 use futures::FutureExt;
 use noderotation::{
     cluster::{Cluster, Failure},
-    pass::{PassReport, PoolOutcome, carry_out, decide_with_facts},
+    pass::{Look, PassReport, PoolOutcome, carry_out, decide_with_facts},
     world::models::World,
 };
 use noderotation_core::{
@@ -21,12 +21,14 @@ use noderotation_core::{
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, PlaceholderWrite, Verdict, apply, apply_for_dry_run},
     policy::Policy,
     rotation::{
+        blocker_table::BlockerKind,
         context::{Config, Recording},
         decide::{Schedules, schedules},
         notice::Notice,
-        report::history::digest::Digest,
+        report::{estimate::Basis, history::digest::Digest},
+        testing::holds_of,
     },
-    view::{Answer, NO_NODE, Need, View},
+    view::{Answer, NO_NODE, Need, Unread, View},
 };
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -34,6 +36,7 @@ use rand_pcg::Pcg64Mcg;
 use crate::{
     admission::Admission,
     defects::Defect,
+    faults::{FAULTS, Fault},
     judges::{
         history::{Gauges, History, Reap},
         snapshot::Snapshot,
@@ -45,31 +48,7 @@ use crate::{
     scenario::Scenario,
 };
 
-/// A fault at one write.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
-    /// The process dies right before it.
-    DieBefore,
-    /// The process dies right after it.
-    DieAfter,
-    /// It is stored, and its answer is an error.
-    LoseAnswer,
-    /// Its answer is an error, and it is not stored.
-    Fail,
-    /// It is sent twice, and only the second answer arrives.
-    Repeat,
-    /// It is refused for good.
-    Refuse,
-    /// Another process does a whole pass right before it, as if no Lease kept it out.
-    Rival,
-    /// A minute and a half go by right before it.
-    Stall,
-}
-
 const WHY: &str = "the world's fault";
-
-pub const FAULTS: [Fault; 8] =
-    [Fault::DieBefore, Fault::DieAfter, Fault::LoseAnswer, Fault::Fail, Fault::Repeat, Fault::Refuse, Fault::Rival, Fault::Stall];
 
 /// The world, and the faults of passes over it.
 pub struct FaultyCluster {
@@ -91,6 +70,9 @@ pub struct FaultyCluster {
     pub defect: Option<Defect>,
     /// A write that is refused for ever, also by dry run.
     refusal: Option<Refusal>,
+    unread: Vec<(String, Unread)>,
+    /// The holds that each observed NodeClaim has had.
+    pub holds: RefCell<BTreeMap<String, BTreeSet<BlockerKind>>>,
     /// Everything that passes told.
     pub told: RefCell<Vec<Notice>>,
     pub digests: RefCell<Vec<Digest>>,
@@ -145,6 +127,8 @@ impl FaultyCluster {
             is_incident: false,
             defect: None,
             refusal: scenario.refusal,
+            unread: scenario.unread.clone(),
+            holds: RefCell::new(scenario.observed.iter().map(|claim| (claim.clone(), BTreeSet::new())).collect()),
             told: RefCell::default(),
             digests: RefCell::default(),
             pushed: RefCell::default(),
@@ -214,7 +198,8 @@ impl FaultyCluster {
 
     fn snapshot(&self) -> Snapshot {
         let mut snapshot = Snapshot { is_incident: self.is_incident, ..Snapshot::of(&self.world.borrow()) };
-        snapshot.pools.iter_mut().for_each(|pool| pool.is_hindered |= self.admission.is_full || self.admission.limits.is_some());
+        let is_hindered = self.admission.is_full || self.admission.limits.is_some() || !self.unread.is_empty();
+        snapshot.pools.iter_mut().for_each(|pool| pool.is_hindered |= is_hindered);
         snapshot
     }
 
@@ -275,6 +260,7 @@ impl FaultyCluster {
             if let Some(pass) = self.recorded.get() {
                 self.history.borrow_mut().passes[pass].decided = look.now;
             }
+            self.record_holds(&look);
             let report = carry_out(self, 1, look).await;
             if !report.is_history_behind {
                 self.last_look.set(Some(now));
@@ -283,6 +269,18 @@ impl FaultyCluster {
             report
         };
         pass.now_or_never().expect("nothing in the world waits")
+    }
+
+    fn record_holds(&self, look: &Look) {
+        for (claim, holds) in self.holds.borrow_mut().iter_mut() {
+            let mut view = look.view.clone();
+            holds.extend(loop {
+                match holds_of(Basis { view: &view, ..look.basis(&self.config) }, claim) {
+                    Ok(found) => break found,
+                    Err(missing) => self.read(&mut view, &missing.0).now_or_never().unwrap(),
+                }
+            });
+        }
     }
 
     fn rival(&self) {
@@ -423,6 +421,9 @@ impl Cluster for FaultyCluster {
                 self.reads.borrow_mut().newest_pod.insert(node.clone(), newest.unwrap_or_default());
             }
             match need {
+                _ if let Some((_, why)) = self.unread.iter().find(|(end, _)| need.to_string().ends_with(end)) => {
+                    view.facts.failed.insert(need.clone(), why.clone());
+                }
                 Need::DryRun(dry_run) => drop(view.facts.dry_runs.insert(dry_run.clone(), self.answer_dry_run(&dry_run.0))),
                 Need::Query(query) if self.is_incident => {
                     view.facts.queries.insert(query.clone(), QueryResult::Found { series: 1, names: "Outage".into() });

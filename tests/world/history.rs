@@ -16,7 +16,8 @@ use noderotation_core::{
 use serde_json::json;
 
 use crate::{
-    faulty_cluster::{FAULTS, Fault, FaultyCluster},
+    faults::{FAULTS, Fault},
+    faulty_cluster::FaultyCluster,
     operator::Operator,
     scenario::{Scenario, begin, pool},
 };

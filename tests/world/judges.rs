@@ -9,6 +9,7 @@ mod leftovers;
 mod limits;
 mod progress;
 pub mod snapshot;
+mod starts;
 mod unwatched;
 
 use history::History;
@@ -18,12 +19,13 @@ type Ruling = Result<(), String>;
 
 type Judge = fn(&History) -> Ruling;
 
-pub const JUDGES: [(&str, Judge); 7] = [
+pub const JUDGES: [(&str, Judge); 8] = [
     ("(gates)", gates::nothing_starts_behind_a_closed_gate),
     ("(unwatched)", unwatched::drift_ends_soon_after_the_last_pass),
     ("(in flight)", in_flight::no_more_is_in_flight_than_allowed),
     ("(limits)", limits::no_more_nodes_are_asked_for_than_the_limits_hold),
     ("(progress)", progress::a_due_node_that_can_be_replaced_is_replaced),
+    ("(starts)", starts::no_node_is_started_again_and_again),
     ("(counts)", counts::each_end_is_counted_once_and_rightly),
     ("(leftovers)", leftovers::nothing_is_left_without_a_policy),
 ];

@@ -10,7 +10,8 @@ use noderotation_core::{
 use serde_json::json;
 
 use crate::{
-    faulty_cluster::{Fault, FaultyCluster},
+    faults::Fault,
+    faulty_cluster::FaultyCluster,
     operator::Operator,
     scenario::{Scenario, begin, pool},
 };

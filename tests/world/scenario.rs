@@ -20,6 +20,7 @@ use noderotation_core::{
     effect::Kind,
     policy::{Policy, read},
     rotation::context::{Config, Recording},
+    view::Unread,
 };
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
@@ -69,6 +70,10 @@ pub struct Scenario {
     pub one_in_faults: u32,
     /// A write that the API server refuses for ever.
     pub refusal: Option<Refusal>,
+    /// Reads that always fail, each by the end of its description.
+    pub unread: Vec<(String, Unread)>,
+    /// The NodeClaims whose holds are recorded in each pass.
+    pub observed: Vec<String>,
     /// The operator's deeds, in order of time.
     pub meddling: Vec<(Time, Meddling)>,
     /// Whether the operator spoils our annotations: then counters can be wrong.
@@ -177,7 +182,8 @@ impl Scenario {
     pub fn world(&self) -> RefCell<World> {
         let model = Arc::new(self.model.clone());
         let pools = self.pools.iter().map(|spec| Pool::new(spec.clone(), Arc::clone(&model), self.seed));
-        let given = Given { rollout_namespaces: rollout_troubles::labeled_namespaces(self), ..self.given.clone() };
+        let mut given = self.given.clone();
+        given.rollout_namespaces.extend(rollout_troubles::labeled_namespaces(self));
         let mut world = World::new(pools.collect(), &given, &policies(&self.policy, 1), begin());
         stranded::remove_zone(&mut world);
         world.set_pod_fault(self.pod_fault.clone());
@@ -213,6 +219,8 @@ impl Scenario {
             length: TimeDelta::hours(12 * 24 + 12),
             one_in_faults: 0,
             refusal: None,
+            unread: Vec::new(),
+            observed: Vec::new(),
             meddling: Vec::new(),
             vandal: false,
             calm: true,
@@ -291,6 +299,8 @@ impl Scenario {
             length: TimeDelta::days(12),
             one_in_faults: if calm { 0 } else { one_of(rng, [0, 8, 20]) },
             refusal: None,
+            unread: Vec::new(),
+            observed: Vec::new(),
             meddling,
             vandal: vandal && !calm,
             calm,

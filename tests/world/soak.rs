@@ -9,7 +9,10 @@ mod pairs;
 mod scorecard;
 mod seeds;
 
-use std::ops::Deref;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Deref,
+};
 
 use chrono::TimeDelta;
 use noderotation::{
@@ -29,7 +32,7 @@ use noderotation_core::{
     },
     effect::Kind,
     pods::node_of,
-    rotation::notice::Notice,
+    rotation::{blocker_table::BlockerKind, notice::Notice},
 };
 use serde_json::json;
 
@@ -59,6 +62,8 @@ pub struct Told {
     /// Each case that the judges of outcomes let pass, with its description.
     pub exceptions: Vec<(Exception, String)>,
     pub price: Price,
+    /// The holds that each of the scenario's observed NodeClaims has had.
+    pub holds: BTreeMap<String, BTreeSet<BlockerKind>>,
     pub history: History,
     /// The cluster at the end.
     pub world: World,
@@ -75,7 +80,7 @@ pub struct Price {
 }
 
 /// A scenario from its beginning to its end.
-pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, crate::faulty_cluster::Fault)>) -> Told {
+pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, crate::faults::Fault)>) -> Told {
     let mut cluster = FaultyCluster::new(scenario, fault_at);
     cluster.defect = defect;
     let mut player = Player {
@@ -113,6 +118,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
         notices,
         exceptions,
         price,
+        holds: cluster.holds.into_inner(),
         history: cluster.history.into_inner(),
         world: cluster.world.into_inner(),
         pushed: cluster.pushed.into_inner(),

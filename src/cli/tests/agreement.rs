@@ -27,6 +27,7 @@ mod incident;
 mod limits;
 mod losses;
 mod order;
+mod pairs;
 mod predictions;
 mod sentences;
 mod urgent_fix;

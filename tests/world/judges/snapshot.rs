@@ -84,7 +84,7 @@ pub struct Pool {
     pub terminating: BTreeSet<String>,
     /// The UIDs of NodeClaims whose replacement one of Karpenter's Events still tells.
     pub explained: BTreeSet<String>,
-    /// Whether no replacement can be expected, because launches fail or a Pod waits for its volume's zone.
+    /// Whether no replacement can be expected, because launches or reads fail, or a Pod waits for its volume's zone.
     pub is_hindered: bool,
     /// NodeClaims that Karpenter replaces for us. The history fills it, because a command outlives its mark.
     pub commands: BTreeMap<String, Origin>,

@@ -17,7 +17,7 @@ use rand_pcg::Pcg64Mcg;
 use serde_json::json;
 
 use crate::{
-    faulty_cluster::Fault,
+    faults::Fault,
     mixed,
     mixed::{expire_on_day, make_all_due, minute},
     scenario::{Meddling, Scenario, one_of},

@@ -1,0 +1,109 @@
+//! Two held nodes in one window. The pairs come from the table of blockers.
+
+mod night;
+
+use std::collections::BTreeMap;
+
+use noderotation::world::fleet::NodeSpec;
+use noderotation_core::rotation::{blocker_table::BlockerKind, testing::kinds_of_holds};
+
+use crate::{
+    scenario::{Meddling, Scenario, begin},
+    soak::{Told, play},
+};
+use night::{Trouble, at, drained_at};
+
+const ILL: Trouble = Trouble::Hold(BlockerKind::WorkloadDown);
+
+fn troubles() -> Vec<Trouble> {
+    kinds_of_holds().into_iter().map(Trouble::Hold).chain([Trouble::LongJob]).collect()
+}
+
+#[test]
+fn each_trouble_causes_its_hold() {
+    let lacks_hold = |trouble: &Trouble| {
+        let Trouble::Hold(kind) = trouble else { return false };
+        let told = play(&Scenario { observed: vec!["web-0".into()], ..night::with([Some(*trouble), None]) }, None, None);
+        !told.holds["web-0"].contains(kind)
+    };
+    assert_eq!(Vec::from_iter(troubles().into_iter().step_by(control_plane::one_in(6)).filter(lacks_hold)), []);
+}
+
+/// Whether the two nodes may keep each other from being replaced.
+fn is_excused(pair: [Trouble; 2]) -> bool {
+    use {BlockerKind::*, Trouble::*};
+    // A NodePool with one slot has one place for a wait for Jobs.
+    let have_jobs = pair.iter().all(|trouble| matches!(trouble, Hold(Work) | LongJob));
+    // Two broken workloads halt the NodePool, and no deadline overrides that.
+    let are_broken = pair.iter().all(|trouble| matches!(trouble, Hold(WorkloadNotBack | LastPods)));
+    have_jobs || are_broken
+}
+
+/// The pairs that fail, in either order.
+fn is_known_failure([first, second]: [Trouble; 2]) -> bool {
+    use {BlockerKind::*, Trouble::*};
+    let fails =
+        |pair| matches!(pair, (Hold(WorkloadNotBack | WorkloadDown | WorkloadUnknown), LongJob) | (Hold(NoRollout), Hold(Work) | LongJob));
+    fails((first, second)) || fails((second, first))
+}
+
+#[test]
+fn a_node_that_is_replaced_alone_is_also_replaced_beside_another_held_node() {
+    let pairs = troubles().into_iter().flat_map(|first| troubles().into_iter().map(move |second| [first, second]));
+    let mut alone = BTreeMap::new();
+    let mut is_replaced_alone =
+        |trouble| *alone.entry(trouble).or_insert_with(|| drained_at(&play(&night::with([Some(trouble), None]), None, None), 0).is_some());
+    let mut wrong = Vec::new();
+    for pair in pairs.step_by(control_plane::one_in(57)) {
+        let told = play(&night::with(pair.map(Some)), None, None);
+        if is_known_failure(pair) {
+            assert_ne!(told.wrong, [""; 0], "{pair:?} passes now");
+            continue;
+        }
+        let lost = (0..2).filter(|node| drained_at(&told, *node).is_none() && !is_excused(pair) && is_replaced_alone(pair[*node]));
+        wrong.extend(lost.map(|node| format!("{pair:?}: node {node} expires")));
+        wrong.extend(told.wrong.iter().map(|objection| format!("{pair:?}: {objection}")));
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Plays a night to which no judge objects.
+#[track_caller]
+fn play_cleanly(night: &Scenario) -> Told {
+    let told = play(night, None, None);
+    assert_eq!(told.wrong, [""; 0], "{}", told.log.join("\n"));
+    told
+}
+
+#[test]
+#[should_panic = "(starts)"]
+fn an_ill_node_starts_at_its_last_moment_beside_a_wait_for_jobs() {
+    let drained = drained_at(&play_cleanly(&night::with([Some(ILL), Some(Trouble::LongJob)])), 0);
+    assert!(drained > Some(at(3, 0)), "{drained:?}");
+}
+
+#[test]
+#[should_panic = "(starts)"]
+fn a_requested_ill_node_starts_at_once_beside_a_wait_for_jobs() {
+    let mut night = night::with([Some(ILL), Some(Trouble::LongJob)]);
+    night.pools[0].nodes[0].created = begin();
+    night.meddling.push((at(1, 30), Meddling::Ask(0)));
+    let drained = drained_at(&play_cleanly(&night), 0);
+    assert!(drained.is_some_and(|drained| drained < at(1, 40)), "{drained:?}");
+}
+
+#[test]
+#[should_panic = "None"]
+fn an_ill_node_starts_at_its_last_moment_although_nodes_with_a_later_window_could_fill_this_one() {
+    let mut night = night::with([Some(ILL), None]);
+    night.policy["surge"]["cooldownAfter"] = "10m".into();
+    for node in 4..18 {
+        let names = (format!("web-{node}"), format!("node-web-{node}"));
+        let due = NodeSpec { claim: names.0, node: names.1, created: at(38 - 336, 0), ..night.pools[0].nodes[0].clone() };
+        night.pools[0].nodes.push(due);
+        night::fill(&mut night, node);
+    }
+    night.meddling.retain(|(_, deed)| !matches!(deed, Meddling::Ask(_)));
+    let drained = drained_at(&play_cleanly(&night), 0);
+    assert!(drained > Some(at(3, 0)), "{drained:?}");
+}

@@ -85,7 +85,9 @@ fn pool(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     json_patch::merge(&mut after, write.body);
     let (before, after) = (anchors_of(pool), anchors_of(&after));
     let Some(Anchor { claim, .. }) = after.iter().find(|new| before.iter().all(|old| old.claim != new.claim)) else { return Ok(()) };
-    must(before.is_empty() || allows_several(store), "a second anchor")?;
+    let awaits_jobs =
+        |anchor: &Anchor| object(store, "nodeclaims", &anchor.claim).is_some_and(|old| note(old, keys::AWAITING_JOBS).is_some());
+    must(before.iter().all(awaits_jobs) || allows_several(store), "a second anchor")?;
     must(after.len() == before.len() + 1, "a start that changes other anchors")?;
     let claim = object(store, "nodeclaims", claim).ok_or("a start of a claim that isn't there")?;
     must(claim["metadata"]["labels"][keys::NODEPOOL_LABEL] == *name, "a start of another pool's claim")?;

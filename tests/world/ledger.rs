@@ -24,6 +24,8 @@ use noderotation_core::{
     stored::{anchors::Anchor, marks::Marks, totals::Totals},
 };
 
+use crate::judges::snapshot::awaits_jobs;
+
 /// A rotation in flight.
 #[derive(Debug, Default)]
 struct Rotation {
@@ -197,7 +199,8 @@ impl Ledger {
     /// (1): a slot was free.
     fn started(&mut self, claim: &str, fallback: bool, before: Option<&NodePool>, world: &World) {
         self.rotations += 1;
-        let there = before.map(|pool| Anchor::all(&pool.metadata)).unwrap_or_default();
+        let mut there = before.map(|pool| Anchor::all(&pool.metadata)).unwrap_or_default();
+        there.retain(|anchor| !world.view.claims.get(&anchor.claim).is_some_and(|claim| awaits_jobs(claim)));
         self.demand(there.len() < max_surge(world, world.view.claims.len()), || format!("(1) {claim} is anchored over {there:?}"));
         self.note(if fallback { Reason::ForcefulFallback } else { Reason::RotationStarted }, claim);
         self.unrehearsed.extend(self.is_refused.then(|| claim.to_owned()));
@@ -318,7 +321,7 @@ pub fn violations(world: &World, operator: &BTreeMap<String, (Option<String>, bo
         let in_flight = in_flight.filter(|claim| !claim.metadata.is_deleting() || !world.view.policies.is_empty());
         // A NodeClaim that somebody else deleted stays `pending` if the API server rejects our last write to it.
         let is_over = |claim: &NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Pending;
-        let count = in_flight.filter(|claim| !released.contains(&claim.metadata.name) && !is_over(claim)).count();
+        let count = in_flight.filter(|claim| !released.contains(&claim.metadata.name) && !is_over(claim) && !awaits_jobs(claim)).count();
         (count > max_surge(world, world.view.claims.len()).max(anchored(world, pool).len()))
             .then(|| format!("(1) {count} rotations are in flight in pool {pool}"))
     });

@@ -30,8 +30,10 @@ fn passes_start_nothing(history: &History) -> Ruling {
             let Some(pool) = read.pool(&start.pool) else { continue };
             let gate = || closed_gate(history, pool, pass.decided);
             let closed = match start.kind {
-                StartKind::Anchor if is_requested_repair(read, pool, &start.name) => gate(),
-                StartKind::Anchor => gate().or(failure_pause(pool, &start.name, pass.decided)).or(cooldown(pool, pass.decided)),
+                StartKind::Anchor | StartKind::AfterJobs if is_requested_repair(read, pool, &start.name) => gate(),
+                StartKind::Anchor | StartKind::AfterJobs => {
+                    gate().or(failure_pause(pool, &start.name, pass.decided)).or(cooldown(pool, pass.decided))
+                }
                 StartKind::Mark | StartKind::Prelaunch(_) => gate().or(failure_pause(pool, &start.name, pass.decided)),
                 StartKind::Taint => gate(),
                 // A rotation in flight goes on.

@@ -10,6 +10,7 @@ use noderotation::{
 use noderotation_core::{
     api::{
         karpenter::NodeClaim,
+        keys,
         time::{Time, later},
     },
     candidates::Rules,
@@ -18,7 +19,7 @@ use noderotation_core::{
     schedule::window::Schedule,
 };
 
-use super::snapshot::{Origin, Pool, Snapshot, claim_of, command_begun, is_tainted};
+use super::snapshot::{Origin, Pool, Snapshot, awaits_jobs, claim_of, command_begun, is_tainted};
 
 pub struct History {
     pub cadence: TimeDelta,
@@ -118,12 +119,21 @@ pub struct Start {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartKind {
     Anchor,
+    /// The attempt of a node that has waited for its Jobs, and so has an anchor.
+    AfterJobs,
     Mark,
     Taint,
     /// A placeholder for the anchored NodeClaim, with its requests.
     Surge(Size),
     /// A placeholder for a marked one.
     Prelaunch(Size),
+}
+
+impl StartKind {
+    /// Whether it needs a slot of `maxSurge`.
+    pub fn needs_surge_slot(self) -> bool {
+        matches!(self, Self::Anchor | Self::AfterJobs)
+    }
 }
 
 /// A command that Karpenter has begun for us.
@@ -303,6 +313,11 @@ fn starts(before: &Pool, after: &Pool) -> Vec<Start> {
     let mut note = |name: &str, kind| found.push(Start { pool: after.name().into(), name: name.into(), kind });
     for anchor in after.anchors().iter().filter(|anchor| !before.is_anchored(&anchor.claim)) {
         note(&anchor.claim, StartKind::Anchor);
+    }
+    for claim in after.in_slots().filter(|claim| claim.metadata.annotation(keys::STATE) == Some("pending")) {
+        if before.claim(&claim.metadata.name).is_some_and(awaits_jobs) {
+            note(&claim.metadata.name, StartKind::AfterJobs);
+        }
     }
     for claim in after.claims().filter(|claim| claim.is_marked()) {
         if before.claim(&claim.metadata.name).is_some_and(|claim| !claim.is_marked()) {

@@ -53,7 +53,7 @@ fn new_nodes<'a>(pool: &Pool, starts: &[&'a Start]) -> BTreeMap<&'a str, Size> {
         StartKind::Surge(request) => {
             starts.iter().any(|other| other.kind == StartKind::Anchor && other.name == start.name).then_some(request)
         }
-        StartKind::Anchor | StartKind::Taint => None,
+        StartKind::Anchor | StartKind::AfterJobs | StartKind::Taint => None,
     };
     starts.iter().filter_map(|start| Some((start.name.as_str(), size(start)?))).collect()
 }
@@ -62,7 +62,7 @@ fn new_nodes<'a>(pool: &Pool, starts: &[&'a Start]) -> BTreeMap<&'a str, Size> {
 /// drain by placeholder may never end, so the mark doesn't wait for it.
 fn is_lone_mark(pool: &Pool, starts: &[&Start], now: Time) -> bool {
     let kinds: Vec<StartKind> = starts.iter().map(|start| start.kind).filter(|kind| *kind != StartKind::Taint).collect();
-    let are_anchored_stuck = pool.anchored().all(|claim| is_past_its_bound(pool, claim, now));
+    let are_anchored_stuck = pool.in_slots().all(|claim| is_past_its_bound(pool, claim, now));
     kinds == [StartKind::Mark] && pool.flights_by_karpenter().is_empty() && are_anchored_stuck
 }
 

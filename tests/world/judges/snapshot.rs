@@ -232,6 +232,11 @@ impl Pool {
         self.anchors().into_iter().filter_map(|anchor| self.claim(&anchor.claim))
     }
 
+    /// Those of them that don't only wait for their Jobs.
+    pub fn in_slots(&self) -> impl Iterator<Item = &NodeClaim> {
+        self.anchored().filter(|claim| !awaits_jobs(claim))
+    }
+
     /// The rotations by placeholder that the policy allows.
     pub fn max_surge(&self) -> usize {
         self.settings().map_or(1, |settings| settings.max_surge.count_in(self.size()).max(1))
@@ -244,10 +249,10 @@ impl Pool {
         waiting.chain(begun).map(String::as_str).collect()
     }
 
-    /// The NodeClaims in flight, by either way.
+    /// The NodeClaims that have a slot, by either way.
     pub fn flights(&self) -> BTreeSet<&str> {
         let mut flights = self.flights_by_karpenter();
-        flights.extend(self.anchored().map(|claim| claim.metadata.name.as_str()));
+        flights.extend(self.in_slots().map(|claim| claim.metadata.name.as_str()));
         flights
     }
 
@@ -265,6 +270,12 @@ pub fn command_begun(claim: &NodeClaim) -> Option<Time> {
 /// Whether the data of this PersistentVolumeClaim ends with its node, whatever passes make of its PersistentVolume.
 pub fn is_local(claim: &str) -> bool {
     claim.strip_prefix("data-").is_some_and(|name| name.starts_with(LOCAL))
+}
+
+/// Whether its node is only cordoned until its Jobs have finished.
+pub fn awaits_jobs(claim: &NodeClaim) -> bool {
+    let note = |key| claim.metadata.annotation(key);
+    note(keys::STATE) == Some("pending") && note(keys::AWAITING_JOBS).is_some() && note(keys::AWAITING_JOBS) == note(keys::STARTED_AT)
 }
 
 pub fn is_leaving(claim: &NodeClaim) -> bool {

@@ -249,6 +249,8 @@ async fn apply_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, conc
             assessment.problems.insert(problems::Kind::DriftNotHeld);
         }
         if let Some(anchors) = &performed.anchors {
+            // A node that has waited for its Jobs starts with the anchor that it had.
+            assessment.in_flight.retain(|seen| step.start.as_ref().is_none_or(|start| start.candidate.claim != seen.claim));
             let seen = |anchor: &Anchor| assessment.in_flight.iter().find(|seen| seen.claim == anchor.claim).cloned();
             assessment.in_flight = anchors.iter().map(|anchor| seen(anchor).unwrap_or_else(|| flight::begun(&anchor.claim))).collect();
         }

@@ -12,8 +12,9 @@ use serde_json::{Value, json};
 
 use crate::{
     chronicle::Chronicle,
+    losses::expiring,
     passes::Passes,
-    policy::{With, by_placeholder, minute_after, now},
+    policy::{With, by_placeholder, ending, minute_after, now, policy},
     pools::{is_deleting, large, name},
 };
 
@@ -132,37 +133,58 @@ pub async fn finish_job(passes: &Passes, name: &str) {
     passes.kubectl(&format!("wait job {name} --for=condition=Complete")).await;
 }
 
+/// Launches the first node of the NodePool `ci` for a small Pod. Today's window is its last chance.
+async fn launch_expiring_node(passes: &Passes) -> String {
+    passes.launch(&expiring("ci"), &Workload::new("small", "ci").cpu("500m").without_budget()).await;
+    passes.only_claim("ci").await
+}
+
+/// Launches two more nodes with this lifetime, and makes all three due, with one slot.
+async fn add_two_nodes_and_open_window(passes: &Passes, expire_after: &str, limits: Value) {
+    passes.install(&expiring("ci").expire_after(expire_after)).await;
+    passes.deploy(&Workload::new("large", "ci").cpu("5").replicas(2).without_budget()).await;
+    passes.plane.wait_for_claims("ci", 3, "Initialized").await.unwrap();
+    passes.install(&expiring("ci").expire_after("720h").limits(limits)).await;
+    passes.restart(ending(policy("ci"), minute_after(40 * 60)).with("ageThreshold", "auto")).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_node_that_is_free_for_one_pass_does_not_take_the_slot_of_a_wait() {
+async fn with_one_slot_two_nodes_are_replaced_while_a_third_waits_for_its_job() {
     let passes = Passes::quick().await;
-    passes.install(&nodepool("ci")).await;
-    for replicas in [1, 2] {
-        passes.deploy(&large("ci", replicas).without_budget()).await;
-        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
-    }
-    let mut claims = passes.claims("ci").await;
-    claims.sort_by_key(created);
-    let [older, younger] = [0, 1].map(|index| claims[index]["status"]["nodeName"].as_str().unwrap());
-    passes.kubectl("delete deployment ci --cascade=foreground").await;
-    let (windows, second_start) = two_windows();
-    passes.restart(by_placeholder("ci").with("maintenanceWindows", windows)).await;
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
-    start_job(&passes, "long", older).await;
-    start_job(&passes, "short-0", younger).await;
-    passes.until("a node is cordoned in the second window", async || now() > second_start && passes.anchor("ci").await.is_some()).await;
+    let waiting = launch_expiring_node(&passes).await;
+    start_job(&passes, "long", &passes.node(&waiting).await).await;
+    add_two_nodes_and_open_window(&passes, "720h", json!({})).await;
 
-    for round in 0..3 {
-        finish_job(&passes, &format!("short-{round}")).await;
-        passes.good_pass().await;
-        start_job(&passes, &format!("short-{}", round + 1), younger).await;
-        assert_eq!(passes.anchor("ci").await, Some(name(&claims[0])), "round {round}");
-    }
+    passes.until("the other nodes are replaced", async || passes.outcomes("ci").await["success"] == 2).await;
+    assert_eq!((passes.anchor("ci").await, &passes.marks(&waiting).await["unschedulable"]), (Some(waiting.clone()), &json!(true)));
+    assert_eq!(passes.told("RotationStarted", &waiting).await.len(), 1);
+
     finish_job(&passes, "long").await;
-    passes.until("the younger node is cordoned", async || passes.anchor("ci").await == Some(name(&claims[1]))).await;
-    finish_job(&passes, "short-3").await;
     passes.until_restarted("ci").await;
-    passes.assert_settled(&[("ci", json!({"success": 2}))]).await;
+    passes.assert_settled(&[("ci", json!({"success": 3}))]).await;
+}
+
+/// The Jobs that the cordon displaces take the last room in the limits. Nodes that are as urgent are therefore replaced first.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn with_limits_for_one_more_node_a_queue_of_jobs_keeps_no_node_from_being_replaced() {
+    let place_of_busy_node = async |others_expire_after| {
+        let passes = Passes::quick().await;
+        let busy = launch_expiring_node(&passes).await;
+        passes.apply(&[job("ci", 2)]).await;
+        passes.kubectl("wait job ci --for=jsonpath={.status.ready}=2").await;
+        add_two_nodes_and_open_window(&passes, others_expire_after, json!({"cpu": "32"})).await;
+        let are_replaced = async || {
+            finish_jobs(&passes).await;
+            passes.outcomes("ci").await["success"] == 3
+        };
+        passes.until("all nodes are replaced", are_replaced).await;
+        assert_eq!(passes.outcomes("ci").await, json!({"success": 3}));
+        assert_eq!(passes.read("/apis/batch/v1/namespaces/default/jobs/ci").await["status"]["failed"], Value::Null);
+        passes.told("RotationStarted", "").await.iter().position(|start| start.contains(&busy)).unwrap()
+    };
+    assert_eq!(join_all(["12h", "720h"].map(place_of_busy_node)).await, [2, 0]);
 }
 
 async fn assert_is_shown_as_waiting(passes: &Passes) {

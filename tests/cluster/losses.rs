@@ -25,7 +25,7 @@ const SETTLE: i64 = 5;
 const ALERTS: [&str; 2] = ["WorkloadNotBack", "NewNodesBad"];
 
 /// Returns a NodePool whose nodes expire before tomorrow's window.
-fn expiring(name: &str) -> Pool {
+pub fn expiring(name: &str) -> Pool {
     pool(name).budget("0").expire_after("12h").termination_grace_period(&format!("{GRACE}s"))
 }
 

@@ -341,6 +341,13 @@ fn a_wait_for_jobs_goes_on_and_a_finished_one_gets_its_placeholder() {
 }
 
 #[test]
+fn a_stored_wait_for_jobs_no_longer_takes_the_slot() {
+    let cluster = Recorded::now(WAITS);
+    assert!(cluster.ok("run").log.contains("Started the rotation of NodeClaim jobs-xzmth"));
+    assert!(cluster.ok("run").log.contains("NodeClaim jobs-5n27h is cordoned until its Jobs"));
+}
+
+#[test]
 fn the_override_of_a_local_volume_is_kept_and_shown() {
     let cluster = Recorded::now(WAITS);
     cluster.ok("run");

@@ -39,14 +39,6 @@ fn is_excused(pair: [Trouble; 2]) -> bool {
     have_jobs || are_broken
 }
 
-/// The pairs that fail, in either order.
-fn is_known_failure([first, second]: [Trouble; 2]) -> bool {
-    use {BlockerKind::*, Trouble::*};
-    let fails =
-        |pair| matches!(pair, (Hold(WorkloadNotBack | WorkloadDown | WorkloadUnknown), LongJob) | (Hold(NoRollout), Hold(Work) | LongJob));
-    fails((first, second)) || fails((second, first))
-}
-
 #[test]
 fn a_node_that_is_replaced_alone_is_also_replaced_beside_another_held_node() {
     let pairs = troubles().into_iter().flat_map(|first| troubles().into_iter().map(move |second| [first, second]));
@@ -56,10 +48,6 @@ fn a_node_that_is_replaced_alone_is_also_replaced_beside_another_held_node() {
     let mut wrong = Vec::new();
     for pair in pairs.step_by(control_plane::one_in(57)) {
         let told = play(&night::with(pair.map(Some)), None, None);
-        if is_known_failure(pair) {
-            assert_ne!(told.wrong, [""; 0], "{pair:?} passes now");
-            continue;
-        }
         let lost = (0..2).filter(|node| drained_at(&told, *node).is_none() && !is_excused(pair) && is_replaced_alone(pair[*node]));
         wrong.extend(lost.map(|node| format!("{pair:?}: node {node} expires")));
         wrong.extend(told.wrong.iter().map(|objection| format!("{pair:?}: {objection}")));
@@ -76,14 +64,12 @@ fn play_cleanly(night: &Scenario) -> Told {
 }
 
 #[test]
-#[should_panic = "(starts)"]
 fn an_ill_node_starts_at_its_last_moment_beside_a_wait_for_jobs() {
     let drained = drained_at(&play_cleanly(&night::with([Some(ILL), Some(Trouble::LongJob)])), 0);
     assert!(drained > Some(at(3, 0)), "{drained:?}");
 }
 
 #[test]
-#[should_panic = "(starts)"]
 fn a_requested_ill_node_starts_at_once_beside_a_wait_for_jobs() {
     let mut night = night::with([Some(ILL), Some(Trouble::LongJob)]);
     night.pools[0].nodes[0].created = begin();

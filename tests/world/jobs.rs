@@ -1,9 +1,13 @@
 //! Nodes that keep getting new protected Jobs.
 
 use chrono::TimeDelta;
-use noderotation::world::{
-    fleet::{Placed, PoolSpec, WorkloadSpec},
-    size::Size,
+use noderotation::{
+    report::metrics::{METRICS, Source},
+    world::{
+        fleet::{Placed, PoolSpec, WorkloadSpec},
+        history::Event,
+        size::Size,
+    },
 };
 use noderotation_core::api::{events::Reason, time::later};
 use serde_json::json;
@@ -78,4 +82,39 @@ fn nodes_that_only_wait_for_short_jobs_are_not_reported_as_held() {
     let mut scenario = Scenario { is_healthy: true, ..restarted(Some("1h")) };
     scenario.policy["maintenanceWindows"][0]["end"] = json!("08:00");
     assert_eq!(replaced(&play(&scenario, None, None)).len(), NODES);
+}
+
+/// Two nodes with Jobs of 10 hours have their last chance on two Saturdays in a row. 16 nodes of one age have no Job.
+#[test]
+fn long_jobs_let_no_other_node_expire() {
+    let mut spec = pool("ci", 18, "720h", Some("1h"), 0);
+    spec.workloads.clear();
+    let expiring_on = |day: i64| later(begin(), TimeDelta::days(day - 30) + TimeDelta::hours(14));
+    for (node, day) in [5, 12].into_iter().chain([13; 16]).enumerate() {
+        spec.nodes[node].created = expiring_on(day);
+        let workload = WorkloadSpec { name: format!("app-{node}"), request: Size::pod(5000, 64), ..WorkloadSpec::default() };
+        match node {
+            0 | 1 => add_runner(&mut spec, node, 10 * 3600, 5000),
+            _ => spec.placed.push(Placed { workload, nodes: vec![spec.nodes[node].node.clone()] }),
+        }
+    }
+    let mut scenario = Scenario { pools: vec![spec], ..Scenario::quiet() };
+    scenario.policy["maintenanceWindows"] = json!([{"timezone": "UTC", "days": ["Sat"], "start": "01:00", "end": "05:00"}]);
+    scenario.policy["surge"] = json!({});
+    let world = scenario.simulated(14);
+    let expired = world.history.iter().filter(|entry| entry.event == Event::Expired).map(|entry| entry.claim.as_str());
+    assert_eq!(Vec::from_iter(expired.filter(|claim| !["ci-0", "ci-1"].contains(claim))), [""; 0]);
+}
+
+#[test]
+fn a_wait_is_not_counted_as_surging() {
+    let told = play(&restarted(Some("1h")), None, None);
+    let metric = METRICS.iter().find(|metric| metric.name == "noderotation_surging").unwrap();
+    let Source::PoolGauge(surging) = metric.source else { panic!("it is a gauge") };
+    let pools = Vec::from_iter(told.pushed.iter().flat_map(|(_, pools)| pools).map(|pool| &pool.assessment));
+    let only_waiting = pools
+        .iter()
+        .filter(|pool| !pool.in_flight.is_empty() && pool.flights().all(|flight| flight.waiting_for.contains("until its Jobs")));
+    assert_eq!(only_waiting.map(|pool| surging(pool)).reduce(f64::max), Some(0.0));
+    assert_eq!(pools.iter().map(|pool| surging(pool)).reduce(f64::max), Some(1.0));
 }

@@ -233,7 +233,7 @@ impl PoolPlan {
             due: [Bucket::Eligible, Bucket::InBackoff, Bucket::Held, Bucket::Unwritable].map(bucket).iter().sum(),
             candidates: seen.candidates.iter().map(|candidate| DueClaim::from_candidate(candidate, now)).collect(),
             in_flight: seen.flights().next().cloned(),
-            further_in_flight: seen.in_flight.iter().skip(1).cloned().collect(),
+            further_in_flight: seen.in_flight.iter().filter(|flight| Some(*flight) != seen.flights().next()).cloned().collect(),
             marked: seen.marked.clone(),
             by: policy.map(|policy| policy.settings.by),
             drift: seen.drift,

@@ -63,7 +63,9 @@ fn render_pool(pool: &PoolPlan, screen: Screen, formatter: TimeFormatter) -> Str
         Drift::Off | Drift::NotHeld => {}
     }
     let first = pool.in_flight.iter().filter(|flight| flight.by == ReplacementMethod::Placeholder);
-    for flight in first.chain(&pool.further_in_flight).chain(&pool.marked).take(LISTED) {
+    let mut flights = Vec::from_iter(first.chain(&pool.further_in_flight).chain(&pool.marked));
+    flights.sort_by_key(|flight| flight.awaits_jobs);
+    for flight in flights.into_iter().take(LISTED) {
         let node = flight.node.as_deref().unwrap_or("no Node");
         field("In flight", &format!("{} on {node}, {}: {}", flight.claim, flight.state.name(), flight.waiting_for));
     }

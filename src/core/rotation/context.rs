@@ -124,7 +124,8 @@ pub struct PoolContext<'a> {
     pub census: Option<Census>,
     /// The number of rotations in flight in the whole cluster. They are only counted with `--max-in-flight`.
     pub in_flight: usize,
-    /// The anchors, oldest first. Each is an entry in the NodePool's annotations for one rotation by placeholder.
+    /// The anchors, oldest first, and those of waits for Jobs last. Each is an entry in the NodePool's annotations for one
+    /// rotation by placeholder.
     pub anchors: &'a [Anchor],
     /// The stored record of NodeClaims that Karpenter is to replace as drifted; empty if it can't be read.
     pub marks: &'a Marks,
@@ -178,7 +179,7 @@ impl<'a> PoolContext<'a> {
         let around = Around { nodes, anchors, marks };
         let census = policy.map(|_| rules.census(claims, around));
         let size = claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count();
-        let staying = if settings.allows_several() { size - replacements(anchors, claims) } else { size };
+        let staying = if settings.allows_several() { size - replacements(&anchors[..stored.taken_slots], claims) } else { size };
         let derivation = Derivation::of_pool(settings, schedule, pool, staying, config.cadence);
         let backlog = census.as_ref().map(|census| LastMoment::of(&rules, &derivation, census)).unwrap_or_default();
         Self {
@@ -243,7 +244,7 @@ impl<'a> PoolContext<'a> {
     /// Returns whether the NodePool may have several rotations by placeholder at once, or still has after `maxSurge`
     /// was lowered.
     pub fn has_several(&self) -> bool {
-        self.settings().allows_several() || self.anchors.len() > 1
+        self.settings().allows_several() || self.taken_slots() > 1
     }
 
     /// Returns the NodeClaims that have really drifted, as opposed to those that noderotation marked as drifted.
@@ -286,10 +287,14 @@ impl<'a> PoolContext<'a> {
         self.anchors.iter().filter_map(|anchor| self.claim(&anchor.claim))
     }
 
-    /// Returns those that don't only wait for their Jobs. Such a wait has an anchor and a slot, but launches and moves
-    /// nothing.
+    /// Returns those that don't only wait for their Jobs. Such a wait has an anchor, but no slot: it launches and moves nothing.
     pub(super) fn replacing(&self) -> impl Iterator<Item = &'a NodeClaim> {
         self.anchored().filter(|claim| !claim.awaits_jobs())
+    }
+
+    /// Counts the rotations by placeholder that have a slot.
+    pub(super) fn taken_slots(&self) -> usize {
+        self.stored.taken_slots
     }
 
     /// Returns whether the stored state shows a rotation of this NodeClaim, by placeholder or by Karpenter.

@@ -25,10 +25,7 @@ use crate::{
         stages::{
             admit::admit,
             observe::observe,
-            plan::{
-                Plan, plan,
-                waits::{self, Waits},
-            },
+            plan::{Plan, plan},
             standstill, sweep,
         },
         step::{Action, Planned, Step},
@@ -152,16 +149,12 @@ impl<'a> Draft<'a> {
     fn plan_pool(&mut self, view: &View, now: Time, claims: &ClaimsByPool<'_>, name: &str) -> Result<(Vec<Planned>, Plan), String> {
         let is_selected = (self.is_selected)(name);
         let config = if is_selected { self.config } else { &Config { look_ahead: LookAhead::Nowhere, ..self.config.clone() } };
-        let context_of = |name: &str| {
-            let claims = claims.get(name).map_or(&[][..], Vec::as_slice);
-            PoolContext::new((view, now, config), (&view.pools[name], claims), self.records, self.schedules, self.in_flight)
-        };
-        let context = context_of(name);
+        let claims = claims.get(name).map_or(&[][..], Vec::as_slice);
+        let new_context =
+            || PoolContext::new((view, now, config), (&view.pools[name], claims), self.records, self.schedules, self.in_flight);
+        let context = new_context();
         let place = Place::of(&context, is_selected);
-        let planned = observe(&context).and_then(|state| {
-            let waits = waits::search(&context, context_of).unwrap_or_else(Waits::unfinished);
-            Missing::both(sweep::revert_orphaned_rollouts(&context), plan(context, state, waits))
-        });
+        let planned = observe(&context).and_then(|state| Missing::both(sweep::revert_orphaned_rollouts(&context), plan(context, state)));
         match planned {
             Ok((restores, plan)) => {
                 self.queue.add(view, name, place.for_search(), &plan.deferred);
@@ -169,9 +162,9 @@ impl<'a> Draft<'a> {
             }
             Err(mut missing) => {
                 let failure = view.failure(missing.clone()).ok();
-                let rollback = failure.and_then(|why| missing.defer(standstill::roll_back(context_of(name), &why))?);
+                let rollback = failure.and_then(|why| missing.defer(standstill::roll_back(new_context(), &why))?);
                 self.queue.add(view, name, place, &missing);
-                let plan = rollback.or_else(|| Some(standstill::plan(context_of(name), view.why_postponed(&missing)?)));
+                let plan = rollback.or_else(|| Some(standstill::plan(new_context(), view.why_postponed(&missing)?)));
                 Ok((Vec::new(), plan.ok_or_else(|| describe_missing(view, &missing))?))
             }
         }

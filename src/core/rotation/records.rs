@@ -49,8 +49,10 @@ struct ParsedHistory {
 
 /// The parsed annotations of one NodePool.
 pub struct OfPool {
-    /// The rotations by placeholder.
+    /// The rotations by placeholder, oldest first.
     pub anchors: Vec<Anchor>,
+    /// How many of them have a slot. They come first, and the others only wait for their Jobs.
+    pub taken_slots: usize,
     /// The replacements that Karpenter carries out.
     pub marks: Encoded<Marks>,
     /// The workloads that drains have moved, and the canary.
@@ -73,7 +75,8 @@ pub struct Baseline {
 
 /// Parses and indexes the annotations of all NodePools.
 pub fn read(view: &View) -> Records {
-    let pools: BTreeMap<String, OfPool> = view.pools.iter().map(|(name, pool)| (name.clone(), OfPool::read(&pool.metadata))).collect();
+    let pools: BTreeMap<String, OfPool> =
+        view.pools.iter().map(|(name, pool)| (name.clone(), OfPool::read(view, &pool.metadata))).collect();
     let begun = pools.values().flat_map(|stored| &stored.moved.drains).filter(|(claim, _)| view.has_drain_begun(claim));
     let mut baselines: BTreeMap<Workload, Vec<_>> = BTreeMap::new();
     for baseline in begun.flat_map(|(claim, drained)| Baseline::all_of(claim, drained)) {
@@ -131,9 +134,12 @@ impl OfPool {
     }
 
     /// Parses the rotation state from a NodePool's annotations.
-    fn read(pool: &Meta) -> Self {
+    fn read(view: &View, pool: &Meta) -> Self {
+        let is_wait = |anchor: &Anchor| view.claims.get(&anchor.claim).is_some_and(|claim| claim.awaits_jobs());
+        let (waits, in_slots): (Vec<_>, Vec<_>) = Anchor::all(pool).into_iter().partition(is_wait);
         Self {
-            anchors: Anchor::all(pool),
+            taken_slots: in_slots.len(),
+            anchors: [in_slots, waits].concat(),
             marks: Encoded::found(pool.annotation(keys::MARKS), Marks::of(pool)),
             moved: Moved::read(pool),
             totals: Totals::of(pool).ok(),

@@ -70,7 +70,7 @@ pub struct Entry {
 pub struct Start {
     /// The most urgent of the nodes that start.
     pub candidate: Candidate,
-    /// The number of slots that it takes. A wait for Jobs already has one.
+    /// The number of slots that it takes. A wait for Jobs takes one in this pass only, which could be killed halfway.
     pub slots: usize,
     /// What these nodes need of each PDB and workload, out of what the rotations in flight leave.
     pub shares: Shares,

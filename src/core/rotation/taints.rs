@@ -108,7 +108,7 @@ fn are_wanted(context: &PoolContext<'_>, state: &PoolState) -> bool {
     }
     let is_open = state.blockers.stopping(Act::GoByMarks).all(|blocker| blocker.kind == BlockerKind::NotByKarpenter);
     // Rotations in flight fill the limits only for a while.
-    is_open && (!context.anchors.is_empty() || !is_at_limits(context, state))
+    is_open && (context.taken_slots() > 0 || !is_at_limits(context, state))
 }
 
 /// Returns the NodePool's tainted Nodes that have no NodeClaim. A Node stays if a user removes its NodeClaim's

@@ -42,7 +42,7 @@ pub const METRICS: &[Metric] = &[
     }),
     gauge("noderotation_in_progress", "1 while a rotation is in progress.", |pool| flag(pool.flights().next().is_some())),
     gauge("noderotation_surging", "Rotations by placeholder that are in progress and count against maxSurge.", |pool| {
-        count(pool.in_flight.len())
+        count(pool.in_slots().count())
     }),
     gauge("noderotation_marked", "NodeClaims that Karpenter is replacing.", |pool| count(pool.marked.len())),
     gauge("noderotation_mark_ignored", "1 from the time Karpenter ignores a mark until it replaces a marked node.", |pool| {

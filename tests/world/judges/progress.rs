@@ -180,7 +180,7 @@ fn is_due(history: &History, pool: &Pool, settings: &Settings, claim: &NodeClaim
 /// Whether this node has a later window, while a held one that has none is cordoned in a slot.
 fn is_behind_a_last_chance(history: &History, pool: &Pool, waiting: &NodeClaim, at: Time) -> bool {
     let has_placeholder = |claim: &NodeClaim| pool.placeholders.iter().any(|pod| claim_of(pod) == claim.metadata.name);
-    let mut cordoned = pool.anchored().filter(|claim| !claim.metadata.is_deleting() && !has_placeholder(claim));
+    let mut cordoned = pool.in_slots().filter(|claim| !claim.metadata.is_deleting() && !has_placeholder(claim));
     cordoned.any(|claim| history.is_last_chance(pool, claim, at)) && !history.is_last_chance(pool, waiting, at)
 }
 

@@ -108,7 +108,7 @@ fn timed_gates(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) 
 /// it lost its policy or a user removed them. A drain can't be undone, so nothing starts next to it. Once it is stuck,
 /// it occupies only one slot.
 fn orphaned_drain(context: &PoolContext<'_>) -> Option<Blocker> {
-    if !context.anchors.is_empty() && !context.has_several() {
+    if context.taken_slots() > 0 && !context.has_several() {
         return None;
     }
     let is_orphaned = |claim: &&NodeClaim| !context.is_anchored(&claim.metadata.name) && !drain::is_stuck(context, claim);

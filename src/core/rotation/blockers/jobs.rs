@@ -1,7 +1,7 @@
 //! Recognizes a due node that keeps getting new protected Jobs, as CI runners do. Its hold never ends unless it is
 //! cordoned. `placeholder/awaiting_jobs.rs` has the steps of that wait.
 //!
-//! Only Pods that finish by themselves may hold the node. Busy nodes take turns, after all nodes that can be replaced. A
+//! Only Pods that finish by themselves may hold the node. Busy nodes take turns, beside the rotations of other nodes. A
 //! node is reported as held once a Job has run for [`LONGEST_WAIT`], once its Jobs have outlasted a cordon that began in
 //! the first half of a window, in the second half of its last window, or if it expires before it could be cordoned.
 

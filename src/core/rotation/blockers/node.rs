@@ -170,7 +170,7 @@ pub(crate) fn kind_for_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: 
     match context.settings().by {
         _ if !is_brief(context, claim, hold) => hold.kind,
         ReplacementMethod::Karpenter => BlockerKind::MovedByMarks,
-        ReplacementMethod::Placeholder if context.has_several() && !context.anchors.is_empty() => BlockerKind::OtherSlots,
+        ReplacementMethod::Placeholder if context.has_several() && context.taken_slots() > 0 => BlockerKind::OtherSlots,
         ReplacementMethod::Placeholder => hold.kind,
     }
 }
@@ -259,7 +259,7 @@ fn overridden_from(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
 
 /// Returns the phrase that says when a node is cordoned for its Jobs.
 pub(crate) fn describe_cordon(context: &PoolContext<'_>, claim: &NodeClaim, cordon_at: Time) -> String {
-    let when = if cordon_at <= context.now { "after the other due nodes".into() } else { format!("from {} on", to_annotation(cordon_at)) };
+    let when = if cordon_at <= context.now { "in its turn".into() } else { format!("from {} on", to_annotation(cordon_at)) };
     format!("it will be replaced when {}, and cordoned {when} if it keeps getting new ones", jobs::describe_end(context, claim))
 }
 

@@ -52,7 +52,7 @@ fn could_start(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> bo
         return true;
     }
     match settings.by {
-        ReplacementMethod::Placeholder => has_candidate && context.anchors.len() < context.max_surge() && gates.allow(Act::Start),
+        ReplacementMethod::Placeholder => has_candidate && context.taken_slots() < context.max_surge() && gates.allow(Act::Start),
         ReplacementMethod::Karpenter if context.anchored().any(|claim| next_act(claim).is_some()) => false,
         ReplacementMethod::Karpenter => {
             // Karpenter would try again after a launch that fails.

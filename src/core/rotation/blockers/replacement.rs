@@ -2,7 +2,7 @@
 
 use super::pods::unschedulable_pod_blocker;
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim},
+    api::{events::Reason, karpenter::NodeClaim, keys},
     headroom,
     rotation::{
         blocker::Blocker,
@@ -26,7 +26,7 @@ pub(crate) fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
             let message = format!("NodeClaim {name} can't be replaced: {obstacle}. Lower minValues to 1, or remove it.");
             Err(Blocker::of_event(BlockerKind::Unsatisfiable, context.notice(Reason::RequirementDropped, message).on(name)))
         }
-        Sizing::Done(Surge { shortfall: Some(shortfall), .. }) => {
+        Sizing::Done(Surge { shortfall: Some(shortfall), .. }) if !has_displaced_jobs(context, claim) => {
             let detail = format!("the replacement node for {name} would exceed spec.limits: {shortfall}");
             let message = format!("Rotations are blocked: {detail}. {}.", headroom::remedy(context.pool, &context.view.all_pools()));
             let event = context.notice(Reason::InsufficientHeadroom, message).explaining(BlockerKind::Headroom);
@@ -34,6 +34,13 @@ pub(crate) fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         }
         Sizing::Done(surge) => Ok(surge),
     })
+}
+
+/// Whether a node was launched while this one waited for its Jobs. That one has taken over its work, and may have room for
+/// the remaining Pods.
+fn has_displaced_jobs(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let cordoned_at = claim.metadata.stamp(keys::AWAITING_JOBS).time();
+    claim.awaits_jobs() && context.claims.iter().any(|new| new.metadata.creation_timestamp >= cordoned_at && !new.is_leaving())
 }
 
 /// Returns the blocker for a node that Karpenter is already replacing.

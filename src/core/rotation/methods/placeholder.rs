@@ -103,12 +103,8 @@ pub(in crate::rotation) use start::{check_by_dry_run, start};
 
 /// Returns the next command of each of the NodePool's rotations by placeholder. Only the oldest ready one starts its
 /// drain in a pass, so that each drain is checked against those that have already started.
-pub(in crate::rotation) fn next_commands(
-    context: &PoolContext<'_>,
-    state: &PoolState,
-    queue: awaiting_jobs::Queue<'_>,
-) -> Result<Vec<Next>, Missing> {
-    let mut commands = Missing::all(context.anchors.iter().map(|anchor| next_command(context, state, anchor, queue)))?;
+pub(in crate::rotation) fn next_commands(context: &PoolContext<'_>, state: &PoolState) -> Result<Vec<Next>, Missing> {
+    let mut commands = Missing::all(context.anchors.iter().map(|anchor| next_command(context, state, anchor)))?;
     for later in commands.iter_mut().filter(|next| next.command.action.deletes()).skip(1) {
         let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
         *later = waiting.waiting("an older rotation starts its drain in this pass".into()).into();
@@ -118,7 +114,7 @@ pub(in crate::rotation) fn next_commands(
 
 /// Returns the next command of one rotation by placeholder, from its NodeClaim's state. The module comment has the
 /// table.
-fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, queue: awaiting_jobs::Queue<'_>) -> Result<Next, Missing> {
+fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result<Next, Missing> {
     let name = anchor.claim.as_str();
     // A drain without a surge is irreversible, so it continues without a policy.
     let is_fallback = anchor.is_fallback();
@@ -139,7 +135,7 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor, q
     let gate = pool::first_blocking(context, claim, state.stopping(Act::Retry))?;
     let rotation = Rotation::parse(context, claim);
     Ok(rotation.with_intent(match rotation.phase {
-        Phase::AwaitingJobs => awaiting_jobs::next_command(context, state, &rotation, queue)?,
+        Phase::AwaitingJobs => awaiting_jobs::next_command(context, state, &rotation)?,
         // A NodeClaim that someone else has deleted must not get a replacement.
         Phase::Anchored | Phase::Surging | Phase::RollingOut(_) if is_deleting => gone::expire(context, claim),
         Phase::Anchored if rotation.is_aborted => ending::cancel(context, claim, ending::Cancellation::Aborted),
@@ -200,5 +196,5 @@ pub fn needs_no_node(context: &PoolContext<'_>, anchor: &Anchor, next: &Command)
 
 /// Counts the rotations by placeholder whose old nodes are not draining yet.
 pub fn surging(context: &PoolContext<'_>) -> usize {
-    context.anchored().filter(|claim| !claim.metadata.is_deleting()).count()
+    context.replacing().filter(|claim| !claim.metadata.is_deleting()).count()
 }

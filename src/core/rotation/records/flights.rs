@@ -72,7 +72,7 @@ fn flight(view: &View, claim: &NodeClaim, records: Option<(&[Anchor], &Marks)>) 
         Some(deleted) => Stage::Deleted(deleted),
         None if claim.is_leaving() => Stage::Disrupted,
         None if claim.is_marked() => Stage::Planned(mark.map_or(Time::MIN_UTC, |mark| mark.at)),
-        // Its Pods stay for hours. When its Jobs have finished, it starts again, after all other nodes.
+        // Its Pods stay for hours. When its Jobs have finished, it starts again, after the rotations in flight.
         None if claim.awaits_jobs() => return None,
         None if is_anchored => Stage::Planned(meta.stamp(keys::STARTED_AT).time().unwrap_or(Time::MAX_UTC)),
         None => return None,

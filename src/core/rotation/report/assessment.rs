@@ -100,7 +100,7 @@ pub(crate) fn with_census(assessment: Assessment, mut census: Census, skipped: &
 /// Returns from when a halted NodePool can try a canary, unless the Pods of the last one are still moving.
 fn retry_from(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
     let is_retrying = matches!(recovery.canary.verdict, Verdict::Retrying(_));
-    if is_retrying && (!context.anchors.is_empty() || recovery.canary.run.is_some() || halt_gate(context, recovery).is_some()) {
+    if is_retrying && (context.taken_slots() > 0 || recovery.canary.run.is_some() || halt_gate(context, recovery).is_some()) {
         // The next node follows a retry that passes, and also one that shows nothing.
         return end_of_watches(context, recovery);
     }
@@ -109,7 +109,7 @@ fn retry_from(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
 
 /// Returns when the moved workloads that aren't broken have recovered, or `None` unless they only have to stay Ready.
 fn end_of_watches(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
-    if !context.anchors.is_empty() || !recovery.moved.drains.is_empty() || !recovery.absent.iter().all(Absence::is_overdue) {
+    if context.taken_slots() > 0 || !recovery.moved.drains.is_empty() || !recovery.absent.iter().all(Absence::is_overdue) {
         return None;
     }
     let undecided = recovery.moved.watches.iter().filter(|watch| is_undecided(context, watch));

@@ -350,7 +350,7 @@ fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment, halt_end:
         return closed;
     }
     // Passes find this gate only while a window is open.
-    let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| assessment.in_flight.is_empty());
+    let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| context.taken_slots() == 0);
     closed.or_else(|| {
         Some(Blocker::new(BlockerKind::Headroom, format!("spec.limits has no headroom for a replacement node ({})", is_full()?)))
     })
@@ -379,7 +379,7 @@ fn estimate_without_rotation(
     let awaits_jobs = held.as_ref().is_some_and(|held| held.last_resort == LastResort::AfterJobs);
     let spares_jobs = held.as_ref().is_some_and(|held| matches!(held.loss, Some(Loss::Jobs { .. })));
     let is_stopped = |flight: &InFlight| flight.gate.is_some() || repair.is_some() || (held.is_some() && context.is_anchored(name));
-    let is_leaving = flight.is_some_and(|flight| !is_stopped(flight)) || claim.is_leaving();
+    let is_leaving = flight.is_some_and(|flight| !flight.awaits_jobs && !is_stopped(flight)) || claim.is_leaving();
     let is_drift_free = !context.settings().drift_in_windows || assessment.drift == Drift::NotHeld;
     let drifts = claim.drifted_at().is_some() && is_drift_free && !is_forbidden(context.pool) && !is_protected && held.is_none();
     let is_kept = candidate.is_none() && claim.drifted_at().is_some() && keeps_node(context.pool, context.settings(), claim);
@@ -450,11 +450,10 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &NodeEstim
 fn first_start(context: &PoolContext<'_>, assessment: &Assessment, slot_time: TimeDelta) -> Time {
     let has_passed = matches!(context.stored.moved.canary.verdict, Verdict::Passed(_));
     let slots = if has_passed || context.settings().settle_timeout.is_zero() { context.max_surge() } else { 1 };
-    let oldest = assessment.in_flight.first().filter(|_| assessment.in_flight.len() >= slots && !assessment.can_start);
+    let oldest = assessment.in_slots().next().filter(|_| context.taken_slots() >= slots && !assessment.can_start);
     let after_flight = oldest.map(|flight| later(flight.begun.unwrap_or(context.now), slot_time).max(context.horizon()));
     // The first slot is free sooner unless all have a held node.
-    let after_hold =
-        oldest.and_then(|_| assessment.in_flight.iter().map(|flight| hanging::release_of_held(context, &flight.claim)).min()?);
+    let after_hold = oldest.and_then(|_| assessment.in_slots().map(|flight| hanging::release_of_held(context, &flight.claim)).min()?);
     assessment.gates.iter().filter_map(|gate| gate.until).chain(after_flight).chain(after_hold).fold(context.now, Time::max)
 }
 

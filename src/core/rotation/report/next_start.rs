@@ -19,7 +19,7 @@ pub(super) fn describe(context: &PoolContext<'_>, recovery: &Recovery, assessmen
     if context.freeze() != Stamp::Absent || is_being_repaired(context, recovery) {
         return None;
     }
-    let will_drain = |flight: &InFlight| flight.state == State::Pending && flight.gate.is_none();
+    let will_drain = |flight: &InFlight| flight.state == State::Pending && flight.gate.is_none() && !flight.awaits_jobs;
     if assessment.flights().any(will_drain) {
         return Some("A rotation in flight continues".into());
     }

@@ -77,7 +77,7 @@ fn repeated_failures(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Rep
 /// Returns why no placeholder can be created for a due node. Passes only find this while a window is open.
 pub(super) fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     // Headroom that other rotations use becomes free again by itself.
-    let is_pool_busy = !context.anchors.is_empty() || context.claims.iter().any(|claim| claim.is_leaving());
+    let is_pool_busy = context.taken_slots() > 0 || context.claims.iter().any(|claim| claim.is_leaving());
     if context.settings().by == ReplacementMethod::Karpenter || is_pool_busy || !context.is_due(&claim.metadata.name) {
         return Ok(None);
     }

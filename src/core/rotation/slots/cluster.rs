@@ -52,10 +52,10 @@ pub(crate) fn in_flight(view: &View, records: &Records, config: &Config) -> usiz
 
 /// Counts the rotations in flight that a NodePool's annotations list. This includes drifted nodes that Karpenter has
 /// begun to replace since the last write.
-fn count_recorded(view: &View, OfPool { anchors, marks, .. }: &OfPool) -> usize {
+fn count_recorded(view: &View, OfPool { taken_slots, marks, .. }: &OfPool) -> usize {
     let has_begun = |name: &String| view.claims.get(name).is_some_and(|claim| claim.is_disrupted_for_drift());
     let by_karpenter = marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() || has_begun(name)).count();
-    anchors.len() + by_karpenter
+    taken_slots + by_karpenter
 }
 
 /// Counts the rotations that only their NodeClaims show, for example after `kubectl replace` of the NodePool.

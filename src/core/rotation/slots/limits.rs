@@ -26,7 +26,7 @@ pub(crate) fn headroom_after_placeholders(context: &PoolContext<'_>) -> Spare {
         let is_bound = placeholder_of(context.view, &claim.metadata.name).and_then(node_of).is_some();
         is_bound || claim.metadata.is_deleting() || claim.metadata.annotation(keys::ROLLOUTS).is_some()
     };
-    let waiting = Vec::from_iter(context.anchored().filter(|claim| !has_host(claim)));
+    let waiting = Vec::from_iter(context.replacing().filter(|claim| !has_host(claim)));
     let first = waiting.iter().filter_map(|claim| claim.metadata.stamp(keys::STARTED_AT).time()).min().unwrap_or(context.now);
     let new = context.claims.iter().filter(|new| new.is_for_placeholder() && new.metadata.creation_timestamp >= Some(first));
     let starting = new.filter(|new| !new.is("Initialized") && !new.metadata.is_deleting()).count();

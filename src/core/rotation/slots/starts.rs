@@ -58,7 +58,7 @@ impl<'a> Slots<'a> {
             marked: 0,
             is_canary_taken: canary::is_taken_for_workloads(context, state)?,
             spare: limits::headroom_after_marks(context, &state.marks),
-            beside_placeholders: (!context.anchors.is_empty()).then(|| limits::headroom_after_placeholders(context)),
+            beside_placeholders: (context.taken_slots() > 0).then(|| limits::headroom_after_placeholders(context)),
             pdbs: PdbUse::default(),
             workload_shares: Shares::default(),
             room: state.recovery.moved.room(),
@@ -89,6 +89,13 @@ impl<'a> Slots<'a> {
     pub(crate) fn admit_beside_placeholders(&self, claim: &NodeClaim) -> bool {
         let has_room = |spare: &Spare| spare.holds(claim) || self.context.may_fall_back(claim);
         self.beside_placeholders.as_ref().is_none_or(|spare| self.placeholders > 0 && has_room(spare))
+    }
+
+    /// Whether `spec.limits` has room for two more nodes like this one.
+    pub(crate) fn has_headroom_for_two(&self, claim: &NodeClaim) -> bool {
+        let mut spare = self.beside_placeholders.as_ref().unwrap_or(&self.spare).clone();
+        spare.take(claim);
+        spare.holds(claim)
     }
 
     /// Whether a new mark would have to wait, because other nodes are drifted or exhaust the NodePool disruption
@@ -168,7 +175,7 @@ impl<'a> Slots<'a> {
 
     /// Whether the NodePool allows several placeholders and already has a rotation in flight.
     fn is_beside_placeholders(&self) -> bool {
-        self.context.has_several() && !self.context.anchors.is_empty()
+        self.context.has_several() && self.context.taken_slots() > 0
     }
 
     /// Returns the disruptions of PDBs and workloads that this pass's marks have reserved.

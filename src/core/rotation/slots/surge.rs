@@ -14,7 +14,7 @@ use crate::{
         drain,
         state::{PoolState, Recovery},
     },
-    stored::anchors::cooldowns,
+    stored::anchors::{MOST, cooldowns},
 };
 
 /// Returns the number of usable slots: one while the NodePool needs a canary, and otherwise `maxSurge`.
@@ -30,13 +30,13 @@ pub(crate) fn free_slots(context: &PoolContext<'_>, state: &PoolState) -> usize 
         count_finished_but_occupied(context, &state.recovery)
     };
     let orphaned = drain::in_slots(context).filter(|claim| !context.is_anchored(&claim.metadata.name)).count();
-    let free = context.max_surge().saturating_sub(context.anchors.len() + orphaned + resting);
-    free.min(canary::placeholder_limit(context, state))
+    let free = context.max_surge().saturating_sub(context.taken_slots() + orphaned + resting);
+    free.min(canary::placeholder_limit(context, state)).min(MOST.saturating_sub(context.anchors.len()))
 }
 
 /// Counts the rotations by placeholder in flight, except those with a stuck drain.
 pub(crate) fn count_advancing(context: &PoolContext<'_>) -> usize {
-    context.anchors.len() - context.anchored().filter(|claim| drain::is_stuck(context, claim)).count()
+    context.taken_slots() - context.anchored().filter(|claim| drain::is_stuck(context, claim)).count()
 }
 
 /// Whether cooldowns and recovering workloads block the whole NodePool, because it has only one usable slot or they

@@ -70,11 +70,14 @@ fn enforce_shared_pdbs(steps: &mut Steps) {
     }
 }
 
-/// Returns the steps sorted by the urgency of their starts. Steps without a start come first, and waits for Jobs
-/// last.
+/// Returns the steps sorted by the urgency of their starts. Steps without a start come first, and then the nodes that
+/// have waited for their Jobs.
 fn by_urgency(steps: &mut Steps) -> Vec<&mut Step> {
     let mut steps = Vec::from_iter(steps.values_mut());
-    steps.sort_by_key(|(step, intent)| step.start.as_ref().map(|start| (*intent == Intent::AwaitJobs, urgency(&start.candidate))));
+    steps.sort_by_key(|(step, _)| {
+        let Start { candidate, .. } = step.start.as_ref()?;
+        Some((step.assessment.in_flight.iter().all(|flight| flight.claim != candidate.claim), urgency(candidate)))
+    });
     steps.into_iter().map(|(step, _)| step).collect()
 }
 

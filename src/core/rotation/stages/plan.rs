@@ -34,10 +34,8 @@ use crate::{
 
 mod rejections;
 mod start;
-pub(crate) mod waits;
 
 use start::Planning;
-use waits::Waits;
 
 /// The step of one NodePool: all its writes in order, its Events, and the report about it.
 pub(crate) struct Plan {
@@ -49,14 +47,14 @@ pub(crate) struct Plan {
 }
 
 /// Plans the step of one NodePool. The error has what its rotations in flight and its safeguards still need.
-pub(crate) fn plan(mut context: PoolContext<'_>, mut state: PoolState, waits: Waits) -> Result<Plan, Missing> {
-    let running = placeholder::next_commands(&context, &state, waits.queue());
+pub(crate) fn plan(mut context: PoolContext<'_>, mut state: PoolState) -> Result<Plan, Missing> {
+    let running = placeholder::next_commands(&context, &state);
     let taints = taints::plan(&context, &state);
     let followed = karpenter::follow(&context, &state, taints.as_ref().is_ok_and(|taints| taints.is_any_left));
     let (running, (followed, taints)) = Missing::both(running, Missing::both(followed, taints))?;
     let (mut running, intents): (Vec<_>, Vec<_>) = running.into_iter().map(|next| (next.command, next.intent)).unzip();
     let Followed { marks, flights, bookkeeping: of_marks, prelaunch } = followed;
-    let mut planning = search_if_room(&context, &state, &marks, &running, waits.finished).unwrap_or_else(Planning::unfinished);
+    let mut planning = search_if_room(&context, &state, &marks, &running).unwrap_or_else(Planning::unfinished);
     let (guard, for_drift) =
         Missing::both(drift::guard::protect_held_nodes(&context, &state), count::free_slots(&context, &state, Method::Drift))?;
     let moved = Moved { protected: guard.protected, awaiting_jobs: awaiting_jobs::names(&context), ..state.recovery.moved.clone() };
@@ -64,6 +62,7 @@ pub(crate) fn plan(mut context: PoolContext<'_>, mut state: PoolState, waits: Wa
     let of_recovery = recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref());
     let mut moved = changed.unwrap_or_else(|| context.stored.moved.clone());
     prepare_drains(&context, &state, &mut moved, &mut running, &intents, &mut planning)?;
+    awaiting_jobs::explain_delays(&context, &mut running, planning.start.as_ref(), || planning.describe_delay(&context, &state));
     let mut deferred = Missing(&state.deferred.0 | &planning.unread.0);
     let preview = deferred.defer(preview::build(&context)).unwrap_or_default();
     let settlement = deferred.defer(missed_windows::plan_write(&context, &state)).flatten();
@@ -226,25 +225,12 @@ fn prepare_drains(
     Ok(())
 }
 
-/// Searches for a rotation to start, if the running rotations leave room for one. A wait for Jobs that can end
-/// comes first, in its own slot.
-fn search_if_room(
-    context: &PoolContext<'_>,
-    state: &PoolState,
-    marks: &Encoded<Marks>,
-    running: &[Command],
-    finished_wait: Planning,
-) -> Result<Planning, Missing> {
-    if running.iter().any(outdates_search) {
+/// Searches for a rotation to start, if the running rotations leave room for one.
+fn search_if_room(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>, running: &[Command]) -> Result<Planning, Missing> {
+    if running.iter().any(outdates_search) || (context.taken_slots() > 0 && !has_room_for_start(context, state, running)) {
         return Ok(Planning::without_start(context));
     }
-    if finished_wait.wants_placeholder || !finished_wait.unread.0.is_empty() {
-        return Ok(finished_wait);
-    }
-    if !running.is_empty() && !has_room_for_start(context, state, running) {
-        return Ok(Planning::without_start(context));
-    }
-    let planning = start::search(context, state, marks)?;
+    let planning = start::search(context, state, marks, &awaiting_jobs::finished(context, running))?;
     // A forceful fallback starts with a drain, and a pass starts only one drain.
     let is_second_drain =
         running.iter().any(|next| next.action.deletes()) && planning.start.iter().any(|start| start.command.action.deletes());
@@ -261,11 +247,10 @@ fn outdates_search(next: &Command) -> bool {
 
 /// Returns whether another rotation may start in addition to the running ones.
 fn has_room_for_start(context: &PoolContext<'_>, state: &PoolState, running: &[Command]) -> bool {
-    match (context.settings().by, context.anchors, running) {
-        (ReplacementMethod::Placeholder, ..) => surge::free_slots(context, state) > 0,
+    match context.settings().by {
+        ReplacementMethod::Placeholder => surge::free_slots(context, state) > 0,
         // The wait for a held node may take days, and must not stop a large NodePool.
-        (ReplacementMethod::Karpenter, [anchor], [next]) => placeholder::needs_no_node(context, anchor, next),
-        (ReplacementMethod::Karpenter, ..) => false,
+        ReplacementMethod::Karpenter => context.taken_slots() == 1 && placeholder::needs_no_node(context, &context.anchors[0], &running[0]),
     }
 }
 
@@ -295,7 +280,7 @@ fn complete(assessment: Assessment, context: &mut PoolContext<'_>, state: &mut P
 /// rotation that does more than wait.
 fn merge_commands(context: &PoolContext<'_>, running: &[Command], planning: &mut Planning) -> Command {
     let Some(first) = running.first() else { return std::mem::take(&mut planning.command) };
-    let start = planning.start.iter().map(|start| &start.command).filter(|_| context.has_several());
+    let start = planning.start.iter().map(|start| &start.command).filter(|_| context.has_several() || context.taken_slots() == 0);
     let acts = |command: &&Command| !matches!(command.action, Action::AwaitSurge | Action::AwaitDrain);
     let shown = running.iter().chain(start).find(acts).unwrap_or(first);
     Command {

@@ -66,6 +66,12 @@ pub(super) struct Selected<'a> {
     pub claim: &'a NodeClaim,
 }
 
+impl<'a> Selected<'a> {
+    pub(super) fn of(context: &PoolContext<'a>, candidate: &'a Candidate) -> Option<Self> {
+        Some(Self { candidate, claim: context.claim(&candidate.claim)? })
+    }
+}
+
 /// The round of the search in which a candidate is considered.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Turn {
@@ -92,7 +98,7 @@ pub(super) enum Choice {
 
 /// Returns the candidates that this pass considers, in order.
 pub(super) fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Selected<'a>> {
-    let select = |candidate: &'a Candidate| Some(Selected { candidate, claim: context.claim(&candidate.claim)? });
+    let select = |candidate: &'a Candidate| Selected::of(context, candidate);
     let is_broken = |candidate: &Candidate| state.recovery.is_broken(&candidate.node);
     let is_used_up = state.blockers.0.iter().any(|blocker| blocker.kind == BlockerKind::BudgetUsedUp);
     let takes_over = context.settings().drift_in_windows && is_used_up;

@@ -51,7 +51,7 @@ pub struct Assessment {
     pub retry_count: u32,
     /// The next time at which a NodeClaim changes its bucket without any change in the cluster.
     pub next_change: Option<Time>,
-    /// The status of each rotation by placeholder, the oldest first.
+    /// The status of each rotation by placeholder, the oldest first, and waits for Jobs last.
     pub in_flight: Vec<InFlight>,
     /// The status of each rotation in which Karpenter replaces a NodeClaim as drifted.
     pub marked: Vec<InFlight>,
@@ -107,6 +107,9 @@ pub struct InFlight {
     /// When the rotation started; `None` in the pass that starts it, and while it waits for Jobs.
     #[serde(skip)]
     pub begun: Option<Time>,
+    /// Whether its node is only cordoned for its Jobs, so that it has no slot.
+    #[serde(skip)]
+    pub awaits_jobs: bool,
     pub waiting_for: String,
     #[serde(skip)]
     pub wait_kind: WaitKind,
@@ -132,6 +135,8 @@ pub enum WaitKind {
     Reported,
     /// A blocker of the NodePool keeps the drain from beginning.
     Stopped,
+    /// The Jobs of a cordoned node have finished, and it waits for its start.
+    ForStart,
 }
 
 /// The state of `driftInWindows` or `replaceDrifted`.
@@ -162,8 +167,13 @@ pub enum Drain {
 }
 
 impl Assessment {
-    /// Returns all rotations in progress: those by placeholder, then those by Karpenter.
+    /// Returns all rotations in progress: those by placeholder, those by Karpenter, and then the waits for Jobs.
     pub fn flights(&self) -> impl Iterator<Item = &InFlight> {
-        self.in_flight.iter().chain(&self.marked)
+        self.in_slots().chain(&self.marked).chain(self.in_flight.iter().filter(|flight| flight.awaits_jobs))
+    }
+
+    /// Returns the rotations by placeholder that have a slot.
+    pub fn in_slots(&self) -> impl Iterator<Item = &InFlight> {
+        self.in_flight.iter().filter(|flight| !flight.awaits_jobs)
     }
 }

@@ -116,7 +116,7 @@ fn the_wait_outlasts_ready_timeout_without_a_warning() {
 #[test]
 fn when_the_jobs_have_finished_the_attempt_gets_a_full_ready_timeout() {
     let finished = long_lived(fleet().claim("a", |claim| claim.age(days(11)))).cordoned(mins(50));
-    assert_step_contains(&finished, &["web: await-surge", "NodeClaim a: write noderotation.io/started-at"]);
+    assert_step_contains(&finished, &["web: start", "NodeClaim a: write noderotation.io/started-at"]);
     assert_step_contains(&finished.old_claim(|claim| claim.note(keys::STARTED_AT, ago(mins(1)))), &["create the placeholder of a"]);
 }
 
@@ -148,8 +148,8 @@ fn the_node_is_uncordoned_without_a_failure_when_its_time_is_over() {
 }
 
 #[test]
-fn unblocked_nodes_come_first_and_busy_nodes_take_turns() {
-    assert_step_contains(&busy().claim("b", |claim| claim), &["starting the rotation of NodeClaim b"]);
+fn the_cordon_delays_other_nodes_by_one_pass_and_busy_nodes_take_turns() {
+    assert!(cordons(&long_lived(busy().claim("b", |claim| claim))));
     let both = long_lived(fleet().busy("a").busy("b"));
     assert_step_contains(&both, &["starting the rotation of NodeClaim a"]);
     let tried = both.old_claim(|claim| claim.state("failed").note(keys::FAILED_AT, ago(days(3))));
@@ -161,17 +161,88 @@ fn requested(claim: Object) -> Object {
 }
 
 #[test]
-fn the_wait_gives_its_slot_only_to_a_node_that_is_requested_or_at_its_last_chance() {
+fn other_nodes_start_beside_a_wait() {
     let waiting = || busy().cordoned(mins(50));
-    let at_last_chance = waiting().claim("b", |claim| claim.age(days(13))).with_job("b", mins(5));
-    for fleet in [waiting().claim("b", requested), at_last_chance.clone(), at_last_chance.claim("c", |claim| claim)] {
-        assert_step_contains(&fleet, &["NodeClaim b needs its slot", UNCORDONS_A]);
+    let marked = long_lived(by_karpenter().hashed("a", |claim| claim.age(days(11))).with_job("a", mins(5))).cordoned(mins(50));
+    for (fleet, start) in [
+        (waiting().claim("b", |claim| claim), "starting the rotation of NodeClaim b"),
+        (waiting().claim("b", requested), "starting the rotation of NodeClaim b"),
+        (marked.hashed("b", |claim| claim), "marking b"),
+    ] {
+        assert!(only_step(&fleet).detail.starts_with(start) && !check(&fleet).contains(UNCORDONS_A), "{}", check(&fleet));
     }
-    let with_free_slot = waiting().claim("b", requested).surge("maxSurge", json!(2));
-    let cannot_start = waiting().claim("b", requested).note(keys::LAST_ROTATION_AT, ago(mins(1)));
-    for fleet in [waiting().claim("b", |claim| claim), with_free_slot, cannot_start] {
-        assert!(!check(&fleet).contains(UNCORDONS_A), "{}", check(&fleet));
-    }
+}
+
+fn just_cordoned(claim: Object) -> Object {
+    claim.state("pending").note(keys::STARTED_AT, ago(mins(1))).note(keys::AWAITING_JOBS, ago(mins(1)))
+}
+
+#[test]
+fn there_are_as_many_waits_as_slots_and_only_a_last_chance_displaces_one() {
+    let starts_b = |fleet: &Fleet| check(fleet).contains("anchor web on b");
+    let has_time = long_lived(busy().cordoned(mins(50)).busy("b"));
+    let last_chance = busy().cordoned(mins(50)).claim("b", |claim| claim.age(days(13))).with_job("b", mins(5));
+    let both_last = last_chance.clone().old_claim(|claim| claim.age(days(29)));
+    assert_eq!([&has_time, &last_chance, &both_last].map(starts_b), [false, true, false]);
+
+    let displaced = last_chance.change(Kind::NodeClaim, "b", just_cordoned).note(keys::FURTHER_ROTATIONS, r#"[{"claim": "b"}]"#);
+    assert_step_contains(&displaced, &[UNCORDONS_A, "more urgent nodes wait for theirs"]);
+    assert!(
+        !check(&displaced).contains("back off a") && check(&displaced).contains("NodeClaim b is cordoned until"),
+        "{}",
+        check(&displaced)
+    );
+    assert_step_contains(&displaced.surge("maxSurge", json!(2)), &["NodeClaim a is cordoned until", "NodeClaim b is cordoned until"]);
+}
+
+#[test]
+fn waits_leave_anchors_for_rotations() {
+    let is_another_cordoned = |waits: usize| {
+        let names = Vec::from_iter((1..waits).map(|index| format!("w{index}")));
+        let fleet =
+            names.iter().fold(busy().cordoned(mins(50)), |fleet, name| fleet.busy(name).change(Kind::NodeClaim, name, just_cordoned));
+        let further = Value::from_iter(names.iter().map(|name| json!({"claim": name}))).to_string();
+        only_step(&long_lived(fleet.busy("b")).note(keys::FURTHER_ROTATIONS, further).surge("maxSurge", json!(100))).start.is_some()
+    };
+    assert_eq!([49, 50].map(is_another_cordoned), [true, false]);
+}
+
+/// Gives each node 4 CPUs, and the NodePool room for so many more.
+fn with_room_for(fleet: Fleet, more: usize) -> Fleet {
+    let claims = Vec::from_iter(fleet.objects.keys().filter(|(kind, _)| *kind == Kind::NodeClaim).cloned());
+    let sized =
+        claims.iter().fold(fleet, |fleet, (kind, name)| fleet.change(*kind, name, |claim| claim.status("capacity", json!({"cpu": "4"}))));
+    sized.limits(json!({"cpu": 4 * (claims.len() + more)}), json!({"cpu": 4 * claims.len()}))
+}
+
+#[test]
+fn displaced_jobs_do_not_get_the_last_room_in_the_limits_before_a_node_that_is_as_urgent() {
+    let beside = |age| busy().claim("b", |claim| claim.age(age));
+    let last_chance = |fleet: Fleet| fleet.old_claim(|claim| claim.age(days(29) + hours(12)));
+    let has_time = beside(days(6)).change(Kind::NodeClaim, "b", |claim| claim.spec("expireAfter", json!("720h")));
+    let fleets = [busy(), has_time, last_chance(beside(days(6))), last_chance(beside(days(13)))];
+    assert_eq!(fleets.clone().map(|fleet| cordons(&with_room_for(fleet, 1))), [true, false, true, false]);
+    assert_eq!(fleets.map(|fleet| cordons(&with_room_for(fleet, 2))), [true; 4]);
+}
+
+#[test]
+fn a_finished_wait_starts_although_its_displaced_jobs_have_filled_the_limits() {
+    let with_node_of = |age| with_room_for(finished().host("new", |claim| claim.age(age)), 0);
+    assert_eq!([mins(40), mins(60)].map(|age| ends_wait(&with_node_of(age), "a")), [true, false]);
+}
+
+#[test]
+fn a_finished_wait_needs_a_free_slot_and_then_comes_first() {
+    let behind_b = beside_b(|claim| claim).placeholder("b", |pod| pod).surge("maxSurge", json!(1));
+    assert!(!ends_wait(&behind_b, "a"));
+    assert_eq!(Vec::from_iter(only_step(&behind_b).assessment.flights().map(|flight| flight.claim.as_str())), ["b", "a"]);
+    assert!(ends_wait(&finished().claim("b", requested), "a"));
+}
+
+#[test]
+fn a_finished_wait_that_misses_its_window_does_not_blame_its_jobs() {
+    let told = check(&finished().when(at("2026-12-02T06:00:00Z")));
+    assert!(told.contains(UNCORDONS_A) && !told.contains("back off a"), "{told}");
 }
 
 #[test]
@@ -221,14 +292,15 @@ fn after_its_jobs_it_passes_the_checks_of_a_start() {
     assert!(ends_wait(&finished(), "a"));
     let sized = finished().old_claim(|claim| claim.status("capacity", json!({"cpu": "4"}))).pod("large", "node-a", |pod| pod);
     let canary = beside_b(|claim| claim).placeholder("b", |pod| pod).canary(json!({}));
-    for (case, fleet) in [
-        ("cooldown", finished().note(keys::LAST_ROTATION_AT, ago(mins(1)))),
-        ("failure pause", finished().note(keys::LAST_FAILURE_AT, ago(mins(1)))),
-        ("settling", finished().unready("node-x", mins(3)).drained("web", 1, just_gone())),
-        ("limits", sized.limits(json!({"nodes": "1"}), json!({"nodes": "1"}))),
+    for (cause, fleet) in [
+        ("cooldownAfter", finished().note(keys::LAST_ROTATION_AT, ago(mins(1)))),
+        ("failurePause", finished().note(keys::LAST_FAILURE_AT, ago(mins(1)))),
+        ("has not recovered", finished().unready("node-x", mins(3)).drained("web", 1, just_gone())),
+        ("spec.limits", sized.limits(json!({"nodes": "1"}), json!({"nodes": "1"}))),
         ("another node is the canary", canary),
     ] {
-        assert!(!ends_wait(&fleet, "a") && check(&fleet).contains("cordoned until its Jobs have finished"), "{case}: {}", check(&fleet));
+        let why = only_step(&fleet).assessment.in_flight.pop().unwrap().waiting_for;
+        assert!(!ends_wait(&fleet, "a") && why.contains("has finished its Jobs") && why.contains(cause), "{why}");
     }
 }
 
@@ -244,7 +316,7 @@ fn a_node_with_young_jobs_is_only_held_once_a_cordon_has_run_out() {
     }
     let run_out = |fleet: Fleet| fleet.old_claim(|claim| claim.note(keys::BACKED_OFF_AT, ago(hours(20))));
     assert_eq!(held(&run_out(busy().cordoned(mins(5)))), (1, true));
-    assert_eq!(held(&run_out(long_lived(busy().claim("b", |claim| claim.age(days(9)))))), (1, true));
+    assert_eq!(held(&run_out(long_lived(busy().cordoned(mins(5)).claim("b", |claim| claim.age(days(9)))))), (1, true));
 }
 
 #[test]
@@ -301,7 +373,7 @@ fn only_one_wait_ends_in_a_pass() {
 }
 
 #[test]
-fn a_finished_wait_starts_in_its_own_slot_and_is_announced_once() {
+fn a_finished_wait_starts_by_placeholder_and_is_announced_once() {
     for by in ["Placeholder", "Karpenter"] {
         let finished = long_lived(due().surge("by", json!(by))).cordoned(mins(50));
         let steps = decided(&finished, &Config { max_in_flight: Some(1), rehearse: true, ..config() }).steps;
@@ -333,18 +405,20 @@ fn a_node_that_is_no_longer_due_is_uncordoned() {
 }
 
 #[test]
-fn under_max_in_flight_it_gives_its_slot_to_a_requested_node_of_another_nodepool() {
-    let steps = |fleet: Fleet, change: fn(Object) -> Object, max| {
+fn under_max_in_flight_it_only_takes_a_slot_when_it_begins_and_ends() {
+    let steps = |fleet: Fleet, change: fn(Object) -> Object| {
         let fleet = fleet.other_pool("other", days(6)).change(Kind::NodeClaim, "other", |claim| claim.spec("expireAfter", json!("720h")));
         let fleet = fleet.change(Kind::NodeClaim, "other", change);
-        decided(&fleet, &Config { max_in_flight: Some(max), ..config() }).steps
+        decided(&fleet, &Config { max_in_flight: Some(1), ..config() }).steps
     };
-    assert_eq!(steps(busy().cordoned(mins(50)), requested, 1)["web"].action, Action::Release);
-    assert_eq!(steps(busy().cordoned(mins(50)), |claim| claim, 1)["web"].action, Action::AwaitSurge);
-    assert_eq!(steps(busy().cordoned(mins(50)), requested, 2)["web"].action, Action::AwaitSurge);
-    let both_start = steps(busy(), |claim| claim, 1);
-    assert!(both_start["other"].effects().any(|planned| matches!(planned.effect, Effect::Placeholder(_))));
-    assert_eq!(both_start["web"].action, Action::Gated);
+    let actions = |fleet, change| {
+        let steps = steps(fleet, change);
+        [steps["web"].action, steps["other"].action]
+    };
+    assert_eq!(actions(busy(), |claim| claim), [Action::Start, Action::Gated]);
+    assert_eq!(actions(busy(), requested), [Action::Gated, Action::Start]);
+    assert_eq!(actions(busy().cordoned(mins(50)), |claim| claim), [Action::AwaitSurge, Action::Start]);
+    assert_eq!(actions(finished(), requested), [Action::Start, Action::Gated]);
 }
 
 #[test]

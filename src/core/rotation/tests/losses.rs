@@ -125,13 +125,13 @@ fn only_a_pod_that_has_run_for_six_hours_under_another_controller_than_a_job_is_
 }
 
 #[test]
-fn a_cordon_at_the_last_chance_gives_its_slot_only_to_a_node_that_can_be_drained() {
+fn a_node_that_can_be_drained_starts_beside_a_cordon_at_the_last_chance() {
     let last = |claim: Object| claim.age(days(13));
     let beside_busy = at_last_chance().with_job("a", mins(5)).claim("b", last).with_job("b", mins(5));
     assert_step_contains(&beside_busy.clone().cordoned(mins(5)), &["is cordoned until its Jobs have finished"]);
     let beside_protected = beside_busy.claim("c", last).change(Kind::Pod, "app-c", |pod| pod.note(keys::DO_NOT_DISRUPT, "true"));
-    assert_step_contains(&beside_protected.clone().cordoned(mins(5)), &["NodeClaim c needs its slot"]);
-    assert_eq!(starts(&beside_protected), "placeholder c");
+    assert_step_contains(&beside_protected.clone().cordoned(mins(5)), &["starting the rotation of NodeClaim c"]);
+    assert_step_contains(&beside_protected, &["NodeClaim a: write noderotation.io/awaiting-jobs"]);
 }
 
 /// `a` has drifted, never expires, and its NodePool has these disruption budgets.

@@ -1,5 +1,5 @@
 //! Handles the phase before the attempt on a node that keeps getting new protected Jobs: it is cordoned until they have
-//! finished. The phase has an anchor and a slot, but launches nothing, has no `readyTimeout`, and has no outcome.
+//! finished. The phase has an anchor, but no slot, no launch, no `readyTimeout` and no outcome.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +16,7 @@ use crate::{
         state::State,
         time::{later, to_annotation},
     },
+    candidates::Candidate,
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
@@ -24,20 +25,22 @@ use crate::{
             node, pool,
         },
         context::PoolContext,
+        deadline,
         notice::NODE_OF_CLAIM,
         state::PoolState,
-        step::{Action, Command, Planned, Wait},
+        step::{Action, Command, Planned, Start, Wait, WaitKind},
     },
+    stored::anchors,
     view::Missing,
 };
 
-/// What the search for a start has found about a NodePool's waits.
-#[derive(Clone, Copy)]
-pub(crate) struct Queue<'a> {
-    /// A node that needs the slot of the youngest wait.
-    pub rival: Option<&'a str>,
-    /// What keeps a node whose Jobs have finished from starting.
-    pub delay: Option<&'a str>,
+/// Whether this node may wait for its Jobs, or go on waiting. A NodePool has as many waits as slots, and they leave half of
+/// its anchors to those. Nodes at their last chance come first, and then the older waits.
+pub(crate) fn has_place(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let others = context.anchored().filter(|other| other.awaits_jobs());
+    let mut waits = Vec::from_iter(others.chain((!claim.awaits_jobs()).then_some(claim)));
+    waits.sort_by_cached_key(|wait| !deadline::is_last_chance(context, wait));
+    waits.iter().take(context.max_surge().min(anchors::MOST / 2)).any(|wait| wait.metadata.name == claim.metadata.name)
 }
 
 /// Returns the write that turns an attempt which starts in this pass into a wait for the node's Jobs.
@@ -56,14 +59,25 @@ pub(crate) fn names(context: &PoolContext<'_>) -> BTreeSet<String> {
     context.anchors.iter().map(|anchor| &anchor.claim).filter(waits).cloned().collect()
 }
 
+/// Returns the waiting nodes that their Jobs no longer hold. `running` has the command of each anchor.
+pub(crate) fn finished(context: &PoolContext<'_>, running: &[Command]) -> Vec<Candidate> {
+    let finished = context.anchors.iter().zip(running).filter(|(_, command)| command.wait_kind == WaitKind::ForStart);
+    finished.filter_map(|(anchor, _)| context.rules().upcoming(&[context.claim(&anchor.claim)?]).pop()).collect()
+}
+
+/// Adds an Event with the cause to the command of each such node, unless it is the one that starts.
+pub(crate) fn explain_delays(context: &PoolContext<'_>, running: &mut [Command], start: Option<&Start>, why: impl Fn() -> String) {
+    for (name, command) in context.anchors.iter().map(|anchor| &anchor.claim).zip(running) {
+        if command.wait_kind == WaitKind::ForStart && start.is_none_or(|start| start.candidate.claim != *name) {
+            let message = format!("{NODE_OF_CLAIM} {name} has finished its Jobs, and stays cordoned until it can be replaced: {}.", why());
+            *command = std::mem::take(command).waiting_on(context.notice(Reason::AwaitingJobs, message).on(name));
+        }
+    }
+}
+
 /// Returns the command that keeps waiting for the Jobs, or uncordons the node. Once they have finished, the search for a
 /// start begins the attempt.
-pub(crate) fn next_command(
-    context: &PoolContext<'_>,
-    state: &PoolState,
-    rotation: &Rotation<'_>,
-    queue: Queue<'_>,
-) -> Result<Command, Missing> {
+pub(crate) fn next_command(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation<'_>) -> Result<Command, Missing> {
     let Rotation { claim, started: cordoned_at, .. } = *rotation;
     let name = &claim.metadata.name;
     let give_up = |why: &str| Ok(cancel(context, claim, Cancellation::JobsStillRunning(why)));
@@ -79,28 +93,33 @@ pub(crate) fn next_command(
     if let Some(gate) = pool::first_blocking(context, claim, state.stopping(Act::Drain))? {
         return Ok(cancel(context, claim, Cancellation::GateClosed(gate)));
     }
+    let hold = node::veto(context, claim, Act::Drain)?;
     let Some(window) = context.open_part() else {
         // A cordon late in a window says nothing about the Jobs, so the node is replaced first in the next one.
         let was_late = context.schedule.open_at(cordoned_at).is_some_and(|window| window.end - cordoned_at < cordoned_at - window.start);
-        let closed = Blocker::new(BlockerKind::WindowClosed, "the window has closed before its Jobs had finished");
-        return if was_late { Ok(cancel(context, claim, Cancellation::GateClosed(&closed))) } else { give_up("the window has closed") };
+        let closed = Blocker::new(BlockerKind::WindowClosed, "the window has closed before it could be replaced");
+        let cause = if was_late || hold.is_none() {
+            Cancellation::GateClosed(&closed)
+        } else {
+            Cancellation::JobsStillRunning("the window has closed")
+        };
+        return Ok(cancel(context, claim, cause));
     };
-    let mut next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
-    next.effects = attempt::cordon(context, claim, &[State::Pending]);
-    let hold = node::veto(context, claim, Act::Drain)?;
     let limit = later(cordoned_at, LONGEST_WAIT);
     if context.now >= limit || (hold.as_ref().is_some_and(|hold| hold.kind == BlockerKind::Work) && jobs::outlook(context, claim).is_none())
     {
         return give_up(&format!("{} hours have passed since the cordon or the start of a Job", LONGEST_WAIT.num_hours()));
     }
-    let is_youngest = context.anchored().filter(|other| other.awaits_jobs()).last().is_some_and(|last| last.metadata.name == *name);
-    if let Some(rival) = queue.rival.filter(|_| is_youngest) {
-        return Ok(cancel(context, claim, Cancellation::SlotNeededBy(rival)));
+    if !has_place(context, claim) {
+        return Ok(cancel(context, claim, Cancellation::Displaced));
     }
-    let Some(why) = hold.as_ref().map(|hold| hold.detail.as_str()).or(queue.delay) else {
-        return Ok(next.waiting("its Jobs no longer hold it, so it gets its placeholder as soon as a rotation can start".into()));
+    let mut next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
+    next.effects = attempt::cordon(context, claim, &[State::Pending]);
+    let Some(Blocker { detail, .. }) = hold else {
+        let next = next.waiting("its Jobs no longer hold it, so it gets its placeholder as soon as a rotation can start".into());
+        return Ok(Command { wait_kind: WaitKind::ForStart, ..next });
     };
     let until = to_annotation(limit.min(window.end));
-    let message = format!("{NODE_OF_CLAIM} {name} is cordoned until its Jobs have finished, or until {until}: {why}.");
+    let message = format!("{NODE_OF_CLAIM} {name} is cordoned until its Jobs have finished, or until {until}: {detail}.");
     Ok(next.waiting_on(context.notice(Reason::AwaitingJobs, message).on(name)))
 }

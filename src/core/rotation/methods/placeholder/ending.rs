@@ -87,8 +87,8 @@ pub(super) enum Cancellation<'a> {
     StillHeld(&'a Blocker),
     /// The wait for the node's Jobs has ended for this reason.
     JobsStillRunning(&'a str),
-    /// The node only waits for its Jobs, and this NodeClaim needs its slot.
-    SlotNeededBy(&'a str),
+    /// The node only waits for its Jobs, and a node at its last chance needs its place.
+    Displaced,
     /// A rollout was abandoned, and its Pods can't be evicted either. The caller deletes unused new NodeClaims.
     HeldWithoutRollout(&'a Blocker),
     /// The API server rejected a write that the rotation requires. Rollouts that have started are reverted.
@@ -101,7 +101,7 @@ impl Cancellation<'_> {
     fn backs_off(self) -> bool {
         match self {
             Self::StillHeld(_) | Self::JobsStillRunning(_) | Self::HeldWithoutRollout(_) | Self::WriteRejected => true,
-            Self::Aborted | Self::GateClosed(_) | Self::DisruptedByKarpenter | Self::SlotNeededBy(_) => false,
+            Self::Aborted | Self::GateClosed(_) | Self::DisruptedByKarpenter | Self::Displaced => false,
             Self::TimedOutWithoutFault(_) => false,
             Self::WaitingForWorkload(_) | Self::OwnerDeploying | Self::ReplacementDrifted(_) | Self::UnsafeDeletion(_) => false,
         }
@@ -119,7 +119,7 @@ impl Cancellation<'_> {
             Self::UnsafeDeletion(why) | Self::TimedOutWithoutFault(why) => why.into(),
             Self::StillHeld(hold) => format!("its node is still held: {}", hold.detail),
             Self::JobsStillRunning(why) => format!("it was cordoned until its Jobs had finished, but {why}"),
-            Self::SlotNeededBy(other) => format!("it was cordoned until its Jobs had finished, but NodeClaim {other} needs its slot"),
+            Self::Displaced => "it was cordoned until its Jobs had finished, but more urgent nodes wait for theirs".into(),
             Self::HeldWithoutRollout(hold) => format!("a rollout is not possible, and the node is held: {}", hold.detail),
             Self::WriteRejected => "the API server rejected one of its writes".into(),
         }

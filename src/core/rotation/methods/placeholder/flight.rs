@@ -10,7 +10,7 @@ use crate::{
     stored::anchors::Anchor,
 };
 
-/// Returns the status of each of the NodePool's rotations by placeholder, the oldest first.
+/// Returns the status of each of the NodePool's rotations by placeholder, in the order of their anchors.
 pub fn anchored(context: &PoolContext<'_>) -> Vec<InFlight> {
     context.anchors.iter().map(|anchor| in_flight(context, anchor)).collect()
 }
@@ -36,10 +36,10 @@ fn in_flight(context: &PoolContext<'_>, anchor: &Anchor) -> InFlight {
         State::Expired => claim.and_then(|claim| claim.metadata.deletion_timestamp),
     };
     let node = claim.and_then(|claim| claim.node()).map(str::to_owned);
-    // A forceful fallback has no attempt. Once the NodeClaim is gone, only the start of the drain is known.
-    let begun = started.or(draining).or(since);
-    // A rotation's time limit doesn't include a wait for Jobs.
-    let begun = if claim.is_some_and(NodeClaim::awaits_jobs) { None } else { begun };
+    let awaits_jobs = claim.is_some_and(NodeClaim::awaits_jobs);
+    // A forceful fallback has no attempt. Once the NodeClaim is gone, only the start of the drain is known. A rotation's
+    // time limit doesn't include a wait for Jobs.
+    let begun = started.or(draining).or(since).filter(|_| !awaits_jobs);
     let due = context.census.as_ref().and_then(|census| census.anchored.get(name).copied());
-    InFlight { claim: name.into(), node, state, since, begun, by: ReplacementMethod::Placeholder, due, ..InFlight::default() }
+    InFlight { claim: name.into(), node, state, since, begun, awaits_jobs, by: ReplacementMethod::Placeholder, due, ..InFlight::default() }
 }

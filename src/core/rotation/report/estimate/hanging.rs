@@ -58,7 +58,7 @@ impl Basis<'_> {
     /// Returns when Karpenter forces the drain of each held NodeClaim in flight, as far as its Pods have been read.
     pub fn forced_ends(self, pool: &str) -> BTreeMap<String, Time> {
         let of_flights = |context: &PoolContext<'_>| {
-            context.anchored().filter_map(|claim| Some((claim.metadata.name.clone(), forced_end(context, claim)?))).collect()
+            context.replacing().filter_map(|claim| Some((claim.metadata.name.clone(), forced_end(context, claim)?))).collect()
         };
         self.in_pool(pool, of_flights).unwrap_or_default()
     }

@@ -93,5 +93,5 @@ fn describe_operator(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
 
 /// Whether the node is cordoned for its Jobs, and no request or deadline overrides their hold.
 fn is_awaiting_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    claim.awaits_jobs() && node::is_overridden(context, claim, hold) == Ok(false)
+    claim.awaits_jobs() && hold.kind == BlockerKind::Work && node::is_overridden(context, claim, hold) == Ok(false)
 }

@@ -32,6 +32,7 @@ pub(super) struct Queued {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
+    AfterJobs,
     /// It is requested, or runs only the unready Pods of broken workloads.
     Wanted,
     LastChance,
@@ -51,6 +52,7 @@ impl Queued {
     ) -> Self {
         let is_wanted = candidate.due == Due::Asked || assessment.broken_nodes.contains(&candidate.node);
         let rank = match node.obstacle {
+            None if context.claim(&node.claim).is_some_and(|claim| claim.awaits_jobs()) => Rank::AfterJobs,
             None if is_wanted => Rank::Wanted,
             None => Rank::Free,
             Some(_) if is_wanted => Rank::HeldAndWanted,

@@ -2,7 +2,8 @@
 //! assigned to it.
 
 use crate::{
-    api::{keys, state::Due, time::Time},
+    api::{karpenter::NodeClaim, keys, state::Due, time::Time},
+    candidates::Candidate,
     policy::ReplacementMethod,
     rotation::{
         blocker::Blocker,
@@ -14,11 +15,14 @@ use crate::{
         },
         context::PoolContext,
         deadline,
-        methods::{karpenter, placeholder},
+        methods::{
+            karpenter,
+            placeholder::{self, awaiting_jobs},
+        },
         notice::Notice,
         postponement,
         report::drain_warnings,
-        slots::starts::Slots,
+        slots::{canary, starts::Slots},
         stages::select::{self, Choice, Selected, Turn},
         state::PoolState,
         step::{Action, Awaited, Command, Intent, Next, Start, Wait},
@@ -91,6 +95,17 @@ impl Planning {
         Self { command: Command { wait, ..Command::default() }, ..Self::default() }
     }
 
+    /// Returns why the first candidate of the search doesn't start.
+    pub(crate) fn describe_delay(&self, context: &PoolContext<'_>, state: &PoolState) -> String {
+        match state.blockers.gates().chain(&self.gate).chain(&self.skipped).next() {
+            Some(blocker) => &blocker.detail,
+            None if self.is_incomplete() => "its start has not been checked yet",
+            None if canary::placeholder_limit(context, state) == 0 => "another node is the canary, and has not passed yet",
+            None => "another node is replaced first",
+        }
+        .into()
+    }
+
     /// Adds the blockers of candidates that the search did not reach to the skipped ones, for `plan` and `status`.
     pub(crate) fn add_preview(&mut self, skipped: Vec<Blocker>) {
         self.skipped.extend(skipped);
@@ -117,14 +132,19 @@ impl Planning {
 }
 
 /// Searches the candidates for one to replace by placeholder, or several to mark as drifted for Karpenter. `marks` is
-/// the NodePool's record of marks after this pass's bookkeeping.
-pub(super) fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>) -> Result<Planning, Missing> {
+/// the NodePool's record of marks after this pass's bookkeeping, and `finished` are the waits whose Jobs have finished.
+pub(super) fn search(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    marks: &Encoded<Marks>,
+    finished: &[Candidate],
+) -> Result<Planning, Missing> {
     if let Some(closed) = result_if_gated(context, state)? {
         return Ok(closed);
     }
     let mut search = Search::new(context, state)?;
     let mut unread = Missing::default();
-    let finding = unread.defer(search.try_all_nodes()).flatten();
+    let finding = unread.defer(search.try_all_nodes(finished)).flatten();
     let Search { by_placeholder, to_mark, skipped, slots, .. } = search;
     let wants_placeholder = by_placeholder.is_some();
     let marked = to_mark.iter().map(|selected| selected.candidate.claim.clone()).collect();
@@ -169,7 +189,7 @@ fn result_if_gated(context: &PoolContext<'_>, state: &PoolState) -> Result<Optio
         let details: Vec<&str> = state.blockers.gates().map(|gate| gate.detail.as_str()).collect();
         return closed(Command::gated(&Blocker::new(first.kind, details.join("; "))), None);
     }
-    if context.candidates().is_empty() {
+    if context.candidates().is_empty() && context.anchors.len() == context.taken_slots() {
         return Ok(None);
     }
     // Anyone may create unscheduled Pods, so a list that can't be read blocks nothing.
@@ -197,13 +217,13 @@ struct Search<'a> {
     slots: Slots<'a>,
     by_placeholder: Option<(Start, Intent)>,
     to_mark: Vec<Selected<'a>>,
-    /// Held nodes whose holds can be overridden, or ended by a cordon.
+    /// Held nodes whose holds can be overridden.
     held: Vec<(Selected<'a>, Blocker)>,
+    /// Nodes that can be cordoned until their Jobs have finished.
+    busy: Vec<Selected<'a>>,
     /// Nodes with Pods that move by a rollout, when there isn't time to replace all of them by placeholder.
     crowded: Vec<Selected<'a>>,
     skipped: Vec<Blocker>,
-    /// Whether a candidate only waits for a slot, or for another rotation.
-    is_any_queued: bool,
     missing: Missing,
     /// The number of candidates whose facts are missing.
     unknown: usize,
@@ -222,9 +242,9 @@ impl<'a> Search<'a> {
             by_placeholder: None,
             to_mark: Vec::new(),
             held: Vec::new(),
+            busy: Vec::new(),
             crowded: Vec::new(),
             skipped: Vec::new(),
-            is_any_queued: false,
             missing: Missing::default(),
             unknown: 0,
             dry_runs: 0,
@@ -232,9 +252,11 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Tries the nodes that need this window, and then the others, each group once all before it are known. Returns the
-    /// finding about the crowded ones.
-    fn try_all_nodes(&mut self) -> Result<Option<Finding>, Missing> {
+    /// Tries the nodes whose Jobs have finished, those that need this window, and then the others, each group once all
+    /// before it are known. Returns the finding about the crowded ones.
+    fn try_all_nodes(&mut self, finished: &'a [Candidate]) -> Result<Option<Finding>, Missing> {
+        self.try_free_nodes(finished.iter().filter_map(|candidate| Selected::of(self.context, candidate)).collect())?;
+        self.try_held_nodes()?;
         let mut candidates = select::candidates(self.context, self.state);
         let early = Vec::from_iter(candidates.extract_if(.., |selected| self.is_early_retry(*selected)));
         let (urgent, others) = candidates.into_iter().partition(|selected| self.is_urgent(*selected));
@@ -246,7 +268,32 @@ impl<'a> Search<'a> {
             self.try_free_nodes(early)?;
         }
         self.try_held_nodes()?;
+        self.try_wait_for_jobs()?;
         Ok(finding)
+    }
+
+    /// Cordons one of the nodes with Jobs that the search has passed over. The wait takes no slot, so any other start only
+    /// waits for one pass. The nodes take turns, because one Job may outlast every wait.
+    fn try_wait_for_jobs(&mut self) -> Result<(), Missing> {
+        let (context, mut busy) = (self.context, std::mem::take(&mut self.busy));
+        busy.retain(|Selected { claim, .. }| awaiting_jobs::has_place(context, claim) && !self.may_take_last_room(claim));
+        busy.sort_by_cached_key(|Selected { claim, .. }| {
+            (!deadline::is_last_chance(context, claim), claim.metadata.stamp(keys::FAILED_AT).time())
+        });
+        let other = self.by_placeholder.take();
+        let unread = self.try_each(busy, Self::try_placeholder);
+        self.by_placeholder = self.by_placeholder.take().or(other);
+        unread
+    }
+
+    /// Whether the Jobs that a cordon displaces could take the last room in `spec.limits` from a node that is as urgent.
+    fn may_take_last_room(&self, claim: &NodeClaim) -> bool {
+        let next = self.by_placeholder.as_ref().and_then(|(start, _)| Selected::of(self.context, &start.candidate));
+        let is_needed = match deadline::is_last_chance(self.context, claim) {
+            true => next.is_some_and(|next| self.is_urgent(next)),
+            false => next.is_some() || self.skipped.iter().any(|skip| skip.kind.row().shown == Shown::Quiet),
+        };
+        is_needed && !self.slots.has_headroom_for_two(claim)
     }
 
     /// Whether only its last window has ended a node's backoff. Such retries come after all other free nodes, or two nodes that
@@ -309,7 +356,7 @@ impl<'a> Search<'a> {
                 && node::moves_up_at_last_chance(context, claim) == Ok(true)
         };
         let mut held = Vec::from_iter(self.held.extract_if(.., moves_up));
-        held.sort_by_cached_key(|(selected, hold)| HeldOrder::new(context, *selected, hold));
+        held.sort_by_cached_key(|(selected, hold)| HeldOrder::new(*selected, hold));
         self.try_each(held, |search, (selected, hold)| search.try_held(selected, &hold))
     }
 
@@ -320,16 +367,12 @@ impl<'a> Search<'a> {
             return Ok(());
         }
         let mut held = std::mem::take(&mut self.held);
-        held.sort_by_cached_key(|(selected, hold)| HeldOrder::new(self.context, *selected, hold));
+        held.sort_by_cached_key(|(selected, hold)| HeldOrder::new(*selected, hold));
         self.try_each(held, |search, (selected, hold)| search.try_held(selected, &hold))
     }
 
-    /// Tries to start the rotation of a node that is blocked by `hold`, but is urgent enough to override it, or keeps
-    /// getting new Jobs.
+    /// Tries to start the rotation of a node that is blocked by `hold`, but is urgent enough to override it.
     fn try_held(&mut self, selected: Selected<'a>, hold: &Blocker) -> Result<(), Missing> {
-        if node::may_await_jobs(self.context, selected.claim, hold) {
-            return if self.is_another_node_next() { Ok(()) } else { self.try_placeholder(selected) };
-        }
         let is_for_backlog = overrides::reason_for(self.context, selected.claim, hold.kind)? == Some(Urgency::LastMoment);
         // No more held nodes start than the remaining time requires.
         if is_for_backlog && self.count_undrained_marks() >= last_moment::excess_nodes(self.context)?.nodes {
@@ -340,11 +383,6 @@ impl<'a> Search<'a> {
             Some(Then::AwaitsPods | Then::NeedsGrace) => self.try_placeholder(selected),
             None => Ok(()),
         }
-    }
-
-    /// Whether an unblocked node starts now or soon. A wait for Jobs would keep the slot from it for hours.
-    fn is_another_node_next(&self) -> bool {
-        self.is_any_queued || !self.to_mark.is_empty() || self.skipped.iter().any(|skip| skip.kind.row().shown == Shown::Quiet)
     }
 
     /// Calls `turn` for each candidate until a placeholder starts or enough reads are requested. The error has the
@@ -394,10 +432,13 @@ impl<'a> Search<'a> {
             },
             Choice::Held(hold) => {
                 self.skipped.push(node::for_report(self.context, selected.claim, hold.clone()));
-                self.held.push((selected, hold));
+                match node::may_await_jobs(self.context, selected.claim, &hold) {
+                    true => self.busy.push(selected),
+                    false => self.held.push((selected, hold)),
+                }
             }
             Choice::Crowded => self.crowded.push(selected),
-            Choice::Queued => self.is_any_queued = true,
+            Choice::Queued => {}
             Choice::Skip(blocker) => self.skipped.push(blocker),
         }
         Ok(())
@@ -429,8 +470,7 @@ impl<'a> Search<'a> {
             if intent != Intent::AwaitJobs {
                 command.events.extend(drain_warnings::notices(self.context, claim).into_iter().chain(warning));
             }
-            let slots = if claim.awaits_jobs() { 0 } else { 1 };
-            (Start { candidate: candidate.clone(), slots, shares, command }, intent)
+            (Start { candidate: candidate.clone(), slots: 1, shares, command }, intent)
         }))
     }
 }
@@ -442,20 +482,12 @@ enum HeldOrder {
     DrainEnds,
     /// Nodes whose attempts may be canceled again take turns.
     MayBeGivenUp { failed_at: Option<Time> },
-    /// Nodes that wait for their Jobs keep their slots for longest. They take turns too, because one Job may outlast every wait.
-    AwaitsJobs { failed_at: Option<Time> },
 }
 
 impl HeldOrder {
     /// Returns the sort key of a held node.
-    fn new(context: &PoolContext<'_>, Selected { claim, .. }: Selected<'_>, hold: &Blocker) -> Self {
+    fn new(Selected { claim, .. }: Selected<'_>, hold: &Blocker) -> Self {
         let failed_at = claim.metadata.stamp(keys::FAILED_AT).time();
-        if node::may_await_jobs(context, claim, hold) {
-            Self::AwaitsJobs { failed_at }
-        } else if node::drain_ends(claim, hold) {
-            Self::DrainEnds
-        } else {
-            Self::MayBeGivenUp { failed_at }
-        }
+        if node::drain_ends(claim, hold) { Self::DrainEnds } else { Self::MayBeGivenUp { failed_at } }
     }
 }

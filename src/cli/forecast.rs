@@ -11,7 +11,7 @@ use noderotation_core::{
     rotation::{
         context::Config,
         decide::{Decision, ROUNDS},
-        report::estimate::{Basis, Estimate, Holds},
+        report::estimate::{Basis, Estimate, HeldNodes},
     },
     view::{Need, View},
 };
@@ -80,7 +80,7 @@ pub(super) async fn read<'a>(connection: &Connection, look: &mut Look, config: &
 }
 
 /// Adds the holds of these NodeClaims, each given with its NodePool, and returns what is still to be read for them.
-fn add_batch_holds(basis: Basis<'_>, batch: &[(String, String)], holds: &mut Holds) -> BTreeSet<Need> {
+fn add_batch_holds(basis: Basis<'_>, batch: &[(String, String)], holds: &mut HeldNodes) -> BTreeSet<Need> {
     let mut needs = BTreeSet::new();
     for of_pool in batch.chunk_by(|(one, _), (other, _)| one == other) {
         let claims: Vec<String> = of_pool.iter().map(|(_, claim)| claim.clone()).collect();
@@ -125,10 +125,10 @@ async fn read_unless_counted(cluster: &impl Cluster, view: &mut View, needs: BTr
 }
 
 /// Returns the holds of the nodes whose Pods have been read already. That costs no request.
-fn known_holds(basis: Basis<'_>) -> Holds {
+fn known_holds(basis: Basis<'_>) -> HeldNodes {
     let view = basis.view;
     let is_read = |claim: &&NodeClaim| !claim.is_leaving() && claim.node().is_some_and(|node| view.facts.pods_on.contains_key(node));
-    let mut holds = Holds::new();
+    let mut holds = HeldNodes::new();
     for pool in view.pools.keys() {
         let claims = Vec::from_iter(view.claims_of(pool).filter(is_read).map(|claim| claim.metadata.name.clone()));
         if !claims.is_empty() {
@@ -155,7 +155,7 @@ fn selected_claims<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth
 
 /// Estimates when each node of each NodePool is replaced, without reading the cluster. `holds` has the results of
 /// checking whether nodes can be drained.
-fn compute(basis: Basis<'_>, decision: &Decision, holds: &Holds) -> Forecasts {
+fn compute(basis: Basis<'_>, decision: &Decision, holds: &HeldNodes) -> Forecasts {
     decision.steps.iter().map(|(pool, step)| (pool.clone(), basis.forecast(&step.assessment, holds))).collect()
 }
 

@@ -12,7 +12,7 @@ use noderotation_core::{
     rotation::{
         context::Config,
         decide::schedules,
-        report::estimate::{Fate, LastResort, Loss, NodeEstimate, Obstacle},
+        report::estimate::{Fate, LastResort, NodeEstimate, Obstacle},
     },
     stored::anchors::Anchor,
     view::View,
@@ -150,7 +150,7 @@ pub(super) fn describe_request(look: &Look, config: &Config, forecasts: &Forecas
     if let Some(Obstacle::Held(held)) = &node.obstacle {
         lines.push(format!("It is {}.", describe::explain(node, calendar)));
         lines.push(describe_override(held.last_resort));
-        let loses_data = held.loss == Some(Loss::Data) && held.last_resort != LastResort::None;
+        let loses_data = matches!(held.last_resort, LastResort::LosesData(Some(_)));
         lines.extend(loses_data.then(|| "That destroys the data on the node's local volumes.".into()));
     }
     if describe::is_forced(node) {
@@ -185,16 +185,14 @@ fn describe_fate(node: &NodeEstimate, calendar: Calendar) -> String {
 /// what then happens to those Pods.
 fn describe_override(last_resort: LastResort) -> String {
     match last_resort {
-        LastResort::Forced(grace) => format!(
+        _ if let Some(grace) = last_resort.forced_after() => format!(
             "This request overrides the hold: the drain waits up to {} (terminationGracePeriod), and Karpenter then deletes the \
              remaining Pods, regardless of PodDisruptionBudgets and do-not-disrupt.",
             time::duration_in_words(grace)
         ),
-        LastResort::Drained | LastResort::OnRequest | LastResort::AfterJobs => {
-            "This request overrides the hold: the node will be drained.".into()
-        }
         LastResort::OnlyBeforeExpiration => "This request doesn't override the hold. The node is replaced sooner if the hold ends.".into(),
-        LastResort::None => "The node is not drained until the hold ends.".into(),
+        _ if last_resort.can_drain() => "This request overrides the hold: the node will be drained.".into(),
+        _ => "The node is not drained until the hold ends.".into(),
     }
 }
 

@@ -18,7 +18,7 @@ use noderotation_core::{
     effect::Kind,
     rotation::{
         decide::ROUNDS,
-        report::estimate::{Fate, Holds, NodeEstimate},
+        report::estimate::{Fate, HeldNodes, NodeEstimate},
     },
     view::Need,
 };
@@ -54,7 +54,7 @@ fn fleet() -> PoolSpec {
 async fn forecast(cluster: &FaultyCluster, scenario: &Scenario) -> Vec<NodeEstimate> {
     let mut look = look(cluster, &scenario.config).await.unwrap();
     let claims: Vec<String> = look.view.claims.keys().cloned().collect();
-    let mut holds = Holds::new();
+    let mut holds = HeldNodes::new();
     cluster.read(&mut look.view, &[Need::NodesOfPool("web".into())].into()).await;
     for _ in 0..ROUNDS {
         let needs = look.basis(&scenario.config).add_holds("web", &claims, &mut holds);

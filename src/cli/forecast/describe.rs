@@ -11,7 +11,7 @@ use noderotation_core::{
         blocker::Blocker,
         blocker_table::BlockerKind,
         report::{
-            estimate::{Estimate, Fate, Held, LastResort, NodeEstimate, Obstacle},
+            estimate::{Estimate, Fate, LastResort, NodeEstimate, Obstacle},
             incident::unfreeze_command,
         },
     },
@@ -55,7 +55,7 @@ pub(crate) fn outlook(node: &NodeEstimate, now: Time) -> String {
 
 /// The same with times in another format.
 pub(crate) fn outlook_with(node: &NodeEstimate, now: Time, format_time: impl Fn(Time) -> String) -> String {
-    let ignores_requests = matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::OnlyBeforeExpiration, .. })));
+    let ignores_requests = node.last_resort() == Some(LastResort::OnlyBeforeExpiration);
     let is_requested = matches!(node.due, Some((Due::Asked, _))) && !ignores_requests;
     let when = |at: Time| if at <= now { "now".into() } else { format!("on {}", format_time(at)) };
     match node.fate {
@@ -81,7 +81,7 @@ pub(crate) fn after_freeze(look: &Look, pool: &str, node: &NodeEstimate) -> Opti
     let is_frozen = look.decision.steps.get(pool)?.assessment.gates.iter().any(|gate| gate.kind == BlockerKind::Frozen);
     let could_start = match &node.obstacle {
         Some(Obstacle::Gate(gate)) => gate.kind == BlockerKind::Frozen,
-        Some(Obstacle::Held(held)) => !matches!(held.last_resort, LastResort::None | LastResort::OnlyBeforeExpiration),
+        Some(Obstacle::Held(held)) => held.last_resort.can_drain() && held.last_resort != LastResort::OnlyBeforeExpiration,
         Some(_) | None => false,
     };
     if !is_frozen || !could_start || node.fate.start().is_some() {
@@ -92,7 +92,7 @@ pub(crate) fn after_freeze(look: &Look, pool: &str, node: &NodeEstimate) -> Opti
 
 /// Returns whether Pods block the node's drain, and Karpenter would end that drain by deleting them.
 pub(crate) fn is_forced(node: &NodeEstimate) -> bool {
-    matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::Forced(_), .. })))
+    node.last_resort().and_then(LastResort::forced_after).is_some()
 }
 
 /// Returns the node's obstacle, unless that is the routine wait after each drain.

@@ -10,7 +10,7 @@ use noderotation_core::{
         context::{Config, LookAhead, Recording},
         decide::{decide, schedules},
         records,
-        report::estimate::{Basis, Holds},
+        report::estimate::{Basis, HeldNodes},
         step::Action,
     },
     testing::fleet::{Fleet, ago, config, due, mins, now, secs, surged, troubles},
@@ -127,7 +127,7 @@ fn look_closely(fleet: &Fleet, config: &Config) -> (Look, Forecasts) {
     let claims = Vec::from_iter(look.view.claims_of("web").map(|claim| claim.metadata.name.clone()));
     fleet.answer(&mut look.view, &[Need::NodesOfPool("web".into())].into());
     loop {
-        let needs = Basis { now: now(), ..look.basis(config) }.add_holds("web", &claims, &mut Holds::new());
+        let needs = Basis { now: now(), ..look.basis(config) }.add_holds("web", &claims, &mut HeldNodes::new());
         if needs.is_empty() {
             break;
         }

@@ -95,6 +95,11 @@ impl Blocker {
         self.is_lasting() && self.kind.row().ends != Ends::ByChoice
     }
 
+    /// Whether the blocker is only reported by its own Event, if it has one.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.kind.row().shown == Shown::Quiet
+    }
+
     /// Whether this blocker makes the NodePool count as failed in this pass.
     pub fn fails_pass(&self) -> bool {
         matches!(self.kind.row().shown, Shown::Error | Shown::Unread)

@@ -345,4 +345,10 @@ impl Check {
     pub fn may_stop(self, act: Act) -> bool {
         BlockerKind::ALL.iter().any(|kind| kind.row().check == Some(self) && kind.stops(act))
     }
+
+    /// Whether this check can find a hold that users see, and that a node's last moment doesn't override.
+    pub(crate) fn may_outlast_last_moment(self) -> bool {
+        let mut kinds = BlockerKind::ALL.iter().filter(|kind| kind.row().check == Some(self) && kind.row().shown == Shown::Held);
+        kinds.any(|kind| !kind.overridden_by().contains(&Urgency::LastMoment))
+    }
 }

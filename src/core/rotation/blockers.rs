@@ -3,15 +3,17 @@
 
 pub(super) mod availability;
 pub(super) mod canary;
+pub(super) mod checks;
 pub(crate) mod colocation;
 pub(crate) mod daemon_sets;
 pub(super) mod gates;
+pub(super) mod held_event;
+pub(super) mod holds;
 pub(super) mod jobs;
 pub(super) mod last_moment;
 pub(super) mod last_resort;
 pub(super) mod launches;
 pub(super) mod marks;
-pub(super) mod node;
 pub(super) mod outages;
 pub(super) mod override_events;
 pub(super) mod overrides;

@@ -2,7 +2,7 @@
 
 use super::{
     blocker_table::{Act, BlockerKind, Shown},
-    blockers::{node, pods},
+    blockers::{checks, pods},
     context::PoolContext,
     recovery::progress,
     report::estimate::Basis,
@@ -22,5 +22,5 @@ pub fn holds_of(Basis { view, now, config, schedules, records }: Basis<'_>, clai
     // This finds the workloads that have not recovered.
     progress::observe_again(&context);
     let unschedulable = view.or_default(pods::unschedulable_pod_blocker(&context, claim))?;
-    Ok(node::all_holds(&context, claim, Act::Start)?.iter().chain(&unschedulable).map(|hold| hold.kind).collect())
+    Ok(checks::find_all(&context, claim, Act::Start)?.iter().chain(&unschedulable).map(|hold| hold.kind).collect())
 }

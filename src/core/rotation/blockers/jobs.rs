@@ -24,16 +24,18 @@ pub(crate) const LONGEST_WAIT: TimeDelta = TimeDelta::hours(6);
 pub(crate) struct Outlook {
     /// When the node can next be cordoned.
     pub cordon_at: Time,
-    /// Whether one of the Jobs was created after the node became due, or a new one would make it expire. Otherwise they end
-    /// without a cordon.
+    /// Whether that time has come, and one of the Jobs was created after the node became due, or a new one would make it
+    /// expire. Otherwise they end without a cordon.
     pub needs_cordon: bool,
     /// Whether an earlier cordon has ended before its Jobs did, or half of the node's last window has passed.
     pub is_overdue: bool,
+    /// Whether the cordon is expected to end the hold, so that no user has to act.
+    pub is_in_time: bool,
 }
 
 /// Returns the outlook of a node that Jobs hold, or `None` if one of them is so old that a cordon probably won't help.
 /// Those Pods must have been read already.
-pub(crate) fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> {
+pub(super) fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> {
     let held = pods::blocking_pods(context, claim, Drainer::Pass).ok()?.ok()?.held;
     let created = || held.iter().filter_map(|held| held.pod.metadata.creation_timestamp);
     if context.now - created().min()? > LONGEST_WAIT {
@@ -52,10 +54,13 @@ pub(crate) fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Ou
     let is_last_chance = deadline::is_last_chance(context, claim);
     let from = if is_last_chance { context.now } else { first_window_end.max(context.now) };
     let has_half_left = context.window().is_some_and(|window| context.now - window.start < window.end - context.now);
+    let cordon_at = context.open_from(from).next()?.start;
+    let is_overdue = (is_last_chance && !has_half_left) || claim.metadata.stamp(keys::BACKED_OFF_AT).time() > Some(first_window_end);
     Some(Outlook {
-        cordon_at: context.open_from(from).next()?.start,
-        needs_cordon: is_last_chance || created().max()? > due_at,
-        is_overdue: (is_last_chance && !has_half_left) || claim.metadata.stamp(keys::BACKED_OFF_AT).time() > Some(first_window_end),
+        cordon_at,
+        needs_cordon: cordon_at <= context.now && (is_last_chance || created().max()? > due_at),
+        is_overdue,
+        is_in_time: !is_overdue && claim.deadline().is_none_or(|deadline| cordon_at < deadline),
     })
 }
 

@@ -1,23 +1,14 @@
 //! Finds the nodes that are at their last moment: the remaining windows are only just enough to replace them and the
 //! competing nodes before they expire.
 
-use super::{
-    pinned_pods,
-    pods::{self, Drainer},
-    ready_replicas,
-};
+use super::checks;
 use crate::{
     api::{
         karpenter::NodeClaim,
         time::{Time, later},
     },
     candidates::{Excess, beyond_time_left},
-    rotation::{
-        blocker::Blocker,
-        blocker_table::{Shown, Then, Urgency},
-        context::PoolContext,
-        deadline,
-    },
+    rotation::{context::PoolContext, deadline},
     view::Missing,
 };
 
@@ -52,8 +43,7 @@ pub(crate) fn has_come_for_max_age(context: &PoolContext<'_>, few: usize) -> Res
     if short.len() <= few {
         return Ok(false);
     }
-    let is_held =
-        |claim: &NodeClaim| Ok(lasting_holds(context, claim)?.iter().any(|hold| !pods::is_held_by_moved_pods(context, claim, hold)));
+    let is_held = |claim: &NodeClaim| Ok(!checks::last_resorts(context, claim)?.is_empty());
     remove_held(context, &mut short, is_held)?;
     keep_competing(context, &mut short);
     if short.len() > few && short.len() <= too_late.len() {
@@ -75,7 +65,7 @@ fn compute_excess(context: &PoolContext<'_>) -> Result<Excess, Missing> {
     let waiting = context.claims.iter().copied().filter(|claim| census.is_waiting(claim) && claim.is("Ready"));
     let mut queue = Vec::from_iter(waiting.filter_map(|claim| Some((rules.start_before_expiry(claim)?, claim))));
     keep_competing(context, &mut queue);
-    remove_held(context, &mut queue, |claim| stays_held(context, claim))?;
+    remove_held(context, &mut queue, |claim| Ok(checks::last_resorts(context, claim)?.iter().any(|resort| resort.lets_expire())))?;
     Ok(keep_competing(context, &mut queue))
 }
 
@@ -98,23 +88,4 @@ fn remove_held(
     let mut held = Missing::all(held)?.into_iter();
     queue.retain(|_| held.next() != Some(true));
     Ok(())
-}
-
-/// Returns the holds of the node's Pods and workloads that users see.
-fn lasting_holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
-    let of_pods = Missing::both(pods::unschedulable_pod_blocker(context, claim), pods::hold(context, claim, Drainer::Pass));
-    let of_workloads = Missing::both(pinned_pods::hold(context, claim), ready_replicas::find_holds(context, claim));
-    let ((irreplaceable, hold), (pinned, of_replicas)) = Missing::both(of_pods, of_workloads)?;
-    Ok([irreplaceable, hold, pinned].into_iter().flatten().chain(of_replicas).filter(|hold| hold.kind.row().shown == Shown::Held).collect())
-}
-
-/// Whether the node has a hold that prevents its replacement even when it is about to expire.
-fn stays_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    let stays = |hold: &Blocker| match hold.kind.override_effect() {
-        _ if hold.kind.overridden_by() == [Urgency::Requested] => true,
-        None => true,
-        Some(Then::NeedsGrace) => claim.spec.grace().is_none() && !pods::is_held_by_moved_pods(context, claim, hold),
-        Some(Then::Lifted | Then::GoesLast | Then::AwaitsPods) => false,
-    };
-    Ok(lasting_holds(context, claim)?.iter().any(stays))
 }

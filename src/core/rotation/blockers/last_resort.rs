@@ -1,4 +1,4 @@
-//! Decides what happens to a held node if its hold remains. Events and estimates both report that.
+//! Decides what happens to a held node if its hold remains. The rules, Events and estimates all read that.
 
 use chrono::TimeDelta;
 
@@ -10,51 +10,79 @@ use crate::{
     },
 };
 
-/// What happens to a held node at its last chance, or when a user requests it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// What happens to a held node in the end, from best to worst. Unless a variant says otherwise, it applies from the node's
+/// last chance on, or when a user requests the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LastResort {
+    /// It is cordoned, and replaced when its Jobs have finished. A drain could kill them until this time.
+    AfterJobs(Option<Time>),
+    Drained,
+    /// Its drain waits until its Pods have finished.
+    AwaitsPods,
+    /// It never expires, and is drained once it has been due for two windows.
+    AfterTwoWindows,
+    AtLastMoment,
+    /// It is drained at its last moment, and a request doesn't make that sooner.
+    OnlyBeforeExpiration,
     /// It is drained, and Karpenter deletes the Pods that are left after this grace period.
     Forced(TimeDelta),
-    /// It is drained normally.
-    Drained,
-    /// It is drained if a user requests it by name, and otherwise left to expire.
+    /// The same, but only a request lets the drain begin before this time, because it could kill Jobs.
+    SparesJobs {
+        until: Time,
+        grace: TimeDelta,
+    },
+    /// It is drained if a user requests it, and otherwise left to expire.
     OnRequest,
-    /// It is not drained.
-    None,
-    /// It is cordoned earlier, and replaced when its Jobs have finished.
-    AfterJobs,
-    /// It is drained before it expires, and a request doesn't make that sooner.
-    OnlyBeforeExpiration,
-}
-
-/// What a drain before the node's deadline would destroy. A last chance is no reason for that, but a request is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Loss {
-    /// The data on its local volumes.
-    Data,
-    /// The work of its Jobs, if the drain began before this time.
-    Jobs { until: Time },
-}
-
-impl Loss {
-    pub(crate) fn of(hold: &Blocker) -> Option<Self> {
-        match hold.kind {
-            BlockerKind::LocalVolume => Some(Self::Data),
-            BlockerKind::Work => hold.until.map(|until| Self::Jobs { until }),
-            _ => None,
-        }
-    }
+    /// The same, and the drain destroys its local volumes after this grace period. Without one, it is only cordoned.
+    LosesData(Option<TimeDelta>),
+    /// It is only cordoned, because nothing would end its drain.
+    OnlyCordoned,
+    /// It is left to expire, even if a user requests it.
+    Never,
 }
 
 impl LastResort {
-    /// Returns the last resort of a node with this kind of hold, if no cordon ends it.
-    pub(crate) fn of(claim: &NodeClaim, hold: BlockerKind) -> Self {
-        match (hold.override_effect(), claim.spec.grace()) {
-            (Some(Then::GoesLast | Then::Lifted), _) if hold.overridden_by() == [Urgency::Requested] => Self::OnRequest,
-            (None, _) | (Some(Then::NeedsGrace), None) => Self::None,
-            _ if !hold.overridden_by().contains(&Urgency::Requested) => Self::OnlyBeforeExpiration,
+    /// Returns the last resort of a node with this hold, if no cordon ends it.
+    pub(crate) fn of(claim: &NodeClaim, hold: &Blocker) -> Self {
+        let urgencies = hold.kind.overridden_by();
+        match (hold.kind.override_effect(), claim.spec.grace()) {
+            (None, _) => Self::Never,
+            (_, grace) if hold.kind == BlockerKind::LocalVolume => Self::LosesData(grace),
+            (Some(Then::NeedsGrace), None) => Self::OnlyCordoned,
+            (Some(Then::AwaitsPods), None) => Self::AwaitsPods,
+            (Some(Then::AwaitsPods), Some(grace)) if let Some(until) = hold.until => Self::SparesJobs { until, grace },
             (Some(Then::AwaitsPods | Then::NeedsGrace), Some(grace)) => Self::Forced(grace),
-            (Some(Then::AwaitsPods | Then::GoesLast | Then::Lifted), _) => Self::Drained,
+            _ if urgencies == [Urgency::Requested] => Self::OnRequest,
+            _ if !urgencies.contains(&Urgency::Requested) => Self::OnlyBeforeExpiration,
+            _ if urgencies.contains(&Urgency::LastChance) => Self::Drained,
+            _ if urgencies.contains(&Urgency::TwoWindows) && claim.deadline().is_none() => Self::AfterTwoWindows,
+            _ => Self::AtLastMoment,
+        }
+    }
+
+    /// Whether the node can be drained while the hold remains.
+    pub fn can_drain(self) -> bool {
+        !matches!(self, Self::LosesData(None) | Self::OnlyCordoned | Self::Never)
+    }
+
+    /// Whether no deadline leads to a drain.
+    pub(crate) fn lets_expire(self) -> bool {
+        self >= Self::OnRequest
+    }
+
+    /// Returns how long the drain waits until Karpenter deletes the Pods that hold the node, if it does.
+    pub fn forced_after(self) -> Option<TimeDelta> {
+        match self {
+            Self::Forced(grace) | Self::SparesJobs { grace, .. } | Self::LosesData(Some(grace)) => Some(grace),
+            _ => None,
+        }
+    }
+
+    /// Returns until when only a request drains the node, because that could kill its Jobs.
+    pub(crate) fn spares_jobs_until(self) -> Option<Time> {
+        match self {
+            Self::SparesJobs { until, .. } | Self::AfterJobs(Some(until)) => Some(until),
+            _ => None,
         }
     }
 }

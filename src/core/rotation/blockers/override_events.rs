@@ -1,6 +1,6 @@
 //! Reports each safeguard that is overridden to replace a node.
 
-use super::{canary, node, overrides};
+use super::{canary, checks, overrides};
 use crate::{
     api::karpenter::NodeClaim,
     rotation::{blocker::Blocker, blocker_table::Act, context::PoolContext, notice::Notice, state::PoolState},
@@ -9,7 +9,7 @@ use crate::{
 
 /// Returns an Event for each safeguard of the node or its NodePool that is overridden to delete or mark this node now.
 pub(crate) fn for_node(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
-    let mut holds = node::all_holds(context, claim, Act::Drain)?;
+    let mut holds = checks::find_all(context, claim, Act::Drain)?;
     holds.extend(canary::against_drain(context, &state.recovery, claim)?);
     let mut events = for_safeguards(context, claim, state.stopping(Act::Start).chain(&holds))?;
     if let Some(safeguard) = &state.overridden_for_max_age {

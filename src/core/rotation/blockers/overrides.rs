@@ -25,6 +25,15 @@ pub(crate) fn reason_for(context: &PoolContext<'_>, claim: &NodeClaim, kind: Blo
     Ok(None)
 }
 
+/// The same for a blocker whose `until` postpones its overrides: all of a wait for moved Pods, and the last chance of Jobs.
+pub(crate) fn reason_against(context: &PoolContext<'_>, claim: &NodeClaim, blocker: &Blocker) -> Result<Option<Urgency>, Missing> {
+    match blocker.kind {
+        BlockerKind::WorkloadMoving if blocker.until > Some(context.now) => Ok(None),
+        BlockerKind::Work if blocker.until.is_some() => Ok(context.rules().is_asked_for(claim).then_some(Urgency::Requested)),
+        kind => reason_for(context, claim, kind),
+    }
+}
+
 /// Whether this urgency applies to the node now.
 pub(crate) fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Result<bool, Missing> {
     Ok(match urgency {

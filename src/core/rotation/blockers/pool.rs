@@ -1,6 +1,6 @@
 //! Collects the blockers that apply to a whole NodePool.
 
-use super::{canary, gates, marks, node, outages, overrides, pause, rollout_stop, unrecovered_workloads};
+use super::{canary, gates, marks, outages, overrides, pause, rollout_stop, unrecovered_workloads};
 use crate::{
     api::{budget, karpenter::NodeClaim, keys},
     policy::ReplacementMethod,
@@ -83,7 +83,7 @@ pub(crate) fn first_blocking<'a>(
     blockers: impl IntoIterator<Item = &'a Blocker>,
 ) -> Result<Option<&'a Blocker>, Missing> {
     for blocker in blockers {
-        if !node::is_overridden(context, claim, blocker)? {
+        if overrides::reason_against(context, claim, blocker)?.is_none() {
             return Ok(Some(blocker));
         }
     }

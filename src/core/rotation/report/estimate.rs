@@ -46,17 +46,16 @@ mod retry;
 use holds::{HoldCheck, check_hold};
 use queue::{Queued, assign_starts};
 
-pub use crate::rotation::blockers::last_resort::{LastResort, Loss};
+pub use crate::rotation::blockers::last_resort::LastResort;
 
 /// The holds of the nodes whose Pods were read, by NodeClaim.
-pub type Holds = BTreeMap<String, Option<Held>>;
+pub type HeldNodes = BTreeMap<String, Option<Held>>;
 
 /// Why a node is held, and what happens if the hold remains.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Held {
     pub why: String,
     pub last_resort: LastResort,
-    pub loss: Option<Loss>,
 }
 
 /// What is expected to happen to a node.
@@ -175,10 +174,12 @@ impl NodeEstimate {
 
     /// Returns how long its drain waits for the Pods that hold it, until Karpenter deletes them.
     pub fn grace_wait(&self) -> TimeDelta {
-        match self.obstacle {
-            Some(Obstacle::Held(Held { last_resort: LastResort::Forced(grace), .. })) => grace,
-            _ => TimeDelta::zero(),
-        }
+        self.last_resort().and_then(LastResort::forced_after).unwrap_or_default()
+    }
+
+    /// Returns what happens to it if it is held, and that remains.
+    pub fn last_resort(&self) -> Option<LastResort> {
+        if let Some(Obstacle::Held(held)) = &self.obstacle { Some(held.last_resort) } else { None }
     }
 
     /// Whether it is the node that a halted NodePool tries next.
@@ -206,7 +207,7 @@ impl NodeEstimate {
 impl Basis<'_> {
     /// Checks these NodeClaims for lasting holds, and stores the results in `holds`. Returns the cluster data that must
     /// still be read to check the remaining ones.
-    pub fn add_holds(self, pool: &str, claims: &[String], holds: &mut Holds) -> BTreeSet<Need> {
+    pub fn add_holds(self, pool: &str, claims: &[String], holds: &mut HeldNodes) -> BTreeSet<Need> {
         let mut needs = BTreeSet::new();
         self.in_pool(pool, |context| {
             for claim in claims.iter().filter_map(|name| context.claim(name)) {
@@ -222,7 +223,7 @@ impl Basis<'_> {
     }
 
     /// Estimates when and how each node of the assessed NodePool will be replaced.
-    pub fn forecast(self, assessment: &Assessment, holds: &Holds) -> Estimate {
+    pub fn forecast(self, assessment: &Assessment, holds: &HeldNodes) -> Estimate {
         self.in_pool(&assessment.pool, |context| forecast(context, assessment, holds)).unwrap_or_default()
     }
 
@@ -241,7 +242,7 @@ impl Basis<'_> {
 
 /// Estimates what happens to each node: first without any rotation, and then with starts assigned to the coming
 /// windows.
-pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &Holds) -> Estimate {
+pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &HeldNodes) -> Estimate {
     let mut settings = context.settings().clone();
     if !matches!(assessment.drift, Drift::Open | Drift::Closed | Drift::ByPlaceholder) {
         settings.drift_in_windows = false;
@@ -367,7 +368,7 @@ fn estimate_without_rotation(
     assessment: &Assessment,
     claim: &NodeClaim,
     candidate: Option<&Candidate>,
-    holds: &Holds,
+    holds: &HeldNodes,
     gate: Option<&Blocker>,
 ) -> NodeEstimate {
     let name = &claim.metadata.name;
@@ -376,8 +377,8 @@ fn estimate_without_rotation(
     let held = holds.get(name).cloned().flatten();
     let flight = assessment.flights().find(|flight| flight.claim == *name);
     let repair = repairs::from_stored_state(context, claim);
-    let awaits_jobs = held.as_ref().is_some_and(|held| held.last_resort == LastResort::AfterJobs);
-    let spares_jobs = held.as_ref().is_some_and(|held| matches!(held.loss, Some(Loss::Jobs { .. })));
+    let awaits_jobs = held.as_ref().is_some_and(|held| matches!(held.last_resort, LastResort::AfterJobs(_)));
+    let spares_jobs = held.as_ref().is_some_and(|held| held.last_resort.spares_jobs_until().is_some());
     let is_stopped = |flight: &InFlight| flight.gate.is_some() || repair.is_some() || (held.is_some() && context.is_anchored(name));
     let is_leaving = flight.is_some_and(|flight| !flight.awaits_jobs && !is_stopped(flight)) || claim.is_leaving();
     let is_drift_free = !context.settings().drift_in_windows || assessment.drift == Drift::NotHeld;
@@ -432,15 +433,12 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &NodeEstim
     };
     let is_left_to_karpenter = due == Due::Drift && context.settings().drift_in_windows;
     match held.last_resort {
-        LastResort::None => None,
-        LastResort::OnRequest => (due == Due::Asked).then_some(from),
-        LastResort::Forced(_) if is_left_to_karpenter => Some(from),
-        LastResort::Forced(_) | LastResort::Drained if due == Due::Asked => Some(from),
-        LastResort::Forced(_) | LastResort::Drained | LastResort::AfterJobs | LastResort::OnlyBeforeExpiration => match held.loss {
-            None => Some(from.max(last_chance(context, claim)?)),
-            Some(Loss::Jobs { until }) => Some(from.max(until)),
-            Some(Loss::Data) => None,
-        },
+        resort if is_left_to_karpenter && resort.forced_after().is_some() => Some(from),
+        LastResort::AfterJobs(None) | LastResort::OnlyBeforeExpiration => Some(from.max(last_chance(context, claim)?)),
+        LastResort::AfterJobs(Some(until)) => Some(from.max(until)),
+        resort if due == Due::Asked && resort.can_drain() => Some(from),
+        resort if resort.lets_expire() => None,
+        resort => Some(from.max(resort.spares_jobs_until().or_else(|| last_chance(context, claim))?)),
     }
 }
 

@@ -4,7 +4,7 @@
 use crate::{
     api::{karpenter::NodeClaim, meta::Stamp},
     rotation::{
-        blockers::node::BATCH_SIZE,
+        blockers::checks::BATCH_SIZE,
         context::PoolContext,
         recovery::{advice, advice::advise_freeze},
         rollouts::{self, best_effort},

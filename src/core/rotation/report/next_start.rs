@@ -1,7 +1,7 @@
 //! Says what a NodePool with broken workloads does next, for `status` and for their Events. The answer comes from the
 //! estimate, which `plan` and `nodes` show too.
 
-use super::estimate::{self, Estimate, Fate, Holds};
+use super::estimate::{self, Estimate, Fate, HeldNodes};
 use crate::{
     api::{events::Reason, meta::Stamp, state::State, time::to_annotation},
     rotation::{
@@ -66,7 +66,7 @@ pub(crate) fn add_to_events(context: &PoolContext<'_>, recovery: &Recovery, asse
     if failing.is_empty() || context.config.look_ahead != LookAhead::Nowhere {
         return;
     }
-    let Some(next) = describe(context, recovery, assessment, &estimate::forecast(context, assessment, &Holds::new())) else { return };
+    let Some(next) = describe(context, recovery, assessment, &estimate::forecast(context, assessment, &HeldNodes::new())) else { return };
     for event in events.iter_mut().filter(|event| event.is(Reason::WorkloadNotBack) && failing.contains(&event.subject)) {
         event.message += &format!(" {next}, unless nodes are held. {}", how_to_stop(context));
     }

@@ -6,10 +6,8 @@ use crate::{
     candidates::Census,
     rotation::{
         blocker::Blocker,
-        blockers::{
-            node::{self, BATCH_SIZE},
-            pinned_pods, pods,
-        },
+        blocker_table::Act,
+        blockers::{checks::BATCH_SIZE, held_event, holds::Holds, pinned_pods, pods},
         context::{LookAhead, PoolContext},
         notice::Notice,
         rollouts,
@@ -24,8 +22,8 @@ pub(crate) fn are_all_held(context: &PoolContext<'_>, census: &Census) -> Result
         return Ok(false);
     }
     let due = census.triggered.difference(&census.opted_out).filter_map(|name| context.claim(name)).filter(|claim| !claim.is_leaving());
-    let holds = Missing::all(due.take(BATCH_SIZE).map(|claim| node::hold(context, claim)))?;
-    Ok(holds.iter().flatten().count() >= census.outstanding.len())
+    let holds = Missing::all(due.take(BATCH_SIZE).map(|claim| Holds::of(context, claim, Act::Start)))?;
+    Ok(holds.iter().filter_map(Holds::decisive).count() >= census.outstanding.len())
 }
 
 /// The blockers and warnings for the next candidates, which commands show.
@@ -80,8 +78,8 @@ fn brief_outages(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<
 
 /// Returns how a search would report this node if its Pods keep it from being replaced.
 pub(crate) fn blocker_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    match node::hold(context, claim)? {
-        Some(hold) => Ok(Some(node::for_report(context, claim, hold))),
+    match held_event::for_report(context, claim, &Holds::of(context, claim, Act::Start)?) {
+        Some(hold) => Ok(Some(hold)),
         None => pods::unschedulable_pod_blocker(context, claim),
     }
 }

@@ -15,10 +15,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::BlockerKind,
-        blockers::{
-            node::{self, BATCH_SIZE},
-            rejected, replacement,
-        },
+        blockers::{checks::BATCH_SIZE, held_event, rejected, replacement},
         context::PoolContext,
         notice::Notice,
         rollouts,
@@ -136,7 +133,7 @@ fn failed_rollouts_in_backoff(context: &PoolContext<'_>) -> Result<Vec<Notice>, 
         |claim: &&&NodeClaim| context.is_due(&claim.metadata.name) && !claim.is_leaving() && context.rules().backoff_until(claim).is_some();
     let holds = context.claims.iter().filter(has_failed_rollout).filter(is_in_backoff).take(BATCH_SIZE).map(|claim| {
         let hold = context.view.or_default(rollouts::find_hold(context, claim))?.filter(|hold| hold.kind == BlockerKind::NoRollout);
-        Ok(hold.and_then(|hold| node::for_report(context, claim, hold).event()))
+        Ok(hold.map(|hold| held_event::node_held(context, claim, &hold, hold.kind.into())))
     });
     Ok(Missing::all(holds)?.into_iter().flatten().collect())
 }

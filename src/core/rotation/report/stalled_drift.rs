@@ -20,7 +20,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind, Ends},
-        blockers::{node, pods, policy::unclear_policy_blocker},
+        blockers::{holds::Holds, pods, policy::unclear_policy_blocker},
         context::PoolContext,
         notice::Notice,
         state::PoolState,
@@ -116,8 +116,8 @@ fn start_of_last(context: &PoolContext<'_>, windows: u8) -> Time {
 
 /// Whether the node is being rotated, or only waits for its Jobs. That is expected to outlast its first window.
 fn is_on_its_way(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    let hold = node::hold(context, claim).unwrap_or_default();
-    context.is_anchored(&claim.metadata.name) || hold.is_some_and(|hold| node::planned_cordon(context, claim, &hold).is_some())
+    let awaits_jobs = |holds: Holds| holds.only_jobs().is_some_and(|jobs| jobs.is_in_time);
+    context.is_anchored(&claim.metadata.name) || Holds::of(context, claim, Act::Start).is_ok_and(awaits_jobs)
 }
 
 /// Why a drifted node is not replaced.
@@ -189,8 +189,8 @@ fn node_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<
     if is_opted_out(object) {
         return Ok(Some(format!("its Node has the annotation {}", keys::DO_NOT_DISRUPT)));
     }
-    if let Some(hold) = node::hold(context, claim)? {
-        return Ok(Some(hold.detail));
+    if let Some(hold) = Holds::of(context, claim, Act::Start)?.decisive() {
+        return Ok(Some(hold.blocker.detail.clone()));
     }
     Ok(pods::unschedulable_pod_blocker(context, claim)?.map(|blocker| blocker.detail))
 }

@@ -7,7 +7,7 @@ use crate::{
     policy::ReplacementMethod,
     rotation::{
         blocker_table::BlockerKind,
-        blockers::{node, override_events},
+        blockers::{held_event, override_events},
         context::PoolContext,
         drain,
         methods::{
@@ -101,7 +101,7 @@ pub(crate) fn plan(mut context: PoolContext<'_>, mut state: PoolState) -> Result
     let error = planning.error().or_else(|| context.view.failure(deferred.clone()).ok());
     let opening = if planning.is_incomplete() { None } else { budget.opening };
     planning.add_preview(preview.skipped);
-    planning.skipped.extend(context.anchored().filter_map(|claim| node::hold_of_overdue_wait(&context, claim)));
+    planning.skipped.extend(context.anchored().filter_map(|claim| held_event::of_overdue_wait(&context, claim)));
     let command = merge_commands(&context, &running, &mut planning);
     let mut events = command.events.clone();
     planning.add_events(&mut events, preview.events);

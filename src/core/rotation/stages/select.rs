@@ -37,10 +37,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
-        blockers::{
-            node::{self, BATCH_SIZE},
-            overrides, pinned_pods, pods, pool, replacement,
-        },
+        blockers::{checks::BATCH_SIZE, held_event, holds::Holds, overrides, pinned_pods, pods, pool, replacement},
         context::PoolContext,
         deadline,
         methods::placeholder,
@@ -87,8 +84,8 @@ pub(super) enum Turn {
 pub(super) enum Choice {
     Placeholder,
     Karpenter,
-    /// It starts despite this hold, unless a free node starts.
-    Held(Blocker),
+    /// It starts despite these holds, or is cordoned for its Jobs.
+    Held(Holds),
     /// Its Pods move by a rollout, but placeholders can't replace all such nodes in time.
     Crowded,
     /// It waits for a slot or for another rotation.
@@ -177,9 +174,14 @@ pub(super) fn choose(
     if let Some(wait) = slots.canary_blocker(claim).map_err(|missing| missing.and(object()))? {
         return Ok(Choice::Skip(wait));
     }
-    let hold = node::hold(context, claim).map_err(|missing| missing.and(object()))?;
-    if let (Some(hold), Turn::Free) = (hold, turn) {
-        return choose_held(context, claim, hold);
+    let holds = Holds::of(context, claim, Act::Start).map_err(|missing| missing.and(object()))?;
+    if turn == Turn::Free && (holds.needs_cordon() || may_start_despite(context, claim, &holds)?) {
+        return Ok(Choice::Held(holds));
+    }
+    if turn == Turn::Free
+        && let Some(hold) = held_event::for_report(context, claim, &holds)
+    {
+        return Ok(Choice::Skip(hold));
     }
     if needs_placeholder || pods::needs_waiver(context, claim)? || pinned_pods::is_any_on(context, claim)? {
         return Ok(Choice::Placeholder);
@@ -206,16 +208,15 @@ pub(super) fn choose(
     Ok(Choice::Karpenter)
 }
 
-/// Returns `Held` if the candidate's hold is overridden or a cordon ends it, and otherwise skips it.
-fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Result<Choice, Missing> {
-    if node::may_await_jobs(context, claim, &hold) {
-        return Ok(Choice::Held(hold));
-    }
-    let wait = node::kind_for_wait(context, claim, &hold);
-    if node::is_overridden(context, claim, &hold)? && overrides::reason_for(context, claim, wait)?.is_some() {
-        return Ok(Choice::Held(hold));
-    }
-    Ok(Choice::Skip(node::for_report(context, claim, hold)))
+/// Whether the node is held, and urgent enough to start anyway. A brief hold is waited for longer beside other rotations.
+fn may_start_despite(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds) -> Result<bool, Missing> {
+    let Some(hold) = holds.overridden() else { return Ok(false) };
+    let wait = match context.settings().by {
+        ReplacementMethod::Karpenter if hold.is_brief => BlockerKind::MovedByMarks,
+        ReplacementMethod::Placeholder if hold.is_brief && context.has_several() && context.taken_slots() > 0 => BlockerKind::OtherSlots,
+        ReplacementMethod::Karpenter | ReplacementMethod::Placeholder => return Ok(true),
+    };
+    Ok(overrides::reason_for(context, claim, wait)?.is_some())
 }
 
 /// Returns whether the NodeClaim has a hash of the same version as its NodePool's. Otherwise Karpenter ignores a mark.

@@ -16,7 +16,7 @@ use noderotation_core::{
     rotation::{
         decide::{Decision, ROUNDS},
         notice::Notice,
-        report::estimate::Holds,
+        report::estimate::HeldNodes,
     },
     testing::fleet::{merged, typed},
     view::{Facts, Need, View, Volume},
@@ -208,11 +208,11 @@ impl Cluster for AsGiven {
 
 /// Returns the Debug text of the first step, with its writes, Events and findings, and the reasons for which nodes are
 /// held.
-async fn decision(cluster: &impl Cluster) -> (String, Holds) {
+async fn decision(cluster: &impl Cluster) -> (String, HeldNodes) {
     let config = scenario().config;
     let mut look = look(cluster, &config).await.unwrap();
     let claims = Vec::from_iter(look.view.claims.keys().cloned());
-    let mut holds = Holds::new();
+    let mut holds = HeldNodes::new();
     cluster.read(&mut look.view, &[Need::NodesOfPool("api".into())].into()).await;
     for _ in 0..ROUNDS {
         let needs = look.basis(&config).add_holds("api", &claims, &mut holds);
@@ -238,7 +238,7 @@ fn the_first_decision_of_a_forecast_is_that_on_the_objects_as_they_were_given() 
         "failed to sync",
         "allows no disruption (",
         "select it, and the Eviction API",
-        "Drained",
+        "AtLastMoment",
         "DearerCapacityKept",
     ] {
         assert!(text.contains(message), "no seed has {message:?}");

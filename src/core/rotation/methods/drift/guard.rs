@@ -8,7 +8,7 @@ use crate::{
     effect::{Effect, NodeWrite},
     rotation::{
         blocker_table::{Act, Ends},
-        blockers::{node, override_events, pool},
+        blockers::{checks, override_events, pool},
         context::PoolContext,
         notice::Notice,
         state::PoolState,
@@ -44,7 +44,7 @@ pub(crate) fn protect_held_nodes(context: &PoolContext<'_>, state: &PoolState) -
     if !context.settings().drift_in_windows || waiting.is_empty() || state.blockers.gates().any(|gate| gate.stops(Act::OpenDrift)) {
         return Ok(guard);
     }
-    let mut held = node::against_drift(context, &waiting)?;
+    let mut held = checks::against_drift(context, &waiting)?;
     for claim in waiting.into_iter().filter(|_| !state.of_each_node.allow(Act::OpenDrift)) {
         match pool::first_blocking(context, claim, state.of_each_node.stopping(Act::OpenDrift))? {
             _ if held.iter().any(|(other, _)| other.metadata.name == claim.metadata.name) => {}

@@ -20,8 +20,9 @@ use crate::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{
+            holds::Holds,
             marks::{PLACEHOLDER_FALLBACK_PERIOD, latest_mark_time},
-            node, pods, pool,
+            pods, pool,
         },
         context::PoolContext,
         drain,
@@ -219,8 +220,11 @@ fn reason_to_unmark(context: &PoolContext<'_>, state: &PoolState, claim: &NodeCl
     if !context.is_due(&claim.metadata.name) {
         return Ok(Some("it is no longer due".into()));
     }
-    let hold = node::against_mark(context, claim)?;
-    let hold = hold.filter(|hold| !(is_busy && pods::is_held_only_by_recovering_pdbs(context, claim, hold)));
+    let holds = Holds::of(context, claim, Act::KeepMark)?;
+    let hold = holds
+        .against_mark()
+        .map(|hold| &hold.blocker)
+        .filter(|hold| !(is_busy && pods::is_held_only_by_recovering_pdbs(context, claim, hold)));
     Ok(hold.map(|hold| format!("its node is held: {}", hold.detail)))
 }
 

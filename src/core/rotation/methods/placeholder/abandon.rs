@@ -17,9 +17,8 @@ use super::{
 use crate::{
     api::keys,
     rotation::{
-        blocker::Blocker,
         blocker_table::{Act, Check},
-        blockers::node,
+        blockers::holds::{Hold, Holds},
         context::PoolContext,
         rollouts::{OptedIn, best_effort::abandoned_event},
         step::{Action, Command, Wait},
@@ -96,24 +95,19 @@ pub(super) fn step_at_timeout(context: &PoolContext<'_>, rotation: &Rotation<'_>
 /// Returns the command that cancels the rotation if a rollout was given up as impossible, and Pods that can't be
 /// evicted now hold the node. Without the Namespace label, the attempt would not have started.
 pub(super) fn cancel_if_held(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<Option<Command>, Missing> {
-    cancel_if(context, rotation, |hold| {
-        hold.kind.row().check == Some(Check::Pods) && !hold.fails_pass() && !node::is_brief(context, rotation.claim, hold)
-    })
+    cancel_if(context, rotation, |hold| hold.blocker.kind.row().check == Some(Check::Pods) && !hold.blocker.fails_pass() && !hold.is_brief)
 }
 
 /// Returns the command that cancels the rotation if this attempt has given up a rollout as impossible, and the drain
 /// has a blocker that `ends_attempt` accepts.
-fn cancel_if(
-    context: &PoolContext<'_>,
-    rotation: &Rotation<'_>,
-    ends_attempt: impl Fn(&Blocker) -> bool,
-) -> Result<Option<Command>, Missing> {
+fn cancel_if(context: &PoolContext<'_>, rotation: &Rotation<'_>, ends_attempt: impl Fn(&Hold) -> bool) -> Result<Option<Command>, Missing> {
     let claim = rotation.claim;
     if abandoned_in_this_attempt(context, rotation).is_none() {
         return Ok(None);
     }
-    let Some(hold) = node::veto(context, claim, Act::Drain)?.filter(ends_attempt) else { return Ok(None) };
-    let mut next = cancel(context, claim, Cancellation::HeldWithoutRollout(&hold));
+    let holds = Holds::of(context, claim, Act::Drain)?;
+    let Some(hold) = holds.veto().filter(|hold| ends_attempt(hold)) else { return Ok(None) };
+    let mut next = cancel(context, claim, Cancellation::HeldWithoutRollout(&hold.blocker));
     next.effects.splice(..0, launches::unused(context, claim)?.into_iter().map(|unused| launches::delete_unused(context, claim, unused)));
     Ok(Some(next))
 }

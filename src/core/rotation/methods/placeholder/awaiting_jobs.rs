@@ -20,10 +20,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
-        blockers::{
-            jobs::{self, LONGEST_WAIT},
-            node, pool,
-        },
+        blockers::{holds::Holds, jobs::LONGEST_WAIT, pool},
         context::PoolContext,
         deadline,
         notice::NODE_OF_CLAIM,
@@ -93,7 +90,8 @@ pub(crate) fn next_command(context: &PoolContext<'_>, state: &PoolState, rotatio
     if let Some(gate) = pool::first_blocking(context, claim, state.stopping(Act::Drain))? {
         return Ok(cancel(context, claim, Cancellation::GateClosed(gate)));
     }
-    let hold = node::veto(context, claim, Act::Drain)?;
+    let holds = Holds::of(context, claim, Act::Drain)?;
+    let hold = holds.veto().map(|hold| &hold.blocker);
     let Some(window) = context.open_part() else {
         // A cordon late in a window says nothing about the Jobs, so the node is replaced first in the next one.
         let was_late = context.schedule.open_at(cordoned_at).is_some_and(|window| window.end - cordoned_at < cordoned_at - window.start);
@@ -106,8 +104,7 @@ pub(crate) fn next_command(context: &PoolContext<'_>, state: &PoolState, rotatio
         return Ok(cancel(context, claim, cause));
     };
     let limit = later(cordoned_at, LONGEST_WAIT);
-    if context.now >= limit || (hold.as_ref().is_some_and(|hold| hold.kind == BlockerKind::Work) && jobs::outlook(context, claim).is_none())
-    {
+    if context.now >= limit || (hold.is_some_and(|hold| hold.kind == BlockerKind::Work) && holds.jobs.is_none()) {
         return give_up(&format!("{} hours have passed since the cordon or the start of a Job", LONGEST_WAIT.num_hours()));
     }
     if !has_place(context, claim) {

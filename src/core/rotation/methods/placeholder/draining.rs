@@ -18,7 +18,7 @@ use crate::{
     effect::{ClaimWrite, Effect, End, PoolWrite},
     rotation::{
         blocker_table::Act,
-        blockers::{node, pool},
+        blockers::{holds::Holds, pool},
         context::PoolContext,
         drain::{self, watch},
         state::PoolState,
@@ -79,8 +79,8 @@ fn obstacle_to_deletion(context: &PoolContext<'_>, state: &PoolState, rotation: 
     if let Some(gate) = pool::first_blocking(context, rotation.claim, state.stopping(Act::Drain))? {
         return Ok(Some(gate.detail.clone()));
     }
-    if let Some(hold) = node::veto(context, rotation.claim, Act::Drain)? {
-        return Ok(Some(hold.detail));
+    if let Some(hold) = Holds::of(context, rotation.claim, Act::Drain)?.veto() {
+        return Ok(Some(hold.blocker.detail.clone()));
     }
     if !replacement::has_usable_reserved_node(context, rotation)? {
         return Ok(Some("no other Ready node in the NodePool is annotated as its replacement".into()));
@@ -123,8 +123,8 @@ pub(super) fn resume_fallback(context: &PoolContext<'_>, claim: &NodeClaim) -> R
     let mut next = if claim.metadata.is_deleting() {
         watch_drain(context, claim)?
     } else if context.may_fall_back(claim) {
-        if let Some(hold) = node::veto(context, claim, Act::Drain)? {
-            return Ok(cancel(context, claim, Cancellation::UnsafeDeletion(&hold.detail)));
+        if let Some(hold) = Holds::of(context, claim, Act::Drain)?.veto() {
+            return Ok(cancel(context, claim, Cancellation::UnsafeDeletion(&hold.blocker.detail)));
         }
         let detail = format!("deleting NodeClaim {} without a replacement node", claim.metadata.name);
         Command { effects: delete_without_replacement(context, claim), ..Command::new(Action::ForcefulFallback, detail) }

@@ -12,7 +12,7 @@ use crate::{
     effect::End,
     rotation::{
         blocker_table::Act,
-        blockers::{node, replacement},
+        blockers::{holds::Holds, replacement},
         context::PoolContext,
         step::{Action, Command},
     },
@@ -60,7 +60,7 @@ pub(super) fn uncounted_failure_time(context: &PoolContext<'_>, anchor: &Anchor,
 /// the rotation.
 pub(super) fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     if context.rules().backoff_until(claim).is_none()
-        && node::veto(context, claim, Act::Retry)?.is_none()
+        && Holds::of(context, claim, Act::Retry)?.veto().is_none()
         && let Ok(surge) = replacement::plan_surge(context, claim)?
     {
         let mut next = Command::new(Action::Retry, format!("retrying the rotation of NodeClaim {}", claim.metadata.name));

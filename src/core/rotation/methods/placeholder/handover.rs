@@ -18,9 +18,11 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite, SurgePath},
     rotation::{
-        blocker::Blocker,
         blocker_table::Act,
-        blockers::node,
+        blockers::{
+            held_event,
+            holds::{Hold, Holds},
+        },
         context::PoolContext,
         drain,
         notice::{NODE_OF_CLAIM, Notice},
@@ -41,8 +43,9 @@ pub(super) fn move_pods(
     mut next: Command,
 ) -> Result<Next, Missing> {
     let claim = rotation.claim;
-    match Missing::both(node::veto(context, claim, Act::Drain), dry_run::check_deletion(context, claim))? {
-        (Some(hold), _) => return Ok(await_end_of_hold(context, claim, &hold, with_room(context, rotation, next)?).into()),
+    let (holds, refusal) = Missing::both(Holds::of(context, claim, Act::Drain), dry_run::check_deletion(context, claim))?;
+    match (holds.veto(), refusal) {
+        (Some(hold), _) => return Ok(await_end_of_hold(context, claim, &holds, hold, with_room(context, rotation, next)?).into()),
         (None, Some(refusal)) => return Ok(with_room(context, rotation, next)?.waiting_on(refusal).into()),
         (None, None) => {}
     }
@@ -67,16 +70,17 @@ pub(super) fn with_room(context: &PoolContext<'_>, rotation: &Rotation<'_>, mut 
 }
 
 /// Makes `next` wait for a hold to end while the node stays cordoned, with a `NodeHeld` Event unless the hold is brief.
-pub(super) fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, next: Command) -> Command {
-    let (name, why) = (&claim.metadata.name, &hold.detail);
+pub(super) fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, hold: &Hold, next: Command) -> Command {
+    let (name, why) = (&claim.metadata.name, &hold.blocker.detail);
     let next = Command { wait: Wait::until(context.horizon()), ..next };
     let timeout = "The attempt is rolled back if this lasts until readyTimeout.";
-    if node::is_brief(context, claim, hold) {
+    if hold.is_brief {
         return next.waiting(format!("its drain begins when this has passed: {why}. {timeout}"));
     }
-    let message = format!("{NODE_OF_CLAIM} {name} is cordoned, but can't be drained now: {why}. {timeout}{}", node::advice(hold));
-    let event = context.notice(Reason::NodeHeld, message).on(name).explaining(node::root_cause(context, claim, hold));
-    next.waiting_on(Notice { pod: hold.pod.clone(), ..event })
+    let message =
+        format!("{NODE_OF_CLAIM} {name} is cordoned, but can't be drained now: {why}. {timeout}{}", held_event::advice(&hold.blocker));
+    let event = context.notice(Reason::NodeHeld, message).on(name).explaining(held_event::root_cause(context, claim, holds, hold));
+    next.waiting_on(Notice { pod: hold.blocker.pod.clone(), ..event })
 }
 
 /// Returns whether the old Node has Karpenter's disruption taint. Old versions of Karpenter show an attempt only by

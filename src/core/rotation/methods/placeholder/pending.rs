@@ -19,7 +19,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::Act,
-        blockers::{daemon_sets, node, overrides},
+        blockers::{daemon_sets, holds::Holds, overrides},
         context::PoolContext,
         recovery::new_nodes,
         state::PoolState,
@@ -64,7 +64,7 @@ pub(super) fn pending(
     if let Some(gate) = gate {
         let mut next = with_room(context, rotation, next)?;
         let times_out = to_annotation(rotation.times_out_at);
-        let state = if node::is_brief(context, claim, gate) {
+        let state = if gate.is_quiet() {
             next.wait = Wait::until(context.horizon());
             "is waiting".into()
         } else {
@@ -82,10 +82,13 @@ pub(super) fn pending(
         return recreate_placeholder(context, rotation, recreation, next).map(Next::from);
     }
     let command = match &rotation.placeholder_state {
-        PlaceholderState::Missing => match node::veto(context, claim, Act::Drain)? {
-            Some(hold) => Ok(await_end_of_hold(context, claim, &hold, next)),
-            None => replace_missing(context, rotation, next),
-        },
+        PlaceholderState::Missing => {
+            let holds = Holds::of(context, claim, Act::Drain)?;
+            match holds.veto() {
+                Some(hold) => Ok(await_end_of_hold(context, claim, &holds, hold, next)),
+                None => replace_missing(context, rotation, next),
+            }
+        }
         // A placeholder that was evicted, preempted or rejected by a kubelet is recreated.
         PlaceholderState::Terminal { why } => {
             recreate_placeholder(context, rotation, Recreation::SameSize(format!("its placeholder terminated ({why})")), next)
@@ -142,13 +145,13 @@ fn await_replacement(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Ro
     if is_disrupted(context, claim)? {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into());
     }
-    let (veto, turn) = Missing::both(node::veto(context, claim, Act::Drain), turns::reason_to_wait(context, rotation))
+    let (holds, turn) = Missing::both(Holds::of(context, claim, Act::Drain), turns::reason_to_wait(context, rotation))
         .map_err(|missing| missing.and(dry_run::check_deletion(context, claim)))?;
-    if let (None, Some(why)) = (&veto, turn) {
+    if let (None, Some(why)) = (holds.veto(), turn) {
         return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(format!("Node {node} is Ready, and {why}")).into());
     }
     let mut next = move_pods(context, rotation, &node, context.now, next)?;
-    if veto.is_none() {
+    if holds.veto().is_none() {
         next.command.events.extend(overridden);
     }
     Ok(next)

@@ -23,7 +23,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, Check, Ends},
-        blockers::{daemon_sets, node},
+        blockers::{daemon_sets, holds::Holds},
         context::PoolContext,
         recovery::advice::{ALLOW_ON_DEMAND, CHECK_CRONJOB},
         step::{Action, Command, Planned},
@@ -57,9 +57,9 @@ pub(super) fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause
     let unscheduled = rotation.unscheduled_placeholder();
     let record = rotation.rollouts();
     let has_ordered = rotation.placeholder.is_some() || record.is_some() || claim.metadata.annotation(keys::SURGE_CLAIM).is_some();
-    if !has_ordered && let Some(hold) = node::veto(context, claim, Act::Drain)? {
+    if !has_ordered && let Some(hold) = Holds::of(context, claim, Act::Drain)?.veto() {
         // Only the cordon was tried, so nothing has failed.
-        return Ok(cancel(context, claim, Cancellation::StillHeld(&hold)));
+        return Ok(cancel(context, claim, Cancellation::StillHeld(&hold.blocker)));
     }
     if let RollbackCause::Timeout { gate } = cause
         && let Some(hold) = awaited_workload(context, rotation, gate)?
@@ -168,14 +168,15 @@ fn awaited_workload(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Op
         return Ok(None);
     }
     match gate {
-        Some(brief) if node::is_brief(context, claim, brief) => return Ok(Some(brief.clone())),
+        Some(brief) if brief.is_quiet() => return Ok(Some(brief.clone())),
         Some(_) if rotation.rollouts().is_some() => return Ok(None),
         Some(_) | None => {}
     }
     let is_for_workload = |hold: &Blocker| {
         hold.kind.row().ends == Ends::ByItself || matches!(hold.kind.row().check, Some(Check::Workloads | Check::Replicas))
     };
-    Ok(node::veto(context, claim, Act::Drain)?.filter(|hold| is_for_workload(hold) || node::is_brief(context, claim, hold)))
+    let holds = Holds::of(context, claim, Act::Drain)?;
+    Ok(holds.veto().filter(|hold| is_for_workload(&hold.blocker) || hold.is_brief).map(|hold| hold.blocker.clone()))
 }
 
 /// Whether the replacement is Ready, and all rollouts that have begun have finished.
@@ -217,8 +218,8 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
         }
         Replacement::Misfit(why) | Replacement::Awaited(why) => why,
         Replacement::AwaitingDaemonSets(_, hold) => hold.detail,
-        Replacement::Ready(host) => match node::veto(context, claim, Act::Drain)? {
-            Some(hold) => format!("the old node is held: {}", hold.detail),
+        Replacement::Ready(host) => match Holds::of(context, claim, Act::Drain)?.veto() {
+            Some(hold) => format!("the old node is held: {}", hold.blocker.detail),
             None => format!("the replacement Node {host} was Ready"),
         },
     };

@@ -14,7 +14,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::Act,
-        blockers::{node, pods, replacement},
+        blockers::{holds::Holds, pods, replacement},
         context::PoolContext,
         step::{Action, Command, Intent, Next, Planned},
         surge::{dry_run, size::Surge},
@@ -31,8 +31,8 @@ use crate::{
 /// | can be drained | An attempt, with a placeholder |
 /// | is held, and was chosen because it is urgent or keeps getting Jobs | Only a cordon |
 pub(crate) fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Next, Blocker>, Missing> {
-    let hold = node::veto(context, claim, Act::Drain)?;
-    if hold.is_none() && !claim.awaits_jobs() && context.may_fall_back(claim) {
+    let holds = Holds::of(context, claim, Act::Drain)?;
+    if holds.veto().is_none() && !claim.awaits_jobs() && context.may_fall_back(claim) {
         return Ok(match context.view.or_default(pods::unschedulable_pod_blocker(context, claim))? {
             Some(blocker) => Err(blocker),
             None => Ok(start_fallback(context, candidate, claim)),
@@ -46,9 +46,9 @@ pub(crate) fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &No
     if context.view.node(&candidate.node)?.is_some_and(Node::is_disrupted) {
         return Ok(Err(replacement::already_disrupting(claim)));
     }
-    Ok(Ok(match hold {
+    Ok(Ok(match holds.veto() {
         None => start_attempt(context, candidate, claim, surge),
-        Some(hold) => start_cordon(context, candidate, claim, &hold),
+        Some(_) => start_cordon(context, candidate, claim, &holds),
     }))
 }
 
@@ -84,11 +84,11 @@ fn start_attempt(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeC
 
 /// Returns the command that cordons a held node. That may end the hold, as when Jobs finish or a database operator moves
 /// its primary. No node is launched before then.
-fn start_cordon(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, hold: &Blocker) -> Next {
+fn start_cordon(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, holds: &Holds) -> Next {
     let description = format!("{}; it is held, so it is only cordoned", candidate.describe(context.now));
     let mut command = take_slot(context, candidate, claim, &description);
     command.effects.extend(attempt::cordon(context, claim, states_before_start(claim)));
-    if !node::may_await_jobs(context, claim, hold) {
+    if !holds.needs_cordon() {
         return Next { command, intent: Intent::Cordon };
     }
     command.effects.push(awaiting_jobs::begin(context, claim));

@@ -17,7 +17,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
-        blockers::{node, pool},
+        blockers::{holds::Holds, pool},
         context::PoolContext,
         state::PoolState,
         step::{Action, Command, Planned, Wait},
@@ -106,7 +106,7 @@ fn has_pending_rollout(context: &PoolContext<'_>, rotation: &Rotation<'_>, recor
 fn could_drain(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
     let claim = rotation.claim;
     Ok(rollback::is_only_drain_left(context, rotation)?
-        && node::veto(context, claim, Act::Drain)?.is_none()
+        && Holds::of(context, claim, Act::Drain)?.veto().is_none()
         && dry_run::check_deletion(context, claim)?.is_none())
 }
 

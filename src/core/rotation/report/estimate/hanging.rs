@@ -13,7 +13,7 @@ use crate::{
     candidates::{Rules, beyond_time_left},
     rotation::{
         blockers::{
-            node,
+            checks,
             pods::{self, Drainer},
             remedy,
         },
@@ -48,7 +48,7 @@ impl Basis<'_> {
                 };
                 if drain::is_late(context, claim) || remedy::is_drain_hopeless(context, claim) {
                     let why = format!("{pods}. {}", drain::describe_outlook(context, claim));
-                    node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::None, loss: None }));
+                    node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::Never }));
                 }
             }
         });
@@ -75,10 +75,8 @@ fn forced_end(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
         return None;
     }
     let hold = pods::hold(context, claim, Drainer::Pass).ok()??;
-    match LastResort::of(claim, hold.kind) {
-        LastResort::Forced(grace) if !node::is_brief(context, claim, &hold) => claim.forced_at().or(Some(later(context.now, grace))),
-        _ => None,
-    }
+    let grace = LastResort::of(claim, &hold).forced_after().filter(|_| !checks::is_brief(context, claim, &hold))?;
+    claim.forced_at().or(Some(later(context.now, grace)))
 }
 
 /// Returns when such a rotation frees its slot.

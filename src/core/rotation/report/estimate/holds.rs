@@ -1,13 +1,16 @@
 //! Checks one node for a lasting hold, and finds what happens to the node if that hold remains.
 
-use super::{Held, LastResort, Loss};
+use super::{Held, LastResort};
 use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     headroom,
     rotation::{
-        blocker::Blocker,
         blocker_table::{Act, BlockerKind},
-        blockers::{jobs, node, pods, remedy},
+        blockers::{
+            held_event,
+            holds::{Hold, Holds},
+            jobs, pods, remedy,
+        },
         context::PoolContext,
         notice::Explains,
         report::repairs,
@@ -25,61 +28,57 @@ pub(super) enum HoldCheck {
 
 /// Checks whether something lasting keeps this node from being replaced, and what happens at its last chance.
 pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<HoldCheck, Missing> {
-    let Some(hold) = lasting_hold(context, claim)? else { return Ok(HoldCheck::Free) };
-    if hold.kind == BlockerKind::Unreadable {
-        return Ok(HoldCheck::Unread);
-    }
-    // Its Jobs have probably finished long before it is due.
-    if hold.kind == BlockerKind::Work && !context.is_due(&claim.metadata.name) && jobs::outlook(context, claim).is_some() {
+    if claim.node().is_none() {
         return Ok(HoldCheck::Free);
     }
-    let loss = Loss::of(&hold);
-    let advice = match loss {
-        Some(Loss::Jobs { .. }) if !context.rules().is_asked_for(claim) => {
-            format!("; `noderotation open {} --for 2h` gives it another window", context.name())
-        }
-        Some(_) | None => String::new(),
-    };
-    let cordon = match node::planned_cordon(context, claim, &hold) {
-        _ if is_awaiting_jobs(context, claim, &hold) => {
-            Some(format!("it is cordoned, and will be replaced when {}", jobs::describe_end(context, claim)))
-        }
-        cordon_at => cordon_at.map(|cordon_at| node::describe_cordon(context, claim, cordon_at)),
-    };
-    if let Some(cordon) = cordon {
-        return Ok(HoldCheck::Held(Held { why: format!("{}; {cordon}{advice}", hold.detail), last_resort: LastResort::AfterJobs, loss }));
-    }
-    let last_resort = LastResort::of(claim, hold.kind);
-    let why = match last_resort {
-        LastResort::None if loss.is_none() && remedy::may_operator_end_hold(context, claim) => {
-            format!("{}; {}", hold.detail, describe_operator(context, claim))
-        }
-        _ if hold.kind == BlockerKind::NoRollout
-            && let Some(retry) = rollouts::next_retry(context, claim) =>
-        {
-            let node = claim.node().unwrap_or_default();
-            format!("{}; it is not retried before {}, except by `noderotation rotate {node}`", hold.detail, to_annotation(retry))
-        }
-        _ => hold.detail + &advice,
-    };
-    Ok(HoldCheck::Held(Held { why, last_resort, loss }))
-}
-
-/// Returns the hold that keeps the node's rotation from starting or, if it is in flight, from draining. Brief holds
-/// don't count.
-fn lasting_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let is_lasting = |hold: &Blocker| !node::is_brief(context, claim, hold) && node::root_cause(context, claim, hold) != Explains::Repaired;
-    if claim.node().is_none() {
-        return Ok(None);
-    }
-    if context.is_anchored(&claim.metadata.name) {
-        return Ok(node::veto(context, claim, Act::Drain)?.filter(is_lasting));
-    }
-    let (hold, irreplaceable) = Missing::both(node::hold(context, claim), pods::unschedulable_pod_blocker(context, claim))?;
+    let is_anchored = context.is_anchored(&claim.metadata.name);
+    let irreplaceable = if is_anchored { Ok(None) } else { pods::unschedulable_pod_blocker(context, claim) };
+    let (holds, irreplaceable) =
+        Missing::both(Holds::of(context, claim, if is_anchored { Act::Drain } else { Act::Start }), irreplaceable)?;
     // A full NodePool is a gate for all its nodes.
     let is_full = headroom::full(context.pool, context.claims.len()).is_some();
-    let no_placeholder = repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full);
-    Ok(irreplaceable.or(no_placeholder).or(hold.filter(is_lasting)))
+    let no_placeholder = if is_anchored { None } else { repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full) };
+    if let Some(obstacle) = irreplaceable.or(no_placeholder) {
+        return Ok(HoldCheck::Held(describe(context, claim, &holds, &Hold::of(context, claim, obstacle)?)));
+    }
+    let is_lasting = |hold: &&Hold| !hold.is_brief && held_event::root_cause(context, claim, &holds, hold) != Explains::Repaired;
+    let Some(hold) = if is_anchored { holds.veto() } else { holds.decisive() }.filter(is_lasting) else { return Ok(HoldCheck::Free) };
+    Ok(match hold.blocker.kind {
+        BlockerKind::Unreadable => HoldCheck::Unread,
+        // Its Jobs have probably finished long before it is due.
+        BlockerKind::Work if !context.is_due(&claim.metadata.name) && holds.jobs.is_some() => HoldCheck::Free,
+        _ => HoldCheck::Held(describe(context, claim, &holds, hold)),
+    })
+}
+
+/// Returns why this hold keeps the node from being replaced, and what happens if it remains.
+fn describe(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, hold: &Hold) -> Held {
+    let (kind, mut last_resort) = (hold.blocker.kind, hold.last_resort);
+    let cordon = match holds.only_jobs().filter(|jobs| jobs.is_in_time) {
+        _ if kind != BlockerKind::Work || hold.overridden_by.is_some() => None,
+        _ if claim.awaits_jobs() => Some(format!("it is cordoned, and will be replaced when {}", jobs::describe_end(context, claim))),
+        jobs => jobs.map(|jobs| held_event::describe_cordon(context, claim, jobs.cordon_at)),
+    };
+    let advice = match last_resort {
+        LastResort::SparesJobs { .. } if !context.rules().is_asked_for(claim) => {
+            Some(format!("`noderotation open {} --for 2h` gives it another window", context.name()))
+        }
+        LastResort::OnlyCordoned | LastResort::Never if remedy::may_operator_end_hold(context, claim) => {
+            Some(describe_operator(context, claim))
+        }
+        _ if kind == BlockerKind::NoRollout => rollouts::next_retry(context, claim).map(|retry| {
+            format!(
+                "it is not retried before {}, except by `noderotation rotate {}`",
+                to_annotation(retry),
+                claim.node().unwrap_or_default()
+            )
+        }),
+        _ => None,
+    };
+    if cordon.is_some() {
+        last_resort = LastResort::AfterJobs(last_resort.spares_jobs_until());
+    }
+    Held { why: Vec::from_iter([Some(hold.blocker.detail.clone()), cordon, advice].into_iter().flatten()).join("; "), last_resort }
 }
 
 /// Returns the phrase for a node that is only ever cordoned, which may make an operator move its Pod.
@@ -89,9 +88,4 @@ fn describe_operator(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
         return unless.into();
     }
     format!("{unless}, and `noderotation rotate {}` tries that now", claim.node().unwrap_or_default())
-}
-
-/// Whether the node is cordoned for its Jobs, and no request or deadline overrides their hold.
-fn is_awaiting_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    claim.awaits_jobs() && hold.kind == BlockerKind::Work && node::is_overridden(context, claim, hold) == Ok(false)
 }

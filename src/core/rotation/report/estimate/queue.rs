@@ -12,7 +12,7 @@ use crate::{
     },
     candidates::{Candidate, urgency},
     policy::Settings,
-    rotation::{blockers::node::moves_up_at_last_chance, context::PoolContext, deadline::last_chance, step::Assessment},
+    rotation::{blocker_table::Act, blockers::holds::Holds, context::PoolContext, deadline::last_chance, step::Assessment},
     schedule::derive::Derivation,
 };
 
@@ -70,7 +70,9 @@ fn rank_at_last_chance(context: &PoolContext<'_>, node: &NodeEstimate) -> Option
     let rank = match node.obstacle {
         None => Rank::LastChance,
         // In a large cluster, commands don't keep the Pods. Only a node's own Pods lead to a forced drain.
-        Some(Obstacle::Held(_)) if moves_up_at_last_chance(context, claim).unwrap_or(!node.grace_wait().is_zero()) => {
+        Some(Obstacle::Held(_))
+            if Holds::of(context, claim, Act::Start).map_or(!node.grace_wait().is_zero(), |holds| holds.moves_up_at_last_chance()) =>
+        {
             Rank::HeldAtLastChance
         }
         Some(_) => return None,

@@ -7,9 +7,11 @@ use crate::{
     policy::ReplacementMethod,
     rotation::{
         blocker::Blocker,
-        blocker_table::{BlockerKind, Shown, Then, Urgency},
+        blocker_table::{BlockerKind, Then, Urgency},
         blockers::{
-            last_moment, node, overrides,
+            held_event,
+            holds::{Hold, Holds},
+            last_moment, overrides,
             pods::{self, Drainer},
             volumes,
         },
@@ -218,7 +220,7 @@ struct Search<'a> {
     by_placeholder: Option<(Start, Intent)>,
     to_mark: Vec<Selected<'a>>,
     /// Held nodes whose holds can be overridden.
-    held: Vec<(Selected<'a>, Blocker)>,
+    held: Vec<(Selected<'a>, Holds)>,
     /// Nodes that can be cordoned until their Jobs have finished.
     busy: Vec<Selected<'a>>,
     /// Nodes with Pods that move by a rollout, when there isn't time to replace all of them by placeholder.
@@ -291,7 +293,7 @@ impl<'a> Search<'a> {
         let next = self.by_placeholder.as_ref().and_then(|(start, _)| Selected::of(self.context, &start.candidate));
         let is_needed = match deadline::is_last_chance(self.context, claim) {
             true => next.is_some_and(|next| self.is_urgent(next)),
-            false => next.is_some() || self.skipped.iter().any(|skip| skip.kind.row().shown == Shown::Quiet),
+            false => next.is_some() || self.skipped.iter().any(|skip| skip.is_quiet()),
         };
         is_needed && !self.slots.has_headroom_for_two(claim)
     }
@@ -351,9 +353,8 @@ impl<'a> Search<'a> {
             return Ok(());
         }
         let context = self.context;
-        let moves_up = |(Selected { claim, .. }, _): &mut (Selected<'a>, Blocker)| {
-            overrides::has_urgency(context, claim, Urgency::LastChance) == Ok(true)
-                && node::moves_up_at_last_chance(context, claim) == Ok(true)
+        let moves_up = |(Selected { claim, .. }, holds): &mut (Selected<'a>, Holds)| {
+            overrides::has_urgency(context, claim, Urgency::LastChance) == Ok(true) && holds.moves_up_at_last_chance()
         };
         let mut held = Vec::from_iter(self.held.extract_if(.., moves_up));
         held.sort_by_cached_key(|(selected, hold)| HeldOrder::new(*selected, hold));
@@ -371,14 +372,14 @@ impl<'a> Search<'a> {
         self.try_each(held, |search, (selected, hold)| search.try_held(selected, &hold))
     }
 
-    /// Tries to start the rotation of a node that is blocked by `hold`, but is urgent enough to override it.
-    fn try_held(&mut self, selected: Selected<'a>, hold: &Blocker) -> Result<(), Missing> {
-        let is_for_backlog = overrides::reason_for(self.context, selected.claim, hold.kind)? == Some(Urgency::LastMoment);
+    /// Tries to start the rotation of a node that is urgent enough to override its holds.
+    fn try_held(&mut self, selected: Selected<'a>, holds: &Holds) -> Result<(), Missing> {
+        let Some(Hold { blocker, overridden_by, .. }) = holds.overridden() else { return Ok(()) };
         // No more held nodes start than the remaining time requires.
-        if is_for_backlog && self.count_undrained_marks() >= last_moment::excess_nodes(self.context)?.nodes {
+        if *overridden_by == Some(Urgency::LastMoment) && self.count_undrained_marks() >= last_moment::excess_nodes(self.context)?.nodes {
             return Ok(());
         }
-        match hold.kind.override_effect() {
+        match blocker.kind.override_effect() {
             Some(Then::Lifted | Then::GoesLast) => self.try_either_way(selected, Turn::Held),
             Some(Then::AwaitsPods | Then::NeedsGrace) => self.try_placeholder(selected),
             None => Ok(()),
@@ -430,12 +431,9 @@ impl<'a> Search<'a> {
                 Ok(()) => self.to_mark.push(selected),
                 Err(blocker) => self.skipped.push(blocker),
             },
-            Choice::Held(hold) => {
-                self.skipped.push(node::for_report(self.context, selected.claim, hold.clone()));
-                match node::may_await_jobs(self.context, selected.claim, &hold) {
-                    true => self.busy.push(selected),
-                    false => self.held.push((selected, hold)),
-                }
+            Choice::Held(holds) => {
+                self.skipped.extend(held_event::for_report(self.context, selected.claim, &holds));
+                if holds.needs_cordon() { self.busy.push(selected) } else { self.held.push((selected, holds)) }
             }
             Choice::Crowded => self.crowded.push(selected),
             Choice::Queued => {}
@@ -486,8 +484,8 @@ enum HeldOrder {
 
 impl HeldOrder {
     /// Returns the sort key of a held node.
-    fn new(Selected { claim, .. }: Selected<'_>, hold: &Blocker) -> Self {
+    fn new(Selected { claim, .. }: Selected<'_>, holds: &Holds) -> Self {
         let failed_at = claim.metadata.stamp(keys::FAILED_AT).time();
-        if node::drain_ends(claim, hold) { Self::DrainEnds } else { Self::MayBeGivenUp { failed_at } }
+        if holds.decisive().is_none_or(|hold| hold.last_resort.can_drain()) { Self::DrainEnds } else { Self::MayBeGivenUp { failed_at } }
     }
 }

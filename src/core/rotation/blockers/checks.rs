@@ -1,0 +1,75 @@
+//! Runs the checks that find the holds of a node. `holds` decides which of them are overridden.
+
+use super::{
+    last_resort::LastResort,
+    pinned_pods,
+    pods::{self, Drainer},
+    ready_replicas, rejected, unrecovered_workloads,
+};
+use crate::{
+    api::karpenter::NodeClaim,
+    rotation::{
+        blocker::Blocker,
+        blocker_table::{Act, Check, Shown},
+        context::PoolContext,
+        rollouts,
+    },
+    view::Missing,
+};
+
+/// The number of candidates whose Pods and PDBs a preview reads.
+pub(crate) const BATCH_SIZE: usize = 20;
+
+const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Replicas];
+
+/// Returns all holds of the node against this action, including overridden ones.
+pub(crate) fn find_all(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Blocker>, Missing> {
+    let checks = CHECKS.into_iter().filter(|check| check.may_stop(act));
+    let found = Missing::all(checks.map(|check| run_check(context, claim, check, act)))?;
+    Ok(found.into_iter().flatten().filter(|hold| hold.stops(act)).collect())
+}
+
+/// Returns the drifted nodes that Karpenter must not replace now, each with its hold.
+pub(crate) fn against_drift<'a>(context: &PoolContext<'_>, drifted: &[&'a NodeClaim]) -> Result<Vec<(&'a NodeClaim, Blocker)>, Missing> {
+    let each = |check| Missing::all(drifted.iter().map(|claim| Ok(run_check(context, claim, check, Act::OpenDrift)?.pop())));
+    let checks = CHECKS.into_iter().filter(|check| check.may_stop(Act::OpenDrift));
+    let found = Missing::all(checks.map(|check| match check {
+        Check::Rollouts | Check::Pods | Check::Replicas => each(check),
+        Check::Workloads => unrecovered_workloads::holds_of_all(context, drifted),
+    }))?;
+    let first = |index: usize| found.iter().filter_map(|holds| holds[index].clone()).find(|hold| hold.stops(Act::OpenDrift));
+    Ok(drifted.iter().enumerate().filter_map(|(index, claim)| Some((*claim, first(index)?))).collect())
+}
+
+/// Runs one check on the node, and returns the holds that it finds.
+fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
+    let hold = match check {
+        Check::Replicas => {
+            let (pinned, of_replicas) = Missing::both(pinned_pods::hold(context, claim), ready_replicas::find_holds(context, claim))?;
+            return Ok(pinned.into_iter().chain(of_replicas).collect());
+        }
+        Check::Workloads => return unrecovered_workloads::holds(context, claim),
+        Check::Rollouts => {
+            Ok(context.view.or_default(rollouts::known_hold(context, claim))?.or_else(|| rejected::stored_hold(context, claim)))
+        }
+        Check::Pods if matches!(act, Act::KeepMark | Act::OpenDrift) => pods::hold(context, claim, Drainer::Karpenter),
+        Check::Pods => pods::hold(context, claim, Drainer::Pass),
+    };
+    hold.map(Vec::from_iter)
+}
+
+/// Whether the hold is expected to end soon by itself, for example when moved Pods become Ready. Such a hold needs no
+/// warning.
+pub(crate) fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+    hold.is_quiet() || pods::is_held_by_moved_pods(context, claim, hold)
+}
+
+/// Returns the last resort of each hold that isn't brief, apart from the checks whose holds all end at the last moment.
+/// It is asked for many nodes, and those checks would cost further reads.
+pub(super) fn last_resorts(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<LastResort>, Missing> {
+    let checks = CHECKS.into_iter().filter(|check| check.may_outlast_last_moment());
+    let found = Missing::all(checks.map(|check| run_check(context, claim, check, Act::Start)));
+    let (irreplaceable, found) = Missing::both(pods::unschedulable_pod_blocker(context, claim), found)?;
+    let lasting = found.iter().flatten().chain(&irreplaceable).filter(|hold| hold.kind.row().shown == Shown::Held);
+    Ok(lasting.filter(|hold| !is_brief(context, claim, hold)).map(|hold| LastResort::of(claim, hold)).collect())
+}

@@ -25,6 +25,7 @@ pub mod surge;
 mod taints;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+mod turn;
 
 pub use recovery::advice::{advise_freeze, without_advice};
 

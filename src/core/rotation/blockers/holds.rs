@@ -109,13 +109,6 @@ impl Holds {
     pub(crate) fn needs_cordon(&self) -> bool {
         self.only_jobs().is_some_and(|jobs| jobs.needs_cordon)
     }
-
-    /// Whether the node is replaced before the nodes that have a later window, once it is at its last chance: only its own
-    /// Pods hold it, and its drain will end. A missing or broken workload gets all the time that is left to recover.
-    pub(crate) fn moves_up_at_last_chance(&self) -> bool {
-        let is_of_pods = |kind: BlockerKind| kind.row().check == Some(Check::Pods) || kind.overridden_by().contains(&Urgency::LastChance);
-        self.all.iter().all(|hold| (is_of_pods(hold.blocker.kind) && hold.last_resort.can_drain()) || hold.blocker.is_quiet())
-    }
 }
 
 /// Picks a hold that is not overridden, then a lasting one, then the one with the fewest possible overrides, and otherwise

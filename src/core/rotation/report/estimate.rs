@@ -32,6 +32,7 @@ use crate::{
         records::Records,
         recovery::{progress, repair},
         step::{Assessment, Drift, InFlight},
+        turn::Turn,
     },
     schedule::derive::Derivation,
     stored::canary::Verdict,
@@ -56,6 +57,8 @@ pub type HeldNodes = BTreeMap<String, Option<Held>>;
 pub struct Held {
     pub why: String,
     pub last_resort: LastResort,
+    /// Its turns now and at its last chance. They are kept here because commands drop the Pods of a large cluster.
+    turns: [Turn; 2],
 }
 
 /// What is expected to happen to a node.
@@ -274,7 +277,7 @@ pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds
             let from = earliest_start(context, claim, &node)?.max(slot_is_free);
             let from = if candidate.due == Due::Asked { from } else { halt_end.into_iter().fold(from, Time::max) };
             let from = stop_of(claim).and_then(|stop| stop.until).into_iter().fold(from, Time::max);
-            Some(Queued::new(context, assessment, (index, &node), candidate, from))
+            Some(Queued::new(context, assessment, (index, &node), claim, candidate, from))
         }));
         nodes.push(node);
     }

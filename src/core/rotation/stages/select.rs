@@ -44,6 +44,7 @@ use crate::{
         postponement, rollouts,
         slots::starts::Slots,
         state::PoolState,
+        turn::Turn,
     },
     stored::failed_attempt::{FailedAttempt, FailureKind},
     view::Missing,
@@ -67,17 +68,6 @@ impl<'a> Selected<'a> {
     pub(super) fn of(context: &PoolContext<'a>, candidate: &'a Candidate) -> Option<Self> {
         Some(Self { candidate, claim: context.claim(&candidate.claim)? })
     }
-}
-
-/// The round of the search in which a candidate is considered.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Turn {
-    /// In the first round, in which held nodes and those in `Choice::Crowded` are set aside.
-    Free,
-    /// In spite of its hold: after the urgent free nodes at its last chance, and otherwise after all free nodes.
-    Held,
-    /// After the urgent free nodes, in spite of Pods that would move by a rollout.
-    Eviction,
 }
 
 /// How a candidate is replaced in this pass, or why it is not.
@@ -139,7 +129,8 @@ fn setbacks(context: &PoolContext<'_>, Selected { candidate, claim }: Selected<'
     if setbacks == 0 || keeps_its_turn() { 0 } else { setbacks }
 }
 
-/// Chooses how to replace a candidate, or why to skip it, according to the table in the module comment.
+/// Chooses how to replace a candidate, or why to skip it, according to the table in the module comment. In the turns `Held`
+/// and `Crowded`, an earlier call has judged its holds.
 pub(super) fn choose(
     context: &PoolContext<'_>,
     state: &PoolState,
@@ -175,18 +166,18 @@ pub(super) fn choose(
         return Ok(Choice::Skip(wait));
     }
     let holds = Holds::of(context, claim, Act::Start).map_err(|missing| missing.and(object()))?;
-    if turn == Turn::Free && (holds.needs_cordon() || may_start_despite(context, claim, &holds)?) {
-        return Ok(Choice::Held(holds));
-    }
-    if turn == Turn::Free
-        && let Some(hold) = held_event::for_report(context, claim, &holds)
-    {
-        return Ok(Choice::Skip(hold));
+    if !matches!(turn, Turn::Held | Turn::Crowded) {
+        if holds.needs_cordon() || may_start_despite(context, claim, &holds)? {
+            return Ok(Choice::Held(holds));
+        }
+        if let Some(hold) = held_event::for_report(context, claim, &holds) {
+            return Ok(Choice::Skip(hold));
+        }
     }
     if needs_placeholder || pods::needs_waiver(context, claim)? || pinned_pods::is_any_on(context, claim)? {
         return Ok(Choice::Placeholder);
     }
-    if turn != Turn::Eviction && !rollouts::moving(context, claim)?.is_empty() {
+    if turn != Turn::Crowded && !rollouts::moving(context, claim)?.is_empty() {
         let is_crowded = context.backlog.beyond_placeholder > 0 && deadline::is_last_chance(context, claim);
         return Ok(if is_crowded { Choice::Crowded } else { Choice::Placeholder });
     }

@@ -19,6 +19,7 @@ use crate::{
         },
         context::PoolContext,
         deadline, drain,
+        turn::Turn,
     },
     view::{Missing, Need},
 };
@@ -48,7 +49,7 @@ impl Basis<'_> {
                 };
                 if drain::is_late(context, claim) || remedy::is_drain_hopeless(context, claim) {
                     let why = format!("{pods}. {}", drain::describe_outlook(context, claim));
-                    node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::Never }));
+                    node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::Never, turns: [Turn::Held; 2] }));
                 }
             }
         });

@@ -15,6 +15,7 @@ use crate::{
         notice::Explains,
         report::repairs,
         rollouts,
+        turn::{Moment, Turn},
     },
     view::Missing,
 };
@@ -78,7 +79,8 @@ fn describe(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, hold: &
     if cordon.is_some() {
         last_resort = LastResort::AfterJobs(last_resort.spares_jobs_until());
     }
-    Held { why: Vec::from_iter([Some(hold.blocker.detail.clone()), cordon, advice].into_iter().flatten()).join("; "), last_resort }
+    let turns = [Moment::Now, Moment::LastChance].map(|at| Turn::of_held(context, claim, holds, at));
+    Held { why: Vec::from_iter([Some(hold.blocker.detail.clone()), cordon, advice].into_iter().flatten()).join("; "), last_resort, turns }
 }
 
 /// Returns the phrase for a node that is only ever cordoned, which may make an operator move its Pod.

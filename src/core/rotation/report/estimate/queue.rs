@@ -7,12 +7,18 @@ use chrono::TimeDelta;
 use super::{NodeEstimate, Obstacle};
 use crate::{
     api::{
+        karpenter::NodeClaim,
         state::Due,
         time::{Time, later},
     },
     candidates::{Candidate, urgency},
     policy::Settings,
-    rotation::{blocker_table::Act, blockers::holds::Holds, context::PoolContext, deadline::last_chance, step::Assessment},
+    rotation::{
+        context::PoolContext,
+        deadline::last_chance,
+        step::Assessment,
+        turn::{Moment, Turn},
+    },
     schedule::derive::Derivation,
 };
 
@@ -24,22 +30,12 @@ pub(super) struct Queued {
     pub from: Time,
     pub is_held: bool,
     pub candidate: Candidate,
-    /// Its ranks, each with the time from which it applies.
-    ranks: Vec<(Time, Rank)>,
+    /// Its turns, each with the time from which it applies.
+    turns: Vec<(Time, Turn)>,
+    /// Whether it is requested, or runs only the unready Pods of broken workloads.
+    is_wanted: bool,
     /// How long its drain waits for the Pods that hold it.
     grace_wait: TimeDelta,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Rank {
-    AfterJobs,
-    /// It is requested, or runs only the unready Pods of broken workloads.
-    Wanted,
-    LastChance,
-    HeldAtLastChance,
-    Free,
-    HeldAndWanted,
-    Held,
 }
 
 impl Queued {
@@ -47,37 +43,22 @@ impl Queued {
         context: &PoolContext<'_>,
         assessment: &Assessment,
         (index, node): (usize, &NodeEstimate),
+        claim: &NodeClaim,
         candidate: Candidate,
         from: Time,
     ) -> Self {
-        let is_wanted = candidate.due == Due::Asked || assessment.broken_nodes.contains(&candidate.node);
-        let rank = match node.obstacle {
-            None if context.claim(&node.claim).is_some_and(|claim| claim.awaits_jobs()) => Rank::AfterJobs,
-            None if is_wanted => Rank::Wanted,
-            None => Rank::Free,
-            Some(_) if is_wanted => Rank::HeldAndWanted,
-            Some(_) => Rank::Held,
+        let is_broken = assessment.broken_nodes.contains(&candidate.node);
+        let turns = match &node.obstacle {
+            None => [Moment::Now, Moment::LastChance].map(|at| Turn::of_free(context, &candidate, claim, is_broken, at)),
+            Some(Obstacle::Held(held)) => held.turns,
+            Some(_) => [Turn::Held; 2],
         };
-        let last = rank_at_last_chance(context, node).map(|(at, rank)| (at.max(from), rank));
-        let ranks = last.into_iter().chain([(from, rank)]).collect();
-        Self { index, from, is_held: node.obstacle.is_some(), candidate, ranks, grace_wait: node.grace_wait() }
+        // The estimate doesn't tell these turns apart.
+        let [now, last] = turns.map(|turn| if turn == Turn::EarlyRetry { Turn::Urgent } else { turn.min(Turn::Held) });
+        let turns = last_chance(context, claim).map(|at| (at.max(from), last)).into_iter().chain([(from, now)]).collect();
+        let is_wanted = candidate.due == Due::Asked || is_broken;
+        Self { index, from, is_held: node.obstacle.is_some(), candidate, turns, is_wanted, grace_wait: node.grace_wait() }
     }
-}
-
-/// Returns when a node's last chance begins, and its rank from then on; `None` if that changes nothing.
-fn rank_at_last_chance(context: &PoolContext<'_>, node: &NodeEstimate) -> Option<(Time, Rank)> {
-    let claim = context.claim(&node.claim)?;
-    let rank = match node.obstacle {
-        None => Rank::LastChance,
-        // In a large cluster, commands don't keep the Pods. Only a node's own Pods lead to a forced drain.
-        Some(Obstacle::Held(_))
-            if Holds::of(context, claim, Act::Start).map_or(!node.grace_wait().is_zero(), |holds| holds.moves_up_at_last_chance()) =>
-        {
-            Rank::HeldAtLastChance
-        }
-        Some(_) => return None,
-    };
-    Some((last_chance(context, claim)?, rank))
 }
 
 /// Gives each start to the most urgent node that is due by then, and returns the start times by node index. The blocked
@@ -89,7 +70,7 @@ pub(super) fn assign_starts(
     from: Time,
     queue: &[Queued],
 ) -> BTreeMap<usize, Time> {
-    let turns = queue.iter().enumerate().flat_map(|(place, queued)| queued.ranks.iter().map(move |(since, rank)| (*since, *rank, place)));
+    let turns = queue.iter().enumerate().flat_map(|(place, queued)| queued.turns.iter().map(move |(since, turn)| (*since, *turn, place)));
     let mut coming = Vec::from_iter(turns);
     coming.sort_by_key(|(since, ..)| std::cmp::Reverse(*since));
     let mut due = BTreeSet::new();
@@ -98,10 +79,11 @@ pub(super) fn assign_starts(
         let pace = derivation.throughput(settings, settings.by).interval(open.end - open.start);
         let mut at = open.start;
         while at < open.end {
-            while let Some((_, rank, place)) = coming.pop_if(|(since, ..)| *since <= at) {
-                due.insert((rank, urgency(&queue[place].candidate), place));
+            while let Some((_, turn, place)) = coming.pop_if(|(since, ..)| *since <= at) {
+                let is_first = queue[place].is_wanted && turn != Turn::HeldAtLastChance;
+                due.insert((turn, !is_first, urgency(&queue[place].candidate), place));
             }
-            let Some((rank, _, place)) = due.pop_first() else {
+            let Some((turn, .., place)) = due.pop_first() else {
                 at = coming.last().map_or(open.end, |(since, ..)| *since);
                 continue;
             };
@@ -111,7 +93,7 @@ pub(super) fn assign_starts(
                 continue;
             }
             starts.insert(*index, at);
-            let keeps_slot = candidate.due == Due::Asked && rank != Rank::HeldAtLastChance;
+            let keeps_slot = candidate.due == Due::Asked && turn != Turn::HeldAtLastChance;
             let delay = if keeps_slot { (open.end - at).min(*grace_wait) } else { TimeDelta::zero() };
             at = later(at, pace + delay / i32::try_from(derivation.at_once).unwrap_or(1).max(1));
         }

@@ -2,7 +2,7 @@
 //! assigned to it.
 
 use crate::{
-    api::{karpenter::NodeClaim, keys, state::Due, time::Time},
+    api::{karpenter::NodeClaim, keys},
     candidates::Candidate,
     policy::ReplacementMethod,
     rotation::{
@@ -11,7 +11,7 @@ use crate::{
         blockers::{
             held_event,
             holds::{Hold, Holds},
-            last_moment, overrides,
+            last_moment,
             pods::{self, Drainer},
             volumes,
         },
@@ -25,9 +25,10 @@ use crate::{
         postponement,
         report::drain_warnings,
         slots::{canary, starts::Slots},
-        stages::select::{self, Choice, Selected, Turn},
+        stages::select::{self, Choice, Selected},
         state::PoolState,
         step::{Action, Awaited, Command, Intent, Next, Start, Wait},
+        turn::{Moment, Turn},
     },
     schedule::findings::{Code, Finding},
     stored::{
@@ -144,9 +145,9 @@ pub(super) fn search(
     if let Some(closed) = result_if_gated(context, state)? {
         return Ok(closed);
     }
-    let mut search = Search::new(context, state)?;
+    let mut search = Search::new(context, state, finished)?;
     let mut unread = Missing::default();
-    let finding = unread.defer(search.try_all_nodes(finished)).flatten();
+    let finding = unread.defer(search.try_all_nodes()).flatten();
     let Search { by_placeholder, to_mark, skipped, slots, .. } = search;
     let wants_placeholder = by_placeholder.is_some();
     let marked = to_mark.iter().map(|selected| selected.candidate.claim.clone()).collect();
@@ -212,6 +213,14 @@ fn wait_behind_gates(context: &PoolContext<'_>, state: &PoolState) -> Wait {
     if may_override { Wait::until(context.horizon()) } else { state.wait() }
 }
 
+/// A candidate that waits for its turn in the search.
+struct Queued<'a> {
+    turn: Turn,
+    selected: Selected<'a>,
+    /// Its holds, if an earlier turn has found that they are overridden.
+    holds: Option<Holds>,
+}
+
 /// The progress of the search through one NodePool's candidates.
 struct Search<'a> {
     context: &'a PoolContext<'a>,
@@ -219,12 +228,9 @@ struct Search<'a> {
     slots: Slots<'a>,
     by_placeholder: Option<(Start, Intent)>,
     to_mark: Vec<Selected<'a>>,
-    /// Held nodes whose holds can be overridden.
-    held: Vec<(Selected<'a>, Holds)>,
+    queue: Vec<Queued<'a>>,
     /// Nodes that can be cordoned until their Jobs have finished.
     busy: Vec<Selected<'a>>,
-    /// Nodes with Pods that move by a rollout, when there isn't time to replace all of them by placeholder.
-    crowded: Vec<Selected<'a>>,
     skipped: Vec<Blocker>,
     missing: Missing,
     /// The number of candidates whose facts are missing.
@@ -236,16 +242,17 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    fn new(context: &'a PoolContext<'a>, state: &'a PoolState) -> Result<Self, Missing> {
+    fn new(context: &'a PoolContext<'a>, state: &'a PoolState, finished: &'a [Candidate]) -> Result<Self, Missing> {
+        let finished = finished.iter().filter_map(|candidate| Selected::of(context, candidate));
+        let queued = |selected| Queued { turn: earliest_turn(context, state, selected), selected, holds: None };
         Ok(Self {
             context,
             state,
             slots: Slots::new(context, state)?,
             by_placeholder: None,
             to_mark: Vec::new(),
-            held: Vec::new(),
+            queue: finished.chain(select::candidates(context, state)).map(queued).collect(),
             busy: Vec::new(),
-            crowded: Vec::new(),
             skipped: Vec::new(),
             missing: Missing::default(),
             unknown: 0,
@@ -254,24 +261,34 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Tries the nodes whose Jobs have finished, those that need this window, and then the others, each group once all
-    /// before it are known. Returns the finding about the crowded ones.
-    fn try_all_nodes(&mut self, finished: &'a [Candidate]) -> Result<Option<Finding>, Missing> {
-        self.try_free_nodes(finished.iter().filter_map(|candidate| Selected::of(self.context, candidate)).collect())?;
-        self.try_held_nodes()?;
-        let mut candidates = select::candidates(self.context, self.state);
-        let early = Vec::from_iter(candidates.extract_if(.., |selected| self.is_early_retry(*selected)));
-        let (urgent, others) = candidates.into_iter().partition(|selected| self.is_urgent(*selected));
-        self.try_free_nodes(urgent)?;
-        let finding = self.try_crowded_nodes()?;
-        self.try_held_nodes_at_last_chance()?;
-        self.try_free_nodes(others)?;
-        if self.to_mark.is_empty() {
-            self.try_free_nodes(early)?;
+    /// Tries the nodes of each turn once all before them are known. A node that proves to be held or crowded returns to the
+    /// queue with another turn. Returns the finding about the crowded ones.
+    fn try_all_nodes(&mut self) -> Result<Option<Finding>, Missing> {
+        let mut is_crowded = false;
+        while let Some(nodes) = self.take_next_turn() {
+            is_crowded |= nodes.iter().any(|node| node.turn == Turn::Crowded);
+            self.try_each(nodes, |search, Queued { turn, selected, holds }| match holds {
+                Some(holds) => search.try_held(selected, &holds),
+                None if turn == Turn::Crowded => search.try_crowded(selected),
+                None => search.try_either_way(selected, turn),
+            })?;
         }
-        self.try_held_nodes()?;
         self.try_wait_for_jobs()?;
-        Ok(finding)
+        Ok(is_crowded.then(|| rollouts_do_not_fit(self.context)))
+    }
+
+    /// Removes and returns the nodes with the earliest turn. All from `Held` on are returned together, to be read in one round.
+    fn take_next_turn(&mut self) -> Option<Vec<Queued<'a>>> {
+        // A placeholder would take the place of this pass's marks.
+        if !self.to_mark.is_empty() {
+            self.queue.iter_mut().filter(|node| node.turn == Turn::HeldAtLastChance).for_each(|node| node.turn = Turn::Held);
+            let has_slot = self.slots.free_marks() > 0;
+            self.queue.retain(|node| node.turn < Turn::EarlyRetry || (node.turn >= Turn::Held && has_slot));
+        }
+        let first = self.queue.iter().map(|node| node.turn).min()?;
+        let mut nodes = Vec::from_iter(self.queue.extract_if(.., |node| node.turn == first || first >= Turn::Held));
+        nodes.sort_by_key(|node| node.turn);
+        Some(nodes)
     }
 
     /// Cordons one of the nodes with Jobs that the search has passed over. The wait takes no slot, so any other start only
@@ -292,84 +309,30 @@ impl<'a> Search<'a> {
     fn may_take_last_room(&self, claim: &NodeClaim) -> bool {
         let next = self.by_placeholder.as_ref().and_then(|(start, _)| Selected::of(self.context, &start.candidate));
         let is_needed = match deadline::is_last_chance(self.context, claim) {
-            true => next.is_some_and(|next| self.is_urgent(next)),
+            true => next.is_some_and(|next| {
+                earliest_turn(self.context, self.state, next) == Turn::Urgent || deadline::is_last_chance(self.context, next.claim)
+            }),
             false => next.is_some() || self.skipped.iter().any(|skip| skip.is_quiet()),
         };
         is_needed && !self.slots.has_headroom_for_two(claim)
     }
 
-    /// Whether only its last window has ended a node's backoff. Such retries come after all other free nodes, or two nodes that
-    /// always fail would take every turn.
-    fn is_early_retry(&self, Selected { candidate, claim }: Selected<'_>) -> bool {
-        candidate.due != Due::Asked && self.context.rules().is_early_retry(claim)
-    }
-
-    /// Whether a node is requested, runs only the Pods of broken workloads, or has no later window.
-    fn is_urgent(&self, Selected { candidate, claim }: Selected<'_>) -> bool {
-        candidate.due == Due::Asked || self.state.recovery.is_broken(&candidate.node) || deadline::is_last_chance(self.context, claim)
-    }
-
-    /// Tries to start these candidates in order. It sets aside held nodes, and nodes with rollouts that placeholders lack
-    /// the time for, to be tried later.
-    fn try_free_nodes(&mut self, candidates: Vec<Selected<'a>>) -> Result<(), Missing> {
-        self.try_each(candidates, |search, selected| search.try_either_way(selected, Turn::Free))
-    }
-
-    /// Tries to start the nodes whose Pods move by a rollout when placeholders can't replace all of them in time, and
-    /// returns the finding about that. Only the excess is marked for Karpenter, which evicts those Pods.
-    fn try_crowded_nodes(&mut self) -> Result<Option<Finding>, Missing> {
-        let crowded = std::mem::take(&mut self.crowded);
-        if crowded.is_empty() {
-            return Ok(None);
+    /// Tries to start a node whose Pods move by a rollout, when placeholders can't replace all such nodes in time. Only the
+    /// excess is marked for Karpenter, which evicts those Pods.
+    fn try_crowded(&mut self, selected: Selected<'a>) -> Result<(), Missing> {
+        let needs_mark = self.count_undrained_marks() < self.context.backlog.beyond_placeholder;
+        if needs_mark && pods::hold(self.context, selected.claim, Drainer::Karpenter)?.is_none() {
+            self.try_either_way(selected, Turn::Crowded)
+        } else if self.to_mark.is_empty() {
+            self.try_placeholder(selected)
+        } else {
+            Ok(())
         }
-        self.try_each(crowded, |search, selected| {
-            let needs_mark = search.count_undrained_marks() < search.context.backlog.beyond_placeholder;
-            let is_free = || Ok(pods::hold(search.context, selected.claim, Drainer::Karpenter)?.is_none());
-            if needs_mark && is_free()? {
-                search.try_either_way(selected, Turn::Eviction)
-            } else if search.to_mark.is_empty() {
-                search.try_placeholder(selected)
-            } else {
-                Ok(())
-            }
-        })?;
-        let message = format!(
-            "Placeholders can't replace {} of the nodes for which this is the last window, so Karpenter evicts some Pods that would \
-             otherwise move by a rollout. Add maintenance windows, or raise minRotationChances",
-            self.context.backlog.beyond_placeholder
-        );
-        Ok(Some(Finding::new(Code::RolloutsDoNotFit, message)))
     }
 
     /// Counts the marked nodes that are not draining yet, including those marked in this pass.
     fn count_undrained_marks(&self) -> usize {
         self.to_mark.len() + self.state.marks.marked().filter(|mark| !matches!(mark.phase, Phase::Draining { .. })).count()
-    }
-
-    /// Tries to start the held nodes that would expire if nodes with a later window filled this one, as after a new AMI.
-    fn try_held_nodes_at_last_chance(&mut self) -> Result<(), Missing> {
-        // A placeholder would take the place of the marks of urgent free nodes.
-        if !self.to_mark.is_empty() {
-            return Ok(());
-        }
-        let context = self.context;
-        let moves_up = |(Selected { claim, .. }, holds): &mut (Selected<'a>, Holds)| {
-            overrides::has_urgency(context, claim, Urgency::LastChance) == Ok(true) && holds.moves_up_at_last_chance()
-        };
-        let mut held = Vec::from_iter(self.held.extract_if(.., moves_up));
-        held.sort_by_cached_key(|(selected, hold)| HeldOrder::new(*selected, hold));
-        self.try_each(held, |search, (selected, hold)| search.try_held(selected, &hold))
-    }
-
-    /// Tries to start the other nodes whose holds are overridden. A large NodePool always has free nodes in flight, so held
-    /// ones only wait until a slot is left over.
-    fn try_held_nodes(&mut self) -> Result<(), Missing> {
-        if !self.to_mark.is_empty() && self.slots.free_marks() == 0 {
-            return Ok(());
-        }
-        let mut held = std::mem::take(&mut self.held);
-        held.sort_by_cached_key(|(selected, hold)| HeldOrder::new(*selected, hold));
-        self.try_each(held, |search, (selected, hold)| search.try_held(selected, &hold))
     }
 
     /// Tries to start the rotation of a node that is urgent enough to override its holds.
@@ -386,18 +349,18 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Calls `turn` for each candidate until a placeholder starts or enough reads are requested. The error has the
+    /// Calls `try_one` for each candidate until a placeholder starts or enough reads are requested. The error has the
     /// reads that all of them still need.
     fn try_each<T>(
         &mut self,
         candidates: impl IntoIterator<Item = T>,
-        turn: fn(&mut Self, T) -> Result<(), Missing>,
+        try_one: fn(&mut Self, T) -> Result<(), Missing>,
     ) -> Result<(), Missing> {
         for selected in candidates {
             if self.by_placeholder.is_some() || self.has_asked_enough() || self.awaits_quota() {
                 break;
             }
-            let Err(missing) = turn(self, selected) else { continue };
+            let Err(missing) = try_one(self, selected) else { continue };
             // One namespace may have used up its part of a limit. That must not hide the nodes without its Pods.
             if self.context.view.why_postponed(&missing).is_some() {
                 self.postponed += 1;
@@ -413,7 +376,8 @@ impl<'a> Search<'a> {
     /// Returns whether this round has requested enough reads from the API server. The first candidates usually start,
     /// so only they request any. Each that doesn't adds two more.
     fn has_asked_enough(&self) -> bool {
-        let least = (2 * (self.skipped.len() + self.crowded.len() + self.postponed)).max(1);
+        let crowded = self.queue.iter().filter(|node| node.turn == Turn::Crowded).count();
+        let least = (2 * (self.skipped.len() + crowded + self.postponed)).max(1);
         self.unknown >= self.slots.free_marks().max(least) || self.dry_runs == DRY_RUNS
     }
 
@@ -433,9 +397,17 @@ impl<'a> Search<'a> {
             },
             Choice::Held(holds) => {
                 self.skipped.extend(held_event::for_report(self.context, selected.claim, &holds));
-                if holds.needs_cordon() { self.busy.push(selected) } else { self.held.push((selected, holds)) }
+                match turn {
+                    _ if holds.needs_cordon() => self.busy.push(selected),
+                    Turn::AfterJobs => self.queue.push(Queued { turn, selected, holds: Some(holds) }),
+                    _ => {
+                        let own = Turn::of_held(self.context, selected.claim, &holds, Moment::Now);
+                        self.queue.push(Queued { turn: if own < turn { Turn::Held } else { own }, selected, holds: Some(holds) });
+                    }
+                }
             }
-            Choice::Crowded => self.crowded.push(selected),
+            Choice::Crowded if turn > Turn::Crowded => {}
+            Choice::Crowded => self.queue.push(Queued { turn: Turn::Crowded, selected, holds: None }),
             Choice::Queued => {}
             Choice::Skip(blocker) => self.skipped.push(blocker),
         }
@@ -473,19 +445,17 @@ impl<'a> Search<'a> {
     }
 }
 
-/// The order of held nodes that can start.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum HeldOrder {
-    /// Nodes whose drains are certain to end come first.
-    DrainEnds,
-    /// Nodes whose attempts may be canceled again take turns.
-    MayBeGivenUp { failed_at: Option<Time> },
+/// Returns the turn that a candidate has unless it proves to be held or crowded.
+fn earliest_turn(context: &PoolContext<'_>, state: &PoolState, Selected { candidate, claim }: Selected<'_>) -> Turn {
+    Turn::of_free(context, candidate, claim, state.recovery.is_broken(&candidate.node), Moment::Now)
 }
 
-impl HeldOrder {
-    /// Returns the sort key of a held node.
-    fn new(Selected { claim, .. }: Selected<'_>, holds: &Holds) -> Self {
-        let failed_at = claim.metadata.stamp(keys::FAILED_AT).time();
-        if holds.decisive().is_none_or(|hold| hold.last_resort.can_drain()) { Self::DrainEnds } else { Self::MayBeGivenUp { failed_at } }
-    }
+/// Returns the finding that some Pods are evicted instead of being moved by a rollout.
+fn rollouts_do_not_fit(context: &PoolContext<'_>) -> Finding {
+    let message = format!(
+        "Placeholders can't replace {} of the nodes for which this is the last window, so Karpenter evicts some Pods that would \
+         otherwise move by a rollout. Add maintenance windows, or raise minRotationChances",
+        context.backlog.beyond_placeholder
+    );
+    Finding::new(Code::RolloutsDoNotFit, message)
 }

@@ -79,17 +79,21 @@ fn a_requested_ill_node_starts_at_once_beside_a_wait_for_jobs() {
 }
 
 #[test]
-#[should_panic = "None"]
 fn an_ill_node_starts_at_its_last_moment_although_nodes_with_a_later_window_could_fill_this_one() {
-    let mut night = night::with([Some(ILL), None]);
-    night.policy["surge"]["cooldownAfter"] = "10m".into();
-    for node in 4..18 {
-        let names = (format!("web-{node}"), format!("node-web-{node}"));
-        let due = NodeSpec { claim: names.0, node: names.1, created: at(38 - 336, 0), ..night.pools[0].nodes[0].clone() };
-        night.pools[0].nodes.push(due);
-        night::fill(&mut night, node);
-    }
-    night.meddling.retain(|(_, deed)| !matches!(deed, Meddling::Ask(_)));
-    let drained = drained_at(&play_cleanly(&night), 0);
-    assert!(drained > Some(at(3, 0)), "{drained:?}");
+    let drained_beside_nodes_with = |hours_left: i64| {
+        let mut night = night::with([Some(ILL), None]);
+        night.policy["surge"]["cooldownAfter"] = "10m".into();
+        night.policy["ageThreshold"] = "100h".into();
+        for node in 4..18 {
+            let names = (format!("web-{node}"), format!("node-web-{node}"));
+            let due = NodeSpec { claim: names.0, node: names.1, created: at(hours_left - 336, 0), ..night.pools[0].nodes[0].clone() };
+            night.pools[0].nodes.push(due);
+            night::fill(&mut night, node);
+        }
+        night.meddling.retain(|(_, deed)| !matches!(deed, Meddling::Ask(_)));
+        drained_at(&play_cleanly(&night), 0)
+    };
+    // If the others are short of time as well, its last moment is the opening of the window.
+    let drained = [200, 38].map(drained_beside_nodes_with);
+    assert_eq!(drained.map(|drained| drained.map(|drained| drained > at(3, 0))), [Some(true), Some(false)], "{drained:?}");
 }

@@ -55,7 +55,7 @@ pub enum Override {
 pub enum Then {
     /// The node is treated as not blocked.
     Lifted,
-    /// The node is replaced after all unblocked nodes, with a placeholder or a mark.
+    /// The node is replaced in the turn of a held node, with a placeholder or a mark.
     GoesLast,
     /// The node is replaced with a placeholder, because Karpenter would drain it without a replacement. The
     /// drain waits for its Pods, which end by themselves.

@@ -4,7 +4,7 @@ use crate::{
     api::{karpenter::NodeClaim, keys, state::Due, time::Time},
     candidates::Candidate,
     rotation::{
-        blocker_table::{Check, Urgency},
+        blocker_table::Urgency,
         blockers::{
             holds::{Hold, Holds},
             overrides,
@@ -23,8 +23,8 @@ pub(crate) enum Turn {
     Urgent,
     /// Its Pods move by a rollout, but placeholders can't replace all such nodes in time.
     Crowded,
-    /// It is held, and would expire if nodes with a later window filled this one, as after a new AMI.
-    HeldAtLastChance,
+    /// It is held, and can't wait for the nodes with a later window. They may fill this one, as after a new AMI.
+    Overridden,
     Free,
     /// Only its last window has ended its backoff. With an earlier turn, two nodes that always fail would take every slot.
     EarlyRetry,
@@ -41,6 +41,11 @@ pub(crate) enum Turn {
 pub(crate) enum Moment {
     Now,
     LastChance,
+    LastMoment,
+}
+
+impl Moment {
+    pub(crate) const ALL: [Self; 3] = [Self::Now, Self::LastChance, Self::LastMoment];
 }
 
 impl Turn {
@@ -57,20 +62,24 @@ impl Turn {
 
     /// Returns the turn of a held node, for when its holds are overridden.
     pub(crate) fn of_held(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, at: Moment) -> Self {
+        let has = |urgency| holds.all.iter().any(|hold| hold.overridden_by == Some(urgency));
+        let is_last_moment = at >= Moment::LastMoment || has(Urgency::LastMoment);
         let is_last_chance = at >= Moment::LastChance || overrides::has_urgency(context, claim, Urgency::LastChance) == Ok(true);
-        if is_last_chance && holds.all.iter().all(moves_up_at_last_chance) {
-            Self::HeldAtLastChance
-        } else if holds.decisive().is_none_or(|hold| hold.last_resort.can_drain()) {
-            Self::Held
-        } else {
+        let is_out_of_time = is_last_moment || (is_last_chance && holds.all.iter().all(moves_up_at_last_chance));
+        if holds.all.iter().any(|hold| !hold.last_resort.can_drain()) {
             Self::Cordon { failed_at: claim.metadata.stamp(keys::FAILED_AT).time() }
+        } else if claim.awaits_jobs() {
+            Self::AfterJobs
+        } else if has(Urgency::Requested) || (is_out_of_time && !context.rules().is_early_retry(claim)) {
+            Self::Overridden
+        } else {
+            Self::Held
         }
     }
 }
 
-/// Whether the hold is one of the node's own Pods, and its drain will end. A missing or broken workload gets all the time
-/// that is left to recover.
-fn moves_up_at_last_chance(Hold { blocker, last_resort, .. }: &Hold) -> bool {
-    let is_of_pods = blocker.kind.row().check == Some(Check::Pods) || blocker.kind.overridden_by().contains(&Urgency::LastChance);
-    (is_of_pods && last_resort.can_drain()) || blocker.is_quiet()
+/// Whether the hold is brief, or one of the node's own Pods. A missing or broken workload gets the time until the last
+/// moment to recover.
+fn moves_up_at_last_chance(Hold { blocker, .. }: &Hold) -> bool {
+    blocker.is_quiet() || blocker.kind.overridden_by().contains(&Urgency::LastChance)
 }

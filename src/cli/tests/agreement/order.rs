@@ -14,18 +14,24 @@ fn held() -> Fleet {
 }
 
 #[test]
-fn a_node_that_its_own_pods_hold_goes_before_those_with_a_later_window() {
+fn a_held_node_that_cannot_wait_is_replaced_before_those_with_a_later_window() {
     let request = |fleet: Fleet, name| fleet.change(Kind::NodeClaim, name, |claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(1))));
     let without_grace = |fleet: Fleet| fleet.old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null));
     let for_a_while = last_window().change(Kind::Pod, "app-a", |pod| pod.note(keys::DO_NOT_DISRUPT, "900h"));
     let at_last_moment = |fleet: Fleet| fleet.old_claim(|claim| claim.age(days(14) - mins(40)));
+    let broken = || troubles::add(last_window(), BlockerKind::WorkloadNotBack);
+    let missing_a_pod = || held().serving("node-a").unready("node-z", hours(1));
     for (case, fleet, first) in [
         ("a PDB", held(), "a"),
         ("a protection that ends", without_grace(for_a_while), "a"),
         ("a drain that never ends", without_grace(held()), "b"),
-        ("requested before its last chance", request(held().old_claim(|claim| claim.age(days(7))), "a"), "b"),
-        ("a broken workload", at_last_moment(last_window().half_down().serving("node-other").drained("other", 3, overdue())), "b"),
-        ("a missing Pod too", at_last_moment(held().serving("node-a").unready("node-z", hours(1))), "b"),
+        ("requested before its last chance", request(held().old_claim(|claim| claim.age(days(7))), "a"), "a"),
+        ("requested, and a drain that never ends", request(without_grace(held()), "a"), "b"),
+        ("the last Pods", at_last_moment(last_window().half_down().serving("node-other").drained("other", 3, overdue())), "b"),
+        ("a broken workload", broken(), "b"),
+        ("a broken workload, at the last moment", at_last_moment(broken()), "a"),
+        ("a missing Pod too", missing_a_pod(), "b"),
+        ("a missing Pod too, at the last moment", at_last_moment(missing_a_pod()), "a"),
         ("the other's last chance", held().change(Kind::NodeClaim, "b", |claim| claim.age(days(12))), "b"),
         ("the other is requested", request(held(), "b"), "b"),
         ("a repair", losing(held().claim("bad", |claim| claim), &["one"]).alerted_earlier(), "bad"),
@@ -47,4 +53,13 @@ fn the_screens_show_that_a_long_grace_period_leaves_the_window_to_the_other_node
         let status = screen(&fleet, "status");
         assert!(status.contains(&format!("node-a will be replaced by force on {forced}")), "{status}");
     }
+}
+
+#[test]
+fn the_screens_keep_the_end_of_a_full_window_for_a_node_that_waits_for_its_last_moment() {
+    let ill = due().old_claim(|claim| claim.age(days(13))).serving("node-a").unready("node-z", hours(1));
+    let fleet = (0..9).fold(ill, |fleet, index| fleet.claim(&format!("free-{index}"), |claim| claim));
+    let nodes = look_closely(&fleet, &config()).1.remove("web").unwrap().nodes;
+    let start = nodes.iter().find(|node| node.claim == "a").unwrap().fate.start();
+    assert!(start.is_some_and(|start| (now() + hours(2)..now() + hours(3)).contains(&start)), "{start:?}");
 }

@@ -57,8 +57,8 @@ pub type HeldNodes = BTreeMap<String, Option<Held>>;
 pub struct Held {
     pub why: String,
     pub last_resort: LastResort,
-    /// Its turns now and at its last chance. They are kept here because commands drop the Pods of a large cluster.
-    turns: [Turn; 2],
+    /// Its turn at each `Moment`. They are kept here because commands drop the Pods of a large cluster.
+    turns: [Turn; 3],
 }
 
 /// What is expected to happen to a node.

@@ -110,7 +110,8 @@ fn yields_to(kind: BlockerKind) -> Vec<Urgency> {
 
 fn then(kind: BlockerKind, urgency: Urgency) -> Then {
     let step = |fleet: Fleet| step(Some(kind), urgent(fleet, urgency));
-    if starts_a(&step(hashed(due()).hashed("free", |claim| claim.age(days(6) - mins(1))))) {
+    // The free node is at its last chance, so only a node that counts as free starts before it.
+    if starts_a(&step(hashed(due()).hashed("free", |claim| claim.age(days(12))))) {
         return Then::Lifted;
     }
     // A pinned Pod rules out a mark, with or without its hold.

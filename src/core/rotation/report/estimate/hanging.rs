@@ -2,15 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono::TimeDelta;
-
-use super::{Basis, Estimate, Held, LastResort, Obstacle};
+use super::{Basis, Estimate, Held, LastResort, Obstacle, queue};
 use crate::{
     api::{
         karpenter::NodeClaim,
         time::{Time, later},
     },
-    candidates::{Rules, beyond_time_left},
     rotation::{
         blockers::{
             checks,
@@ -49,7 +46,7 @@ impl Basis<'_> {
                 };
                 if drain::is_late(context, claim) || remedy::is_drain_hopeless(context, claim) {
                     let why = format!("{pods}. {}", drain::describe_outlook(context, claim));
-                    node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::Never, turns: [Turn::Held; 2] }));
+                    node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::Never, turns: [Turn::Held; 3] }));
                 }
             }
         });
@@ -108,25 +105,9 @@ pub(super) fn first_release(context: &PoolContext<'_>) -> Option<Time> {
     forced.filter(|end| *end > context.now).chain(released).chain(first_backlog(context)).min()
 }
 
-/// Returns, to the minute, the time from which waiting nodes no longer fit in the windows before their deadlines, or
+/// Returns the time from which waiting nodes no longer fit in the windows before their deadlines, or
 /// `None` if no node has a deadline.
 fn first_backlog(context: &PoolContext<'_>) -> Option<Time> {
     let staying = context.claims.iter().filter(|claim| !claim.metadata.is_deleting());
-    let mut latest_starts = Vec::from_iter(staying.filter_map(|claim| context.rules().latest_start(claim)));
-    latest_starts.sort();
-    let has_backlog = |at: Time| {
-        let rules = Rules::new(context.pool, context.settings(), context.schedule, context.config.cadence, at);
-        beyond_time_left(&rules, &context.derivation, &latest_starts).nodes > 0
-    };
-    let mut early = context.now;
-    let mut late = if has_backlog(early) { early } else { *latest_starts.first()? };
-    while late - early > TimeDelta::minutes(1) {
-        let middle = later(early, (late - early) / 2);
-        if has_backlog(middle) {
-            late = middle;
-        } else {
-            early = middle;
-        }
-    }
-    Some(late)
+    queue::first_excess(context, staying.filter_map(|claim| context.rules().latest_start(claim)).collect())
 }

@@ -79,7 +79,7 @@ fn describe(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, hold: &
     if cordon.is_some() {
         last_resort = LastResort::AfterJobs(last_resort.spares_jobs_until());
     }
-    let turns = [Moment::Now, Moment::LastChance].map(|at| Turn::of_held(context, claim, holds, at));
+    let turns = Moment::ALL.map(|at| Turn::of_held(context, claim, holds, at));
     Held { why: Vec::from_iter([Some(hold.blocker.detail.clone()), cordon, advice].into_iter().flatten()).join("; "), last_resort, turns }
 }
 

@@ -11,7 +11,7 @@ use crate::{
         state::Due,
         time::{Time, later},
     },
-    candidates::{Candidate, urgency},
+    candidates::{Candidate, Rules, beyond_time_left, urgency},
     policy::Settings,
     rotation::{
         context::PoolContext,
@@ -32,7 +32,10 @@ pub(super) struct Queued {
     pub candidate: Candidate,
     /// Its turns, each with the time from which it applies.
     turns: Vec<(Time, Turn)>,
-    /// Whether it is requested, or runs only the unready Pods of broken workloads.
+    /// The turn that it only gets at its last moment, with its latest start.
+    at_last_moment: Option<(Time, Turn)>,
+    last_chance: Option<Time>,
+    /// Whether it is requested, or runs only the unready Pods of broken workloads. Such nodes come first in their turn.
     is_wanted: bool,
     /// How long its drain waits for the Pods that hold it.
     grace_wait: TimeDelta,
@@ -48,16 +51,24 @@ impl Queued {
         from: Time,
     ) -> Self {
         let is_broken = assessment.broken_nodes.contains(&candidate.node);
-        let turns = match &node.obstacle {
-            None => [Moment::Now, Moment::LastChance].map(|at| Turn::of_free(context, &candidate, claim, is_broken, at)),
+        let [now, at_last_chance, at_last_moment] = match &node.obstacle {
+            None => Moment::ALL.map(|at| Turn::of_free(context, &candidate, claim, is_broken, at)),
             Some(Obstacle::Held(held)) => held.turns,
-            Some(_) => [Turn::Held; 2],
+            Some(_) => [Turn::Held; 3],
         };
-        // The estimate doesn't tell these turns apart.
-        let [now, last] = turns.map(|turn| if turn == Turn::EarlyRetry { Turn::Urgent } else { turn.min(Turn::Held) });
-        let turns = last_chance(context, claim).map(|at| (at.max(from), last)).into_iter().chain([(from, now)]).collect();
-        let is_wanted = candidate.due == Due::Asked || is_broken;
-        Self { index, from, is_held: node.obstacle.is_some(), candidate, turns, is_wanted, grace_wait: node.grace_wait() }
+        let last_chance = last_chance(context, claim);
+        let latest_start = context.rules().start_before_expiry(claim).filter(|_| at_last_moment != at_last_chance);
+        Self {
+            index,
+            from,
+            is_held: node.obstacle.is_some(),
+            turns: last_chance.map(|at| (at.max(from), at_last_chance)).into_iter().chain([(from, now)]).collect(),
+            at_last_moment: latest_start.map(|latest| (latest, at_last_moment)),
+            last_chance,
+            is_wanted: candidate.due == Due::Asked || is_broken,
+            grace_wait: node.grace_wait(),
+            candidate,
+        }
     }
 }
 
@@ -71,7 +82,7 @@ pub(super) fn assign_starts(
     queue: &[Queued],
 ) -> BTreeMap<usize, Time> {
     let turns = queue.iter().enumerate().flat_map(|(place, queued)| queued.turns.iter().map(move |(since, turn)| (*since, *turn, place)));
-    let mut coming = Vec::from_iter(turns);
+    let mut coming = Vec::from_iter(turns.chain(last_moments(context, queue)));
     coming.sort_by_key(|(since, ..)| std::cmp::Reverse(*since));
     let mut due = BTreeSet::new();
     let mut starts = BTreeMap::new();
@@ -80,23 +91,59 @@ pub(super) fn assign_starts(
         let mut at = open.start;
         while at < open.end {
             while let Some((_, turn, place)) = coming.pop_if(|(since, ..)| *since <= at) {
-                let is_first = queue[place].is_wanted && turn != Turn::HeldAtLastChance;
-                due.insert((turn, !is_first, urgency(&queue[place].candidate), place));
+                due.insert((turn, !queue[place].is_wanted, urgency(&queue[place].candidate), place));
             }
-            let Some((turn, .., place)) = due.pop_first() else {
+            let Some((.., place)) = due.pop_first() else {
                 at = coming.last().map_or(open.end, |(since, ..)| *since);
                 continue;
             };
-            let Queued { index, candidate, grace_wait, .. } = &queue[place];
+            let Queued { index, candidate, grace_wait, last_chance, .. } = &queue[place];
             let is_too_late = candidate.deadline.is_some_and(|deadline| deadline <= later(at, derivation.provisioning_estimate()));
             if is_too_late || starts.contains_key(index) {
                 continue;
             }
             starts.insert(*index, at);
-            let keeps_slot = candidate.due == Due::Asked && turn != Turn::HeldAtLastChance;
+            let keeps_slot = candidate.due == Due::Asked && last_chance.is_none_or(|last_chance| at < last_chance);
             let delay = if keeps_slot { (open.end - at).min(*grace_wait) } else { TimeDelta::zero() };
             at = later(at, pace + delay / i32::try_from(derivation.at_once).unwrap_or(1).max(1));
         }
     }
     starts
+}
+
+/// Returns from when each node has the turn of its last moment, with its place in `queue`. Those with the same last window
+/// compete for its end. Free nodes don't count, because they have an earlier turn or a later window.
+fn last_moments(context: &PoolContext<'_>, queue: &[Queued]) -> Vec<(Time, Turn, usize)> {
+    let mut by_window: BTreeMap<Option<Time>, Vec<(Time, Turn, usize)>> = BTreeMap::new();
+    for (place, queued) in queue.iter().enumerate() {
+        if let Some((latest_start, turn)) = queued.at_last_moment {
+            by_window.entry(queued.last_chance).or_default().push((latest_start, turn, place));
+        }
+    }
+    let mut moments = Vec::new();
+    for nodes in by_window.into_values() {
+        let Some(since) = first_excess(context, nodes.iter().map(|(latest_start, ..)| *latest_start).collect()) else { continue };
+        moments.extend(nodes.into_iter().map(|(_, turn, place)| (since.max(queue[place].from), turn, place)));
+    }
+    moments
+}
+
+/// Returns, to the minute, the time from which rotations with these start deadlines no longer fit in the windows.
+pub(super) fn first_excess(context: &PoolContext<'_>, mut latest_starts: Vec<Time>) -> Option<Time> {
+    latest_starts.sort();
+    let has_backlog = |at: Time| {
+        let rules = Rules::new(context.pool, context.settings(), context.schedule, context.config.cadence, at);
+        beyond_time_left(&rules, &context.derivation, &latest_starts).nodes > 0
+    };
+    let mut early = context.now;
+    let mut late = if has_backlog(early) { early } else { *latest_starts.first()? };
+    while late - early > TimeDelta::minutes(1) {
+        let middle = later(early, (late - early) / 2);
+        if has_backlog(middle) {
+            late = middle;
+        } else {
+            early = middle;
+        }
+    }
+    Some(late)
 }

@@ -281,7 +281,7 @@ impl<'a> Search<'a> {
     fn take_next_turn(&mut self) -> Option<Vec<Queued<'a>>> {
         // A placeholder would take the place of this pass's marks.
         if !self.to_mark.is_empty() {
-            self.queue.iter_mut().filter(|node| node.turn == Turn::HeldAtLastChance).for_each(|node| node.turn = Turn::Held);
+            self.queue.iter_mut().filter(|node| node.turn == Turn::Overridden).for_each(|node| node.turn = Turn::Held);
             let has_slot = self.slots.free_marks() > 0;
             self.queue.retain(|node| node.turn < Turn::EarlyRetry || (node.turn >= Turn::Held && has_slot));
         }
@@ -397,16 +397,13 @@ impl<'a> Search<'a> {
             },
             Choice::Held(holds) => {
                 self.skipped.extend(held_event::for_report(self.context, selected.claim, &holds));
-                match turn {
+                match Turn::of_held(self.context, selected.claim, &holds, Moment::Now) {
                     _ if holds.needs_cordon() => self.busy.push(selected),
-                    Turn::AfterJobs => self.queue.push(Queued { turn, selected, holds: Some(holds) }),
-                    _ => {
-                        let own = Turn::of_held(self.context, selected.claim, &holds, Moment::Now);
-                        self.queue.push(Queued { turn: if own < turn { Turn::Held } else { own }, selected, holds: Some(holds) });
-                    }
+                    // With many nodes short of time, a node's last moment can come before its last chance.
+                    own if own < turn && self.to_mark.is_empty() => self.try_held(selected, &holds)?,
+                    own => self.queue.push(Queued { turn: own, selected, holds: Some(holds) }),
                 }
             }
-            Choice::Crowded if turn > Turn::Crowded => {}
             Choice::Crowded => self.queue.push(Queued { turn: Turn::Crowded, selected, holds: None }),
             Choice::Queued => {}
             Choice::Skip(blocker) => self.skipped.push(blocker),

@@ -112,6 +112,8 @@ pub enum Check {
     Workloads,
     /// Workloads that the drain would leave with too few Ready Pods.
     Replicas,
+    /// Pods that no new node would take.
+    Placement,
 }
 
 /// The properties of one kind of blocker.
@@ -256,7 +258,7 @@ blockers! {
         Never, ByRepair, Some(Pods), READ_EVENT;
     Unreadable, "The node's Pods or PodDisruptionBudgets can't be read", Unread, [Start, Retry, Drain],
         Never, ByRepair, Some(Pods), READ_LOG;
-    FitsNoNewNode, "A Pod fits no new node", Held, [Start, Retry], Never, ByRepair, None, SEE_HELD;
+    FitsNoNewNode, "A Pod fits no new node", Held, [Start, Retry], Never, ByRepair, Some(Placement), SEE_HELD;
     InvalidObject, "An object has a value that can't be used", Error, [Start, Retry], Never, ByRepair, None, READ_LOG;
     AlreadyDrifted, "The node is drifted, and needs no mark", Karpenter, [Start], To(&[LastChance], Lifted), Soon, None, NOTHING;
     Disrupting, "Karpenter is replacing the node", Quiet, [Start, Drain], Never, Soon, None, NOTHING;

@@ -1,8 +1,8 @@
 //! Shows tests the holds of a node, so that they can check that a cluster has the hold that it was built for.
 
 use super::{
-    blocker_table::{Act, BlockerKind, Shown},
-    blockers::{checks, pods},
+    blocker_table::{Act, BlockerKind},
+    blockers::checks,
     context::PoolContext,
     recovery::progress,
     report::estimate::Basis,
@@ -11,7 +11,7 @@ use crate::view::Missing;
 
 /// Returns each kind of blocker that holds a single node.
 pub fn kinds_of_holds() -> Vec<BlockerKind> {
-    BlockerKind::ALL.iter().copied().filter(|kind| kind.row().check.is_some() || kind.row().shown == Shown::Held).collect()
+    BlockerKind::ALL.iter().copied().filter(|kind| kind.row().check.is_some()).collect()
 }
 
 /// Returns the kinds of all holds of a NodeClaim, overridden or not.
@@ -21,6 +21,5 @@ pub fn holds_of(Basis { view, now, config, schedules, records }: Basis<'_>, clai
     let context = PoolContext::new((view, now, config), (&view.pools[pool], &claims), records, schedules, 0);
     // This finds the workloads that have not recovered.
     progress::observe_again(&context);
-    let unschedulable = view.or_default(pods::unschedulable_pod_blocker(&context, claim))?;
-    Ok(checks::find_all(&context, claim, Act::Start)?.iter().chain(&unschedulable).map(|hold| hold.kind).collect())
+    Ok(checks::find_all(&context, claim, Act::Start)?.iter().map(|hold| hold.kind).collect())
 }

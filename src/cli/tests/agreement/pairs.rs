@@ -38,7 +38,6 @@ fn promising(fleet: &Fleet) -> Vec<&'static str> {
 }
 
 #[test]
-#[should_panic = "[NoRollout, Protection], grace None"]
 fn no_screen_promises_a_replacement_if_one_of_two_holds_lets_the_node_expire() {
     let (mut tried, mut wrong) = (0, Vec::new());
     for grace in [Some("1h"), None] {
@@ -58,7 +57,6 @@ fn no_screen_promises_a_replacement_if_one_of_two_holds_lets_the_node_expire() {
 }
 
 #[test]
-#[should_panic = "at the last moment"]
 fn a_protected_pod_without_a_grace_period_is_named_instead_of_a_deploy() {
     let fleet = with_both(with_grace(None), [BlockerKind::NoRollout, BlockerKind::Protection]);
     let (nodes, others) = texts(&fleet, &config_of(&fleet));
@@ -68,7 +66,6 @@ fn a_protected_pod_without_a_grace_period_is_named_instead_of_a_deploy() {
 }
 
 #[test]
-#[should_panic = "can be replaced anyway"]
 fn a_pod_that_fits_no_new_node_is_named_instead_of_a_protected_one() {
     let fleet = with_both(due(), [BlockerKind::Protection, BlockerKind::FitsNoNewNode]);
     for (source, text) in ["pass", "status", "plan", "nodes"].map(|source| (source, screen(&fleet, source))) {

@@ -20,7 +20,7 @@ use crate::{
 /// The number of candidates whose Pods and PDBs a preview reads.
 pub(crate) const BATCH_SIZE: usize = 20;
 
-const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Replicas];
+const CHECKS: [Check; 5] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Replicas, Check::Placement];
 
 /// Returns all holds of the node against this action, including overridden ones.
 pub(crate) fn find_all(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Blocker>, Missing> {
@@ -34,7 +34,7 @@ pub(crate) fn against_drift<'a>(context: &PoolContext<'_>, drifted: &[&'a NodeCl
     let each = |check| Missing::all(drifted.iter().map(|claim| Ok(run_check(context, claim, check, Act::OpenDrift)?.pop())));
     let checks = CHECKS.into_iter().filter(|check| check.may_stop(Act::OpenDrift));
     let found = Missing::all(checks.map(|check| match check {
-        Check::Rollouts | Check::Pods | Check::Replicas => each(check),
+        Check::Rollouts | Check::Pods | Check::Replicas | Check::Placement => each(check),
         Check::Workloads => unrecovered_workloads::holds_of_all(context, drifted),
     }))?;
     let first = |index: usize| found.iter().filter_map(|holds| holds[index].clone()).find(|hold| hold.stops(Act::OpenDrift));
@@ -54,6 +54,7 @@ fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Ac
         }
         Check::Pods if matches!(act, Act::KeepMark | Act::OpenDrift) => pods::hold(context, claim, Drainer::Karpenter),
         Check::Pods => pods::hold(context, claim, Drainer::Pass),
+        Check::Placement => context.view.or_default(pods::unschedulable_pod_blocker(context, claim)),
     };
     hold.map(Vec::from_iter)
 }
@@ -68,8 +69,7 @@ pub(crate) fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Bloc
 /// It is asked for many nodes, and those checks would cost further reads.
 pub(super) fn last_resorts(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<LastResort>, Missing> {
     let checks = CHECKS.into_iter().filter(|check| check.may_outlast_last_moment());
-    let found = Missing::all(checks.map(|check| run_check(context, claim, check, Act::Start)));
-    let (irreplaceable, found) = Missing::both(pods::unschedulable_pod_blocker(context, claim), found)?;
-    let lasting = found.iter().flatten().chain(&irreplaceable).filter(|hold| hold.kind.row().shown == Shown::Held);
+    let found = Missing::all(checks.map(|check| run_check(context, claim, check, Act::Start)))?;
+    let lasting = found.iter().flatten().filter(|hold| hold.kind.row().shown == Shown::Held);
     Ok(lasting.filter(|hold| !is_brief(context, claim, hold)).map(|hold| LastResort::of(claim, hold)).collect())
 }

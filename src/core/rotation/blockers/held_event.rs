@@ -135,7 +135,7 @@ pub(crate) fn advice(hold: &Blocker) -> String {
         ),
         (None, Some(Check::Rollouts)) => "Fix the Deployment",
         (None, Some(Check::Workloads | Check::Replicas)) => "Fix the unavailable Pod",
-        (None, Some(Check::Pods) | None) => return String::new(),
+        (None, Some(Check::Pods | Check::Placement) | None) => return String::new(),
     };
     format!(" {remedy}.")
 }

@@ -1,5 +1,7 @@
 //! Judges all holds of one node, once for every method and screen. A held node is only replaced if they are overridden.
 
+use std::cmp::Reverse;
+
 use super::{
     checks,
     jobs::{self, Outlook},
@@ -77,14 +79,19 @@ impl Holds {
         self.all.iter().filter(|hold| !hold.is_overridden(Then::Lifted))
     }
 
-    /// Returns the hold that screens and Events name, or `None` if the node is free. It may be overridden.
+    /// Returns the hold that screens and Events name, or `None` if the node is free. Its last resort is the node's. Of those
+    /// that forbid a drain, a lasting one with the worst last resort decides, and otherwise the first.
     pub(crate) fn decisive(&self) -> Option<&Hold> {
-        most_severe(self.remaining())
+        self.remaining().min_by_key(|hold| Reverse(hold.forbids_drain().then_some((!hold.is_brief, hold.last_resort))))
     }
 
-    /// Returns the hold that forbids a retry or a drain now. Every deletion of an old NodeClaim checks this.
+    /// Returns the hold that forbids a retry or a drain now. Every deletion of an old NodeClaim checks this. It picks one
+    /// that is not overridden, then a lasting one, then the one with the fewest possible overrides, and otherwise the first.
     pub(crate) fn veto(&self) -> Option<&Hold> {
-        most_severe(self.remaining().filter(|hold| hold.forbids_drain()))
+        self.remaining().filter(|hold| hold.forbids_drain()).min_by_key(|hold| match hold.overridden_by {
+            None => (false, hold.is_brief, hold.blocker.kind.overridden_by().len()),
+            Some(_) => (true, false, 0),
+        })
     }
 
     /// Returns the first hold if all are overridden. It decides how the node is replaced.
@@ -109,13 +116,4 @@ impl Holds {
     pub(crate) fn needs_cordon(&self) -> bool {
         self.only_jobs().is_some_and(|jobs| jobs.needs_cordon)
     }
-}
-
-/// Picks a hold that is not overridden, then a lasting one, then the one with the fewest possible overrides, and otherwise
-/// the first.
-fn most_severe<'a>(holds: impl Iterator<Item = &'a Hold>) -> Option<&'a Hold> {
-    holds.min_by_key(|hold| match hold.overridden_by {
-        None => (false, hold.is_brief, hold.blocker.kind.overridden_by().len()),
-        Some(_) => (true, false, 0),
-    })
 }

@@ -50,7 +50,7 @@ pub(crate) fn needs_waiver(context: &PoolContext<'_>, claim: &NodeClaim) -> Resu
 
 /// Returns a blocker if one of the node's Pods, or its volume, allows no new node of the NodePool. No deadline overrides
 /// it, because a drain would only bring a lasting outage forward.
-pub(crate) fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub(super) fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let (name, node) = (&claim.metadata.name, claim.node().unwrap_or_default());
     let (Some(node), pods) = Missing::both(context.view.node(node), context.view.pods_on(node))? else { return Ok(None) };
     let refusal = |pod: &Pod| match template::refusal(pod, context.pool, Some(claim)) {

@@ -1,6 +1,5 @@
 //! Finds the reasons why no replacement node can be launched for a node.
 
-use super::pods::unschedulable_pod_blocker;
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys},
     headroom,
@@ -16,9 +15,6 @@ use crate::{
 /// Sizes the placeholder Pod for this node's rotation, or returns the blocker that explains why it would not get a
 /// replacement node.
 pub(crate) fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surge, Blocker>, Missing> {
-    if let Some(blocker) = unschedulable_pod_blocker(context, claim)? {
-        return Ok(Err(blocker));
-    }
     let name = &claim.metadata.name;
     Ok(match size::surge(context, claim)? {
         Sizing::Failed(why) => Err(Blocker::new(BlockerKind::InvalidObject, why)),

@@ -6,8 +6,8 @@ use crate::{
     candidates::Census,
     rotation::{
         blocker::Blocker,
-        blocker_table::Act,
-        blockers::{checks::BATCH_SIZE, held_event, holds::Holds, pinned_pods, pods},
+        blocker_table::{Act, BlockerKind},
+        blockers::{checks::BATCH_SIZE, held_event, holds::Holds},
         context::{LookAhead, PoolContext},
         notice::Notice,
         rollouts,
@@ -69,17 +69,12 @@ pub(crate) fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
 
 /// Returns the Event about the brief downtime of a node's drain, unless a Pod could run nowhere afterwards.
 fn brief_outages(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
-    let stranding = Missing::both(pods::unschedulable_pod_blocker(context, claim), pinned_pods::hold(context, claim));
-    match Missing::both(stranding, rollouts::expected_outages(context, claim))? {
-        ((None, None), outages) => Ok(outages),
-        _ => Ok(None),
-    }
+    let (holds, outages) = Missing::both(Holds::of(context, claim, Act::Start), rollouts::expected_outages(context, claim))?;
+    let strands_a_pod = holds.all.iter().any(|hold| matches!(hold.blocker.kind, BlockerKind::FitsNoNewNode | BlockerKind::PodPinned));
+    Ok(outages.filter(|_| !strands_a_pod))
 }
 
 /// Returns how a search would report this node if its Pods keep it from being replaced.
 pub(crate) fn blocker_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    match held_event::for_report(context, claim, &Holds::of(context, claim, Act::Start)?) {
-        Some(hold) => Ok(Some(hold)),
-        None => pods::unschedulable_pod_blocker(context, claim),
-    }
+    Ok(held_event::for_report(context, claim, &Holds::of(context, claim, Act::Start)?))
 }

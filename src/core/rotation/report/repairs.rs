@@ -78,12 +78,12 @@ pub(super) fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim)
     if context.settings().by == ReplacementMethod::Karpenter || is_pool_busy || !context.is_due(&claim.metadata.name) {
         return Ok(None);
     }
-    // Pods that are over a limit, or that fit no new node, are reported as holds.
+    // Pods that are over a limit are reported as holds.
     let is_over_limit = context.view.or_default(context.view.pods_of_claim(claim))?.excess().is_some();
     let blocker = context.view.or_default(replacement::plan_surge(context, claim).map(Result::err))?;
     // Karpenter removes a NodeClaim without a Node by itself.
     let has_node = claim.node().is_some_and(|node| matches!(context.view.node(node), Ok(Some(_))));
-    Ok(blocker.filter(|blocker| has_node && !is_over_limit && blocker.kind != BlockerKind::FitsNoNewNode))
+    Ok(blocker.filter(|_| has_node && !is_over_limit))
 }
 
 /// Returns the Events about all nodes of the NodePool that need a user's action. Nodes with the same remedy share one

@@ -20,7 +20,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind, Ends},
-        blockers::{holds::Holds, pods, policy::unclear_policy_blocker},
+        blockers::{holds::Holds, policy::unclear_policy_blocker},
         context::PoolContext,
         notice::Notice,
         state::PoolState,
@@ -189,10 +189,7 @@ fn node_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<
     if is_opted_out(object) {
         return Ok(Some(format!("its Node has the annotation {}", keys::DO_NOT_DISRUPT)));
     }
-    if let Some(hold) = Holds::of(context, claim, Act::Start)?.decisive() {
-        return Ok(Some(hold.blocker.detail.clone()));
-    }
-    Ok(pods::unschedulable_pod_blocker(context, claim)?.map(|blocker| blocker.detail))
+    Ok(Holds::of(context, claim, Act::Start)?.decisive().map(|hold| hold.blocker.detail.clone()))
 }
 
 /// Returns the most likely cause of a stall when no certain one was found.

@@ -19,7 +19,6 @@
 //! | has a Pod that has waived its hold, or selects nodes by name | Placeholder | Karpenter would leave the node alone |
 //! | has a Pod that moves by a rollout, and the placeholder lacks the time | Crowded | It is set aside until the urgent nodes that are free have had their turn |
 //! | has a Pod that moves by a rollout | Placeholder | Karpenter would evict it |
-//! | has a Pod that no new node takes | Skip | The Pod would stay Pending |
 //! | is drifted | Skip | It needs no mark |
 //! | is being disrupted, or has no Node | Skip | Karpenter is already handling it |
 //! | is empty, and its mark has failed | Placeholder | Karpenter 1.5.0 to 1.6.1 skip empty nodes |
@@ -180,9 +179,6 @@ pub(super) fn choose(
     if turn != Turn::Crowded && !rollouts::moving(context, claim)?.is_empty() {
         let is_crowded = context.backlog.beyond_placeholder > 0 && deadline::is_last_chance(context, claim);
         return Ok(if is_crowded { Choice::Crowded } else { Choice::Placeholder });
-    }
-    if let Some(blocker) = pods::unschedulable_pod_blocker(context, claim)? {
-        return Ok(Choice::Skip(blocker));
     }
     if is_drifted(context, claim) {
         let detail = format!("NodeClaim {} is drifted, so Karpenter replaces it without a mark", candidate.claim);

@@ -47,9 +47,8 @@ fn an_accounted_failure_that_is_being_deleted_expires() {
 fn an_accounted_failure_past_its_backoff_is_tried_again() {
     assert_snapshot!(check(&accounted(mins(31))), @"
     asks nodes of web
-    asks pods on node-a
+    asks node-a, pods on node-a
     asks budgets in shop
-    asks node-a
     web: retry: retrying the rotation of NodeClaim a
       begin a from [Failed] now | refused: SurgeRefused | instead: give up
       [cordon node-a] | instead: step aside

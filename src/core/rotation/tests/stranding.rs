@@ -231,3 +231,9 @@ fn a_workload_that_has_not_recovered_is_not_blamed_for_a_pinned_pod() {
     let step = decided(&fleet, &config()).steps.remove("web").unwrap();
     assert_eq!(step.events().find(|event| event.reason == "NodeHeld").unwrap().explains, Some(BlockerKind::PodPinned.into()));
 }
+
+#[test]
+fn a_window_is_not_missed_if_its_only_due_node_has_a_pod_that_fits_no_new_node() {
+    let is_missed = |fleet: Fleet| check(&fleet.when(at("2026-12-02T06:00:00Z"))).contains("WindowMissed");
+    assert_eq!([due(), troubles::add(due(), BlockerKind::FitsNoNewNode)].map(is_missed), [true, false]);
+}

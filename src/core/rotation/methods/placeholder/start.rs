@@ -14,7 +14,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::Act,
-        blockers::{holds::Holds, pods, replacement},
+        blockers::{holds::Holds, replacement},
         context::PoolContext,
         step::{Action, Command, Intent, Next, Planned},
         surge::{dry_run, size::Surge},
@@ -33,10 +33,7 @@ use crate::{
 pub(crate) fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Next, Blocker>, Missing> {
     let holds = Holds::of(context, claim, Act::Drain)?;
     if holds.veto().is_none() && !claim.awaits_jobs() && context.may_fall_back(claim) {
-        return Ok(match context.view.or_default(pods::unschedulable_pod_blocker(context, claim))? {
-            Some(blocker) => Err(blocker),
-            None => Ok(start_fallback(context, candidate, claim)),
-        });
+        return Ok(Ok(start_fallback(context, candidate, claim)));
     }
     // A node that can't get a replacement is not cordoned either.
     let surge = match replacement::plan_surge(context, claim)? {

@@ -9,7 +9,7 @@ use crate::{
         blockers::{
             held_event,
             holds::{Hold, Holds},
-            jobs, pods, remedy,
+            jobs, remedy,
         },
         context::PoolContext,
         notice::Explains,
@@ -33,13 +33,11 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         return Ok(HoldCheck::Free);
     }
     let is_anchored = context.is_anchored(&claim.metadata.name);
-    let irreplaceable = if is_anchored { Ok(None) } else { pods::unschedulable_pod_blocker(context, claim) };
-    let (holds, irreplaceable) =
-        Missing::both(Holds::of(context, claim, if is_anchored { Act::Drain } else { Act::Start }), irreplaceable)?;
+    let holds = Holds::of(context, claim, if is_anchored { Act::Drain } else { Act::Start })?;
     // A full NodePool is a gate for all its nodes.
     let is_full = headroom::full(context.pool, context.claims.len()).is_some();
     let no_placeholder = if is_anchored { None } else { repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full) };
-    if let Some(obstacle) = irreplaceable.or(no_placeholder) {
+    if let Some(obstacle) = no_placeholder.filter(|_| holds.decisive().is_none_or(|hold| hold.last_resort != LastResort::Never)) {
         return Ok(HoldCheck::Held(describe(context, claim, &holds, &Hold::of(context, claim, obstacle)?)));
     }
     let is_lasting = |hold: &&Hold| !hold.is_brief && held_event::root_cause(context, claim, &holds, hold) != Explains::Repaired;
@@ -64,9 +62,7 @@ fn describe(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, hold: &
         LastResort::SparesJobs { .. } if !context.rules().is_asked_for(claim) => {
             Some(format!("`noderotation open {} --for 2h` gives it another window", context.name()))
         }
-        LastResort::OnlyCordoned | LastResort::Never if remedy::may_operator_end_hold(context, claim) => {
-            Some(describe_operator(context, claim))
-        }
+        LastResort::OnlyCordoned if remedy::may_operator_end_hold(context, claim) => Some(describe_operator(context, claim)),
         _ if kind == BlockerKind::NoRollout => rollouts::next_retry(context, claim).map(|retry| {
             format!(
                 "it is not retried before {}, except by `noderotation rotate {}`",

@@ -26,8 +26,8 @@ const BATCH: usize = 32;
 /// The number of nodes whose Pods are kept in memory at a time.
 const IN_MEMORY: usize = 2000;
 
-/// Forecasts by NodePool name.
-pub(super) type Forecasts = BTreeMap<String, Estimate>;
+/// The estimates, by NodePool name.
+pub(super) type Estimates = BTreeMap<String, Estimate>;
 
 /// Selects the nodes of a NodePool whose Pods are read. Each node costs two requests.
 #[derive(Clone, Copy)]
@@ -42,7 +42,7 @@ pub(super) enum Depth<'a> {
 
 /// Returns each NodePool's forecast of when its nodes are replaced. It first reads the Nodes and Pods that `depth`
 /// selects, to find the nodes that can't be drained (held nodes).
-pub(super) async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Forecasts {
+pub(super) async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Estimates {
     let Look { view, decision, .. } = look;
     let governed = decision.steps.iter().filter(|(_, step)| step.assessment.governed).map(|(pool, _)| pool);
     let pools: Vec<&String> = governed.filter(|pool| !matches!(depth(pool), Depth::None)).collect();
@@ -155,8 +155,8 @@ fn selected_claims<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth
 
 /// Estimates when each node of each NodePool is replaced, without reading the cluster. `holds` has the results of
 /// checking whether nodes can be drained.
-fn compute(basis: Basis<'_>, decision: &Decision, holds: &HeldNodes) -> Forecasts {
-    decision.steps.iter().map(|(pool, step)| (pool.clone(), basis.forecast(&step.assessment, holds))).collect()
+fn compute(basis: Basis<'_>, decision: &Decision, holds: &HeldNodes) -> Estimates {
+    decision.steps.iter().map(|(pool, step)| (pool.clone(), basis.estimate(&step.assessment, holds))).collect()
 }
 
 /// Returns a date formatter for the time zone of the first NodePool that has a policy, or for UTC if none has.
@@ -165,8 +165,8 @@ pub(super) fn calendar(Look { view, decision, now, .. }: &Look) -> Calendar {
     Calendar { now: *now, zone: policy.map(|policy| policy.settings.zone()).unwrap_or_default() }
 }
 
-/// Returns the forecasts from the Nodes and Pods that the View already contains.
-pub(super) fn from_complete_view(look: &Look, config: &Config) -> Forecasts {
+/// Returns the estimates from the Nodes and Pods that the View already contains.
+pub(super) fn from_complete_view(look: &Look, config: &Config) -> Estimates {
     let basis = look.basis(config);
     compute(basis, &look.decision, &known_holds(basis))
 }

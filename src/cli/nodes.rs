@@ -118,9 +118,9 @@ async fn nodes(args: &NodesArgs, connection: &Connection) -> Result<ExitCode, Co
     let mut look = preview::decide(&session, view, &config, |pool| filter.has_pool(Some(pool))).await;
     look.decision.steps.retain(|pool, _| filter.has_pool(Some(pool)));
     let depth = |_: &str| filter.claim.as_deref().map_or(Depth::All, Depth::Only);
-    let mut forecasts = forecast::read(connection, &mut look, &config, depth).await;
-    slow_drains::read_blocking_pods(connection, &mut look, &config, &mut forecasts).await;
-    let mut nodes = NodeList::new(&look, forecasts, &filter, args.max_age);
+    let mut estimates = forecast::read(connection, &mut look, &config, depth).await;
+    slow_drains::read_blocking_pods(connection, &mut look, &config, &mut estimates).await;
+    let mut nodes = NodeList::new(&look, estimates, &filter, args.max_age);
     nodes.replaced = replaced;
     let is_governed = look.decision.steps.values().any(|step| step.assessment.governed);
     nodes.without_passes = missed_passes_warning(&lease, look.now, config.cadence, nodes.calendar).filter(|_| is_governed);
@@ -176,6 +176,6 @@ impl NodeFilter {
 
 /// Renders the default screen in a pipe, for tests on simulated clusters.
 pub fn default_nodes_screen(look: &Look, config: &Config) -> String {
-    let forecasts = forecast::from_complete_view(look, config);
-    render(&NodeList::new(look, forecasts, &NodeFilter::default(), None), Format::Table, Screen::PIPE)
+    let estimates = forecast::from_complete_view(look, config);
+    render(&NodeList::new(look, estimates, &NodeFilter::default(), None), Format::Table, Screen::PIPE)
 }

@@ -104,10 +104,10 @@ async fn print_plan(
     output: OutputArgs,
 ) -> Result<ExitCode, CommandError> {
     let (mut look, lease, config) = connection.look(filter, adjust).await?;
-    let mut forecasts =
+    let mut estimates =
         read(connection, &mut look, &config, |_| if filter.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
-    slow_drains::add_known(&look, &config, &mut forecasts);
-    let mut plan = Plan::new(&look, forecasts);
+    slow_drains::add_known(&look, &config, &mut estimates);
+    let mut plan = Plan::new(&look, estimates);
     let is_governed = plan.pools.iter().any(|pool| pool.policy.is_some());
     plan.without_passes = missed_passes_warning(&lease, look.now, config.cadence, plan.calendar).filter(|_| is_governed);
     // Users without permission to read Leases still get the plan.

@@ -24,7 +24,7 @@ use super::{
     connection::Connection,
     exit::CommandError,
     forecast,
-    forecast::{Depth, Forecasts, describe},
+    forecast::{Depth, Estimates, describe},
 };
 use crate::{
     cluster::Cluster,
@@ -89,8 +89,8 @@ pub(super) async fn rotate(args: &RotateArgs, connection: &Connection) -> Result
     let schedules = schedules(&view, now);
     let mut look = decide_with_facts(&session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| shown.pool() == Some(pool));
-    let forecasts = forecast::read(connection, &mut look, &config, |_| Depth::Only(name)).await;
-    let change = describe_request(&look, &config, &forecasts, &shown).map_err(with_nothing_changed)?;
+    let estimates = forecast::read(connection, &mut look, &config, |_| Depth::Only(name)).await;
+    let change = describe_request(&look, &config, &estimates, &shown).map_err(with_nothing_changed)?;
     args.confirmation
         .confirm_and_annotate(connection, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now))))
         .await?;
@@ -123,7 +123,7 @@ fn find_claim<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
 }
 
 /// Describes the effect of requesting this NodeClaim's rotation. The error says why the request would have no effect.
-pub(super) fn describe_request(look: &Look, config: &Config, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String, String> {
+pub(super) fn describe_request(look: &Look, config: &Config, estimates: &Estimates, claim: &NodeClaim) -> Result<String, String> {
     let name = &claim.metadata.name;
     if claim.metadata.is_deleting() {
         return Err(format!("NodeClaim {name} is already being deleted"));
@@ -143,7 +143,7 @@ pub(super) fn describe_request(look: &Look, config: &Config, forecasts: &Forecas
         return Err(format!("NodeClaim {name} is already being rotated"));
     }
     let calendar = forecast::calendar(look);
-    let mut nodes = forecasts.values().flat_map(|forecast| &forecast.nodes);
+    let mut nodes = estimates.values().flat_map(|forecast| &forecast.nodes);
     let node = nodes.find(|node| node.claim == *name).ok_or_else(|| format!("NodeClaim {name} no longer exists"))?;
     let fate = describe::after_freeze(look, pool, node).unwrap_or_else(|| describe_fate(node, calendar));
     let mut lines = vec![format!("{} {fate}.", describe::display_name(node))];

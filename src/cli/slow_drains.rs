@@ -7,14 +7,14 @@ use noderotation_core::{
     view::Need,
 };
 
-use super::{connection::Connection, forecast::Forecasts};
+use super::{connection::Connection, forecast::Estimates};
 use crate::{cluster::Cluster, pass::Look};
 
-/// Reads the Pods of the nodes whose drains are stuck, and records in `forecasts` which Pods block each drain.
-pub(super) async fn read_blocking_pods(connection: &Connection, look: &mut Look, config: &Config, forecasts: &mut Forecasts) {
+/// Reads the Pods of the nodes whose drains are stuck, and records in `estimates` which Pods block each drain.
+pub(super) async fn read_blocking_pods(connection: &Connection, look: &mut Look, config: &Config, estimates: &mut Estimates) {
     let session = connection.unchecked_session();
     for _ in 0..ROUNDS {
-        let needs = add_known(look, config, forecasts);
+        let needs = add_known(look, config, estimates);
         if needs.is_empty() {
             return;
         }
@@ -22,8 +22,8 @@ pub(super) async fn read_blocking_pods(connection: &Connection, look: &mut Look,
     }
 }
 
-/// Records the stuck drains in `forecasts` without a request. Returns what must be read to name their Pods.
-pub(super) fn add_known(look: &Look, config: &Config, forecasts: &mut Forecasts) -> BTreeSet<Need> {
+/// Records the stuck drains in `estimates` without a request. Returns what must be read to name their Pods.
+pub(super) fn add_known(look: &Look, config: &Config, estimates: &mut Estimates) -> BTreeSet<Need> {
     let basis = look.basis(config);
-    forecasts.iter_mut().flat_map(|(pool, forecast)| basis.add_hanging(pool, forecast)).collect()
+    estimates.iter_mut().flat_map(|(pool, forecast)| basis.add_hanging(pool, forecast)).collect()
 }

@@ -110,13 +110,13 @@ async fn read_status(filter: &PoolFilterArgs, connection: &Connection) -> Result
     let needs_check = |(pool, step): &(&String, &Step)| history::has_rollout(&look.view, pool) || has_request(pool) || has_holds(step);
     let checked = Vec::from_iter(look.decision.steps.iter().filter(needs_check).map(|(pool, _)| pool.clone()));
     let depth = |pool: &str| if checked.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
-    let mut forecasts = forecast::read(connection, &mut look, &config, depth).await;
-    slow_drains::read_blocking_pods(connection, &mut look, &config, &mut forecasts).await;
+    let mut estimates = forecast::read(connection, &mut look, &config, depth).await;
+    slow_drains::read_blocking_pods(connection, &mut look, &config, &mut estimates).await;
     if !config.rollouts {
         // No decision needs the Namespaces here, but `status` reports a label that has no effect.
         connection.unchecked_session().read(&mut look.view, &[Need::RolloutNamespaces].into()).await;
     }
-    Ok(Status::new(&look, &forecasts, lease.map_err(|failure| failure.to_string()), &config))
+    Ok(Status::new(&look, &estimates, lease.map_err(|failure| failure.to_string()), &config))
 }
 
 /// Prints one row for each selected cluster, repeatedly with `--watch`, and returns the exit code.

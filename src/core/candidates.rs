@@ -24,7 +24,7 @@ mod census;
 mod due;
 mod findings;
 
-pub use backlog::{Excess, LastMoment, beyond_time_left};
+pub use backlog::{Backlog, Excess, beyond_time_left};
 pub use census::{Around, Census, is_opted_out};
 pub use findings::Population;
 

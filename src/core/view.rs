@@ -297,7 +297,7 @@ impl View {
 
     /// Returns the `minReadySeconds` of a workload; 0 if its controller can't be read.
     pub fn min_ready(&self, workload: &Workload) -> Result<u32, Missing> {
-        self.or_default(self.scale(workload))?;
+        self.or_default_if_failed(self.scale(workload))?;
         Ok(self.facts.min_ready.get(workload.namespace(), workload.kind(), workload.name()))
     }
 
@@ -368,7 +368,7 @@ impl View {
     }
 
     /// Returns `answer`, or the default value if a read that it needs has failed. Data not yet requested stays missing.
-    pub fn or_default<T: Default>(&self, answer: Result<T, Missing>) -> Result<T, Missing> {
+    pub fn or_default_if_failed<T: Default>(&self, answer: Result<T, Missing>) -> Result<T, Missing> {
         answer.or_else(|missing| self.failure(missing).map(|_| T::default()))
     }
 

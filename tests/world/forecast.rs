@@ -60,7 +60,7 @@ async fn forecast(cluster: &FaultyCluster, scenario: &Scenario) -> Vec<NodeEstim
         let needs = look.basis(&scenario.config).add_holds("web", &claims, &mut holds);
         cluster.read(&mut look.view, &needs).await;
     }
-    look.basis(&scenario.config).forecast(&look.decision.steps["web"].assessment, &holds).nodes
+    look.basis(&scenario.config).estimate(&look.decision.steps["web"].assessment, &holds).nodes
 }
 
 /// Asserts that each node is replaced or expires on the day that was predicted, and returns the estimate. `prepare` has the

@@ -185,8 +185,8 @@ fn describe_problem(first: &NodeEstimate, count: usize, calendar: Calendar) -> O
 
 /// Returns the headline that says how many nodes will expire. Nodes without a policy are counted separately, because
 /// that may be intended.
-pub(crate) fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a Estimate>, calendar: Calendar) -> Styled {
-    let nodes: Vec<&NodeEstimate> = forecasts.into_iter().flat_map(|forecast| &forecast.nodes).collect();
+pub(crate) fn summarize_expirations<'a>(estimates: impl IntoIterator<Item = &'a Estimate>, calendar: Calendar) -> Styled {
+    let nodes: Vec<&NodeEstimate> = estimates.into_iter().flat_map(|forecast| &forecast.nodes).collect();
     let (alone, governed): (Vec<&NodeEstimate>, Vec<&NodeEstimate>) =
         nodes.iter().partition(|node| node.obstacle == Some(Obstacle::NoPolicy));
     let expiring = governed.iter().filter(|node| matches!(node.fate, Fate::Expires(_))).count();
@@ -213,8 +213,8 @@ pub(crate) fn summarize_expirations<'a>(forecasts: impl IntoIterator<Item = &'a 
 
 /// Counts the nodes that are forecast to be replaced although their Pods weren't read, and so may still block the
 /// drain.
-pub(crate) fn count_unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Estimate>) -> usize {
-    let nodes = forecasts.into_iter().flat_map(|forecast| &forecast.nodes);
+pub(crate) fn count_unchecked<'a>(estimates: impl IntoIterator<Item = &'a Estimate>) -> usize {
+    let nodes = estimates.into_iter().flat_map(|forecast| &forecast.nodes);
     nodes.filter(|node| matches!(node.fate, Fate::Replaced(_)) && !node.is_checked).count()
 }
 

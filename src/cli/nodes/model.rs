@@ -18,7 +18,7 @@ use crate::{
     cli::{
         calendar::Calendar,
         forecast,
-        forecast::{Forecasts, describe},
+        forecast::{Estimates, describe},
     },
     pass::Look,
 };
@@ -71,12 +71,12 @@ pub(super) struct NodeRow {
 }
 
 impl NodeList {
-    /// Builds a row for each selected NodeClaim from the forecasts. `max_age` overrides the `maxAge` of the policies.
-    pub(super) fn new(look: &Look, forecasts: Forecasts, filter: &NodeFilter, max_age: Option<TimeDelta>) -> Self {
+    /// Builds a row for each selected NodeClaim from the estimates. `max_age` overrides the `maxAge` of the policies.
+    pub(super) fn new(look: &Look, estimates: Estimates, filter: &NodeFilter, max_age: Option<TimeDelta>) -> Self {
         let Look { view, decision, .. } = look;
         let calendar = Calendar { now: look.now.trunc_subsecs(0), ..forecast::calendar(look) };
         let mut ends: BTreeMap<String, (NodeEstimate, TimeDelta)> = BTreeMap::new();
-        for forecast in forecasts.into_values() {
+        for forecast in estimates.into_values() {
             ends.extend(forecast.nodes.into_iter().map(|node| (node.claim.clone(), (node, forecast.rotation))));
         }
         let row = |claim: &NodeClaim| {

@@ -26,7 +26,7 @@ use crate::{
     cli::{
         connection::Connection,
         forecast,
-        forecast::{Depth, Forecasts, describe},
+        forecast::{Depth, Estimates, describe},
         screen::counted,
     },
     kube::session::Session,
@@ -62,16 +62,16 @@ pub(crate) async fn predict(connection: &Connection, session: &Session, mut view
     let schedules = schedules(&view, session.clock().now());
     let mut look = decide_with_facts(session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| window_of(pool).is_some());
-    let forecasts = forecast::read(connection, &mut look, &config, |_| Depth::First(CHECKED)).await;
-    Outlook::of(&look, &forecasts, windows.iter().map(|(pool, window)| (pool.metadata.name.as_str(), window.end)))
+    let estimates = forecast::read(connection, &mut look, &config, |_| Depth::First(CHECKED)).await;
+    Outlook::of(&look, &estimates, windows.iter().map(|(pool, window)| (pool.metadata.name.as_str(), window.end)))
 }
 
 impl Outlook {
-    /// Summarizes the forecasts of these NodePools, each with the end of its window.
-    pub(crate) fn of<'a>(look: &Look, forecasts: &Forecasts, windows: impl IntoIterator<Item = (&'a str, Time)>) -> Self {
+    /// Summarizes the estimates of these NodePools, each with the end of its window.
+    pub(crate) fn of<'a>(look: &Look, estimates: &Estimates, windows: impl IntoIterator<Item = (&'a str, Time)>) -> Self {
         let mut outlook = Self::default();
         for (name, end) in windows {
-            match look.decision.steps.get(name).zip(forecasts.get(name)) {
+            match look.decision.steps.get(name).zip(estimates.get(name)) {
                 Some((step, of_pool)) => outlook.add_pool(look, &step.assessment, of_pool, end),
                 None => outlook
                     .obstacles

@@ -33,7 +33,7 @@ use super::forecast::{WindowForecast, by_window};
 use crate::{
     cli::{
         calendar::Calendar,
-        forecast::{Forecasts, calendar, describe::incomplete_warning},
+        forecast::{Estimates, calendar, describe::incomplete_warning},
     },
     pass::Look,
 };
@@ -185,9 +185,9 @@ pub(crate) struct PlannedWrite {
 }
 
 impl Plan {
-    /// Builds the plan from a pass's view and decision, and the forecasts. The caller fills in what comes from the
+    /// Builds the plan from a pass's view and decision, and the estimates. The caller fills in what comes from the
     /// Lease.
-    pub(crate) fn new(look @ Look { view, decision, now, .. }: &Look, mut forecasts: Forecasts) -> Self {
+    pub(crate) fn new(look @ Look { view, decision, now, .. }: &Look, mut estimates: Estimates) -> Self {
         let now = now.trunc_subsecs(0);
         let unreadable = view.unreadable.iter().filter(|broken| broken.kind != "NodePool");
         let unreadable = unreadable.map(|broken| (format!("{} {}", broken.kind, broken.name), broken.why.clone()));
@@ -198,7 +198,7 @@ impl Plan {
             pools: decision
                 .steps
                 .iter()
-                .map(|(name, step)| PoolPlan::new(view, step, now, forecasts.remove(name).unwrap_or_default()))
+                .map(|(name, step)| PoolPlan::new(view, step, now, estimates.remove(name).unwrap_or_default()))
                 .collect(),
             errors: decision.errors.clone().into_iter().chain(unreadable).collect(),
             calendar: calendar(look),

@@ -22,8 +22,8 @@ fn plan(pool: Option<&str>) -> Plan {
 }
 
 /// The screen of `plan POOL` in a pipe.
-pub fn screen(look: &Look, forecasts: crate::cli::forecast::Forecasts) -> String {
-    render(&Plan::new(look, forecasts), true, Format::Table, Screen { width: None, ..SCREEN }, TimeFormatter::at(look.now))
+pub fn screen(look: &Look, estimates: crate::cli::forecast::Estimates) -> String {
+    render(&Plan::new(look, estimates), true, Format::Table, Screen { width: None, ..SCREEN }, TimeFormatter::at(look.now))
 }
 
 fn rendered(pool: Option<&str>, format: Format, screen: Screen) -> String {

@@ -20,7 +20,7 @@ use crate::{
         connection::Connection,
         exit::CommandError,
         forecast,
-        forecast::{Depth, Forecasts, describe},
+        forecast::{Depth, Estimates, describe},
         pool_filter::ensure_exists,
         screen::{Styled, counted},
     },
@@ -55,8 +55,8 @@ pub(super) async fn restart(args: &RotateArgs, connection: &Connection, name: &s
     view.pools.retain(|pool, _| pool == name);
     let schedules = schedules(&view, now);
     let mut look = decide_with_facts(&session, view, config, &schedules).await;
-    let forecasts = forecast::read(connection, &mut look, config, |_| Depth::All).await;
-    let mut change = describe_restart(&look, &forecasts, name).map_err(with_nothing_changed)?;
+    let estimates = forecast::read(connection, &mut look, config, |_| Depth::All).await;
+    let mut change = describe_restart(&look, &estimates, name).map_err(with_nothing_changed)?;
     change.extend(earlier.map(|earlier| {
         format!("\nThe restart requested on {earlier} has not finished. The nodes that it launched will be replaced again.")
     }));
@@ -68,14 +68,14 @@ pub(super) async fn restart(args: &RotateArgs, connection: &Connection, name: &s
 
 /// Describes a restart for the confirmation prompt: how many nodes are replaced on each day, and what blocks the
 /// others. The error says why the request would have no effect.
-fn describe_restart(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String> {
+fn describe_restart(look: &Look, estimates: &Estimates, name: &str) -> Result<String, String> {
     let decision = &look.decision;
     let seen = &decision.steps.get(name).ok_or_else(|| decision.errors.get(name).cloned().unwrap_or_default())?.assessment;
     let (policy, derivation) =
         seen.policy.as_ref().zip(seen.derivation).ok_or_else(|| format!("no RotationPolicy governs NodePool {name}"))?;
     let calendar = forecast::calendar(look);
     let nodes: Vec<&NodeEstimate> =
-        forecasts.get(name).into_iter().flat_map(|all| &all.nodes).filter(|node| node.fate != Fate::Leaving).collect();
+        estimates.get(name).into_iter().flat_map(|all| &all.nodes).filter(|node| node.fate != Fate::Leaving).collect();
     let starts: Vec<_> = nodes.iter().filter_map(|node| if let Fate::Replaced(at) = node.fate { Some(at) } else { None }).collect();
     let last = starts.last().map(|last| format!(", the last on {}, unless attempts fail", calendar.day(*last))).unwrap_or_default();
     let mut lines =
@@ -89,7 +89,7 @@ fn describe_restart(look: &Look, forecasts: &Forecasts, name: &str) -> Result<St
     if nodes.iter().any(|node| matches!(node.obstacle, Some(Obstacle::Held(_)))) {
         lines.push("A restart doesn't override holds. Fix the cause, or run `noderotation rotate NODE` for each held node.".into());
     }
-    if let unchecked @ 1.. = describe::count_unchecked(forecasts.values()) {
+    if let unchecked @ 1.. = describe::count_unchecked(estimates.values()) {
         lines.push(format!("The Pods of {} can't be read, and may block the drain.", counted(unchecked, "node", "nodes")));
     }
     if !starts.is_empty() {

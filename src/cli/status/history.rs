@@ -19,7 +19,7 @@ use noderotation_core::{
 use serde::Serialize;
 
 use super::note::Note;
-use crate::{cli::forecast::Forecasts, pass::Look};
+use crate::{cli::forecast::Estimates, pass::Look};
 
 /// When Karpenter forces the drain of each held NodeClaim in flight.
 pub(super) type ForcedEnds = BTreeMap<String, Time>;
@@ -65,7 +65,7 @@ pub(super) fn has_rollout(view: &View, pool: &str) -> bool {
 /// Returns the history of each governed NodePool, and the progress of its restarts and drift replacements.
 pub(super) fn collect(
     look @ Look { view, decision, .. }: &Look,
-    forecasts: &Forecasts,
+    estimates: &Estimates,
     forced_ends: &ForcedEnds,
     problems: &[Note],
 ) -> (Vec<PoolHistory>, Vec<Progress>) {
@@ -73,7 +73,7 @@ pub(super) fn collect(
     let mut progress = Vec::new();
     for (pool, _) in decision.steps.iter().filter(|(_, step)| step.assessment.governed) {
         let history = view.pools.get(pool).and_then(|pool| History::of(&pool.metadata));
-        let Some((History { windows, current, gaps, rollouts, .. }, forecast)) = history.zip(forecasts.get(pool)) else { continue };
+        let Some((History { windows, current, gaps, rollouts, .. }, forecast)) = history.zip(estimates.get(pool)) else { continue };
         for rollout in &rollouts {
             let mut one = Progress::new(look, pool, rollout, forecast, forced_ends);
             if problems.iter().any(|note| note.reason == Kind::RolloutFailed && note.pool == *pool) {

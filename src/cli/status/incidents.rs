@@ -10,7 +10,7 @@ use noderotation_core::{
 
 use super::note::Note;
 use crate::{
-    cli::{forecast::Forecasts, screen::counted},
+    cli::{forecast::Estimates, screen::counted},
     pass::Look,
 };
 
@@ -30,15 +30,15 @@ pub(crate) enum Level {
 
 /// Returns the summaries for these problems and warnings, and for the notes on repaired workloads. The worst come first.
 /// The problem of each broken workload also gets the sentences on what its NodePool does next.
-pub(super) fn summarize(look: &Look, basis: Basis<'_>, forecasts: &Forecasts, problems: &mut [Note], repaired: &[Note]) -> Vec<Summary> {
+pub(super) fn summarize(look: &Look, basis: Basis<'_>, estimates: &Estimates, problems: &mut [Note], repaired: &[Note]) -> Vec<Summary> {
     // A forced drain keeps its own entry.
     let is_forced_soon = |held: &Note| problems.iter().any(|note| note.reason == Kind::ForcedSoon && note.claim == held.claim);
     let mut waiting = Vec::from_iter(problems.iter().filter(|note| note.cause == Some(BlockerKind::WorkloadNotBack.into())).cloned());
     waiting.retain(|note| !is_forced_soon(note));
     let mut summaries = Vec::new();
     for (pool, _) in basis.view.pools.iter().filter(|(_, pool)| pool.metadata.annotation(keys::MOVED).is_some()) {
-        let (Some(step), Some(forecast)) = (look.decision.steps.get(pool), forecasts.get(pool)) else { continue };
-        let Some(incident) = Incident::with_forecast(basis, &step.assessment, forecasts) else { continue };
+        let (Some(step), Some(forecast)) = (look.decision.steps.get(pool), estimates.get(pool)) else { continue };
+        let Some(incident) = Incident::with_forecast(basis, &step.assessment, estimates) else { continue };
         let entry = |kind| Note::new(pool, kind, String::new());
         let is_held =
             |note: &mut Note| basis.view.claims.get(&note.claim).and_then(|claim| claim.node()).is_some_and(|node| incident.holds(node));

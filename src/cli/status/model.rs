@@ -47,7 +47,7 @@ use super::{
 use crate::{
     cli::{
         calendar::Calendar,
-        forecast::{Forecasts, calendar},
+        forecast::{Estimates, calendar},
         overdue_pass,
     },
     kube::lease::{LastPass, Record},
@@ -203,10 +203,10 @@ pub(crate) struct PoolTotals {
 }
 
 impl Status {
-    /// Builds the status from a pass's view and decision, the forecasts, and the result of reading the Lease.
+    /// Builds the status from a pass's view and decision, the estimates, and the result of reading the Lease.
     pub(crate) fn new(
         look @ Look { view, decision, now, .. }: &Look,
-        forecasts: &Forecasts,
+        estimates: &Estimates,
         lease: Result<Option<Record>, String>,
         config: &Config,
     ) -> Self {
@@ -217,9 +217,9 @@ impl Status {
             .values()
             .flat_map(|step| step.assessment.flights().map(|flight| RotationStatus::new(view, step, flight.clone(), now)))
             .collect();
-        let events = Vec::from_iter(steps.values().flat_map(Step::events).filter_map(|notice| Note::of_event(notice, forecasts, now)));
-        let mut notes = problems::requests(look, forecasts);
-        notes.extend(problems::kept_nodes(look, forecasts));
+        let events = Vec::from_iter(steps.values().flat_map(Step::events).filter_map(|notice| Note::of_event(notice, estimates, now)));
+        let mut notes = problems::requests(look, estimates);
+        notes.extend(problems::kept_nodes(look, estimates));
         notes.extend(events.iter().filter(|note| note.reason.is_note() && !note.is_awaited).cloned());
         // Until a pass has ended, its flags are unknown.
         if matches!(lease, Ok(Some(Record { last: Some(_), .. }))) {
@@ -232,16 +232,16 @@ impl Status {
         let freezes = freezes::collect(look, &lease.clone().ok().flatten().unwrap_or_default(), now);
         let rotating = steps.iter().filter(|(_, step)| !step.assessment.in_flight.is_empty());
         let forced_ends = rotating.flat_map(|(pool, _)| basis.forced_ends(pool)).collect();
-        let mut problems = problems::find_all(look, forecasts, &freezes);
+        let mut problems = problems::find_all(look, estimates, &freezes);
         problems.extend(problems::forced_in_flight(look, &forced_ends));
         failed_rollouts::add(look, basis, &mut problems, &mut notes);
-        notes.extend(next_node::notes(look, forecasts, &problems));
-        let (history, rollouts) = history::collect(look, forecasts, &forced_ends, &problems);
+        notes.extend(next_node::notes(look, estimates, &problems));
+        let (history, rollouts) = history::collect(look, estimates, &forced_ends, &problems);
         let entries = [problems.clone(), notes.clone(), entries_in_progress(&in_flight, &rollouts)].concat();
         problems.retain(|note| !note.is_replaced(&entries));
         notes.retain(|note| !note.is_replaced(&entries));
         let repaired = Vec::from_iter(events.into_iter().filter(|note| note.cause == Some(Explains::Repaired)));
-        let mut incidents = incidents::summarize(look, basis, forecasts, &mut problems, &repaired);
+        let mut incidents = incidents::summarize(look, basis, estimates, &mut problems, &repaired);
         incidents.extend(failed_rollouts::summarize(&problems));
         let (warnings, needs_you): (Vec<_>, Vec<_>) = problems.into_iter().partition(|note| note.reason.is_warning());
         let mut not_back = Vec::from_iter(needs_you.iter().chain(&repaired).filter(|note| note.reason.is_outage()).cloned());

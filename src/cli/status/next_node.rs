@@ -16,14 +16,14 @@ use super::note::Note;
 use crate::{
     cli::{
         forecast,
-        forecast::{Forecasts, describe},
+        forecast::{Estimates, describe},
         screen::counted,
     },
     pass::Look,
 };
 
 /// Returns a note for each NodePool with such nodes. A halt, a freeze and a hold have their own entries.
-pub(super) fn notes(look: &Look, forecasts: &Forecasts, problems: &[Note]) -> Vec<Note> {
+pub(super) fn notes(look: &Look, estimates: &Estimates, problems: &[Note]) -> Vec<Note> {
     let mut notes = Vec::new();
     for (pool, step) in &look.decision.steps {
         let seen = &step.assessment;
@@ -39,7 +39,7 @@ pub(super) fn notes(look: &Look, forecasts: &Forecasts, problems: &[Note]) -> Ve
             let is_held = reported.contains(&node.claim.as_str()) && describe::shown_obstacle(node).is_some();
             is_held || seen.flights().any(|flight| flight.claim == node.claim)
         };
-        let mut waiting = Vec::from_iter(forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes));
+        let mut waiting = Vec::from_iter(estimates.get(pool).into_iter().flat_map(|forecast| &forecast.nodes));
         waiting.retain(|node| node.is_due(look.now));
         waiting.retain(|node| !matches!(node.fate, Fate::Leaving | Fate::Drifts) && !has_own_entry(node));
         notes.extend(describe_wait(look, step, &waiting).map(|message| Note::new(pool, Kind::NextNode, message)));

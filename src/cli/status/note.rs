@@ -9,7 +9,7 @@ use noderotation_core::{
 };
 use serde::Serialize;
 
-use crate::cli::forecast::{Forecasts, describe};
+use crate::cli::forecast::{Estimates, describe};
 
 /// A message about a NodePool, or about the whole cluster if `pool` is empty.
 #[derive(Clone, Serialize)]
@@ -39,11 +39,11 @@ impl Note {
 
     /// Copies an Event that `status` lists. If it is about a held node, the message also says when that node is replaced.
     /// For a halt, it names the nodes that may expire.
-    pub(crate) fn of_event(notice: &Notice, forecasts: &Forecasts, now: Time) -> Option<Self> {
+    pub(crate) fn of_event(notice: &Notice, estimates: &Estimates, now: Time) -> Option<Self> {
         let mut note = Self::new(&notice.pool, Kind::of(notice)?, notice.message.clone()).about(notice.claim());
         note.is_awaited = notice.is_awaited;
         note.cause = notice.explains;
-        let mut nodes = forecasts.get(&notice.pool).into_iter().flat_map(|forecast| &forecast.nodes);
+        let mut nodes = estimates.get(&notice.pool).into_iter().flat_map(|forecast| &forecast.nodes);
         if note.reason == Kind::NewNodesBad && note.cause != Some(Explains::Repaired) {
             note.message += &describe_nodes_at_risk(nodes.clone(), now);
         }

@@ -26,7 +26,7 @@ use super::{freezes::FrozenPool, history::ForcedEnds, note::Note};
 use crate::{
     cli::{
         forecast,
-        forecast::{Forecasts, describe},
+        forecast::{Estimates, describe},
         preview,
         screen::Styled,
     },
@@ -39,7 +39,7 @@ const NAMED: usize = 5;
 const SOON: TimeDelta = TimeDelta::days(1);
 
 /// Returns the problems that need action, the most serious first, and then the warnings.
-pub(super) fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool]) -> Vec<Note> {
+pub(super) fn find_all(look: &Look, estimates: &Estimates, freezes: &[FrozenPool]) -> Vec<Note> {
     let mut found = long_freezes(look, freezes);
     found.extend(missing_policy_message(look).map(|message| Note::new("", Kind::Ungoverned, message)));
     for (pool, error) in &look.decision.errors {
@@ -47,31 +47,31 @@ pub(super) fn find_all(look: &Look, forecasts: &Forecasts, freezes: &[FrozenPool
     }
     for (pool, step) in &look.decision.steps {
         found.extend(problems::of_step(&look.view.pools[pool], step, look.now).into_iter().filter_map(|problem| match problem {
-            Problem::Event(notice) => Note::of_event(notice, forecasts, look.now),
+            Problem::Event(notice) => Note::of_event(notice, estimates, look.now),
             Problem::Other(kind, message) => Some(Note::new(pool, kind, message)),
         }));
-        found.extend(stuck_drains(look, &step.assessment, forecasts));
+        found.extend(stuck_drains(look, &step.assessment, estimates));
         if step.assessment.governed {
-            found.extend(expirations(look, &step.assessment, forecasts));
+            found.extend(expirations(look, &step.assessment, estimates));
         }
     }
     found.sort_by_key(|note| note.reason);
-    found.extend(risks(look, forecasts));
+    found.extend(risks(look, estimates));
     found
 }
 
 /// Returns notes on the nodes that expire soon, or at any time under a suspended policy.
-fn expirations(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
+fn expirations(look: &Look, seen: &Assessment, estimates: &Estimates) -> Vec<Note> {
     let is_suspended = seen.gates.iter().any(|gate| gate.kind == BlockerKind::Suspended);
     let expires_soon = |node: &&NodeEstimate| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
-    let expiring = forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
+    let expiring = estimates.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
     let sentences = describe::summarize_problems(expiring, forecast::calendar(look));
     sentences.into_iter().map(|Styled(sentence, _)| Note::new(&seen.pool, Kind::Expiring, sentence)).collect()
 }
 
 /// Returns notes on what needs no action yet, but is not fine either: moved workloads without a Ready Pod, and drains
 /// that will be forced in the open or the next window. What the command has not checked comes first.
-fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+fn risks(look: &Look, estimates: &Estimates) -> Vec<Note> {
     let mut notes = Vec::from_iter(preview::describe_unchecked(look).map(|message| Note::new("", Kind::NotChecked, message)));
     for (pool, Step { assessment, .. }) in &look.decision.steps {
         let is_frozen = assessment.gates.iter().any(|gate| gate.kind == BlockerKind::Frozen);
@@ -79,7 +79,7 @@ fn risks(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
         notes.extend(assessment.down_for_now.iter().map(|message| Note::new(pool, Kind::NoReadyPod, format!("{message}{advice}"))));
         let horizon = later(assessment.next_window.unwrap_or(look.now), SOON);
         let is_forced_soon = |node: &&NodeEstimate| describe::is_forced(node) && node.fate.start().is_some_and(|start| start < horizon);
-        for node in forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(is_forced_soon) {
+        for node in estimates.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(is_forced_soon) {
             let cancel = match node.due {
                 Some((Due::Asked, _)) => {
                     format!(". To withdraw the request: `noderotation rotate {} --cancel`", describe::display_name(node))
@@ -111,14 +111,14 @@ pub(super) fn forced_in_flight(look: &Look, forced_ends: &ForcedEnds) -> Vec<Not
 }
 
 /// Returns a note for each stuck drain. Passes only report their own drains, and only once those are late.
-fn stuck_drains(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
+fn stuck_drains(look: &Look, seen: &Assessment, estimates: &Estimates) -> Vec<Note> {
     let note = |node: &NodeEstimate| {
         let why = node.hangs_on()?;
         let deleted = to_annotation(look.view.claims.get(&node.claim)?.metadata.deletion_timestamp?);
         let message = format!("NodeClaim {} has been draining since {deleted}, and is blocked: {why}", node.claim);
         Some(Note::new(&seen.pool, Kind::DrainHangs, message).about(&node.claim))
     };
-    forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter_map(note).collect()
+    estimates.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter_map(note).collect()
 }
 
 /// Returns notes for governed NodePools that are frozen for more than a year. `freeze --all` gets a single note.
@@ -141,10 +141,10 @@ fn long_freezes(look: &Look, freezes: &[FrozenPool]) -> Vec<Note> {
 }
 
 /// Returns a note for each node that a user has requested, and for the next canary of each halted NodePool.
-pub(super) fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+pub(super) fn requests(look: &Look, estimates: &Estimates) -> Vec<Note> {
     let mut notes = Vec::new();
     for pool in look.decision.steps.keys() {
-        let nodes = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes);
+        let nodes = estimates.get(pool).into_iter().flat_map(|forecast| &forecast.nodes);
         for node in nodes.clone().filter(|node| node.is_canary_of_halt()) {
             let message = format!("NodeClaim {} {}, as a canary", node.claim, describe::outlook(node, look.now));
             notes.push(Note::new(pool, Kind::NextCanary, message).about(&node.claim));
@@ -159,9 +159,9 @@ pub(super) fn requests(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
 }
 
 /// Returns a note for each NodePool whose drifted nodes are meant to stay.
-pub(super) fn kept_nodes(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+pub(super) fn kept_nodes(look: &Look, estimates: &Estimates) -> Vec<Note> {
     let mut notes = Vec::new();
-    for (pool, forecast) in forecasts {
+    for (pool, forecast) in estimates {
         let kept = forecast.nodes.iter().filter(|node| node.obstacle == Some(Obstacle::KeptByBudget));
         let sentences = describe::summarize_problems(kept, forecast::calendar(look));
         notes.extend(sentences.into_iter().map(|Styled(sentence, _)| Note::new(pool, Kind::DriftedNodesKept, sentence)));

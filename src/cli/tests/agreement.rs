@@ -19,7 +19,7 @@ use noderotation_core::{
 use serde_json::{Value, json};
 
 use crate::{
-    cli::{forecast, forecast::Forecasts, nodes, plan, rotate, screen::Format, status},
+    cli::{forecast, forecast::Estimates, nodes, plan, rotate, screen::Format, status},
     pass::Look,
 };
 
@@ -121,7 +121,7 @@ fn look(fleet: &Fleet, config: &Config) -> Look {
 }
 
 /// Also reads the Pods of all nodes, as the commands other than `status` do.
-fn look_closely(fleet: &Fleet, config: &Config) -> (Look, Forecasts) {
+fn look_closely(fleet: &Fleet, config: &Config) -> (Look, Estimates) {
     let mut look = look(fleet, config);
     look.decision.steps.retain(|pool, _| pool == "web");
     let claims = Vec::from_iter(look.view.claims_of("web").map(|claim| claim.metadata.name.clone()));
@@ -133,8 +133,8 @@ fn look_closely(fleet: &Fleet, config: &Config) -> (Look, Forecasts) {
         }
         fleet.answer(&mut look.view, &needs);
     }
-    let forecasts = forecast::from_complete_view(&look, config);
-    (look, forecasts)
+    let estimates = forecast::from_complete_view(&look, config);
+    (look, estimates)
 }
 
 /// Returns the screen of `nodes`, and the other texts with their sources.
@@ -148,15 +148,15 @@ fn texts(fleet: &Fleet, config: &Config) -> (String, Vec<(&'static str, String)>
     let drain = (step.action == Action::Drain).then(|| "NodeClaim a is replaced now".to_owned());
 
     let of_status = look(fleet, &config_of_status);
-    let (of_plan, forecasts_of_plan) = look_closely(fleet, &looking(LookAhead::In("web".into())));
-    let (of_nodes, forecasts) = look_closely(fleet, config);
+    let (of_plan, estimates_of_plan) = look_closely(fleet, &looking(LookAhead::In("web".into())));
+    let (of_nodes, estimates) = look_closely(fleet, config);
     let claim = &of_nodes.view.claims["a"];
     let request =
-        claim.metadata.annotation(keys::ROTATE_REQUESTED).and_then(|_| rotate::describe_request(&of_nodes, config, &forecasts, claim).ok());
+        claim.metadata.annotation(keys::ROTATE_REQUESTED).and_then(|_| rotate::describe_request(&of_nodes, config, &estimates, claim).ok());
     let others = vec![
         ("pass", Vec::from_iter(events.chain(details).chain(drain)).join("\n")),
         ("status", status::tests::screen(&of_status, &config_of_status, Format::Table)),
-        ("plan", plan::tests::screen(&of_plan, forecasts_of_plan)),
+        ("plan", plan::tests::screen(&of_plan, estimates_of_plan)),
         ("rotate", request.unwrap_or_default()),
     ];
     (nodes::default_nodes_screen(&of_nodes, config), others)

@@ -17,8 +17,11 @@ const PRESENT: TimeDelta = TimeDelta::hours(1);
 
 /// The due nodes of a NodePool that are running out of window time. Nodes in flight count until they drain, so that the
 /// numbers are stable during a rotation.
+///
+/// This is more cautious than the last moment: it also counts held nodes, and allows for the longest drain. The two can't be
+/// merged, because the last moment depends on the holds of rollouts, which ask for this.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct LastMoment {
+pub struct Backlog {
     /// The number of due nodes whose longest drains would end after their deadlines, if the NodePool waited for one
     /// more round of rotations.
     pub nodes: usize,
@@ -34,7 +37,7 @@ pub struct Excess {
     pub until: Option<Time>,
 }
 
-impl LastMoment {
+impl Backlog {
     /// Counts the due NodeClaims that the remaining window time can't replace before their deadlines.
     pub fn of(rules: &Rules<'_>, derivation: &Derivation, Census { latest_starts, .. }: &Census) -> Self {
         if latest_starts.is_empty() {

@@ -18,7 +18,7 @@ use crate::{
         state::State,
         time::{Time, later},
     },
-    candidates::{Around, Candidate, Census, Excess, LastMoment, Rules},
+    candidates::{Around, Backlog, Candidate, Census, Excess, Rules},
     effect::Effect,
     pods::workload::Workload,
     policy::{Policy, ReplacementMethod, Settings, resolve::governing},
@@ -137,7 +137,7 @@ pub struct PoolContext<'a> {
     pub derivation: Derivation,
     /// The number of initialized nodes that are not being deleted, to which percentages refer.
     pub size: usize,
-    pub backlog: LastMoment,
+    pub backlog: Backlog,
     /// Caches the nodes that are out of time. Only safeguards need them, and finding them reads the Pods of many nodes.
     pub(super) out_of_time: OnceCell<Result<Excess, Missing>>,
     /// Caches what rules derive from each workload. Several look at the same ones.
@@ -181,7 +181,7 @@ impl<'a> PoolContext<'a> {
         let size = claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count();
         let staying = if settings.allows_several() { size - replacements(&anchors[..stored.taken_slots], claims) } else { size };
         let derivation = Derivation::of_pool(settings, schedule, pool, staying, config.cadence);
-        let backlog = census.as_ref().map(|census| LastMoment::of(&rules, &derivation, census)).unwrap_or_default();
+        let backlog = census.as_ref().map(|census| Backlog::of(&rules, &derivation, census)).unwrap_or_default();
         Self {
             view,
             now,

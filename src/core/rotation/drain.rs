@@ -154,7 +154,7 @@ pub(super) fn should_release_slot(context: &PoolContext<'_>, claim: &NodeClaim) 
         return Ok(true);
     }
     let is_in_the_way = context.open_part().is_some() && !context.candidates().is_empty();
-    Ok(is_in_the_way && deadline::is_last_chance(context, claim) && context.view.or_default(is_held(context, claim))?)
+    Ok(is_in_the_way && deadline::is_last_chance(context, claim) && context.view.or_default_if_failed(is_held(context, claim))?)
 }
 
 /// Whether a Pod blocks the drain. A PDB that was only used up afterwards doesn't count: it waits for moved Pods, and
@@ -188,7 +188,7 @@ pub(super) fn unprotect(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<
     if !context.config.drains || !is_time || context.freeze() != Stamp::Absent {
         return Ok(Vec::new());
     }
-    let pods = context.view.or_default(context.view.pods_of_claim(claim))?.iter();
+    let pods = context.view.or_default_if_failed(context.view.pods_of_claim(claim))?.iter();
     let is_kept =
         |pod: &&Pod| eviction::is_protected(pod, context.now) && eviction::is_waited_for(pod, context.now) && !pod.metadata.is_deleting();
     let write = |pod: &Pod| {

@@ -360,7 +360,8 @@ fn first_failed<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Opti
         return Ok(None);
     }
     let on_node = opted_in::named_deployments(context, claim, |name| failed.contains(name))?;
-    let opted_out = Missing::all(on_node.iter().map(|opted| context.view.or_default(best_effort::has_opted_out(context, opted))))?;
+    let opted_out =
+        Missing::all(on_node.iter().map(|opted| context.view.or_default_if_failed(best_effort::has_opted_out(context, opted))))?;
     Ok(on_node.into_iter().zip(opted_out).find_map(|(opted, has_opted_out)| (!has_opted_out).then_some(opted)))
 }
 

@@ -63,8 +63,8 @@ fn a_limit_is_named_once_and_is_neither_a_problem_nor_fine() {
     for fleet in [due(), surged(mins(5))] {
         let (view, cluster) = (fleet.load(), Limited { fleet, is_spent: false.into() });
         let look = preview::decide(&cluster, view, &config(), |_| true).now_or_never().unwrap();
-        let forecasts = forecast::from_complete_view(&look, &config());
-        for screen in [status::tests::screen(&look, &config(), Format::Table), plan::tests::screen(&look, forecasts)] {
+        let estimates = forecast::from_complete_view(&look, &config());
+        for screen in [status::tests::screen(&look, &config(), Format::Table), plan::tests::screen(&look, estimates)] {
             assert_eq!(["Not checked by this command", LIMIT].map(|words| screen.matches(words).count()), [1, 1], "{screen}");
             assert!(!screen.to_lowercase().contains("action needed") && !screen.contains("failing"), "{screen}");
         }

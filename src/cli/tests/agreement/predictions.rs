@@ -20,7 +20,7 @@ use noderotation_core::{
 use serde_json::json;
 
 use super::{incident::one_member_down, look, look_closely, stages};
-use crate::cli::{forecast::Forecasts, open::outlook::Outlook, screen::Format, status};
+use crate::cli::{forecast::Estimates, open::outlook::Outlook, screen::Format, status};
 
 /// The minutes of the window at which a pass runs. Its length is two hours.
 const PASSES: [i64; 7] = [0, 1, 6, 12, 25, 65, 115];
@@ -83,8 +83,8 @@ fn first_replaced(mut fleet: Fleet, config: &Config, minutes: &[i64]) -> Option<
 }
 
 /// Returns the first NodeClaim that the previews give a start in the window.
-fn first_named(forecasts: &Forecasts) -> Option<String> {
-    let mut nodes = forecasts.get("web")?.nodes.iter();
+fn first_named(estimates: &Estimates) -> Option<String> {
+    let mut nodes = estimates.get("web")?.nodes.iter();
     nodes.find(|node| node.fate.start().is_some_and(|start| start < end())).map(|node| node.claim.clone())
 }
 
@@ -96,12 +96,12 @@ fn the_passes_of_a_window_start_the_node_that_a_command_has_named() {
             let fleet = run(fleet.clone());
             let max_in_flight = (state == "MaxInFlight").then_some(1);
             let config = Config { max_in_flight, rollouts: fleet.rollouts, drains: fleet.drains, ..config() };
-            let (look, forecasts) = look_closely(&fleet, &config);
+            let (look, estimates) = look_closely(&fleet, &config);
             if !look.view.facts.failed.is_empty() {
                 continue;
             }
-            let (named, replaced) = (first_named(&forecasts), first_replaced(fleet, &config, &PASSES));
-            let is_left_to_karpenter = forecasts["web"].nodes.iter().any(|node| node.fate == Fate::Drifts);
+            let (named, replaced) = (first_named(&estimates), first_replaced(fleet, &config, &PASSES));
+            let is_left_to_karpenter = estimates["web"].nodes.iter().any(|node| node.fate == Fate::Drifts);
             // No Pod or drain makes progress in these clusters.
             let only_waits = replaced.is_none() && ends_by_progress;
             if named != replaced && !only_waits && !is_left_to_karpenter {
@@ -116,8 +116,8 @@ fn the_passes_of_a_window_start_the_node_that_a_command_has_named() {
 #[test]
 fn status_says_that_rotations_resume_only_if_a_due_node_starts() {
     for (state, fleet, _) in states() {
-        let (look, forecasts) = look_closely(&fleet, &Config { rollouts: fleet.rollouts, drains: fleet.drains, ..config() });
-        let starts = forecasts.values().flat_map(|all| &all.nodes).any(|node| node.is_due(now()) && node.fate.start().is_some());
+        let (look, estimates) = look_closely(&fleet, &Config { rollouts: fleet.rollouts, drains: fleet.drains, ..config() });
+        let starts = estimates.values().flat_map(|all| &all.nodes).any(|node| node.is_due(now()) && node.fate.start().is_some());
         let status = status::tests::screen(&look, &config(), Format::Table);
         let has_time = ["at", "by", "around"].iter().any(|word| status.contains(&format!("Rotations resume {word} ")));
         assert!(starts || !has_time, "{state}: {status}");
@@ -134,8 +134,8 @@ fn after_an_abort_no_rotation_starts_during_the_failure_pause_even_on_an_earlier
 
 #[test]
 fn opening_a_window_in_a_halted_nodepool_names_the_canary_and_what_runs_on_it() {
-    let (look, forecasts) = look_closely(&open(halted(20, "1/0")), &config());
-    let outlook = Outlook::of(&look, &forecasts, [("web", end())]);
+    let (look, estimates) = look_closely(&open(halted(20, "1/0")), &config());
+    let outlook = Outlook::of(&look, &estimates, [("web", end())]);
     assert_eq!(outlook.replaced, 1);
     insta::assert_snapshot!(outlook.obstacles.join("\n"), @"NodePool web is halted, and tries node-a as a canary. It runs StatefulSet shop/db: if the AMI is still bad, those Pods go down too. If the canary passes, the other due nodes follow.");
 }

@@ -88,8 +88,8 @@ fn each_time_of_a_held_node_includes_its_grace_period() {
 #[test]
 fn open_says_when_it_finishes_and_only_names_settings_that_are_faster() {
     let outlook = |fleet: &Fleet| {
-        let (look, forecasts) = look_closely(fleet, &config());
-        Outlook::of(&look, &forecasts, [("web", later(now(), hours(3)))])
+        let (look, estimates) = look_closely(fleet, &config());
+        Outlook::of(&look, &estimates, [("web", later(now(), hours(3)))])
     };
     let four = drifted(&["a", "c", "d", "e"]);
     let advice = "To finish sooner, raise surge.maxSurge (now 1) or lower surge.cooldownAfter (now 10m) in RotationPolicy weekly.";

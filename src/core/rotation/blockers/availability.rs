@@ -26,7 +26,7 @@ pub(crate) fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) ->
     if delay.is_zero() {
         return Ok(None);
     }
-    let Some(status) = context.view.or_default(WorkloadStatus::read(context, workload))? else { return Ok(None) };
+    let Some(status) = context.view.or_default_if_failed(WorkloadStatus::read(context, workload))? else { return Ok(None) };
     let held = |why: String| Ok(Some(Blocker::new(BlockerKind::NotAvailable, format!("{workload} has minReadySeconds, and {why}"))));
     let elsewhere = || status.serving.iter().filter(|(node, _)| *node != own);
     if let Some((node, _)) = elsewhere().find(|(node, _)| ready_replicas::is_being_rotated(context, node, own)) {

@@ -15,14 +15,15 @@ use crate::{
 /// Returns a blocker if moving this node's Pods to `host` would co-locate too many replicas of a workload, or a Pod with
 /// one that it avoids.
 pub(crate) fn find(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
-    let (replicas, members) = Missing::both(of_replicas(context, claim, host), context.view.or_default(of_members(context, claim, host)))?;
+    let (replicas, members) =
+        Missing::both(of_replicas(context, claim, host), context.view.or_default_if_failed(of_members(context, claim, host)))?;
     Ok(replicas.or(members).map(|detail| Blocker::new(BlockerKind::Gathering, detail)))
 }
 
 /// Returns a message if `host` would have all Ready Pods of a workload, or so many that the other nodes have no majority
 /// of Pods that avoid each other.
 fn of_replicas(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
-    for (workload, status) in context.view.or_default(statuses_on_node(context, claim))? {
+    for (workload, status) in context.view.or_default_if_failed(statuses_on_node(context, claim))? {
         let Some((_, on_host)) = status.serving.iter().find(|(node, _)| *node == host) else { continue };
         let DrainImpact { here, left, .. } = drain_impact(context, claim, workload, &status);
         if on_host.pods == left {

@@ -84,7 +84,7 @@ fn remove_held(
     queue: &mut Queue<'_>,
     is_held: impl Fn(&NodeClaim) -> Result<bool, Missing>,
 ) -> Result<(), Missing> {
-    let held = queue.iter().take(MAX_NODES_CHECKED).map(|(_, claim)| context.view.or_default(is_held(claim)));
+    let held = queue.iter().take(MAX_NODES_CHECKED).map(|(_, claim)| context.view.or_default_if_failed(is_held(claim)));
     let mut held = Missing::all(held)?.into_iter();
     queue.retain(|_| held.next() != Some(true));
     Ok(())

@@ -46,7 +46,7 @@ fn down_by_drain<'a>(context: &PoolContext<'_>, recovery: &'a Recovery) -> Resul
     // A StatefulSet has no absence while its old Pod terminates.
     for (claim, drained) in recovery.moved.drains.iter().filter(|(claim, _)| context.view.has_drain_begun(claim)) {
         for (workload, _) in drained.workloads.iter() {
-            let status = context.view.or_default(WorkloadStatus::read(context, workload))?;
+            let status = context.view.or_default_if_failed(WorkloadStatus::read(context, workload))?;
             if status.is_some_and(|status| status.ready() == 0) {
                 down.push((claim, workload));
             }

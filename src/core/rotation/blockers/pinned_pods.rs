@@ -12,7 +12,7 @@ use crate::{
 /// Returns the hold of a node with such a Pod. Its last chance overrides it, because operators pin their helpers in the
 /// same way, and recreate them afterwards.
 pub(crate) fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
+    let pods = context.view.or_default_if_failed(context.view.pods_of_claim(claim))?;
     if pods.excess().is_some() {
         return Ok(None);
     }
@@ -35,5 +35,5 @@ pub(crate) fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Optio
 /// Whether the node has such a Pod, even one that doesn't hold it. Karpenter finds no other node for that Pod, so it
 /// refuses a mark.
 pub(crate) fn is_any_on(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    Ok(context.view.or_default(context.view.pods_of_claim(claim))?.iter().any(is_pinned_replica))
+    Ok(context.view.or_default_if_failed(context.view.pods_of_claim(claim))?.iter().any(is_pinned_replica))
 }

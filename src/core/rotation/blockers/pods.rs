@@ -44,7 +44,7 @@ pub(crate) fn hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Draine
 /// Whether the node needs a Pod's `noderotation.io/move: drain` opt-in to be drained. Karpenter ignores that
 /// annotation, so only a pass can start the drain.
 pub(crate) fn needs_waiver(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
+    let pods = context.view.or_default_if_failed(context.view.pods_of_claim(claim))?;
     Ok(pods.iter().any(eviction::has_opted_in) && hold(context, claim, Drainer::Karpenter)?.is_some())
 }
 
@@ -57,7 +57,7 @@ pub(super) fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeC
         Some(why) => Ok(Some(format!("it {why}. Change the Pod's scheduling constraints, or move it to another NodePool"))),
         // `hold` reports Pods that exceed a limit, and volumes that can't be read.
         None if pods.excess().is_some() => Ok(None),
-        None => context.view.or_default(volumes::describe_unattachable_volume(context, claim, node, pod)),
+        None => context.view.or_default_if_failed(volumes::describe_unattachable_volume(context, claim, node, pod)),
     };
     let refused = Missing::all(fit::moving(pods, claim, node).into_iter().map(|pod| Ok(refusal(pod)?.map(|why| (pod_name(pod), why)))))?;
     let Some((pod, why)) = refused.into_iter().flatten().min() else { return Ok(None) };
@@ -95,7 +95,7 @@ fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer)
         BlockerKind::Protection
     };
     let mut detail = eviction::describe(&held);
-    detail.extend(context.view.or_default(unready_replica(context, &held))?.map(|unready| format!(". {unready}")));
+    detail.extend(context.view.or_default_if_failed(unready_replica(context, &held))?.map(|unready| format!(". {unready}")));
     let until = if kind == BlockerKind::Work { spared_until(context, claim, &held) } else { None };
     let remedy = obstacle.or_else(|| remedy::for_held_pods(context, claim, &held));
     Ok(Some(Blocker { until, remedy, pod: Some(pod), ..Blocker::new(kind, detail) }))

@@ -93,7 +93,7 @@ fn hold_for_oversized_workload(context: &PoolContext<'_>, claim: &NodeClaim, wor
 /// the nodes that start in the same pass.
 pub(crate) fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
     let mut shares = Shares::default();
-    for (workload, status) in context.view.or_default(statuses_on_node(context, claim))? {
+    for (workload, status) in context.view.or_default_if_failed(statuses_on_node(context, claim))? {
         let DrainImpact { here, left, .. } = drain_impact(context, claim, workload, &status);
         // With `minReadySeconds`, its nodes are drained one after the other.
         let is_available_at_once = context.view.min_ready(workload)? == 0;
@@ -107,7 +107,7 @@ pub(crate) fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sha
 /// check.
 fn workloads_on_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<impl Iterator<Item = &'a Workload> + use<'a>, Missing> {
     let is_off = context.settings().settle_timeout.is_zero();
-    let pods = if is_off { Default::default() } else { context.view.or_default(context.view.pods_of_claim(claim))? };
+    let pods = if is_off { Default::default() } else { context.view.or_default_if_failed(context.view.pods_of_claim(claim))? };
     Ok(pods.ready_workloads().iter())
 }
 

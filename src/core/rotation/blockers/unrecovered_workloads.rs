@@ -18,7 +18,7 @@ use crate::{
 /// Returns the holds of a node with a Ready Pod of a workload that has not recovered, or isn't available yet.
 pub(crate) fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
     let Some(node) = claim.node().filter(|_| !context.settings().settle_timeout.is_zero()) else { return Ok(Vec::new()) };
-    let pods = context.view.or_default(context.view.pods_on(node))?;
+    let pods = context.view.or_default_if_failed(context.view.pods_on(node))?;
     let unavailable = Missing::all(pods.ready_workloads().iter().map(|workload| availability::hold(context, workload, node)));
     let absent = progress::absent_in_all_pools(context, |workload| pods.ready_workloads().contains(workload));
     let (absent, unavailable) = Missing::both(absent, unavailable)?;

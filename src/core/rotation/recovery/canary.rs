@@ -97,7 +97,7 @@ pub(crate) fn advance(
         if let Err(Missing(needs)) = &found {
             recovery.unread_by_canary.extend(needs.iter().cloned());
         }
-        if let Some(event) = context.view.or_default(found)? {
+        if let Some(event) = context.view.or_default_if_failed(found)? {
             recovery.canary = std::mem::take(&mut recovery.canary).after(event);
         }
         if recovery.canary.verdict.covers(Scope::Workloads) {

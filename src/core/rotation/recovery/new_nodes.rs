@@ -54,7 +54,7 @@ pub(crate) fn expectations_for(context: &PoolContext<'_>, old: &NodeClaim, since
 /// otherwise `DaemonSets`. A node whose Pods can't be read may run one.
 pub(crate) fn scope_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Scope, Missing> {
     let has_no_workload = context.view.pods_of_claim(claim).map(|pods| pods.ready_workloads().is_empty());
-    Ok(if context.view.or_default(has_no_workload)? { Scope::DaemonSets } else { Scope::Workloads })
+    Ok(if context.view.or_default_if_failed(has_no_workload)? { Scope::DaemonSets } else { Scope::Workloads })
 }
 
 /// Returns the first expected DaemonSet that is not Ready on this Node. One without a Pod there counts only during the

@@ -112,7 +112,7 @@ fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions:
     let begun = marks.claims.iter().filter(|(_, mark)| matches!(mark.phase, Phase::Launching(_)));
     let begun = begun.filter_map(|(name, _)| context.claim(name));
     // Karpenter proceeds regardless, so a count that can't be read must not block the pass's other writes.
-    context.view.or_default(baseline::record_counts(context, &mut moved, begun, is_canary))?;
+    context.view.or_default_if_failed(baseline::record_counts(context, &mut moved, begun, is_canary))?;
 
     let started = transitions.iter().filter(|transition| transition.change == Change::Started);
     // Karpenter can evict the Pods between two reads of the pass that first sees the launch.
@@ -122,7 +122,7 @@ fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions:
     let mut unseen = BTreeSet::from_iter(drained.filter(|name| !moved.has_workloads_of(name)));
     unseen.extend(gone_during_missed_passes(context));
     for name in unseen {
-        context.view.or_default(baseline::record_estimated_counts(context, &mut moved, name, is_canary))?;
+        context.view.or_default_if_failed(baseline::record_estimated_counts(context, &mut moved, name, is_canary))?;
     }
     Ok(moved)
 }
@@ -163,8 +163,8 @@ fn verdicts_of_drain(context: &PoolContext<'_>, marks: &Marks, entry: &Watch) ->
         None => Some(Default::default()),
         Some(_) if marks.has_in_flight(&entry.claim) => None,
         // The entry of a canceled rotation ends now. If its Pods can't be read, any of them may have left.
-        Some(old) if entry.ended.is_some() => Some(context.view.or_default(context.view.pods_of_claim(old))?),
-        Some(old) => context.view.or_default(context.view.pods_of_claim(old).map(Some))?,
+        Some(old) if entry.ended.is_some() => Some(context.view.or_default_if_failed(context.view.pods_of_claim(old))?),
+        Some(old) => context.view.or_default_if_failed(context.view.pods_of_claim(old).map(Some))?,
     };
     Missing::all(entry.workloads.iter().map(|moved| match staying {
         Some(pods) if !pods.ready_workloads().contains(&moved.0) => verdict::of(context, entry, moved).map(Some),

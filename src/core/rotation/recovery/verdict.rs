@@ -56,7 +56,7 @@ pub(crate) fn of(context: &PoolContext<'_>, watch: &Watch, (workload, pods): &(W
     // Most workloads are healthy, and their controllers need not be read before they can have recovered.
     let is_complete = context.view.pods_of(workload).map(|replicas| replicas.unready.is_empty() && replicas.ready_pods() >= *pods);
     let is_early = watch.health.ready_at.is_some_and(|ready_at| context.now - ready_at < context.settings().settle_timeout);
-    if is_early && !watch.is_broken() && context.view.or_default(is_complete)? {
+    if is_early && !watch.is_broken() && context.view.or_default_if_failed(is_complete)? {
         return Ok(Verdict::watched(Health { down_at: None, ..watch.health }, None));
     }
     match WorkloadStatus::read(context, workload) {

@@ -117,7 +117,7 @@ fn node_exists(context: &PoolContext<'_>, node: &str) -> Result<bool, Missing> {
     if context.records.nodes.contains_key(node) {
         return Ok(true);
     }
-    let others = context.view.or_default(context.view.nodes_of_pool(NO_POOL).map(Some))?;
+    let others = context.view.or_default_if_failed(context.view.nodes_of_pool(NO_POOL).map(Some))?;
     Ok(others.is_none_or(|others| others.contains_key(node)))
 }
 

@@ -226,8 +226,8 @@ impl Basis<'_> {
     }
 
     /// Estimates when and how each node of the assessed NodePool will be replaced.
-    pub fn forecast(self, assessment: &Assessment, holds: &HeldNodes) -> Estimate {
-        self.in_pool(&assessment.pool, |context| forecast(context, assessment, holds)).unwrap_or_default()
+    pub fn estimate(self, assessment: &Assessment, holds: &HeldNodes) -> Estimate {
+        self.in_pool(&assessment.pool, |context| of_pool(context, assessment, holds)).unwrap_or_default()
     }
 
     /// Returns the rollouts of this NodePool that need attention, as far as their Pods have been read.
@@ -245,7 +245,7 @@ impl Basis<'_> {
 
 /// Estimates what happens to each node: first without any rotation, and then with starts assigned to the coming
 /// windows.
-pub(super) fn forecast(context: &PoolContext<'_>, assessment: &Assessment, holds: &HeldNodes) -> Estimate {
+pub(super) fn of_pool(context: &PoolContext<'_>, assessment: &Assessment, holds: &HeldNodes) -> Estimate {
     let mut settings = context.settings().clone();
     if !matches!(assessment.drift, Drift::Open | Drift::Closed | Drift::ByPlaceholder) {
         settings.drift_in_windows = false;

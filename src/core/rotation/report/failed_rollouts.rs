@@ -32,7 +32,7 @@ pub(super) fn find(context: &PoolContext<'_>) -> Result<FailedRollouts, Missing>
     let failed = waiting.iter().filter(|claim| !rollouts::failed(claim).is_empty()).take(BATCH_SIZE);
     let failed = failed.map(|claim| (**claim, describe_failed(context, claim)));
     let failing = context.anchored().map(|claim| (claim, describe_failing(context, claim)));
-    let described = failed.chain(failing).map(|(claim, message)| Ok((claim, context.view.or_default(message)?)));
+    let described = failed.chain(failing).map(|(claim, message)| Ok((claim, context.view.or_default_if_failed(message)?)));
     for (claim, message) in Missing::all(described)? {
         found.failures.extend(message.map(|message| (claim.metadata.name.clone(), message)));
     }

@@ -84,7 +84,7 @@ pub(crate) fn count(context: &PoolContext<'_>, counted: &mut BTreeSet<String>) -
     counted.retain(|name| context.claim(name).is_some());
     let draining = context.claims.iter().filter(|claim| claim.metadata.is_deleting() && context.is_in_flight(&claim.metadata.name));
     let uncounted = draining.filter(|claim| !counted.contains(&claim.metadata.name));
-    let found = Missing::all(uncounted.map(|claim| context.view.or_default(forced_drain_event(context, claim))))?;
+    let found = Missing::all(uncounted.map(|claim| context.view.or_default_if_failed(forced_drain_event(context, claim))))?;
     let events: Vec<Notice> = found.into_iter().flatten().collect();
     counted.extend(events.iter().map(|event| event.subject.clone()));
     Ok(events)
@@ -102,7 +102,7 @@ fn forced_drain_event(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
     let is_evicted = |pod: &&Pod| eviction::is_waited_for(pod, context.now) && !is_placeholder(pod, &context.config.placeholder.namespace);
     let is_due = |pod: &&Pod| is_evicted(pod) && later(end, -pod_grace_period(pod)) <= context.horizon();
     let due = Vec::from_iter(pods.iter().filter(is_due));
-    let mut ended = context.view.or_default(protected_pods(context, pods, &due, grace))?;
+    let mut ended = context.view.or_default_if_failed(protected_pods(context, pods, &due, grace))?;
     if context.now - deleted >= FIRST_EVICTIONS {
         // No object shows that a webhook refuses an eviction.
         let refused = eviction::first_tier(pods, context.now).into_iter().filter(|pod| !pod.metadata.is_deleting());

@@ -66,7 +66,7 @@ pub(crate) fn add_to_events(context: &PoolContext<'_>, recovery: &Recovery, asse
     if failing.is_empty() || context.config.look_ahead != LookAhead::Nowhere {
         return;
     }
-    let Some(next) = describe(context, recovery, assessment, &estimate::forecast(context, assessment, &HeldNodes::new())) else { return };
+    let Some(next) = describe(context, recovery, assessment, &estimate::of_pool(context, assessment, &HeldNodes::new())) else { return };
     for event in events.iter_mut().filter(|event| event.is(Reason::WorkloadNotBack) && failing.contains(&event.subject)) {
         event.message += &format!(" {next}, unless nodes are held. {}", how_to_stop(context));
     }

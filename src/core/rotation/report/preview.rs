@@ -61,7 +61,7 @@ pub(crate) fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
         // This requests the facts from which `status` reports them.
         failed_rollouts::find(context)?;
     } else {
-        let outages = Missing::all(claims.iter().map(|claim| context.view.or_default(brief_outages(context, claim))))?;
+        let outages = Missing::all(claims.iter().map(|claim| context.view.or_default_if_failed(brief_outages(context, claim))))?;
         preview.events.extend(outages.into_iter().flatten());
     }
     Ok(preview)

@@ -79,8 +79,8 @@ pub(super) fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim)
         return Ok(None);
     }
     // Pods that are over a limit are reported as holds.
-    let is_over_limit = context.view.or_default(context.view.pods_of_claim(claim))?.excess().is_some();
-    let blocker = context.view.or_default(replacement::plan_surge(context, claim).map(Result::err))?;
+    let is_over_limit = context.view.or_default_if_failed(context.view.pods_of_claim(claim))?.excess().is_some();
+    let blocker = context.view.or_default_if_failed(replacement::plan_surge(context, claim).map(Result::err))?;
     // Karpenter removes a NodeClaim without a Node by itself.
     let has_node = claim.node().is_some_and(|node| matches!(context.view.node(node), Ok(Some(_))));
     Ok(blocker.filter(|_| has_node && !is_over_limit))
@@ -132,7 +132,8 @@ fn failed_rollouts_in_backoff(context: &PoolContext<'_>) -> Result<Vec<Notice>, 
     let is_in_backoff =
         |claim: &&&NodeClaim| context.is_due(&claim.metadata.name) && !claim.is_leaving() && context.rules().backoff_until(claim).is_some();
     let holds = context.claims.iter().filter(has_failed_rollout).filter(is_in_backoff).take(BATCH_SIZE).map(|claim| {
-        let hold = context.view.or_default(rollouts::find_hold(context, claim))?.filter(|hold| hold.kind == BlockerKind::NoRollout);
+        let hold =
+            context.view.or_default_if_failed(rollouts::find_hold(context, claim))?.filter(|hold| hold.kind == BlockerKind::NoRollout);
         Ok(hold.map(|hold| held_event::node_held(context, claim, &hold, hold.kind.into())))
     });
     Ok(Missing::all(holds)?.into_iter().flatten().collect())

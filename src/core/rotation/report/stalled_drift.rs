@@ -140,13 +140,13 @@ fn explain_stall(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim
 
 /// Explains the stall from the node itself, or else from Karpenter's Events, or else with a guess.
 fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String, Missing> {
-    if let Some(cause) = context.view.or_default(node_obstacle(context, claim))? {
+    if let Some(cause) = context.view.or_default_if_failed(node_obstacle(context, claim))? {
         return Ok(cause);
     }
     // With `replaceDrifted`, Karpenter's Event is only about the budget that is meant to block it.
     if !context.settings().replace_drifted {
         let event_message = context.view.claim_events(BLOCKED).map(|event_message| event_message.get(&claim.metadata.uid));
-        if let Some(event_message) = context.view.or_default(event_message)? {
+        if let Some(event_message) = context.view.or_default_if_failed(event_message)? {
             return Ok(format!("Karpenter reports: {event_message}"));
         }
     }

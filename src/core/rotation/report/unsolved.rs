@@ -55,7 +55,7 @@ pub(crate) fn add_found(context: &PoolContext<'_>, unsolved: &mut Unsolved, even
 
 /// Returns the obstacle of a due node.
 fn check(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Obstacle>, Missing> {
-    context.view.or_default(context.view.pods_of_claim(claim))?;
+    context.view.or_default_if_failed(context.view.pods_of_claim(claim))?;
     if let Some(blocker) = preview::blocker_of(context, claim)? {
         return Ok(blocker.event.as_deref().and_then(obstacle_in));
     }

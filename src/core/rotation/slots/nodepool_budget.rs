@@ -54,7 +54,7 @@ pub(crate) fn exhausted_event(context: &PoolContext<'_>, marks: &Marks) -> Optio
 /// `pkg/controllers/disruption/helpers.go`). A NodeClaim stays Ready when its Node is not, so this reads full Node
 /// objects.
 pub(crate) fn lasting_consumers(context: &PoolContext<'_>) -> Result<Vec<String>, Missing> {
-    let unready = context.view.or_default(context.view.unready_nodes(context.name()).map(Some))?;
+    let unready = context.view.or_default_if_failed(context.view.unready_nodes(context.name()).map(Some))?;
     let user = |claim: &&NodeClaim| {
         if !claim.is("Initialized") || claim.is("InstanceTerminating") {
             return None;

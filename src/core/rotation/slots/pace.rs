@@ -61,7 +61,8 @@ fn by_workloads(context: &PoolContext<'_>, slots: usize) -> Result<Option<PaceLi
     staying.sort_by_key(|claim| claim.metadata.creation_timestamp);
     // Nodes of one age have the same workloads, so the sample is spread over all ages.
     let step = staying.len().div_ceil((slots * ROUNDS).clamp(SAMPLE.0, SAMPLE.1)).max(1);
-    let sample = Missing::all(staying.iter().step_by(step).map(|claim| context.view.or_default(shares_when_healthy(context, claim))))?;
+    let sample =
+        Missing::all(staying.iter().step_by(step).map(|claim| context.view.or_default_if_failed(shares_when_healthy(context, claim))))?;
     let mut rounds: Vec<Shares> = Vec::new();
     let mut conflicts: BTreeMap<&str, usize> = BTreeMap::new();
     for needs in &sample {
@@ -82,7 +83,7 @@ fn shares_when_healthy(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<S
     let pods = view.pods_of_claim(claim)?;
     Missing::both(
         view.budgets_of(pods),
-        Missing::all(pods.ready_workloads().iter().map(|workload| view.or_default(view.scale(workload)))),
+        Missing::all(pods.ready_workloads().iter().map(|workload| view.or_default_if_failed(view.scale(workload)))),
     )?;
     let mut needs = Shares::default();
     for pod in pods.iter().filter(|pod| is_serving(pod)) {
@@ -95,7 +96,7 @@ fn shares_when_healthy(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<S
         let Some(workload) = Workload::of(pod).filter(|_| !context.settings().settle_timeout.is_zero()) else { continue };
         if view.min_ready(&workload)? > 0 {
             needs.add(format!("minReadySeconds of {workload}"), Share { pods: 1, allowed: 0, is_strict: true });
-        } else if let Some(wanted) = view.or_default(view.scale(&workload))? {
+        } else if let Some(wanted) = view.or_default_if_failed(view.scale(&workload))? {
             let share = Share { pods: 1, allowed: wanted.saturating_sub(majority_of(wanted)), is_strict: true };
             needs.add(format!("{workload}, which must keep more than half of its {wanted} Pods Ready"), share);
         }

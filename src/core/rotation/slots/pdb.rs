@@ -47,9 +47,9 @@ impl PdbUse {
         claim: &NodeClaim,
     ) -> Result<Option<Shares>, Missing> {
         // If the node's own Pods can't be read, it is held.
-        let own = context.view.or_default(shares(context, claim))?;
+        let own = context.view.or_default_if_failed(shares(context, claim))?;
         if !own.0.is_empty() && self.in_flight.is_none() {
-            let Some(in_flight) = context.view.or_default(shares_in_flight(context, marks).map(Some))? else { return Ok(None) };
+            let Some(in_flight) = context.view.or_default_if_failed(shares_in_flight(context, marks).map(Some))? else { return Ok(None) };
             self.in_flight = Some(in_flight);
         }
         Ok(own.beside(self.in_flight.as_ref().unwrap_or(&Shares::default())).filter(|own| self.started.admit(own)))
@@ -64,7 +64,8 @@ pub(super) fn drift_limit(context: &PoolContext<'_>, at_once: usize) -> Result<u
         return Ok(at_once);
     }
     next.sort_by_key(|claim| (!claim.is_leaving(), claim.drifted_at()));
-    let allow = |count: usize| context.view.or_default(allow_every_combination(context, next.iter().copied().take(count), at_once));
+    let allow =
+        |count: usize| context.view.or_default_if_failed(allow_every_combination(context, next.iter().copied().take(count), at_once));
     // If any nodes share a PDB, the first few usually do. The Pods of the others then don't need to be listed.
     let is_safe = allow(FIRST_DRIFTED)? && allow(DRIFTED.max(2 * at_once))?;
     Ok(if is_safe { at_once } else { 1 })

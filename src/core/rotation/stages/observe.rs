@@ -25,7 +25,7 @@ pub(crate) fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
     }
     if context.anchors.iter().any(|anchor| context.nodes_for(&anchor.claim).is_empty()) {
         // The Nodes of the rotation may lack noderotation's label.
-        context.view.or_default(context.view.nodes_of_pool(context.name()).map(drop))?;
+        context.view.or_default_if_failed(context.view.nodes_of_pool(context.name()).map(drop))?;
     }
     let (marks, transitions) = phase::advance(context)?;
     let mut state = PoolState { marks, transitions, ..from_lists(context) };

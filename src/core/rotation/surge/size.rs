@@ -99,7 +99,7 @@ fn requests_unknown(claim: &NodeClaim, node: &Node, pods: &[Pod]) -> bool {
 /// first.
 pub(crate) fn pending_daemonset_pods<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
     let is_for_it = |pod: &Pod| pinned_node(pod).is_some_and(|node| claim.node() == Some(node));
-    let pending = context.view.or_default(context.view.pods_on(NO_NODE))?;
+    let pending = context.view.or_default_if_failed(context.view.pods_on(NO_NODE))?;
     Ok(pending.iter().filter(|pod| is_daemonset(pod) && is_for_it(pod)).collect())
 }
 

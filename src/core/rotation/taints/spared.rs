@@ -44,9 +44,9 @@ fn is_karpenter_replacing(context: &PoolContext<'_>) -> bool {
 /// that Node's drain would take the workload down.
 fn with_all_other_replicas<'a>(context: &PoolContext<'a>) -> Result<BTreeSet<&'a str>, Missing> {
     let view = context.view;
-    let moving = Missing::all(context.replacing().map(|claim| view.or_default(view.pods_of_claim(claim))))?;
+    let moving = Missing::all(context.replacing().map(|claim| view.or_default_if_failed(view.pods_of_claim(claim))))?;
     let workloads = moving.iter().flat_map(|pods| pods.ready_workloads());
-    let replicas = Missing::all(workloads.map(|workload| view.or_default(view.pods_of(workload).map(Some))))?;
+    let replicas = Missing::all(workloads.map(|workload| view.or_default_if_failed(view.pods_of(workload).map(Some))))?;
     let is_leaving = |node: &str| matches!(context.records.nodes.get(node), Some(Some(_)));
     let only_other_node = |replicas: &'a Replicas| {
         let mut others = replicas.ready.keys().map(String::as_str).filter(|node| !is_leaving(node));

@@ -254,7 +254,8 @@ fn has_lacked_passes(context: &PoolContext<'_>, mark: &Mark) -> bool {
 /// Returns the Event that Karpenter has not started on a marked NodeClaim, with Karpenter's own reason if there is one.
 fn blocked_event(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Result<Notice, Missing> {
     let name = &claim.metadata.name;
-    let event_message = context.view.or_default(context.view.claim_events(BLOCKED).map(|event_message| event_message.get(&mark.uid)))?;
+    let event_message =
+        context.view.or_default_if_failed(context.view.claim_events(BLOCKED).map(|event_message| event_message.get(&mark.uid)))?;
     let message = format!(
         "Karpenter has not started to replace NodeClaim {name}: {}. Check that its Pods fit on a new node within the NodePool's \
          spec.limits. After readyTimeout, other nodes are replaced first.",

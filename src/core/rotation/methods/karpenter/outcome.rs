@@ -45,7 +45,7 @@ pub(super) fn determine(context: &PoolContext<'_>, mark: &Mark) -> Result<MarkOu
     let are_events_kept = (context.now - mark.since()).abs() < KEPT;
     let reason = match deletion_reason(context, mark) {
         Err(missing) if are_events_kept => return context.view.failure(missing).map(|_| MarkOutcome::EventsUnreadable),
-        reason => context.view.or_default(reason)?,
+        reason => context.view.or_default_if_failed(reason)?,
     };
     let last_look = context.last_pass();
     let is_after_missed_passes = context.missed_passes_since().is_some();

@@ -163,7 +163,7 @@ fn observe_claim<'a>(context: &PoolContext<'a>, name: &str, mark: &Mark) -> Resu
     Ok(match (deleted, attempt) {
         (Some(at), Some(attempt)) => ObservedClaim::Deleting { at, attempt },
         (Some(at), None) => {
-            let reason = context.view.or_default(outcome::deletion_reason(context, mark))?;
+            let reason = context.view.or_default_if_failed(outcome::deletion_reason(context, mark))?;
             ObservedClaim::Deleting { at, attempt: Attempt { begun, reason } }
         }
         (None, Some(attempt)) => ObservedClaim::Disrupting(attempt),

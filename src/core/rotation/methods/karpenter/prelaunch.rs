@@ -52,7 +52,7 @@ pub(super) fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Prela
         let Some(mark) = marks.claims.get_mut(&claim.metadata.name) else { continue };
         *mark = Mark { is_prelaunched: true, ..Mark::clone(mark) }.into();
     }
-    let (creations, refusal) = context.view.or_default(create(context, &queue))?;
+    let (creations, refusal) = context.view.or_default_if_failed(create(context, &queue))?;
     let bookkeeping =
         Bookkeeping { writes: delete_scheduled_placeholders(context, &marks), events: Vec::from_iter(refusal), ..Bookkeeping::default() };
     Ok(Prelaunch { marks, creations, bookkeeping })

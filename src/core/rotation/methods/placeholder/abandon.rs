@@ -71,7 +71,7 @@ pub(super) fn abandon_impossible_rollouts(
 /// rotation. It is `None` if neither applies.
 pub(super) fn step_at_timeout(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record) -> Result<Option<Command>, Missing> {
     let claim = rotation.claim;
-    let staying = context.view.or_default(record.staying(context, claim))?;
+    let staying = context.view.or_default_if_failed(record.staying(context, claim))?;
     if staying.is_empty() {
         return cancel_if(context, rotation, |_| true);
     }

@@ -85,7 +85,7 @@ pub(super) fn cancel_attempt(context: &PoolContext<'_>, rotation: &Rotation<'_>)
     let note = ClaimWrite::Note { key: keys::DRIFTED_REPLACEMENT, value: name.clone() };
     let mut first = vec![required_write(context, claim, Effect::Claim(claim.metadata.name.clone(), note))];
     first.extend(rolling_out::revert_rollouts(context, claim)?);
-    if context.view.or_default(launches::is_empty(context, claim, host))? {
+    if context.view.or_default_if_failed(launches::is_empty(context, claim, host))? {
         first.push(launches::delete_unused(context, claim, host));
     }
     let mut next = cancel(context, claim, Cancellation::ReplacementDrifted(name));

@@ -225,7 +225,7 @@ fn reason_to_recreate(
         Some(format!("the placeholder's node {node} has drifted"))
     } else {
         let of_spread = placement::objection_of_spread(context, claim, node)?;
-        of_spread.or(context.view.or_default(placement::objection_of_preferences(context, claim, node))?)
+        of_spread.or(context.view.or_default_if_failed(placement::objection_of_preferences(context, claim, node))?)
     };
     Recreation::for_objection(context, claim, objection)
 }
@@ -234,7 +234,7 @@ fn reason_to_recreate(
 /// overestimates an instance type, it launches one useless node after the other.
 fn await_node(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod, next: Command) -> Result<Command, Missing> {
     let claim = rotation.claim;
-    match context.view.or_default(launches::find_useless(context, claim, pod))? {
+    match context.view.or_default_if_failed(launches::find_useless(context, claim, pod))? {
         None if is_crowded_out(context, rotation, pod)? => {
             let why = "no node can fit both the placeholder and the DaemonSet Pods that are Pending on the old node".into();
             recreate_placeholder(context, rotation, Recreation::WholeNode(why), next)
@@ -252,7 +252,7 @@ fn await_node(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod, nex
 /// Returns the command that creates a missing placeholder. It is larger if the last one was preempted on a node that is too small.
 fn replace_missing(context: &PoolContext<'_>, rotation: &Rotation<'_>, next: Command) -> Result<Command, Missing> {
     if let Sizing::Done(surge) = size::surge_with_size(rotation.size, context, rotation.claim)?
-        && let Some(node) = context.view.or_default(launches::find_too_small(context, rotation.claim, &surge.pod))?
+        && let Some(node) = context.view.or_default_if_failed(launches::find_too_small(context, rotation.claim, &surge.pod))?
     {
         return outgrow(context, rotation, &node, next);
     }
@@ -271,6 +271,7 @@ fn outgrow(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str, next:
 /// Returns whether Karpenter found no node for the placeholder while DaemonSet Pods are Pending on the old node. A
 /// larger instance would fit both, so Karpenter is asked first; a whole-node request then leaves room for them.
 fn is_crowded_out(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod) -> Result<bool, Missing> {
-    let is_declined = !rotation.asks_for_whole_node() && context.view.or_default(unscheduled::karpenters_error(context, pod))?.is_some();
+    let is_declined =
+        !rotation.asks_for_whole_node() && context.view.or_default_if_failed(unscheduled::karpenters_error(context, pod))?.is_some();
     Ok(is_declined && !size::pending_daemonset_pods(context, rotation.claim)?.is_empty())
 }

@@ -17,7 +17,7 @@ pub(super) fn clean_up_and_reap(context: &PoolContext<'_>, rotation: &Rotation<'
 
     // Only the placeholder can show that one of these belongs to the attempt. They come first, in case the pass dies.
     for new_claim in of_unknown_use {
-        if context.view.or_default(is_own_and_empty(context, rotation, new_claim))? {
+        if context.view.or_default_if_failed(is_own_and_empty(context, rotation, new_claim))? {
             next.effects.push(launches::delete_unused(context, claim, new_claim));
         } else {
             next.events.extend(not_ready_event(context, new_claim));

@@ -71,7 +71,7 @@ fn read_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacemen
 /// annotation too.
 pub(super) fn has_usable_reserved_node(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
     for name in &rotation.reserved_hosts {
-        if context.view.or_default(why_unusable(context, rotation.claim, name).map(|why| why.is_none()))? {
+        if context.view.or_default_if_failed(why_unusable(context, rotation.claim, name).map(|why| why.is_none()))? {
             return Ok(true);
         }
     }

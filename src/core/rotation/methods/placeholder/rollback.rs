@@ -95,7 +95,7 @@ pub(super) fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause
     let has_timed_out = matches!(cause, RollbackCause::Timeout { .. });
     if has_timed_out
         && let Some(pod) = unscheduled
-        && context.view.or_default(unscheduled::lacks_capacity(context, claim, pod))?
+        && context.view.or_default_if_failed(unscheduled::lacks_capacity(context, claim, pod))?
     {
         next.effects.push(context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteShortage)));
     }
@@ -142,7 +142,7 @@ fn store_cause_on_claim(context: &PoolContext<'_>, rotation: &Rotation<'_>, why:
     let is_launched = launches::launched_after(context, claim, rotation.started).any(|new| new.is("Launched"));
     let failed = match rotation.unscheduled_placeholder() {
         Some(pod) if !is_launched => {
-            let error = context.view.or_default(unscheduled::karpenters_error(context, pod))?;
+            let error = context.view.or_default_if_failed(unscheduled::karpenters_error(context, pod))?;
             FailedAttempt::new(
                 attempt,
                 FailureKind::NoNode,
@@ -157,14 +157,14 @@ fn store_cause_on_claim(context: &PoolContext<'_>, rotation: &Rotation<'_>, why:
 
 fn has_unfinished_rollout(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<bool, Missing> {
     let Some(record) = rotation.rollouts() else { return Ok(false) };
-    Ok(!context.view.or_default(record.staying(context, rotation.claim))?.is_empty())
+    Ok(!context.view.or_default_if_failed(record.staying(context, rotation.claim))?.is_empty())
 }
 
 /// Returns the blocker if the replacement is Ready, and the drain only waits for Pods elsewhere, for Jobs or for something
 /// brief. The attempt itself has not failed then.
 fn awaited_workload(context: &PoolContext<'_>, rotation: &Rotation<'_>, gate: Option<&Blocker>) -> Result<Option<Blocker>, Missing> {
     let claim = rotation.claim;
-    if !context.view.or_default(is_only_drain_left(context, rotation))? {
+    if !context.view.or_default_if_failed(is_only_drain_left(context, rotation))? {
         return Ok(None);
     }
     match gate {
@@ -201,12 +201,12 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
     let is_ready = matches!(replacement, Replacement::Ready(_));
     let waits_only_for_gate = is_rolling_out || rotation.placeholder.is_none() || is_ready;
     let rejected = rotation.rejected_hosts.iter().map(|node| daemon_sets::find_hold(context, claim, node));
-    let rejected = context.view.or_default(Missing::all(rejected))?.into_iter().flatten().next();
+    let rejected = context.view.or_default_if_failed(Missing::all(rejected))?.into_iter().flatten().next();
     let is_unusable = matches!(replacement, Replacement::Misfit(_) | Replacement::AwaitingDaemonSets(..));
     let has_waited_for_node = unscheduled.is_some() && *cause != RollbackCause::Operator;
     let missing = match replacement {
         _ if let Some(record) = rotation.rollouts()
-            && let Some(why) = context.view.or_default(replacement::why_unhealthy(context, &record.node))? =>
+            && let Some(why) = context.view.or_default_if_failed(replacement::why_unhealthy(context, &record.node))? =>
         {
             why
         }
@@ -214,7 +214,7 @@ fn failure_messages(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause: &
         Replacement::Awaited(_) if has_waited_for_node && let Some(why) = unscheduled::describe_unjoined_node(context, claim) => why,
         Replacement::Awaited(_) if let Some(observed) = unscheduled::describe_late_node(context, claim) => observed,
         Replacement::Awaited(why) if let Some(pod) = unscheduled => {
-            context.view.or_default(unscheduled::warning(context, claim, pod))?.unwrap_or(why)
+            context.view.or_default_if_failed(unscheduled::warning(context, claim, pod))?.unwrap_or(why)
         }
         Replacement::Misfit(why) | Replacement::Awaited(why) => why,
         Replacement::AwaitingDaemonSets(_, hold) => hold.detail,

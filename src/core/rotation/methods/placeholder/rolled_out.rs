@@ -59,7 +59,7 @@ fn drain_after_rollouts(
 ) -> Result<Next, Missing> {
     let claim = rotation.claim;
     // The rolled Pods may have brought it down, and another node would have the same AMI.
-    if let Some(why) = context.view.or_default(replacement::why_unhealthy(context, &record.node))?
+    if let Some(why) = context.view.or_default_if_failed(replacement::why_unhealthy(context, &record.node))?
         && !last_moment::must_succeed(context, claim)?
     {
         return Ok(with_room(context, rotation, next)?.waiting(why).into());

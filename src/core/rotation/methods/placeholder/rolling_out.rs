@@ -71,7 +71,7 @@ pub(super) fn wait(
 ) -> Result<Next, Missing> {
     let claim = rotation.claim;
     let readable = pods.iter().filter(|_| context.config.rollouts);
-    let found = Missing::all(readable.map(|pod| Ok((pod, context.view.or_default(pod.deployment(context))?))))?;
+    let found = Missing::all(readable.map(|pod| Ok((pod, context.view.or_default_if_failed(pod.deployment(context))?))))?;
     let mut rest = record.clone();
     let mut writes = Vec::new();
     for (pod, deployment) in found {
@@ -80,7 +80,7 @@ pub(super) fn wait(
             continue;
         }
         // If a fact can't be read, the next pass checks again.
-        match context.view.or_default(rollouts::lasting_obstacle(context, pod, deployment).map(Some))? {
+        match context.view.or_default_if_failed(rollouts::lasting_obstacle(context, pod, deployment).map(Some))? {
             None => {}
             Some(None) => writes.extend((record.tries < TRIES).then(|| roll_out(context, claim, pod, record.since))),
             Some(Some(why)) => {
@@ -122,7 +122,7 @@ pub(crate) fn revert_rollouts(context: &PoolContext<'_>, claim: &NodeClaim) -> R
     if !context.config.rollouts {
         return continuing();
     }
-    let Some(staying) = context.view.or_default(record.staying(context, claim).map(Some))? else { return continuing() };
+    let Some(staying) = context.view.or_default_if_failed(record.staying(context, claim).map(Some))? else { return continuing() };
     let writes = Vec::from_iter(staying.iter().map(|pod| record.revert(context, pod)));
     if is_rejected_for_abort(context, claim, &writes)? { continuing() } else { Ok(writes) }
 }
@@ -195,7 +195,7 @@ pub(super) fn find_failure(
 /// Returns the command that reverts timed-out rollouts and leaves their Pods to the drain, if the node has no time for
 /// another attempt.
 pub(super) fn evict_if_out_of_time(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
-    let pods = context.view.or_default(record.staying(context, claim))?;
+    let pods = context.view.or_default_if_failed(record.staying(context, claim))?;
     if pods.is_empty() || overrides::reason_for(context, claim, BlockerKind::NoRollout)?.is_none() {
         return Ok(None);
     }
@@ -216,8 +216,9 @@ pub(super) fn evict_if_out_of_time(context: &PoolContext<'_>, claim: &NodeClaim,
 
 /// Returns why a rollout has not finished.
 fn why_unfinished(context: &PoolContext<'_>, pod: &OptedIn<'_>, record: &Record) -> Result<String, Missing> {
-    let deployment = if context.config.rollouts { context.view.or_default(pod.deployment(context)) } else { Ok(None) };
-    let (replicas, deployment) = Missing::both(context.view.or_default(context.view.pods_of(&pod.workload).map(Some)), deployment)?;
+    let deployment = if context.config.rollouts { context.view.or_default_if_failed(pod.deployment(context)) } else { Ok(None) };
+    let (replicas, deployment) =
+        Missing::both(context.view.or_default_if_failed(context.view.pods_of(&pod.workload).map(Some)), deployment)?;
     if deployment.is_some_and(|found| is_reverted(found, record)) {
         return Ok(Abandonment::Reverted.describe());
     }

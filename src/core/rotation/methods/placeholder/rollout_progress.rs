@@ -37,7 +37,7 @@ pub(super) fn progress_of_all(
     record: &Record,
     pods: &[OptedIn<'_>],
 ) -> Result<Vec<RolloutProgress>, Missing> {
-    Missing::all(pods.iter().map(|pod| context.view.or_default(progress(context, rotation, record, pod))))
+    Missing::all(pods.iter().map(|pod| context.view.or_default_if_failed(progress(context, rotation, record, pod))))
 }
 
 /// Returns the progress of a Deployment in `record` that still has Ready Pods on the old node.

@@ -58,7 +58,7 @@ fn is_launch_missing(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: 
         waited if waited >= unscheduled::SILENCE.min(context.settings().ready_timeout / 2) => {
             Ok(!launches::launched_after(context, claim, started).any(|new| new.is("Launched")))
         }
-        waited if waited >= LAUNCH => context.view.or_default(unscheduled::lacks_capacity(context, claim, placeholder)),
+        waited if waited >= LAUNCH => context.view.or_default_if_failed(unscheduled::lacks_capacity(context, claim, placeholder)),
         _ => Ok(false),
     }
 }

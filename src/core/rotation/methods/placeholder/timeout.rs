@@ -41,7 +41,7 @@ pub(super) fn time_out(
         return Ok(eviction);
     }
     if let Some(pause) = long_pause(context)
-        && context.view.or_default(has_only_lacked_passes(context, rotation, gate))?
+        && context.view.or_default_if_failed(has_only_lacked_passes(context, rotation, gate))?
     {
         if was_excused_before(rotation) {
             return rollback(context, rotation, RollbackCause::MissedPasses(pause));
@@ -61,7 +61,7 @@ pub(super) fn time_out(
     }
     // With several slots, other drains can go first again and again.
     let may_cancel = context.has_several() || !was_excused_before(rotation);
-    if gate.is_none() && may_cancel && context.view.or_default(could_drain(context, rotation))? {
+    if gate.is_none() && may_cancel && context.view.or_default_if_failed(could_drain(context, rotation))? {
         return cancel_once(context, rotation, "its drain could only have begun after readyTimeout");
     }
     rollback(context, rotation, RollbackCause::Timeout { gate })

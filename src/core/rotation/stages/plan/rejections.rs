@@ -45,8 +45,9 @@ pub(super) fn update(context: &PoolContext<'_>, planning: &Planning, deferred: &
 /// Repeats the dry runs of a few stored rejections that this pass has not `found` again, and updates or removes them.
 fn recheck(context: &PoolContext<'_>, stored: &mut Rejections, found: &Rejections) -> Result<(), Missing> {
     let unchecked = stored.0.keys().filter(|name| !found.0.contains_key(*name)).filter_map(|name| context.claim(name));
-    let results =
-        unchecked.take(RECHECKED).map(|claim| context.view.or_default(rejection(context, claim).map(|found| Some((claim, found)))));
+    let results = unchecked
+        .take(RECHECKED)
+        .map(|claim| context.view.or_default_if_failed(rejection(context, claim).map(|found| Some((claim, found)))));
     for (claim, rejection) in Missing::all(results)?.into_iter().flatten() {
         match rejection {
             Some(rejection) => stored.0.insert(claim.metadata.name.clone(), rejection),

@@ -196,7 +196,7 @@ fn result_if_gated(context: &PoolContext<'_>, state: &PoolState) -> Result<Optio
         return Ok(None);
     }
     // Anyone may create unscheduled Pods, so a list that can't be read blocks nothing.
-    match context.view.or_default(volumes::stranded_pod_gate(context))? {
+    match context.view.or_default_if_failed(volumes::stranded_pod_gate(context))? {
         Some(gate) => closed(Command { events: Vec::from_iter(gate.event()), ..Command::gated(&gate.clone()) }, Some(gate)),
         None => Ok(None),
     }

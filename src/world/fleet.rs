@@ -326,7 +326,7 @@ pub struct Model {
     pub terminate: RangeInclusive<i64>,
     /// The minimum duration of a drain, for what-if forecasts.
     pub drain: i64,
-    /// How long a node must be empty before Karpenter removes it; `None` for never.
+    /// How long a node must be empty before Karpenter removes it, unless its NodePool says longer; `None` for never.
     pub consolidate_after: Option<i64>,
     /// The periods in which no capacity is available: `[from, to)`.
     pub no_capacity: Vec<(Time, Time)>,

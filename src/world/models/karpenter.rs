@@ -7,7 +7,7 @@ use noderotation_core::api::{
     keys,
     meta::Meta,
     shared::Shared,
-    time::{Time, later},
+    time::{Time, later, parse_duration},
 };
 
 use super::{
@@ -260,9 +260,17 @@ impl World {
         let Some(host) = self.hosts.get(id).filter(|host| !host.ending) else { return };
         if host.deleting.is_some() && self.evicted_from(id).next().is_none() {
             self.schedule_after(0, ScheduledEvent::Drain(id));
-        } else if let Some(delay) = self.pools[host.pool].model.consolidate_after.filter(|_| host.pods.is_empty()) {
+        } else if let Some(delay) = host.pods.is_empty().then(|| self.consolidation_delay(host.pool)).flatten() {
             self.schedule_after(delay, ScheduledEvent::Consolidate(id));
         }
+    }
+
+    /// Returns for how many seconds an empty node stays in this pool, or `None` if it stays forever.
+    fn consolidation_delay(&self, pool: usize) -> Option<i64> {
+        let pool = &self.pools[pool];
+        // The only value that is no duration is `Never`.
+        let own = parse_duration(pool.spec.pool.spec.disruption["consolidateAfter"].as_str().unwrap_or("0s"))?;
+        Some(own.num_seconds().max(pool.model.consolidate_after?))
     }
 
     /// Deletes a host if it is still empty and nothing keeps Karpenter from consolidating it.

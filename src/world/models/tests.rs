@@ -333,3 +333,19 @@ fn no_moved_pod_waits_for_a_node() {
     assert_eq!(replaced(replicas(false)), (0, 0));
     assert_eq!(replaced(vec![app("pair", &[0, 1], 1000)]), (1, 0), "the other Node would have both replicas");
 }
+
+#[test]
+fn an_empty_node_stays_for_the_consolidate_after_of_its_nodepool() {
+    let are_removed_within = |consolidate_after: Value| {
+        let mut spec = PoolSpec { workloads: Vec::new(), ..spec(1) };
+        spec.pool.spec.disruption = json!({"consolidateAfter": consolidate_after});
+        let mut world = world_of(spec, Model::default());
+        world.check_if_empty(world.host_of["web-0"]);
+        [120, 3600].map(|seconds| {
+            wait(&mut world, seconds);
+            count(&world, Event::Consolidated) == 1
+        })
+    };
+    let removed = [Value::Null, json!("0s"), json!("30m"), json!("Never")].map(are_removed_within);
+    assert_eq!(removed, [[true, true], [true, true], [false, true], [false, false]]);
+}

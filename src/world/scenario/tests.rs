@@ -433,6 +433,24 @@ fn a_forecast_that_skips_passes_has_the_history_of_one_that_runs_every_minute() 
     }
 }
 
+#[test]
+fn a_forecast_does_not_skip_the_pass_from_which_a_job_no_longer_holds_its_node() {
+    let mut scenario = Scenario { pools: Numbers { nodes: 1, pools: 1, ..numbers() }.fleet(day(0)), ..scenario() };
+    let after = |minutes| day(1) + TimeDelta::minutes(minutes);
+    (scenario.from, scenario.until) = (after(-6 * 60), after(5 * 60));
+    let pool = &mut scenario.pools[0];
+    let node = &mut pool.nodes[0];
+    // It expires at 03:30, and a drain from 02:30 on kills the Job no earlier than that would.
+    (node.created, node.expire_after, node.grace) = (after(210 - 336 * 60), Some("336h".into()), Some("1h".into()));
+    let job = WorkloadSpec { name: "job".into(), job: Some(48 * 3600), is_protected: true, ..WorkloadSpec::default() };
+    (pool.workloads, pool.placed) = (Vec::new(), vec![Placed { workload: job, nodes: vec![node.node.clone()] }]);
+
+    let every_minute = history(&scenario, |_| Wait::until(Time::MIN_UTC)).0;
+    let started = every_minute.iter().find(|entry| entry.event == Event::Started).map(|entry| entry.at);
+    assert!(started > Some(after(120)), "{every_minute:?}");
+    assert_eq!(history(&scenario, wait_after).0, every_minute);
+}
+
 /// Plays the first pool. New NodeClaims are numbered in order, because their names count all earlier writes.
 fn history(scenario: &Scenario, wait: fn(Step) -> Wait) -> (Vec<Entry>, BTreeMap<&'static str, Condition>) {
     let model = Arc::new(Model { drain: 600, ..scenario.model.clone() });

@@ -64,6 +64,13 @@ pub fn full(pool: &NodePool, nodes: usize) -> Option<Shortfall> {
     headroom(pool, &Resources(one_of_each.collect()), nodes).ok()?.into_iter().next()
 }
 
+/// Returns the newest NodeClaim, if it was launched for a placeholder and can take another one. A canceled attempt leaves such
+/// a node behind. While it is empty, the next attempt needs no headroom.
+pub fn possible_spare_node<'a>(claims: impl IntoIterator<Item = &'a NodeClaim>) -> Option<&'a NodeClaim> {
+    let newest = claims.into_iter().max_by_key(|claim| claim.metadata.creation_timestamp)?;
+    (newest.is_for_placeholder() && newest.is("Initialized") && !newest.is_leaving() && newest.drifted_at().is_none()).then_some(newest)
+}
+
 /// Returns the NodePool of lower weight that gets the Pods when `pool` reaches its limits, if there is one.
 pub fn overflow<'a>(pool: &NodePool, pools: &[&'a NodePool]) -> Option<&'a NodePool> {
     pool.spec.limits.as_ref().filter(|limits| !limits.is_empty())?;

@@ -74,6 +74,11 @@ pub(crate) fn is_pass(pod: &Pod, namespace: &str) -> bool {
         && is_owned_by(pod, "batch/v1", "Job")
 }
 
+/// Whether a node with only such Pods is empty. `namespace` is that of the passes.
+pub fn leaves_node_empty(pod: &Pod, namespace: &str) -> bool {
+    is_pass(pod, namespace) || is_daemonset(pod) || is_mirror(pod) || is_completed(pod)
+}
+
 /// Returns the containers that run for as long as the Pod does.
 fn containers_and_sidecars(pod: &Pod) -> impl Iterator<Item = &Container> {
     let first = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());

@@ -24,6 +24,7 @@ use noderotation_core::{
         shared::Shared,
         time::Time,
     },
+    headroom,
     pods::eviction::has_failed_to_sync,
     view::Volume,
 };
@@ -79,6 +80,13 @@ impl PoolSpec {
     /// Returns the initial number of nodes.
     pub fn size(&self) -> usize {
         self.given.len() + self.nodes.len()
+    }
+
+    /// Whether a placeholder finds neither headroom in `spec.limits` nor a spare node.
+    pub fn is_full(&self) -> bool {
+        let spare = headroom::possible_spare_node(self.given.iter().map(|given| &*given.claim)).map(|claim| &claim.metadata.name);
+        let is_spare = |given: &GivenNode| given.is_empty && Some(&given.claim.metadata.name) == spare;
+        headroom::full(&self.pool, self.size()).is_some() && !self.given.iter().any(is_spare)
     }
 }
 
@@ -138,6 +146,8 @@ pub struct GivenNode {
     pub node: Shared<Node>,
     /// Its Pods that never move: DaemonSet Pods, static Pods, and Pods that are stuck terminating.
     pub residents: Vec<Shared<Pod>>,
+    /// Whether the input shows that it has no Pods of workloads.
+    pub is_empty: bool,
     pub capacity: Size,
     /// The allocatable resources.
     pub usable: Size,

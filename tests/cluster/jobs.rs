@@ -221,7 +221,8 @@ async fn only_steps_that_bypass_the_scheduler_start(passes: &Passes) {
 #[ignore = "make verify"]
 async fn a_protected_job_that_lands_as_the_node_is_cordoned_and_outlasts_the_attempt_is_no_failure() {
     let passes = Passes::quick().await;
-    passes.launch(&crate::pools::pool("web"), &large("web", 1).without_budget()).await;
+    // The node of the first attempt fills the limits, so the second one must use it.
+    passes.launch(&crate::pools::pool("web").limits(json!({"cpu": "16"})), &large("web", 1).without_budget()).await;
     let node = passes.node(&passes.only_claim("web").await).await;
     passes.restart(by_placeholder("web").with("surge.readyTimeout", "45s")).await;
     passes.until("the rotation starts", async || passes.anchor("web").await.is_some()).await;

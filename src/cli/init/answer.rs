@@ -145,8 +145,8 @@ fn optional_changes(scenario: &Scenario, forecast: &Forecast) -> Vec<PoolChange>
     let rotated = rules.iter().filter(|rule| !rule.policy.is_some_and(|policy| keeps_nodes(&rule.pool.pool, &policy.settings)));
     consolidating
         .filter_map(|(rule, _)| changes::restrict_consolidation(&rule.pool.pool, &rule.policy?.settings, &rule.schedule, scenario.from))
-        .chain(rotated.filter_map(|rule| changes::raise_limits(&rule.pool.pool, rule.pool.size(), &all)))
-        .chain(rules.iter().filter_map(|rule| changes::replace_kept_nodes(&rule.pool.pool, rule.pool.size(), &rule.policy?.settings)))
+        .chain(rotated.filter_map(|rule| changes::raise_limits(rule.pool, &all)))
+        .chain(rules.iter().filter_map(|rule| changes::replace_kept_nodes(rule.pool, &rule.policy?.settings)))
         .collect()
 }
 

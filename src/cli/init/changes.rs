@@ -140,8 +140,9 @@ fn forbid_drift(pool: &mut NodePool) -> PoolChange {
 }
 
 /// Returns an optional change that has the drifted nodes of a NodePool replaced, although they are otherwise meant to stay.
-pub(super) fn replace_kept_nodes(pool: &NodePool, nodes: usize, settings: &Settings) -> Option<PoolChange> {
-    let can_work = settings.replace_drifted && can_replace(pool, settings) && headroom::full(pool, nodes).is_none();
+pub(super) fn replace_kept_nodes(spec: &PoolSpec, settings: &Settings) -> Option<PoolChange> {
+    let pool = &*spec.pool;
+    let can_work = settings.replace_drifted && can_replace(pool, settings) && !spec.is_full();
     let cost = "Without this entry they stay, because they never expire and a disruption budget of 0 nodes forbids every disruption.";
     (can_work && keeps_nodes(pool, settings)).then(|| PoolChange {
         purpose: Purpose::ReplaceKeptNodes,
@@ -209,8 +210,9 @@ pub(super) fn restrict_consolidation(pool: &NodePool, settings: &Settings, sched
 
 /// Returns an optional change that gives a full NodePool room for one more node of its average size. Returns `None` if its
 /// Pods overflow to another NodePool, because they would take that room.
-pub(super) fn raise_limits(pool: &NodePool, nodes: usize, pools: &[&NodePool]) -> Option<PoolChange> {
-    if headroom::full(pool, nodes).is_none() || headroom::overflow(pool, pools).is_some() {
+pub(super) fn raise_limits(spec: &PoolSpec, pools: &[&NodePool]) -> Option<PoolChange> {
+    let (pool, nodes) = (&*spec.pool, spec.size());
+    if !spec.is_full() || headroom::overflow(pool, pools).is_some() {
         return None;
     }
     let raised = |Shortfall { resource, requested, remaining, limit }| {

@@ -20,7 +20,7 @@ use noderotation_core::{
     },
 };
 
-use crate::world::scenario::Rule;
+use crate::world::{fleet::PoolSpec, scenario::Rule};
 
 /// The values of `atOnce` to try, in percent. With few values, more NodePools share a policy.
 const AT_ONCE_PERCENTAGES: [u8; 3] = [10, 25, 50];
@@ -75,7 +75,7 @@ pub(super) fn settings_to_try(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chose
     let settings = Settings { replace_drifted: drift == Setting::ReplaceDrifted, ..policy.settings.clone() };
     let on = PoolCheck::of(&settings, schedule, pool, nodes, derivation);
     let is_too_slow_for_karpenter = spec.start.is_some_and(|start| start > REPLACEMENT_TIMEOUT);
-    if let Some(why) = why_no_placeholder(pool, nodes, &policy.settings, pools).filter(|_| !is_too_slow_for_karpenter) {
+    if let Some(why) = why_no_placeholder(spec, &policy.settings, pools).filter(|_| !is_too_slow_for_karpenter) {
         return at_once_settings(pool, nodes, on.needed_at_once().unwrap_or(0), why);
     }
     let useful = || MAX_SURGES.into_iter().filter(|slots| *slots as usize <= nodes.max(1));
@@ -108,8 +108,9 @@ pub(super) fn general_budget(pool: &NodePool, nodes: usize) -> usize {
 }
 
 /// Returns why placeholder Pods can't launch this NodePool's replacement nodes, or `None` if they can.
-fn why_no_placeholder(pool: &NodePool, nodes: usize, settings: &Settings, pools: &[&NodePool]) -> Option<NoPlaceholderReason> {
-    if headroom::full(pool, nodes).is_some() {
+fn why_no_placeholder(spec: &PoolSpec, settings: &Settings, pools: &[&NodePool]) -> Option<NoPlaceholderReason> {
+    let (pool, nodes) = (&*spec.pool, spec.size());
+    if spec.is_full() {
         return Some(NoPlaceholderReason::Full);
     }
     // Karpenter fills such a NodePool until less than a node is left.

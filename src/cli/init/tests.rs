@@ -1,6 +1,9 @@
 use clap::Parser;
 use noderotation_core::{
-    api::time::{later, parse_annotation, to_annotation},
+    api::{
+        keys,
+        time::{later, parse_annotation, to_annotation},
+    },
     policy::read,
 };
 use serde_json::{Value, json};
@@ -347,4 +350,22 @@ fn kube_system_is_left_out_of_rollouts_with_the_reason_the_cost_and_its_own_comm
         assert!(output.contains("kubectl label namespace kube-system noderotation.io/move=rollout --field-manager=noderotation\n"));
         assert_eq!(output.matches("kubectl label").count(), commands, "{output}");
     }
+}
+
+#[test]
+fn the_empty_node_of_a_canceled_attempt_leaves_room_for_placeholders() {
+    let answer_with_pods_on = |nodes: &[&str]| {
+        let mut objects = pool("web", 3, 9, &json!({"spec": {"limits": {"cpu": "24"}, "disruption": {"consolidateAfter": "Never"}}}));
+        objects[0]["spec"]["requirements"] = json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}]);
+        objects.extend(nodes.iter().map(|node| {
+            let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "shop", "uid": "shop", "controller": true});
+            let metadata = json!({"name": format!("shop-{node}"), "namespace": "shop", "ownerReferences": [owner]});
+            let spec = json!({"nodeName": node, "containers": [{"name": "c", "resources": {"requests": {"cpu": "5"}}}]});
+            json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": {"phase": "Running"}})
+        }));
+        init(&objects, NIGHTS)
+    };
+    let (spare, full) = (answer_with_pods_on(&["web-1", "web-2"]), answer_with_pods_on(&["web-0", "web-1", "web-2"]));
+    assert_eq!([&spare, &full].map(|answer| text::manifest(answer).contains("by: Karpenter")), [false, true]);
+    assert!(spare.forecast.pools[0].with.expired == 0 && !report(&spare).contains("limits"), "{}", report(&spare));
 }

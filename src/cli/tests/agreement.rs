@@ -30,6 +30,7 @@ mod order;
 mod pairs;
 mod predictions;
 mod sentences;
+mod spare_node;
 mod urgent_fix;
 
 /// What a reader takes from a text.

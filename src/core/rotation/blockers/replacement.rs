@@ -1,13 +1,16 @@
 //! Finds the reasons why no replacement node can be launched for a node.
 
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, keys},
+    api::{events::Reason, karpenter::NodeClaim, keys, pod::Pod},
     headroom,
     rotation::{
         blocker::Blocker,
         blocker_table::BlockerKind,
         context::PoolContext,
-        surge::size::{self, Sizing, Surge},
+        surge::{
+            hosts,
+            size::{self, Sizing, Surge},
+        },
     },
     view::Missing,
 };
@@ -22,7 +25,7 @@ pub(crate) fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
             let message = format!("NodeClaim {name} can't be replaced: {obstacle}. Lower minValues to 1, or remove it.");
             Err(Blocker::of_event(BlockerKind::Unsatisfiable, context.notice(Reason::RequirementDropped, message).on(name)))
         }
-        Sizing::Done(Surge { shortfall: Some(shortfall), .. }) if !has_displaced_jobs(context, claim) => {
+        Sizing::Done(Surge { shortfall: Some(shortfall), pod, .. }) if !may_need_no_launch(context, claim, &pod)? => {
             let detail = format!("the replacement node for {name} would exceed spec.limits: {shortfall}");
             let message = format!("Rotations are blocked: {detail}. {}.", headroom::remedy(context.pool, &context.view.all_pools()));
             let event = context.notice(Reason::InsufficientHeadroom, message).explaining(BlockerKind::Headroom);
@@ -30,6 +33,11 @@ pub(crate) fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         }
         Sizing::Done(surge) => Ok(surge),
     })
+}
+
+/// Whether the node's placeholder is expected to fit on a node that exists.
+fn may_need_no_launch(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
+    Ok(has_displaced_jobs(context, claim) || hosts::spare_node(context)?.is_some_and(|spare| hosts::may_fit(spare, placeholder)))
 }
 
 /// Whether a node was launched while this one waited for its Jobs. That one has taken over its work, and may have room for

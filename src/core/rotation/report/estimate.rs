@@ -32,6 +32,7 @@ use crate::{
         records::Records,
         recovery::{progress, repair},
         step::{Assessment, Drift, InFlight},
+        surge::hosts,
         turn::Turn,
     },
     schedule::derive::Derivation,
@@ -353,8 +354,9 @@ fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment, halt_end:
     if context.settings().by == ReplacementMethod::Karpenter {
         return closed;
     }
-    // Passes find this gate only while a window is open.
-    let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| context.taken_slots() == 0);
+    // Passes find this gate only while a window is open. A node whose Pods were not read is no spare one.
+    let full = || hosts::full(context).unwrap_or_else(|_| headroom::full(context.pool, context.claims.len()));
+    let is_full = || full().filter(|_| context.taken_slots() == 0);
     closed.or_else(|| {
         Some(Blocker::new(BlockerKind::Headroom, format!("spec.limits has no headroom for a replacement node ({})", is_full()?)))
     })

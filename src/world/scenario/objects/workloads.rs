@@ -18,7 +18,8 @@ use noderotation_core::{
         budgets::Budgets,
         eviction,
         eviction::{has_failed_to_sync, is_stuck},
-        has_volume, is_daemonset, is_mirror, is_placeholder, is_ready, node_of, phase, pod_name, runs_to_completion, volume_claims,
+        has_volume, is_daemonset, is_mirror, is_placeholder, is_ready, leaves_node_empty, node_of, phase, pod_name, runs_to_completion,
+        volume_claims,
         workload::Workload,
     },
     view::Volume,
@@ -50,7 +51,14 @@ impl Objects {
         self.pods.iter_mut().for_each(assume_ready);
         let mut nodes: BTreeMap<String, &mut GivenNode> =
             pools.iter_mut().flat_map(|pool| &mut pool.given).map(|given| (given.node.metadata.name.clone(), given)).collect();
-        let unread = nodes.keys().filter(|node| self.sampled.as_ref().is_some_and(|known| !known.contains(*node)));
+        let is_unread = |node: &String| self.sampled.as_ref().is_some_and(|known| !known.contains(node));
+        let in_use = BTreeSet::from_iter(
+            self.pods.iter().filter(|pod| !leaves_node_empty(pod, keys::DEFAULT_NAMESPACE)).filter_map(|pod| node_of(pod)),
+        );
+        for (name, given) in &mut nodes {
+            given.is_empty = !is_unread(name) && !in_use.contains(name.as_str());
+        }
+        let unread = nodes.keys().filter(|node| is_unread(node));
         assumed.extend(assumption_about("nodes whose Pods were left out are simulated as empty", unread.cloned().collect()));
         let mut pods = Vec::new();
         for pod in std::mem::take(&mut self.pods) {

@@ -25,7 +25,7 @@ use crate::{
     rotation::{
         context::PoolContext,
         step::{OnLanded, Planned},
-        surge::pod::placeholder_of,
+        surge::{hosts::may_fit, pod::placeholder_of},
     },
     view::{Missing, NO_NODE},
 };
@@ -54,8 +54,7 @@ fn unassigned_claims<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Tim
 /// rotation uses.
 pub(super) fn launched_after<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
     let placeholder = placeholder_of(context.view, &claim.metadata.name).filter(|_| context.has_several());
-    unassigned_claims(context, claim, time)
-        .filter(move |new_claim| placeholder.is_none_or(|placeholder| other_rotations::may_fit(new_claim, placeholder)))
+    unassigned_claims(context, claim, time).filter(move |new_claim| placeholder.is_none_or(|placeholder| may_fit(new_claim, placeholder)))
 }
 
 /// Returns the time after which a node launched for a placeholder counts as new to this attempt. With several slots it

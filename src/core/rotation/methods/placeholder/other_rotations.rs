@@ -3,9 +3,15 @@
 
 use super::phase::{attempt_start, attempt_timeout};
 use crate::{
-    api::{karpenter::NodeClaim, pod::Pod, quantity::Resources},
-    pods::{fit::holds, node_of, requests::effective_requests, required_terms},
-    rotation::{context::PoolContext, surge::pod::placeholder_of},
+    api::{karpenter::NodeClaim, pod::Pod},
+    pods::node_of,
+    rotation::{
+        context::PoolContext,
+        surge::{
+            hosts::{has_labels, may_fit},
+            pod::placeholder_of,
+        },
+    },
 };
 
 /// Returns the NodeClaim of another rotation that uses this Node, as its old node or as its replacement.
@@ -34,21 +40,6 @@ pub(super) fn with_waiting_placeholder<'a>(context: &PoolContext<'a>, claim: &No
 /// Returns whether another rotation's placeholder may be scheduled on this new node.
 pub(super) fn may_await(context: &PoolContext<'_>, claim: &NodeClaim, new_claim: &NodeClaim) -> bool {
     with_waiting_placeholder(context, claim).into_iter().any(|(_, placeholder)| may_fit(new_claim, placeholder))
-}
-
-/// Returns whether a new node could run this placeholder. That is assumed until it is launched, when its labels and
-/// capacity become known.
-pub(super) fn may_fit(new_claim: &NodeClaim, placeholder: &Pod) -> bool {
-    let room = Resources::from_raw(&new_claim.status.allocatable).unwrap_or_default();
-    let request = effective_requests(placeholder).unwrap_or_default();
-    let has_room = room.0.iter().all(|(resource, room)| request.get(resource) <= *room);
-    !new_claim.is("Launched") || (has_room && has_labels(new_claim, placeholder))
-}
-
-/// Returns whether a NodeClaim has the labels that this placeholder requires.
-pub(super) fn has_labels(claim: &NodeClaim, placeholder: &Pod) -> bool {
-    let mut requirements = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
-    requirements.all(|requirement| holds(requirement, &claim.metadata.labels))
 }
 
 /// Returns whether this node must wait for another rotation in the NodePool. Either that rotation uses this node, or it

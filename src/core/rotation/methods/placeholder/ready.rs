@@ -7,7 +7,7 @@ use crate::{
         pod::Pod,
         time::Time,
     },
-    pods::{fit::untolerated, is_completed, is_daemonset, is_mirror, is_pass, is_placeholder},
+    pods::{fit::untolerated, is_placeholder, leaves_node_empty},
     rotation::surge::pod::{PlaceholderState, claim_of},
 };
 
@@ -68,7 +68,7 @@ pub(crate) fn reapable(claim: &NodeClaim, started_at: Time, rotation: &str, pods
 /// Returns whether a node with only such Pods is empty for `rotation`.
 pub(super) fn is_disposable(pod: &Pod, rotation: &str, namespace: &str) -> bool {
     let is_own_placeholder = is_placeholder(pod, namespace) && claim_of(pod) == Some(rotation);
-    is_own_placeholder || is_pass(pod, namespace) || is_daemonset(pod) || is_mirror(pod) || is_completed(pod)
+    is_own_placeholder || leaves_node_empty(pod, namespace)
 }
 
 #[cfg(test)]

@@ -14,8 +14,14 @@ use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, pod::Pod, safe_text::one_line, time::later},
     pods::required_terms,
     rotation::{
-        blocker::Blocker, blocker_table::BlockerKind, blockers::overrides, context::PoolContext, notice::Notice, state::Shortage,
-        step::Planned, surge::pod::unbound_placeholder,
+        blocker::Blocker,
+        blocker_table::BlockerKind,
+        blockers::overrides,
+        context::PoolContext,
+        notice::Notice,
+        state::Shortage,
+        step::Planned,
+        surge::{hosts, pod::unbound_placeholder},
     },
     stored::shortage::{ShortageLabels, ShortageRecord},
     view::Missing,
@@ -69,7 +75,7 @@ pub(crate) fn blocker_for(context: &PoolContext<'_>, shortages: &[Shortage], cla
     let Some(first) = own.peek().copied() else { return Ok(None) };
     let mut retrying = other_rotations::with_waiting_placeholder(context, claim)
         .into_iter()
-        .filter(|(_, placeholder)| other_rotations::has_labels(claim, placeholder));
+        .filter(|(_, placeholder)| hosts::has_labels(claim, placeholder));
     if let Some((other, _)) = retrying.next() {
         let detail = format!("{}, and NodeClaim {} is waiting for one", describe(first), other.metadata.name);
         return Ok(Some(Blocker::new(BlockerKind::ShortageRetry, detail)));

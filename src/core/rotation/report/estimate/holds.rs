@@ -3,7 +3,6 @@
 use super::{Held, LastResort};
 use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
-    headroom,
     rotation::{
         blocker_table::{Act, BlockerKind},
         blockers::{
@@ -15,6 +14,7 @@ use crate::{
         notice::Explains,
         report::repairs,
         rollouts,
+        surge::hosts,
         turn::{Moment, Turn},
     },
     view::Missing,
@@ -35,7 +35,7 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
     let is_anchored = context.is_anchored(&claim.metadata.name);
     let holds = Holds::of(context, claim, if is_anchored { Act::Drain } else { Act::Start })?;
     // A full NodePool is a gate for all its nodes.
-    let is_full = headroom::full(context.pool, context.claims.len()).is_some();
+    let is_full = hosts::full(context)?.is_some();
     let no_placeholder = if is_anchored { None } else { repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full) };
     if let Some(obstacle) = no_placeholder.filter(|_| holds.decisive().is_none_or(|hold| hold.last_resort != LastResort::Never)) {
         return Ok(HoldCheck::Held(describe(context, claim, &holds, &Hold::of(context, claim, obstacle)?)));

@@ -174,7 +174,7 @@ async fn with_limits_for_one_more_node_a_queue_of_jobs_keeps_no_node_from_being_
         let busy = launch_expiring_node(&passes).await;
         passes.apply(&[job("ci", 2)]).await;
         passes.kubectl("wait job ci --for=jsonpath={.status.ready}=2").await;
-        add_two_nodes_and_open_window(&passes, others_expire_after, json!({"cpu": "32"})).await;
+        add_two_nodes_and_open_window(&passes, others_expire_after, json!({"nodes": 4})).await;
         let are_replaced = async || {
             finish_jobs(&passes).await;
             passes.outcomes("ci").await["success"] == 3
@@ -222,7 +222,7 @@ async fn only_steps_that_bypass_the_scheduler_start(passes: &Passes) {
 async fn a_protected_job_that_lands_as_the_node_is_cordoned_and_outlasts_the_attempt_is_no_failure() {
     let passes = Passes::quick().await;
     // The node of the first attempt fills the limits, so the second one must use it.
-    passes.launch(&crate::pools::pool("web").limits(json!({"cpu": "16"})), &large("web", 1).without_budget()).await;
+    passes.launch(&crate::pools::pool("web").limits(json!({"nodes": 2})), &large("web", 1).without_budget()).await;
     let node = passes.node(&passes.only_claim("web").await).await;
     passes.restart(by_placeholder("web").with("surge.readyTimeout", "45s")).await;
     passes.until("the rotation starts", async || passes.anchor("web").await.is_some()).await;

@@ -151,18 +151,31 @@ async fn add_two_nodes_and_open_window(passes: &Passes, expire_after: &str, limi
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn with_one_slot_two_nodes_are_replaced_while_a_third_waits_for_its_job() {
-    let passes = Passes::quick().await;
-    let waiting = launch_expiring_node(&passes).await;
-    start_job(&passes, "long", &passes.node(&waiting).await).await;
-    add_two_nodes_and_open_window(&passes, "720h", json!({})).await;
+    let with_limits = async |limits| {
+        let passes = Passes::quick().await;
+        let waiting = launch_expiring_node(&passes).await;
+        start_job(&passes, "long", &passes.node(&waiting).await).await;
+        add_two_nodes_and_open_window(&passes, "720h", limits).await;
 
-    passes.until("the other nodes are replaced", async || passes.outcomes("ci").await["success"] == 2).await;
-    assert_eq!((passes.anchor("ci").await, &passes.marks(&waiting).await["unschedulable"]), (Some(waiting.clone()), &json!(true)));
-    assert_eq!(passes.told("RotationStarted", &waiting).await.len(), 1);
+        passes.until("the other nodes are replaced", async || passes.outcomes("ci").await["success"] == 2).await;
+        assert_eq!((passes.anchor("ci").await, &passes.marks(&waiting).await["unschedulable"]), (Some(waiting.clone()), &json!(true)));
+        assert_eq!(passes.told("RotationStarted", &waiting).await.len(), 1);
 
-    finish_job(&passes, "long").await;
-    passes.until_restarted("ci").await;
-    passes.assert_settled(&[("ci", json!({"success": 3}))]).await;
+        finish_job(&passes, "long").await;
+        passes.until_restarted("ci").await;
+        passes.assert_settled(&[("ci", json!({"success": 3}))]).await;
+    };
+    join_all([json!({}), json!({"nodes": 4})].map(with_limits)).await;
+}
+
+/// Finishes Jobs of the queue, and waits until the next ones run. No Job finishes beside a placeholder, because Karpenter
+/// could give the last room to either.
+async fn advance_queue(passes: &Passes) {
+    if passes.placeholders().await.is_empty() {
+        finish_jobs(passes).await;
+        let running = format!("{PODS}?labelSelector={BUSY_LABEL}&fieldSelector=status.phase=Running");
+        passes.wait_for("the next Jobs run", async || passes.items(&running).await.len() == 2).await;
+    }
 }
 
 /// The Jobs that the cordon displaces take the last room in the limits. Nodes that are as urgent are therefore replaced first.
@@ -176,7 +189,7 @@ async fn with_limits_for_one_more_node_a_queue_of_jobs_keeps_no_node_from_being_
         passes.kubectl("wait job ci --for=jsonpath={.status.ready}=2").await;
         add_two_nodes_and_open_window(&passes, others_expire_after, json!({"nodes": 4})).await;
         let are_replaced = async || {
-            finish_jobs(&passes).await;
+            advance_queue(&passes).await;
             passes.outcomes("ci").await["success"] == 3
         };
         passes.until("all nodes are replaced", are_replaced).await;

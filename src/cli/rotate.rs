@@ -153,7 +153,7 @@ pub(super) fn describe_request(look: &Look, config: &Config, estimates: &Estimat
         let loses_data = matches!(held.last_resort, LastResort::LosesData(Some(_)));
         lines.extend(loses_data.then(|| "That destroys the data on the node's local volumes.".into()));
     }
-    if describe::is_forced(node) {
+    if node.forced_after().is_some() {
         let remedy = look.basis(config).drain_remedy(claim).unwrap_or_else(|| "Delete the Pod once the drain has begun".into());
         lines.push(format!("You can shorten that wait. {remedy}."));
     }

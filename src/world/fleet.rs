@@ -67,6 +67,8 @@ pub struct PoolSpec {
     pub placed: Vec<Placed>,
     /// How long its nodes took to become Ready; `None` if the input doesn't show it.
     pub start: Option<TimeDelta>,
+    /// Whether the input has an empty node that a canceled attempt has left behind.
+    pub has_spare_node: bool,
 }
 
 impl PoolSpec {
@@ -84,9 +86,7 @@ impl PoolSpec {
 
     /// Whether a placeholder finds neither headroom in `spec.limits` nor a spare node.
     pub fn is_full(&self) -> bool {
-        let spare = headroom::possible_spare_node(self.given.iter().map(|given| &*given.claim)).map(|claim| &claim.metadata.name);
-        let is_spare = |given: &GivenNode| given.is_empty && Some(&given.claim.metadata.name) == spare;
-        headroom::full(&self.pool, self.size()).is_some() && !self.given.iter().any(is_spare)
+        headroom::full(&self.pool, self.size()).is_some() && !self.has_spare_node
     }
 }
 
@@ -146,8 +146,6 @@ pub struct GivenNode {
     pub node: Shared<Node>,
     /// Its Pods that never move: DaemonSet Pods, static Pods, and Pods that are stuck terminating.
     pub residents: Vec<Shared<Pod>>,
-    /// Whether the input shows that it has no Pods of workloads.
-    pub is_empty: bool,
     pub capacity: Size,
     /// The allocatable resources.
     pub usable: Size,

@@ -39,7 +39,7 @@ pub(crate) fn replacement_time(node: &NodeEstimate, calendar: Calendar) -> Style
         Fate::Leaving => Styled("now".into(), Tone::Good),
         Fate::Replaced(at) if node.awaits_settling() => Styled::plain(format!("by {}", calendar.date_time(at))),
         Fate::Replaced(at) => Styled::plain(format!("{}, about {}", calendar.day(at), calendar.time_of_day(at))),
-        Fate::LastChance(at) if is_forced(node) => Styled(format!("{}, by force", calendar.day(at)), Tone::Warning),
+        Fate::LastChance(at) if node.forced_after().is_some() => Styled(format!("{}, by force", calendar.day(at)), Tone::Warning),
         Fate::LastChance(at) => Styled(format!("{} at the latest", calendar.day(at)), Tone::Warning),
         Fate::Drifts => Styled("at any hour".into(), Tone::Warning),
         Fate::Expires(at) => Styled(format!("expires {}", calendar.date_time(at)), Tone::Bad),
@@ -60,8 +60,7 @@ pub(crate) fn outlook_with(node: &NodeEstimate, now: Time, format_time: impl Fn(
     let when = |at: Time| if at <= now { "now".into() } else { format!("on {}", format_time(at)) };
     match node.fate {
         Fate::Leaving => "is being replaced".into(),
-        Fate::LastChance(at) if is_forced(node) => {
-            let wait = node.grace_wait();
+        Fate::LastChance(at) if let Some(wait) = node.forced_after() => {
             format!("will be replaced by force {}, after its drain has waited {}", when(later(at.max(now), wait)), duration_in_words(wait))
         }
         // Many holds only end at the node's last moment, which may be hours after its last window has opened.
@@ -88,11 +87,6 @@ pub(crate) fn after_freeze(look: &Look, pool: &str, node: &NodeEstimate) -> Opti
         return None;
     }
     Some(format!("starts its rotation after `{}`", unfreeze_command(look.view.pools.get(pool)?)))
-}
-
-/// Returns whether Pods block the node's drain, and Karpenter would end that drain by deleting them.
-pub(crate) fn is_forced(node: &NodeEstimate) -> bool {
-    node.last_resort().and_then(LastResort::forced_after).is_some()
 }
 
 /// Returns the node's obstacle, unless that is the routine wait after each drain.
@@ -171,7 +165,7 @@ fn describe_problem(first: &NodeEstimate, count: usize, calendar: Calendar) -> O
             Styled(format!("Karpenter replaces {} at any hour", counted(count, "drifted node", "drifted nodes")), Tone::Warning)
         }
         Fate::LastChance(at) => {
-            let how = if is_forced(first) { "by force" } else { "at the latest" };
+            let how = if first.forced_after().is_some() { "by force" } else { "at the latest" };
             Styled(
                 format!("{}{which} on {} {how}: {why}", counted(count, "node is replaced", "nodes are replaced"), calendar.day(at)),
                 Tone::Warning,
@@ -200,7 +194,7 @@ pub(crate) fn summarize_expirations<'a>(estimates: impl IntoIterator<Item = &'a 
         (0, _) => Styled(format!("{waiting} of {all} may expire, because rotations are blocked."), Tone::Warning),
         _ => Styled(format!("Karpenter will expire {expiring} of {all}."), Tone::Bad),
     };
-    let forced = Vec::from_iter(governed.iter().filter(|node| is_forced(node)).filter_map(|node| node.fate.start()));
+    let forced = Vec::from_iter(governed.iter().filter(|node| node.forced_after().is_some()).filter_map(|node| node.fate.start()));
     let lost = alone.iter().filter(|node| matches!(node.fate, Fate::Expires(_))).count();
     if let Some(first) = forced.iter().min() {
         let nodes = counted(forced.len(), "held node is drained by force", "held nodes are drained by force, the first");

@@ -100,7 +100,7 @@ impl Outlook {
             self.obstacles.push(describe_canary(look, pool, canary));
             return;
         }
-        let ends = going.iter().filter_map(|node| Some(later(node.fate.start()?, *rotation + node.grace_wait())));
+        let ends = going.iter().filter_map(|node| Some(later(node.fate.start()?, *rotation + node.forced_after().unwrap_or_default())));
         self.end = self.end.max(ends.max());
         let free = going.iter().chain(&staying).copied().filter(|node| matches!(node.fate, Fate::Replaced(_)));
         if let Some((policy, changes)) = faster_settings(look, seen, &Vec::from_iter(free)) {

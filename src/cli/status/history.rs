@@ -98,7 +98,7 @@ impl Progress {
             Fate::Leaving if let Some(end) = forced_ends.get(&node.claim).filter(|end| *end > now) => Some(*end),
             Fate::Leaving => node.hangs_on().is_none().then_some(*now),
             Fate::Replaced(at) => Some(at),
-            Fate::LastChance(at) if matches!(node.due, Some((Due::Asked, _))) => Some(later(at, node.grace_wait())),
+            Fate::LastChance(at) if matches!(node.due, Some((Due::Asked, _))) => Some(later(at, node.forced_after().unwrap_or_default())),
             Fate::LastChance(_) | Fate::Drifts | Fate::Expires(_) | Fate::Waits | Fate::Stays => None,
         };
         let without_day = left.iter().filter(|node| node.fate != Fate::Leaving && start(node).is_none()).count();

@@ -78,7 +78,7 @@ fn risks(look: &Look, estimates: &Estimates) -> Vec<Note> {
         let advice = if is_frozen { String::new() } else { format!(". {}", advise_freeze("further rotations", pool)) };
         notes.extend(assessment.down_for_now.iter().map(|message| Note::new(pool, Kind::NoReadyPod, format!("{message}{advice}"))));
         let horizon = later(assessment.next_window.unwrap_or(look.now), SOON);
-        let is_forced_soon = |node: &&NodeEstimate| describe::is_forced(node) && node.fate.start().is_some_and(|start| start < horizon);
+        let is_forced_soon = |node: &&NodeEstimate| node.forced_after().is_some() && node.fate.start().is_some_and(|start| start < horizon);
         for node in estimates.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(is_forced_soon) {
             let cancel = match node.due {
                 Some((Due::Asked, _)) => {

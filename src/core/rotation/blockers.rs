@@ -8,7 +8,7 @@ pub(crate) mod colocation;
 pub(crate) mod daemon_sets;
 pub(super) mod gates;
 pub(super) mod held_event;
-pub(super) mod holds;
+mod holds;
 pub(super) mod jobs;
 pub(super) mod last_moment;
 pub(super) mod last_resort;
@@ -30,3 +30,5 @@ pub(super) mod rollout_stop;
 pub(super) mod unrecovered_workloads;
 pub(super) mod volumes;
 mod waiver;
+
+pub(crate) use holds::{Hold, Holds};

@@ -292,17 +292,9 @@ pub(super) fn next_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Option
     Some(context.open_from(from.max(due_at).max(context.now)).next()?.start)
 }
 
-/// Returns the blocker that holds a node because one of its Deployments can't move by a rollout now, but may later.
-pub(crate) fn find_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let known = known_hold(context, claim)?;
-    if known.is_none() {
-        request_dry_runs(context, claim)?;
-    }
-    Ok(known)
-}
-
-/// The same without requesting a dry run.
-pub(super) fn known_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+/// Returns the blocker that holds a node because one of its Deployments can't move by a rollout now, but may later. It
+/// requests no dry run.
+pub(super) fn find_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let no_rollout =
         |opted: &OptedIn<'_>, why: String| Blocker { remedy: remedy(context, opted), ..Blocker::new(BlockerKind::NoRollout, why) };
     if let Some(opted) = first_failed(context, claim)? {

@@ -8,7 +8,6 @@ use crate::{
 
 pub(super) mod affinity;
 pub(super) mod dry_run;
-pub(super) mod hosts;
 pub(super) mod labels;
 pub(crate) mod mutation;
 pub mod pod;

@@ -5,10 +5,7 @@ use crate::{
     candidates::Candidate,
     rotation::{
         blocker_table::Urgency,
-        blockers::{
-            holds::{Hold, Holds},
-            overrides,
-        },
+        blockers::{Hold, Holds, overrides},
         context::PoolContext,
         deadline,
     },
@@ -30,44 +27,30 @@ pub(crate) enum Turn {
     EarlyRetry,
     /// It is held. A large NodePool always has free nodes in flight, so it only waits until a slot is left over.
     Held,
-    /// It can't be drained, so it is only cordoned. Such attempts may be canceled again, so they alternate.
-    Cordon {
-        failed_at: Option<Time>,
-    },
-}
-
-/// The stage of a node's life for which its turn is asked.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Moment {
-    Now,
-    LastChance,
-    LastMoment,
-}
-
-impl Moment {
-    pub(crate) const ALL: [Self; 3] = [Self::Now, Self::LastChance, Self::LastMoment];
+    /// It can't be drained, so it is only cordoned. Such attempts may be canceled again, so they go by the time of the last one.
+    Cordon(Option<Time>),
 }
 
 impl Turn {
-    /// Returns the turn of a node without holds. It reads no Pods, so the search asks this first.
-    pub(crate) fn of_free(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, is_broken: bool, at: Moment) -> Self {
+    /// Returns the turn of a node without holds. It reads no Pods, so the search asks this first. `is_urgent` adds a reason
+    /// that the NodeClaim doesn't show now.
+    pub(crate) fn of_free(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, is_urgent: bool) -> Self {
         match candidate.due {
             _ if claim.awaits_jobs() => Self::AfterJobs,
             Due::Asked => Self::Urgent,
             _ if context.rules().is_early_retry(claim) => Self::EarlyRetry,
-            _ if is_broken || at >= Moment::LastChance || deadline::is_last_chance(context, claim) => Self::Urgent,
+            _ if is_urgent || deadline::is_last_chance(context, claim) => Self::Urgent,
             _ => Self::Free,
         }
     }
 
-    /// Returns the turn of a held node, for when its holds are overridden.
-    pub(crate) fn of_held(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, at: Moment) -> Self {
-        let has = |urgency| holds.all.iter().any(|hold| hold.overridden_by == Some(urgency));
-        let is_last_moment = at >= Moment::LastMoment || has(Urgency::LastMoment);
-        let is_last_chance = at >= Moment::LastChance || overrides::has_urgency(context, claim, Urgency::LastChance) == Ok(true);
-        let is_out_of_time = is_last_moment || (is_last_chance && holds.all.iter().all(moves_up_at_last_chance));
+    /// Returns the turn of a held node, for when its holds are overridden. An estimate can assume an urgency that is to come.
+    pub(crate) fn of_held(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, assumed: Option<Urgency>) -> Self {
+        let has = |urgency| assumed == Some(urgency) || holds.all.iter().any(|hold| hold.overridden_by == Some(urgency));
+        let is_last_chance = has(Urgency::LastChance) || overrides::has_urgency(context, claim, Urgency::LastChance) == Ok(true);
+        let is_out_of_time = has(Urgency::LastMoment) || (is_last_chance && holds.all.iter().all(moves_up_at_last_chance));
         if holds.all.iter().any(|hold| !hold.last_resort.can_drain()) {
-            Self::Cordon { failed_at: claim.metadata.stamp(keys::FAILED_AT).time() }
+            Self::Cordon(claim.metadata.stamp(keys::FAILED_AT).time())
         } else if claim.awaits_jobs() {
             Self::AfterJobs
         } else if has(Urgency::Requested) || (is_out_of_time && !context.rules().is_early_retry(claim)) {

@@ -86,7 +86,7 @@ impl World {
 
     /// Adds a node from a real cluster or a dump, and records its labels and instance type as models for new nodes.
     fn add_given_node(&mut self, pool: usize, given: GivenNode) {
-        let GivenNode { mut claim, mut node, residents, capacity, usable, .. } = given;
+        let GivenNode { mut claim, mut node, residents, capacity, usable } = given;
         // Karpenter gives each node these labels, so only a manually written file lacks them.
         for (key, value) in Shape::synthetic(&self.pools[pool].spec.pool, "zone-a").of_node.iter() {
             if WELL_KNOWN.contains(&key.as_ref()) && node.metadata.label(key).is_none() {

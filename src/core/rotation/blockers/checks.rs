@@ -50,7 +50,7 @@ fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Ac
         }
         Check::Workloads => return unrecovered_workloads::holds(context, claim),
         Check::Rollouts => {
-            Ok(context.view.or_default_if_failed(rollouts::known_hold(context, claim))?.or_else(|| rejected::stored_hold(context, claim)))
+            Ok(context.view.or_default_if_failed(rollouts::find_hold(context, claim))?.or_else(|| rejected::stored_hold(context, claim)))
         }
         Check::Pods if matches!(act, Act::KeepMark | Act::OpenDrift) => pods::hold(context, claim, Drainer::Karpenter),
         Check::Pods => pods::hold(context, claim, Drainer::Pass),

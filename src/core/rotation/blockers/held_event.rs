@@ -1,8 +1,8 @@
 //! Words the Events about a held node: why it is held, what happens if that remains, and what to do. No rule reads them.
 
 use super::{
-    holds::{Hold, Holds},
-    jobs,
+    Hold, Holds,
+    jobs::{LONGEST_WAIT, Outlook},
     last_resort::LastResort,
     pods, unrecovered_workloads,
 };
@@ -21,18 +21,24 @@ use crate::{
         notice::{Explains, NODE_OF_CLAIM, Notice},
         recovery::repair,
     },
+    view::Missing,
 };
+
+/// Returns how a search would report this node, if it is held.
+pub(crate) fn of_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    Ok(for_report(context, claim, &Holds::of(context, claim, Act::Start)?))
+}
 
 /// Returns the decisive hold as it is reported to users: a lasting one with an Event, and a brief one as the quiet `OwnDrains`.
 pub(crate) fn for_report(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds) -> Option<Blocker> {
     let hold @ Hold { blocker, .. } = holds.decisive()?;
     // Such a drain leaves young Jobs as much time as a cordon would.
-    let has_time = claim.spec.grace().is_none_or(|grace| grace >= jobs::LONGEST_WAIT);
+    let has_time = claim.spec.grace().is_none_or(|grace| grace >= LONGEST_WAIT);
     if hold.is_brief || (blocker.kind == BlockerKind::Work && hold.overridden_by.is_some() && holds.jobs.is_some() && has_time) {
         return Some(Blocker::new(BlockerKind::OwnDrains, &blocker.detail));
     }
     let event = match holds.only_jobs().filter(|jobs| jobs.is_in_time) {
-        Some(jobs) => context.notice(Reason::AwaitingJobs, describe_jobs(context, claim, hold, jobs.cordon_at)).on(&claim.metadata.name),
+        Some(jobs) => context.notice(Reason::AwaitingJobs, describe_jobs(context, claim, hold, jobs)).on(&claim.metadata.name),
         None => blocker.event().unwrap_or_else(|| node_held(context, claim, blocker, root_cause(context, claim, holds, hold))),
     };
     Some(blocker.clone().with_event(event))
@@ -45,10 +51,10 @@ pub(crate) fn of_overdue_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> O
 }
 
 /// Returns the message about a node that waits for its turn to be cordoned for its Jobs.
-fn describe_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold, cordon_at: Time) -> String {
+fn describe_jobs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold, jobs: &Outlook) -> String {
     let may_expire = hold.last_resort.spares_jobs_until().is_some() && overridden_from(context, claim, hold.last_resort).is_none();
     let risk = if may_expire { " It may expire if they outlast its windows." } else { "" };
-    let (name, cordon) = (&claim.metadata.name, describe_cordon(context, claim, cordon_at));
+    let (name, cordon) = (&claim.metadata.name, describe_cordon(context, jobs));
     format!("{NODE_OF_CLAIM} {name} can't be drained now: {}; {cordon}.{risk}", hold.blocker.detail)
 }
 
@@ -60,14 +66,14 @@ fn overridden_from(context: &PoolContext<'_>, claim: &NodeClaim, last_resort: La
 }
 
 /// Returns the phrase that says when a node is cordoned for its Jobs.
-pub(crate) fn describe_cordon(context: &PoolContext<'_>, claim: &NodeClaim, cordon_at: Time) -> String {
-    let when = if cordon_at <= context.now { "in its turn".into() } else { format!("from {} on", to_annotation(cordon_at)) };
-    format!("it will be replaced when {}, and cordoned {when} if it keeps getting new ones", jobs::describe_end(context, claim))
+pub(crate) fn describe_cordon(context: &PoolContext<'_>, Outlook { cordon_at, end, .. }: &Outlook) -> String {
+    let when = if *cordon_at <= context.now { "in its turn".into() } else { format!("from {} on", to_annotation(*cordon_at)) };
+    format!("it will be replaced when {end}, and cordoned {when} if it keeps getting new ones")
 }
 
 /// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do. Commands
 /// take the time from the estimate instead, which also knows the gates and the other nodes.
-pub(crate) fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, cause: Explains) -> Notice {
+fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, cause: Explains) -> Notice {
     let name = &claim.metadata.name;
     let (why, advice) = (format!("{NODE_OF_CLAIM} {name} can't be drained now: {}.", hold.detail), advice(hold));
     let outlook = if context.config.look_ahead == LookAhead::Nowhere { describe_last_resort(context, claim, hold) } else { ".".into() };
@@ -109,7 +115,7 @@ fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blo
         }
         (LastResort::LosesData(_), None) => return ".".into(),
         (LastResort::LosesData(_), Some(deadline)) => return format!("; this one is left to expire on {deadline}."),
-        (LastResort::SparesJobs { .. }, Some(deadline)) if from.is_none() => {
+        (LastResort::SparesJobs(..), Some(deadline)) if from.is_none() => {
             format!("; this one may expire on {deadline}, because an earlier drain could kill its Jobs")
         }
         (LastResort::OnRequest, _) => format!("; this one is left to expire, unless you run `noderotation rotate {}`", claim.metadata.name),

@@ -39,12 +39,8 @@ pub(crate) struct Hold {
 impl Hold {
     pub(crate) fn of(context: &PoolContext<'_>, claim: &NodeClaim, blocker: Blocker) -> Result<Self, Missing> {
         let overridden_by = overrides::reason_against(context, claim, &blocker)?;
-        Ok(Self {
-            is_brief: checks::is_brief(context, claim, &blocker),
-            overridden_by,
-            last_resort: LastResort::of(claim, &blocker),
-            blocker,
-        })
+        let is_brief = checks::is_brief(context, claim, &blocker);
+        Ok(Self { is_brief, overridden_by, last_resort: LastResort::of(claim, &blocker), blocker })
     }
 
     /// Whether it is overridden with this effect.

@@ -31,6 +31,8 @@ pub(crate) struct Outlook {
     pub is_overdue: bool,
     /// Whether the cordon is expected to end the hold, so that no user has to act.
     pub is_in_time: bool,
+    /// What ends the hold. Pods that terminate slowly hold a node in the same way as Jobs.
+    pub end: &'static str,
 }
 
 /// Returns the outlook of a node that Jobs hold, or `None` if one of them is so old that a cordon probably won't help.
@@ -61,13 +63,10 @@ pub(super) fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Ou
         needs_cordon: cordon_at <= context.now && (is_last_chance || created().max()? > due_at),
         is_overdue,
         is_in_time: !is_overdue && claim.deadline().is_none_or(|deadline| cordon_at < deadline),
+        end: if held.iter().all(|held| held.pod.metadata.is_deleting()) {
+            "its terminating Pods are gone"
+        } else {
+            "its Jobs have finished"
+        },
     })
-}
-
-/// Returns what ends the hold of such a node. Pods that terminate slowly hold it in the same way as Jobs.
-pub(crate) fn describe_end(context: &PoolContext<'_>, claim: &NodeClaim) -> &'static str {
-    match pods::blocking_pods(context, claim, Drainer::Pass) {
-        Ok(Ok(blocking)) if blocking.held.iter().all(|held| held.pod.metadata.is_deleting()) => "its terminating Pods are gone",
-        _ => "its Jobs have finished",
-    }
 }

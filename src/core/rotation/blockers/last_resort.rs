@@ -27,10 +27,7 @@ pub enum LastResort {
     /// It is drained, and Karpenter deletes the Pods that are left after this grace period.
     Forced(TimeDelta),
     /// The same, but only a request lets the drain begin before this time, because it could kill Jobs.
-    SparesJobs {
-        until: Time,
-        grace: TimeDelta,
-    },
+    SparesJobs(Time, TimeDelta),
     /// It is drained if a user requests it, and otherwise left to expire.
     OnRequest,
     /// The same, and the drain destroys its local volumes after this grace period. Without one, it is only cordoned.
@@ -50,7 +47,7 @@ impl LastResort {
             (_, grace) if hold.kind == BlockerKind::LocalVolume => Self::LosesData(grace),
             (Some(Then::NeedsGrace), None) => Self::OnlyCordoned,
             (Some(Then::AwaitsPods), None) => Self::AwaitsPods,
-            (Some(Then::AwaitsPods), Some(grace)) if let Some(until) = hold.until => Self::SparesJobs { until, grace },
+            (Some(Then::AwaitsPods), Some(grace)) if let Some(until) = hold.until => Self::SparesJobs(until, grace),
             (Some(Then::AwaitsPods | Then::NeedsGrace), Some(grace)) => Self::Forced(grace),
             _ if urgencies == [Urgency::Requested] => Self::OnRequest,
             _ if !urgencies.contains(&Urgency::Requested) => Self::OnlyBeforeExpiration,
@@ -73,7 +70,7 @@ impl LastResort {
     /// Returns how long the drain waits until Karpenter deletes the Pods that hold the node, if it does.
     pub fn forced_after(self) -> Option<TimeDelta> {
         match self {
-            Self::Forced(grace) | Self::SparesJobs { grace, .. } | Self::LosesData(Some(grace)) => Some(grace),
+            Self::Forced(grace) | Self::SparesJobs(_, grace) | Self::LosesData(Some(grace)) => Some(grace),
             _ => None,
         }
     }
@@ -81,7 +78,7 @@ impl LastResort {
     /// Returns until when only a request drains the node, because that could kill its Jobs.
     pub(crate) fn spares_jobs_until(self) -> Option<Time> {
         match self {
-            Self::SparesJobs { until, .. } | Self::AfterJobs(Some(until)) => Some(until),
+            Self::SparesJobs(until, _) | Self::AfterJobs(Some(until)) => Some(until),
             _ => None,
         }
     }

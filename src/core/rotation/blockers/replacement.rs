@@ -3,12 +3,13 @@
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, pod::Pod},
     headroom,
+    pods::leaves_node_empty,
     rotation::{
         blocker::Blocker,
         blocker_table::BlockerKind,
         context::PoolContext,
         surge::{
-            hosts,
+            pod::may_fit,
             size::{self, Sizing, Surge},
         },
     },
@@ -37,14 +38,20 @@ pub(crate) fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
 
 /// Whether the node's placeholder is expected to fit on a node that exists.
 fn may_need_no_launch(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
-    Ok(has_displaced_jobs(context, claim) || hosts::spare_node(context)?.is_some_and(|spare| hosts::may_fit(spare, placeholder)))
+    // A node that was launched during a wait for Jobs has taken over their work, and may have room for the remaining Pods.
+    let is_new =
+        |new: &&NodeClaim| new.metadata.creation_timestamp >= claim.metadata.stamp(keys::AWAITING_JOBS).time() && !new.is_leaving();
+    let has_displaced_jobs = claim.awaits_jobs() && context.claims.iter().any(is_new);
+    Ok(has_displaced_jobs || spare_node(context)?.is_some_and(|spare| may_fit(spare, placeholder)))
 }
 
-/// Whether a node was launched while this one waited for its Jobs. That one has taken over its work, and may have room for
-/// the remaining Pods.
-fn has_displaced_jobs(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    let cordoned_at = claim.metadata.stamp(keys::AWAITING_JOBS).time();
-    claim.awaits_jobs() && context.claims.iter().any(|new| new.metadata.creation_timestamp >= cordoned_at && !new.is_leaving())
+/// Returns the empty node that an earlier attempt has left behind, unless a rotation in flight may use it.
+pub(crate) fn spare_node<'a>(context: &PoolContext<'a>) -> Result<Option<&'a NodeClaim>, Missing> {
+    let spare = headroom::possible_spare_node(context.claims.iter().copied()).filter(|_| context.taken_slots() == 0);
+    let Some(spare) = spare else { return Ok(None) };
+    let is_negligible = |pod: &Pod| leaves_node_empty(pod, &context.config.placeholder.namespace);
+    let is_empty = context.view.pods_of_claim(spare).map(|pods| pods.excess().is_none() && pods.iter().all(is_negligible));
+    Ok(context.view.or_default_if_failed(is_empty)?.then_some(spare))
 }
 
 /// Returns the blocker for a node that Karpenter is already replacing.

@@ -11,7 +11,7 @@ use crate::{
         context::PoolContext,
         notice::{Explains, Notice},
         state::{Absence, Recovery},
-        step::{Bookkeeping, Command, Planned, Wait},
+        step::{Bookkeeping, Command, Intent, Planned, Wait},
     },
     stored::{
         canary::{Cause, Halt, Scope, Verdict},
@@ -108,20 +108,10 @@ fn unwatched_event(context: &PoolContext<'_>, unwatched: &[Workload]) -> Option<
     (!unwatched.is_empty()).then(|| context.notice(Reason::WorkloadUnwatched, message))
 }
 
-/// What a command is about to do to the nodes whose workloads are recorded.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Occasion {
-    /// It only cordons them until their Jobs have finished, so their workloads aren't recorded yet.
-    WaitForJobs,
-    /// It cordons them or starts their rollouts.
-    Preparation,
-    /// It marks or drains them, which starts the canary if one is needed.
-    Drain,
-}
-
 /// Prepends a write to `command` that records the workload counts of these nodes. `moved` is updated to the new record.
+/// A wait for Jobs moves no Pod, so only the wait is recorded.
 pub(crate) fn record_before(
-    occasion: Occasion,
+    intent: &Intent,
     context: &PoolContext<'_>,
     recovery: &Recovery,
     moved: &mut Encoded<Moved>,
@@ -129,7 +119,7 @@ pub(crate) fn record_before(
     command: &mut Command,
 ) -> Result<(), Missing> {
     let mut counted = Moved::clone(moved);
-    if occasion == Occasion::WaitForJobs {
+    if *intent == Intent::AwaitJobs {
         counted.awaiting_jobs.extend(claims.iter().map(|claim| claim.metadata.name.clone()));
         prepend_write(context, moved, counted, command);
         return Ok(());
@@ -140,7 +130,7 @@ pub(crate) fn record_before(
     let is_canary = !recovery.canary.verdict.covers(Scope::Workloads);
     let mut unwatched = baseline::record_counts(context, &mut counted, claims.iter().copied(), is_canary)?;
     unwatched.extend(counted.make_room());
-    if is_canary && occasion == Occasion::Drain {
+    if is_canary && intent.starts_drains() {
         canary::start(context, &mut counted, claims)?;
     }
     if counted.canary.run.is_some() {

@@ -26,13 +26,12 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
-        blockers::{overrides, rollout_stop},
+        blockers::{overrides, replacement, rollout_stop},
         context::{Config, PoolContext, Schedules},
         deadline::last_chance,
         records::Records,
         recovery::{progress, repair},
         step::{Assessment, Drift, InFlight},
-        surge::hosts,
         turn::Turn,
     },
     schedule::derive::Derivation,
@@ -45,7 +44,7 @@ mod holds;
 mod queue;
 mod retry;
 
-use holds::{HoldCheck, check_hold};
+use holds::check_hold;
 use queue::{Queued, assign_starts};
 
 pub use crate::rotation::blockers::last_resort::LastResort;
@@ -58,7 +57,7 @@ pub type HeldNodes = BTreeMap<String, Option<Held>>;
 pub struct Held {
     pub why: String,
     pub last_resort: LastResort,
-    /// Its turn at each `Moment`. They are kept here because commands drop the Pods of a large cluster.
+    /// Its turns now, at its last chance and at its last moment. Commands drop the Pods of a large cluster, so they are kept.
     turns: [Turn; 3],
 }
 
@@ -176,9 +175,9 @@ impl NodeEstimate {
         }
     }
 
-    /// Returns how long its drain waits for the Pods that hold it, until Karpenter deletes them.
-    pub fn grace_wait(&self) -> TimeDelta {
-        self.last_resort().and_then(LastResort::forced_after).unwrap_or_default()
+    /// Returns how long its drain waits for the Pods that hold it, until Karpenter deletes them, if it does.
+    pub fn forced_after(&self) -> Option<TimeDelta> {
+        self.last_resort().and_then(LastResort::forced_after)
     }
 
     /// Returns what happens to it if it is held, and that remains.
@@ -216,9 +215,7 @@ impl Basis<'_> {
         self.in_pool(pool, |context| {
             for claim in claims.iter().filter_map(|name| context.claim(name)) {
                 match check_hold(context, claim) {
-                    Ok(HoldCheck::Free) => drop(holds.insert(claim.metadata.name.clone(), None)),
-                    Ok(HoldCheck::Held(held)) => drop(holds.insert(claim.metadata.name.clone(), Some(held))),
-                    Ok(HoldCheck::Unread) => {}
+                    Ok(held) => drop(holds.insert(claim.metadata.name.clone(), held)),
                     Err(Missing(missing)) => needs.extend(missing.into_iter().filter(|need| !self.view.facts.failed.contains_key(need))),
                 }
             }
@@ -291,9 +288,9 @@ pub(super) fn of_pool(context: &PoolContext<'_>, assessment: &Assessment, holds:
     for queued in &queue {
         let node = &mut nodes[queued.index];
         match starts.get(&queued.index) {
-            Some(at) if queued.is_held => node.fate = Fate::LastChance(*at),
+            Some(at) if node.obstacle.is_some() => node.fate = Fate::LastChance(*at),
             Some(at) => node.fate = Fate::Replaced(*at),
-            None if queued.is_held => {}
+            None if node.obstacle.is_some() => {}
             None => node.obstacle = Some(why_too_late(context, assessment, queued, from)),
         }
     }
@@ -355,8 +352,8 @@ fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment, halt_end:
         return closed;
     }
     // Passes find this gate only while a window is open. A node whose Pods were not read is no spare one.
-    let full = || hosts::full(context).unwrap_or_else(|_| headroom::full(context.pool, context.claims.len()));
-    let is_full = || full().filter(|_| context.taken_slots() == 0);
+    let has_room = || context.taken_slots() > 0 || matches!(replacement::spare_node(context), Ok(Some(_)));
+    let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| !has_room());
     closed.or_else(|| {
         Some(Blocker::new(BlockerKind::Headroom, format!("spec.limits has no headroom for a replacement node ({})", is_full()?)))
     })

@@ -7,7 +7,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
-        blockers::{checks::BATCH_SIZE, held_event, holds::Holds},
+        blockers::{Holds, checks::BATCH_SIZE, held_event},
         context::{LookAhead, PoolContext},
         notice::Notice,
         rollouts,
@@ -49,7 +49,7 @@ pub(crate) fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
         return Ok(preview);
     }
     let claims = Vec::from_iter(context.candidates().iter().take(BATCH_SIZE).filter_map(|candidate| context.claim(&candidate.claim)));
-    let blockers = Missing::all(claims.iter().map(|claim| blocker_of(context, claim)))?;
+    let blockers = Missing::all(claims.iter().map(|claim| held_event::of_node(context, claim)))?;
     for (claim, skip) in claims.iter().zip(blockers) {
         match skip {
             Some(skip) => preview.skipped.push(skip),
@@ -72,9 +72,4 @@ fn brief_outages(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<
     let (holds, outages) = Missing::both(Holds::of(context, claim, Act::Start), rollouts::expected_outages(context, claim))?;
     let strands_a_pod = holds.all.iter().any(|hold| matches!(hold.blocker.kind, BlockerKind::FitsNoNewNode | BlockerKind::PodPinned));
     Ok(outages.filter(|_| !strands_a_pod))
-}
-
-/// Returns how a search would report this node if its Pods keep it from being replaced.
-pub(crate) fn blocker_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    Ok(held_event::for_report(context, claim, &Holds::of(context, claim, Act::Start)?))
 }

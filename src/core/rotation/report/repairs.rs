@@ -131,10 +131,7 @@ fn failed_rollouts_in_backoff(context: &PoolContext<'_>) -> Result<Vec<Notice>, 
     let has_failed_rollout = |claim: &&&NodeClaim| State::of(&claim.metadata) == State::Failed && !rollouts::failed(claim).is_empty();
     let is_in_backoff =
         |claim: &&&NodeClaim| context.is_due(&claim.metadata.name) && !claim.is_leaving() && context.rules().backoff_until(claim).is_some();
-    let holds = context.claims.iter().filter(has_failed_rollout).filter(is_in_backoff).take(BATCH_SIZE).map(|claim| {
-        let hold =
-            context.view.or_default_if_failed(rollouts::find_hold(context, claim))?.filter(|hold| hold.kind == BlockerKind::NoRollout);
-        Ok(hold.map(|hold| held_event::node_held(context, claim, &hold, hold.kind.into())))
-    });
-    Ok(Missing::all(holds)?.into_iter().flatten().collect())
+    let claims = context.claims.iter().filter(has_failed_rollout).filter(is_in_backoff).take(BATCH_SIZE);
+    let holds = Missing::all(claims.map(|claim| held_event::of_node(context, claim)))?;
+    Ok(holds.iter().flatten().filter_map(Blocker::event).collect())
 }

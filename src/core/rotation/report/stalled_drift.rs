@@ -20,7 +20,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind, Ends},
-        blockers::{holds::Holds, policy::unclear_policy_blocker},
+        blockers::{Holds, policy::unclear_policy_blocker},
         context::PoolContext,
         notice::Notice,
         state::PoolState,

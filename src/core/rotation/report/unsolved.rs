@@ -1,12 +1,17 @@
 //! Keeps the problems that only a search finds, until a pass finds them solved, and the nodes on which workloads have
 //! failed. It requests no fact.
 
-use super::{preview, problems::Kind, repairs};
+use super::{problems::Kind, repairs};
 use crate::{
     api::karpenter::NodeClaim,
     rotation::{
-        blocker::Blocker, blocker_table::BlockerKind, blockers::unrecovered_workloads, context::PoolContext, notice::Notice,
-        recovery::repair, state::Recovery,
+        blocker::Blocker,
+        blocker_table::BlockerKind,
+        blockers::{held_event, unrecovered_workloads},
+        context::PoolContext,
+        notice::Notice,
+        recovery::repair,
+        state::Recovery,
     },
     stored::history::{Obstacle, Unsolved},
     view::Missing,
@@ -56,7 +61,7 @@ pub(crate) fn add_found(context: &PoolContext<'_>, unsolved: &mut Unsolved, even
 /// Returns the obstacle of a due node.
 fn check(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Obstacle>, Missing> {
     context.view.or_default_if_failed(context.view.pods_of_claim(claim))?;
-    if let Some(blocker) = preview::blocker_of(context, claim)? {
+    if let Some(blocker) = held_event::of_node(context, claim)? {
         return Ok(blocker.event.as_deref().and_then(obstacle_in));
     }
     let has_no_replacement = repairs::placeholder_obstacle(context, claim)?.as_ref().is_some_and(lacks_replacement);

@@ -16,8 +16,7 @@ use crate::{
             placeholder::{self, awaiting_jobs},
         },
         notice::Notice,
-        postponement,
-        recovery::{self, bookkeeping::Occasion},
+        postponement, recovery,
         report::{assessment, events, history, missed_windows, next_start, one_off_window, preview, restart, stalled_drift},
         slots::{
             cluster::{self, DriftBudget},
@@ -99,7 +98,6 @@ pub(crate) fn plan(mut context: PoolContext<'_>, mut state: PoolState) -> Result
     bookkeeping.wait = bookkeeping.wait.and(wait_for_slot(&context, &state, &planning));
 
     let error = planning.error().or_else(|| context.view.failure(deferred.clone()).ok());
-    let opening = if planning.is_incomplete() { None } else { budget.opening };
     planning.add_preview(preview.skipped);
     planning.skipped.extend(context.anchored().filter_map(|claim| held_event::of_overdue_wait(&context, claim)));
     let command = merge_commands(&context, &running, &mut planning);
@@ -118,9 +116,9 @@ pub(crate) fn plan(mut context: PoolContext<'_>, mut state: PoolState) -> Result
         assessment: Assessment { drift_stalled: stalled.nodes, drifted: stalled.drifted, held, postponed_for, ..assessment }.into(),
         before: bookkeeping.writes,
         running: running.into_iter().map(|command| command.effects).collect(),
+        opening: if planning.is_incomplete() { None } else { budget.opening },
         start: planning.start,
         after: prelaunch,
-        opening,
         action: command.action,
         detail: command.detail,
         events,
@@ -200,19 +198,16 @@ fn prepare_drains(
     planning: &mut Planning,
 ) -> Result<(), Missing> {
     let mut prepare = |command: &mut Command, intent: &Intent, claim: &String| {
-        let occasion = match intent {
-            Intent::Nothing => return Ok(()),
-            Intent::AwaitJobs => Occasion::WaitForJobs,
-            Intent::Cordon | Intent::Launch | Intent::RollOut => Occasion::Preparation,
-            Intent::Drain { .. } | Intent::Mark(_) => Occasion::Drain,
-        };
+        if *intent == Intent::Nothing {
+            return Ok(());
+        }
         let names = if let Intent::Mark(names) = intent { names } else { std::slice::from_ref(claim) };
         let claims = Vec::from_iter(names.iter().filter_map(|name| context.claim(name)));
-        if occasion == Occasion::Drain {
+        if intent.starts_drains() {
             let events = Missing::all(claims.iter().map(|claim| override_events::for_node(context, state, claim)))?;
             command.events.extend(events.into_iter().flatten());
         }
-        recovery::bookkeeping::record_before(occasion, context, &state.recovery, moved, &claims, command)
+        recovery::bookkeeping::record_before(intent, context, &state.recovery, moved, &claims, command)
     };
     for ((command, intent), anchor) in running.iter_mut().zip(intents).zip(context.anchors) {
         prepare(command, intent, &anchor.claim)?;

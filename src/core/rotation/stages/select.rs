@@ -36,7 +36,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
-        blockers::{checks::BATCH_SIZE, held_event, holds::Holds, overrides, pinned_pods, pods, pool, replacement},
+        blockers::{Holds, checks::BATCH_SIZE, held_event, overrides, pinned_pods, pods, pool, replacement},
         context::PoolContext,
         deadline,
         methods::placeholder,

@@ -21,6 +21,12 @@ pub(crate) enum Intent {
     Mark(Vec<String>),
 }
 
+impl Intent {
+    pub(crate) fn starts_drains(&self) -> bool {
+        matches!(self, Self::Drain { .. } | Self::Mark(_))
+    }
+}
+
 /// A command with its intent.
 pub(crate) struct Next {
     pub command: Command,

@@ -1,5 +1,5 @@
 //! Builds the placeholder, a Pod that requests the old node's resources so that Karpenter launches another node, and
-//! reads its state.
+//! reads its state and its requirements.
 
 use std::{collections::BTreeMap, fmt, ops::Deref};
 
@@ -14,14 +14,14 @@ use sha2::{Digest, Sha256};
 
 use crate::{
     api::{
-        karpenter::{Node, NodePool},
+        karpenter::{Node, NodeClaim, NodePool},
         keys,
         meta::Meta,
         pod::{Affinity, Container, Pod, PodSpec},
         quantity::{Quantity, Resources},
         safe_text::with_colons,
     },
-    pods::{is_completed, node_of, phase, pinned_node},
+    pods::{fit::holds, is_completed, node_of, phase, pinned_node, requests::effective_requests, required_terms},
     rotation::context::PlaceholderSettings,
     view::View,
 };
@@ -284,6 +284,21 @@ fn waiting(pod: &Pod) -> Option<String> {
     let image = Some(status.image.clone()).filter(|image| !image.is_empty()).or_else(declared).unwrap_or_default();
     let why = [&waiting.reason, &waiting.message].map(|text| text.as_deref().unwrap_or_default());
     Some(format!("image {image}: {}", with_colons(&why)))
+}
+
+/// Returns whether a new node could run this placeholder. That is assumed until it is launched, when its labels and
+/// capacity become known.
+pub(crate) fn may_fit(new_claim: &NodeClaim, placeholder: &Pod) -> bool {
+    let room = Resources::from_raw(&new_claim.status.allocatable).unwrap_or_default();
+    let request = effective_requests(placeholder).unwrap_or_default();
+    let has_room = room.0.iter().all(|(resource, room)| request.get(resource) <= *room);
+    !new_claim.is("Launched") || (has_room && has_labels(new_claim, placeholder))
+}
+
+/// Returns whether a NodeClaim has the labels that this placeholder requires.
+pub(crate) fn has_labels(claim: &NodeClaim, placeholder: &Pod) -> bool {
+    let mut requirements = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
+    requirements.all(|requirement| holds(requirement, &claim.metadata.labels))
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ pub(super) fn prepare_node(claim: &Shared<NodeClaim>, node: Option<&Shared<Node>
     if node.status.allocatable.is_empty() {
         node.status.allocatable = claim.status.allocatable.clone();
     }
-    GivenNode { claim, node, residents: Vec::new(), is_empty: false, capacity, usable }
+    GivenNode { claim, node, residents: Vec::new(), capacity, usable }
 }
 
 /// Builds a condition of this type with the status `True`.

@@ -14,6 +14,7 @@ use noderotation_core::{
         shared::Shared,
         time::{Time, from_api},
     },
+    headroom::possible_spare_node,
     pods::{
         budgets::Budgets,
         eviction,
@@ -49,15 +50,15 @@ impl Objects {
         // A manifest of a Pod has neither a node nor a status.
         self.pods.retain(|pod| !is_placeholder(pod, keys::DEFAULT_NAMESPACE) && (node_of(pod).is_some() || !phase(pod).is_empty()));
         self.pods.iter_mut().for_each(assume_ready);
+        let is_unread = |node: &str| self.sampled.as_ref().is_some_and(|known| !known.contains(node));
+        let is_empty =
+            |node: &str| self.pods.iter().all(|pod| node_of(pod) != Some(node) || leaves_node_empty(pod, keys::DEFAULT_NAMESPACE));
+        for pool in &mut *pools {
+            let spare = possible_spare_node(pool.given.iter().map(|given| &*given.claim)).and_then(|claim| claim.node());
+            pool.has_spare_node = spare.is_some_and(|node| !is_unread(node) && is_empty(node));
+        }
         let mut nodes: BTreeMap<String, &mut GivenNode> =
             pools.iter_mut().flat_map(|pool| &mut pool.given).map(|given| (given.node.metadata.name.clone(), given)).collect();
-        let is_unread = |node: &String| self.sampled.as_ref().is_some_and(|known| !known.contains(node));
-        let in_use = BTreeSet::from_iter(
-            self.pods.iter().filter(|pod| !leaves_node_empty(pod, keys::DEFAULT_NAMESPACE)).filter_map(|pod| node_of(pod)),
-        );
-        for (name, given) in &mut nodes {
-            given.is_empty = !is_unread(name) && !in_use.contains(name.as_str());
-        }
         let unread = nodes.keys().filter(|node| is_unread(node));
         assumed.extend(assumption_about("nodes whose Pods were left out are simulated as empty", unread.cloned().collect()));
         let mut pods = Vec::new();

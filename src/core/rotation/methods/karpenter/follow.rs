@@ -20,7 +20,7 @@ use crate::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
         blockers::{
-            holds::Holds,
+            Holds,
             marks::{PLACEHOLDER_FALLBACK_PERIOD, latest_mark_time},
             pods, pool,
         },
@@ -221,11 +221,8 @@ fn reason_to_unmark(context: &PoolContext<'_>, state: &PoolState, claim: &NodeCl
         return Ok(Some("it is no longer due".into()));
     }
     let holds = Holds::of(context, claim, Act::KeepMark)?;
-    let hold = holds
-        .against_mark()
-        .map(|hold| &hold.blocker)
-        .filter(|hold| !(is_busy && pods::is_held_only_by_recovering_pdbs(context, claim, hold)));
-    Ok(hold.map(|hold| format!("its node is held: {}", hold.detail)))
+    let hold = holds.against_mark().filter(|hold| !(is_busy && pods::is_held_only_by_recovering_pdbs(context, claim, &hold.blocker)));
+    Ok(hold.map(|hold| format!("its node is held: {}", hold.blocker.detail)))
 }
 
 /// Returns the NodePool's blocker that forbids keeping this NodeClaim marked as drifted; `None` if the mark can stay.

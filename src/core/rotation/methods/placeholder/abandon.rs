@@ -18,7 +18,7 @@ use crate::{
     api::keys,
     rotation::{
         blocker_table::{Act, Check},
-        blockers::holds::{Hold, Holds},
+        blockers::{Hold, Holds},
         context::PoolContext,
         rollouts::{OptedIn, best_effort::abandoned_event},
         step::{Action, Command, Wait},

@@ -20,7 +20,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
-        blockers::{holds::Holds, jobs::LONGEST_WAIT, pool},
+        blockers::{Holds, jobs::LONGEST_WAIT, pool},
         context::PoolContext,
         deadline,
         notice::NODE_OF_CLAIM,
@@ -96,12 +96,12 @@ pub(crate) fn next_command(context: &PoolContext<'_>, state: &PoolState, rotatio
         // A cordon late in a window says nothing about the Jobs, so the node is replaced first in the next one.
         let was_late = context.schedule.open_at(cordoned_at).is_some_and(|window| window.end - cordoned_at < cordoned_at - window.start);
         let closed = Blocker::new(BlockerKind::WindowClosed, "the window has closed before it could be replaced");
-        let cause = if was_late || hold.is_none() {
-            Cancellation::GateClosed(&closed)
+        let are_jobs_to_blame = hold.is_some() && !was_late;
+        return if are_jobs_to_blame {
+            give_up("the window has closed")
         } else {
-            Cancellation::JobsStillRunning("the window has closed")
+            Ok(cancel(context, claim, Cancellation::GateClosed(&closed)))
         };
-        return Ok(cancel(context, claim, cause));
     };
     let limit = later(cordoned_at, LONGEST_WAIT);
     if context.now >= limit || (hold.is_some_and(|hold| hold.kind == BlockerKind::Work) && holds.jobs.is_none()) {

@@ -18,7 +18,7 @@ use crate::{
     effect::{ClaimWrite, Effect, End, PoolWrite},
     rotation::{
         blocker_table::Act,
-        blockers::{holds::Holds, pool},
+        blockers::{Holds, pool},
         context::PoolContext,
         drain::{self, watch},
         state::PoolState,

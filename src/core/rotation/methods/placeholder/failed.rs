@@ -12,7 +12,7 @@ use crate::{
     effect::End,
     rotation::{
         blocker_table::Act,
-        blockers::{holds::Holds, replacement},
+        blockers::{Holds, replacement},
         context::PoolContext,
         step::{Action, Command},
     },

@@ -19,10 +19,7 @@ use crate::{
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite, SurgePath},
     rotation::{
         blocker_table::Act,
-        blockers::{
-            held_event,
-            holds::{Hold, Holds},
-        },
+        blockers::{Hold, Holds, held_event},
         context::PoolContext,
         drain,
         notice::{NODE_OF_CLAIM, Notice},

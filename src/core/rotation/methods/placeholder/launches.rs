@@ -25,7 +25,7 @@ use crate::{
     rotation::{
         context::PoolContext,
         step::{OnLanded, Planned},
-        surge::{hosts::may_fit, pod::placeholder_of},
+        surge::pod::{may_fit, placeholder_of},
     },
     view::{Missing, NO_NODE},
 };

@@ -7,10 +7,7 @@ use crate::{
     pods::node_of,
     rotation::{
         context::PoolContext,
-        surge::{
-            hosts::{has_labels, may_fit},
-            pod::placeholder_of,
-        },
+        surge::pod::{has_labels, may_fit, placeholder_of},
     },
 };
 

@@ -19,7 +19,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::Act,
-        blockers::{daemon_sets, holds::Holds, overrides},
+        blockers::{Holds, daemon_sets, overrides},
         context::PoolContext,
         recovery::new_nodes,
         state::PoolState,
@@ -84,10 +84,8 @@ pub(super) fn pending(
     let command = match &rotation.placeholder_state {
         PlaceholderState::Missing => {
             let holds = Holds::of(context, claim, Act::Drain)?;
-            match holds.veto() {
-                Some(hold) => Ok(await_end_of_hold(context, claim, &holds, hold, next)),
-                None => replace_missing(context, rotation, next),
-            }
+            let Some(hold) = holds.veto() else { return replace_missing(context, rotation, next).map(Next::from) };
+            Ok(await_end_of_hold(context, claim, &holds, hold, next))
         }
         // A placeholder that was evicted, preempted or rejected by a kubelet is recreated.
         PlaceholderState::Terminal { why } => {

@@ -23,7 +23,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, Check, Ends},
-        blockers::{daemon_sets, holds::Holds},
+        blockers::{Holds, daemon_sets},
         context::PoolContext,
         recovery::advice::{ALLOW_ON_DEMAND, CHECK_CRONJOB},
         step::{Action, Command, Planned},

@@ -21,7 +21,7 @@ use crate::{
         notice::Notice,
         state::Shortage,
         step::Planned,
-        surge::{hosts, pod::unbound_placeholder},
+        surge::pod::{has_labels, unbound_placeholder},
     },
     stored::shortage::{ShortageLabels, ShortageRecord},
     view::Missing,
@@ -73,9 +73,8 @@ fn is_launch_missing(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: 
 pub(crate) fn blocker_for(context: &PoolContext<'_>, shortages: &[Shortage], claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let mut own = shortages.iter().filter(|shortage| shortage.affects(claim)).peekable();
     let Some(first) = own.peek().copied() else { return Ok(None) };
-    let mut retrying = other_rotations::with_waiting_placeholder(context, claim)
-        .into_iter()
-        .filter(|(_, placeholder)| hosts::has_labels(claim, placeholder));
+    let mut retrying =
+        other_rotations::with_waiting_placeholder(context, claim).into_iter().filter(|(_, placeholder)| has_labels(claim, placeholder));
     if let Some((other, _)) = retrying.next() {
         let detail = format!("{}, and NodeClaim {} is waiting for one", describe(first), other.metadata.name);
         return Ok(Some(Blocker::new(BlockerKind::ShortageRetry, detail)));

@@ -14,7 +14,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::Act,
-        blockers::{holds::Holds, replacement},
+        blockers::{Holds, replacement},
         context::PoolContext,
         step::{Action, Command, Intent, Next, Planned},
         surge::{dry_run, size::Surge},

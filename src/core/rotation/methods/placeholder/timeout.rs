@@ -17,7 +17,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
-        blockers::{holds::Holds, pool},
+        blockers::{Holds, pool},
         context::PoolContext,
         state::PoolState,
         step::{Action, Command, Planned, Wait},

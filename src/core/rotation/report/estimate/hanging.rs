@@ -105,8 +105,7 @@ pub(super) fn first_release(context: &PoolContext<'_>) -> Option<Time> {
     forced.filter(|end| *end > context.now).chain(released).chain(first_backlog(context)).min()
 }
 
-/// Returns the time from which waiting nodes no longer fit in the windows before their deadlines, or
-/// `None` if no node has a deadline.
+/// Returns the time from which waiting nodes no longer fit in the windows before their deadlines, if any has one.
 fn first_backlog(context: &PoolContext<'_>) -> Option<Time> {
     let staying = context.claims.iter().filter(|claim| !claim.metadata.is_deleting());
     queue::first_excess(context, staying.filter_map(|claim| context.rules().latest_start(claim)).collect())

@@ -3,79 +3,65 @@
 use super::{Held, LastResort};
 use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
+    headroom,
     rotation::{
-        blocker_table::{Act, BlockerKind},
-        blockers::{
-            held_event,
-            holds::{Hold, Holds},
-            jobs, remedy,
-        },
+        blocker_table::{Act, BlockerKind, Urgency},
+        blockers::{Hold, Holds, held_event, remedy, replacement},
         context::PoolContext,
         notice::Explains,
         report::repairs,
         rollouts,
-        surge::hosts,
-        turn::{Moment, Turn},
+        turn::Turn,
     },
     view::Missing,
 };
 
-/// The result of checking one node for a lasting hold.
-pub(super) enum HoldCheck {
-    Free,
-    Held(Held),
-    Unread,
-}
-
-/// Checks whether something lasting keeps this node from being replaced, and what happens at its last chance.
-pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<HoldCheck, Missing> {
+/// Checks whether something lasting keeps this node from being replaced, and what happens at its last chance. The error
+/// is empty if its Pods can't be read.
+pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Held>, Missing> {
     if claim.node().is_none() {
-        return Ok(HoldCheck::Free);
+        return Ok(None);
     }
     let is_anchored = context.is_anchored(&claim.metadata.name);
     let holds = Holds::of(context, claim, if is_anchored { Act::Drain } else { Act::Start })?;
     // A full NodePool is a gate for all its nodes.
-    let is_full = hosts::full(context)?.is_some();
+    let is_full = headroom::full(context.pool, context.claims.len()).is_some() && replacement::spare_node(context)?.is_none();
     let no_placeholder = if is_anchored { None } else { repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full) };
     if let Some(obstacle) = no_placeholder.filter(|_| holds.decisive().is_none_or(|hold| hold.last_resort != LastResort::Never)) {
-        return Ok(HoldCheck::Held(describe(context, claim, &holds, &Hold::of(context, claim, obstacle)?)));
+        return Ok(Some(describe(context, claim, &holds, &Hold::of(context, claim, obstacle)?)));
     }
     let is_lasting = |hold: &&Hold| !hold.is_brief && held_event::root_cause(context, claim, &holds, hold) != Explains::Repaired;
-    let Some(hold) = if is_anchored { holds.veto() } else { holds.decisive() }.filter(is_lasting) else { return Ok(HoldCheck::Free) };
-    Ok(match hold.blocker.kind {
-        BlockerKind::Unreadable => HoldCheck::Unread,
+    let Some(hold) = if is_anchored { holds.veto() } else { holds.decisive() }.filter(is_lasting) else { return Ok(None) };
+    match hold.blocker.kind {
+        BlockerKind::Unreadable => Err(Missing::default()),
         // Its Jobs have probably finished long before it is due.
-        BlockerKind::Work if !context.is_due(&claim.metadata.name) && holds.jobs.is_some() => HoldCheck::Free,
-        _ => HoldCheck::Held(describe(context, claim, &holds, hold)),
-    })
+        BlockerKind::Work if !context.is_due(&claim.metadata.name) && holds.jobs.is_some() => Ok(None),
+        _ => Ok(Some(describe(context, claim, &holds, hold))),
+    }
 }
 
 /// Returns why this hold keeps the node from being replaced, and what happens if it remains.
 fn describe(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, hold: &Hold) -> Held {
+    let node = claim.node().unwrap_or_default();
     let (kind, mut last_resort) = (hold.blocker.kind, hold.last_resort);
     let cordon = match holds.only_jobs().filter(|jobs| jobs.is_in_time) {
         _ if kind != BlockerKind::Work || hold.overridden_by.is_some() => None,
-        _ if claim.awaits_jobs() => Some(format!("it is cordoned, and will be replaced when {}", jobs::describe_end(context, claim))),
-        jobs => jobs.map(|jobs| held_event::describe_cordon(context, claim, jobs.cordon_at)),
+        _ if claim.awaits_jobs() => holds.jobs.as_ref().map(|jobs| format!("it is cordoned, and will be replaced when {}", jobs.end)),
+        jobs => jobs.map(|jobs| held_event::describe_cordon(context, jobs)),
     };
     let advice = match last_resort {
-        LastResort::SparesJobs { .. } if !context.rules().is_asked_for(claim) => {
+        LastResort::SparesJobs(..) if !context.rules().is_asked_for(claim) => {
             Some(format!("`noderotation open {} --for 2h` gives it another window", context.name()))
         }
         LastResort::OnlyCordoned if remedy::may_operator_end_hold(context, claim) => Some(describe_operator(context, claim)),
-        _ if kind == BlockerKind::NoRollout => rollouts::next_retry(context, claim).map(|retry| {
-            format!(
-                "it is not retried before {}, except by `noderotation rotate {}`",
-                to_annotation(retry),
-                claim.node().unwrap_or_default()
-            )
-        }),
+        _ if kind == BlockerKind::NoRollout => rollouts::next_retry(context, claim)
+            .map(|retry| format!("it is not retried before {}, except by `noderotation rotate {node}`", to_annotation(retry))),
         _ => None,
     };
     if cordon.is_some() {
         last_resort = LastResort::AfterJobs(last_resort.spares_jobs_until());
     }
-    let turns = Moment::ALL.map(|at| Turn::of_held(context, claim, holds, at));
+    let turns = [None, Some(Urgency::LastChance), Some(Urgency::LastMoment)].map(|urgency| Turn::of_held(context, claim, holds, urgency));
     Held { why: Vec::from_iter([Some(hold.blocker.detail.clone()), cordon, advice].into_iter().flatten()).join("; "), last_resort, turns }
 }
 

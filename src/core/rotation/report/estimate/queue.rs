@@ -13,22 +13,16 @@ use crate::{
     },
     candidates::{Candidate, Rules, beyond_time_left, urgency},
     policy::Settings,
-    rotation::{
-        context::PoolContext,
-        deadline::last_chance,
-        step::Assessment,
-        turn::{Moment, Turn},
-    },
+    rotation::{context::PoolContext, deadline::last_chance, step::Assessment, turn::Turn},
     schedule::derive::Derivation,
 };
 
 /// A node that gets a rotation if a window has time for it.
 pub(super) struct Queued {
-    /// Its index in the forecast's nodes.
+    /// Its index in the estimate's nodes.
     pub index: usize,
     /// The earliest time at which its rotation can start.
     pub from: Time,
-    pub is_held: bool,
     pub candidate: Candidate,
     /// Its turns, each with the time from which it applies.
     turns: Vec<(Time, Turn)>,
@@ -52,7 +46,7 @@ impl Queued {
     ) -> Self {
         let is_broken = assessment.broken_nodes.contains(&candidate.node);
         let [now, at_last_chance, at_last_moment] = match &node.obstacle {
-            None => Moment::ALL.map(|at| Turn::of_free(context, &candidate, claim, is_broken, at)),
+            None => [is_broken, true, true].map(|is_urgent| Turn::of_free(context, &candidate, claim, is_urgent)),
             Some(Obstacle::Held(held)) => held.turns,
             Some(_) => [Turn::Held; 3],
         };
@@ -61,12 +55,11 @@ impl Queued {
         Self {
             index,
             from,
-            is_held: node.obstacle.is_some(),
-            turns: last_chance.map(|at| (at.max(from), at_last_chance)).into_iter().chain([(from, now)]).collect(),
+            turns: last_chance.map(|at| (at, at_last_chance)).into_iter().chain([(from, now)]).collect(),
             at_last_moment: latest_start.map(|latest| (latest, at_last_moment)),
             last_chance,
             is_wanted: candidate.due == Due::Asked || is_broken,
-            grace_wait: node.grace_wait(),
+            grace_wait: node.forced_after().unwrap_or_default(),
             candidate,
         }
     }
@@ -81,8 +74,13 @@ pub(super) fn assign_starts(
     from: Time,
     queue: &[Queued],
 ) -> BTreeMap<usize, Time> {
-    let turns = queue.iter().enumerate().flat_map(|(place, queued)| queued.turns.iter().map(move |(since, turn)| (*since, *turn, place)));
-    let mut coming = Vec::from_iter(turns.chain(last_moments(context, queue)));
+    // Free nodes don't compete for the end of the window, because they have an earlier turn or a later window.
+    let last_moment = first_excess(context, queue.iter().filter_map(|queued| Some(queued.at_last_moment?.0)).collect());
+    let mut coming = Vec::new();
+    for (place, queued) in queue.iter().enumerate() {
+        let last = last_moment.zip(queued.at_last_moment).map(|(since, (_, turn))| (since, turn));
+        coming.extend(queued.turns.iter().copied().chain(last).map(|(since, turn)| (since.max(queued.from), turn, place)));
+    }
     coming.sort_by_key(|(since, ..)| std::cmp::Reverse(*since));
     let mut due = BTreeSet::new();
     let mut starts = BTreeMap::new();
@@ -109,23 +107,6 @@ pub(super) fn assign_starts(
         }
     }
     starts
-}
-
-/// Returns from when each node has the turn of its last moment, with its place in `queue`. Those with the same last window
-/// compete for its end. Free nodes don't count, because they have an earlier turn or a later window.
-fn last_moments(context: &PoolContext<'_>, queue: &[Queued]) -> Vec<(Time, Turn, usize)> {
-    let mut by_window: BTreeMap<Option<Time>, Vec<(Time, Turn, usize)>> = BTreeMap::new();
-    for (place, queued) in queue.iter().enumerate() {
-        if let Some((latest_start, turn)) = queued.at_last_moment {
-            by_window.entry(queued.last_chance).or_default().push((latest_start, turn, place));
-        }
-    }
-    let mut moments = Vec::new();
-    for nodes in by_window.into_values() {
-        let Some(since) = first_excess(context, nodes.iter().map(|(latest_start, ..)| *latest_start).collect()) else { continue };
-        moments.extend(nodes.into_iter().map(|(_, turn, place)| (since.max(queue[place].from), turn, place)));
-    }
-    moments
 }
 
 /// Returns, to the minute, the time from which rotations with these start deadlines no longer fit in the windows.

@@ -7,7 +7,7 @@ use crate::{
     effect::{Effect, PoolWrite},
     rotation::{
         blocker_table::Act,
-        blockers::{holds::Holds, rejected},
+        blockers::{Holds, rejected},
         context::PoolContext,
         methods::placeholder,
         step::Planned,
@@ -60,9 +60,8 @@ fn recheck(context: &PoolContext<'_>, stored: &mut Rejections, found: &Rejection
 /// Returns the API server's rejection of a dry run that would stop this node's rotation if a window were open.
 fn rejection(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Rejection>, Missing> {
     let Some(candidate) = context.candidates().iter().find(|candidate| candidate.claim == claim.metadata.name) else { return Ok(None) };
-    if let Some(rejection) =
-        Holds::of(context, claim, Act::Start)?.decisive().and_then(|hold| rejected::to_stored(context, claim, &hold.blocker))
-    {
+    let holds = Holds::of(context, claim, Act::Start)?;
+    if let Some(rejection) = holds.decisive().and_then(|hold| rejected::to_stored(context, claim, &hold.blocker)) {
         return Ok(Some(rejection));
     }
     let Ok(start) = placeholder::start(context, candidate, claim)? else { return Ok(None) };

@@ -9,9 +9,7 @@ use crate::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Then, Urgency},
         blockers::{
-            held_event,
-            holds::{Hold, Holds},
-            last_moment,
+            Hold, Holds, held_event, last_moment,
             pods::{self, Drainer},
             volumes,
         },
@@ -28,7 +26,7 @@ use crate::{
         stages::select::{self, Choice, Selected},
         state::PoolState,
         step::{Action, Awaited, Command, Intent, Next, Start, Wait},
-        turn::{Moment, Turn},
+        turn::Turn,
     },
     schedule::findings::{Code, Finding},
     stored::{
@@ -342,11 +340,8 @@ impl<'a> Search<'a> {
         if *overridden_by == Some(Urgency::LastMoment) && self.count_undrained_marks() >= last_moment::excess_nodes(self.context)?.nodes {
             return Ok(());
         }
-        match blocker.kind.override_effect() {
-            Some(Then::Lifted | Then::GoesLast) => self.try_either_way(selected, Turn::Held),
-            Some(Then::AwaitsPods | Then::NeedsGrace) => self.try_placeholder(selected),
-            None => Ok(()),
-        }
+        let needs_placeholder = matches!(blocker.kind.override_effect(), Some(Then::AwaitsPods | Then::NeedsGrace));
+        if needs_placeholder { self.try_placeholder(selected) } else { self.try_either_way(selected, Turn::Held) }
     }
 
     /// Calls `try_one` for each candidate until a placeholder starts or enough reads are requested. The error has the
@@ -397,7 +392,7 @@ impl<'a> Search<'a> {
             },
             Choice::Held(holds) => {
                 self.skipped.extend(held_event::for_report(self.context, selected.claim, &holds));
-                match Turn::of_held(self.context, selected.claim, &holds, Moment::Now) {
+                match Turn::of_held(self.context, selected.claim, &holds, None) {
                     _ if holds.needs_cordon() => self.busy.push(selected),
                     // With many nodes short of time, a node's last moment can come before its last chance.
                     own if own < turn && self.to_mark.is_empty() => self.try_held(selected, &holds)?,
@@ -444,7 +439,7 @@ impl<'a> Search<'a> {
 
 /// Returns the turn that a candidate has unless it proves to be held or crowded.
 fn earliest_turn(context: &PoolContext<'_>, state: &PoolState, Selected { candidate, claim }: Selected<'_>) -> Turn {
-    Turn::of_free(context, candidate, claim, state.recovery.is_broken(&candidate.node), Moment::Now)
+    Turn::of_free(context, candidate, claim, state.recovery.is_broken(&candidate.node))
 }
 
 /// Returns the finding that some Pods are evicted instead of being moved by a rollout.

@@ -150,8 +150,7 @@ pub(super) fn describe_request(look: &Look, config: &Config, estimates: &Estimat
     if let Some(Obstacle::Held(held)) = &node.obstacle {
         lines.push(format!("It is {}.", describe::explain(node, calendar)));
         lines.push(describe_override(held.last_resort));
-        let loses_data = matches!(held.last_resort, LastResort::LosesData(Some(_)));
-        lines.extend(loses_data.then(|| "That destroys the data on the node's local volumes.".into()));
+        lines.extend(held.loses_data.then(|| "Its drain destroys the data on the node's local volumes.".into()));
     }
     if node.forced_after().is_some() {
         let remedy = look.basis(config).drain_remedy(claim).unwrap_or_else(|| "Delete the Pod once the drain has begun".into());

@@ -19,7 +19,7 @@ fn screens(fleet: &Fleet) -> String {
 fn a_node_with_a_local_volume_will_expire_and_a_request_warns_of_its_data() {
     let local = troubles::add(due(), BlockerKind::LocalVolume);
     let requested = local.clone().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(1))));
-    assert!(screen(&requested, "rotate").contains("That destroys the data"));
+    assert!(screen(&requested, "rotate").contains("Its drain destroys the data"));
     let without_grace = requested.old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null));
     assert!(!screen(&without_grace, "rotate").contains("destroys"));
     insta::assert_snapshot!(screens(&local));

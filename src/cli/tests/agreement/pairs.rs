@@ -72,3 +72,15 @@ fn a_pod_that_fits_no_new_node_is_named_instead_of_a_protected_one() {
         assert!(text.contains("on any new node") && !text.contains("first-a"), "{source}: {text}");
     }
 }
+
+#[test]
+fn a_request_warns_about_a_local_volume_beside_any_other_hold() {
+    for other in kinds_of_holds() {
+        let fleet = with_both(due(), [other, BlockerKind::LocalVolume]);
+        let fleet = fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
+        if has_hold(&fleet, BlockerKind::LocalVolume) {
+            let (_, text) = texts(&fleet, &config_of(&fleet)).1.into_iter().find(|(source, _)| *source == "rotate").unwrap();
+            assert!(text.contains("destroys the data"), "{other:?}: {text}");
+        }
+    }
+}

@@ -57,6 +57,8 @@ pub type HeldNodes = BTreeMap<String, Option<Held>>;
 pub struct Held {
     pub why: String,
     pub last_resort: LastResort,
+    /// Whether a request destroys local volumes, even if another hold delays that.
+    pub loses_data: bool,
     /// Its turns now, at its last chance and at its last moment. Commands drop the Pods of a large cluster, so they are kept.
     turns: [Turn; 3],
 }

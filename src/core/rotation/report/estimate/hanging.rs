@@ -46,7 +46,8 @@ impl Basis<'_> {
                 };
                 if drain::is_late(context, claim) || remedy::is_drain_hopeless(context, claim) {
                     let why = format!("{pods}. {}", drain::describe_outlook(context, claim));
-                    node.obstacle = Some(Obstacle::Held(Held { why, last_resort: LastResort::Never, turns: [Turn::Held; 3] }));
+                    node.obstacle =
+                        Some(Obstacle::Held(Held { why, last_resort: LastResort::Never, loses_data: false, turns: [Turn::Held; 3] }));
                 }
             }
         });

@@ -61,8 +61,10 @@ fn describe(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, hold: &
     if cordon.is_some() {
         last_resort = LastResort::AfterJobs(last_resort.spares_jobs_until());
     }
+    let loses_data = holds.all.iter().any(|hold| matches!(hold.last_resort, LastResort::LosesData(Some(_))));
     let turns = [None, Some(Urgency::LastChance), Some(Urgency::LastMoment)].map(|urgency| Turn::of_held(context, claim, holds, urgency));
-    Held { why: Vec::from_iter([Some(hold.blocker.detail.clone()), cordon, advice].into_iter().flatten()).join("; "), last_resort, turns }
+    let why = Vec::from_iter([Some(hold.blocker.detail.clone()), cordon, advice].into_iter().flatten()).join("; ");
+    Held { why, last_resort, loses_data, turns }
 }
 
 /// Returns the phrase for a node that is only ever cordoned, which may make an operator move its Pod.

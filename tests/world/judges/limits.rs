@@ -23,6 +23,10 @@ pub fn no_more_nodes_are_asked_for_than_the_limits_hold(history: &History) -> Ru
         for pool in &read.pools {
             let starts: Vec<&Start> = pass.starts.iter().filter(|start| start.pool == pool.name()).collect();
             let mut asked = new_nodes(pool, &starts);
+            // A placeholder takes the empty node of an earlier attempt, and asks for no other.
+            if pool.claims().any(|claim| claim.is_for_placeholder() && !is_leaving(claim) && read.pods_on(claim).next().is_none()) {
+                asked.retain(|name, _| !starts.iter().any(|start| start.kind == StartKind::Anchor && start.name == *name));
+            }
             // A node can have left between the lists of NodeClaims and NodePools.
             if asked.is_empty() || pass.decided > read.now || is_lone_mark(pool, &starts, read.now) {
                 continue;

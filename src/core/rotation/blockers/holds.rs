@@ -71,7 +71,7 @@ impl Holds {
     }
 
     /// Returns the holds that no override lifts.
-    fn remaining(&self) -> impl DoubleEndedIterator<Item = &Hold> {
+    pub(crate) fn remaining(&self) -> impl DoubleEndedIterator<Item = &Hold> {
         self.all.iter().filter(|hold| !hold.is_overridden(Then::Lifted))
     }
 

@@ -31,7 +31,9 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         return Ok(Some(describe(context, claim, &holds, &Hold::of(context, claim, obstacle)?)));
     }
     let is_lasting = |hold: &&Hold| !hold.is_brief && held_event::root_cause(context, claim, &holds, hold) != Explains::Repaired;
-    let Some(hold) = if is_anchored { holds.veto() } else { holds.decisive() }.filter(is_lasting) else { return Ok(None) };
+    // A brief hold must not hide what an overridden one costs.
+    let before_start = || holds.decisive().into_iter().chain(holds.remaining()).find(is_lasting);
+    let Some(hold) = (if is_anchored { holds.veto().filter(is_lasting) } else { before_start() }) else { return Ok(None) };
     match hold.blocker.kind {
         BlockerKind::Unreadable => Err(Missing::default()),
         // Its Jobs have probably finished long before it is due.

@@ -307,9 +307,7 @@ impl<'a> Search<'a> {
     fn may_take_last_room(&self, claim: &NodeClaim) -> bool {
         let next = self.by_placeholder.as_ref().and_then(|(start, _)| Selected::of(self.context, &start.candidate));
         let is_needed = match deadline::is_last_chance(self.context, claim) {
-            true => next.is_some_and(|next| {
-                earliest_turn(self.context, self.state, next) == Turn::Urgent || deadline::is_last_chance(self.context, next.claim)
-            }),
+            true => next.is_some_and(|next| earliest_turn(self.context, self.state, next) != Turn::Free),
             false => next.is_some() || self.skipped.iter().any(|skip| skip.is_quiet()),
         };
         is_needed && !self.slots.has_headroom_for_two(claim)

@@ -147,6 +147,10 @@ pub(super) fn blocking_pods<'a>(
     let others = volumes.into_iter().filter(|(pod, _)| !is_own(context, pod));
     let evicted = others.filter(|(pod, _)| !not_evicted.iter().any(|other| std::ptr::eq(*other, *pod)));
     let mut held = eviction::holding_within(evicted, all, context.drain_period(claim));
+    // Other rotations use up PDBs during a wait for Jobs. That must not turn its hold into one that the last chance overrides.
+    if claim.metadata.annotation(keys::AWAITING_JOBS).is_some() && held.iter().any(HeldPod::ends_by_itself) {
+        held.retain(|held| held.ends_by_itself() || held.holds.iter().any(|hold| hold.cause != Cause::BudgetUsedUp));
+    }
     let obstacle = if drainer == Drainer::Pass { waiver::apply(context, &mut held)? } else { None };
     Ok(Ok(Blocking { held, obstacle }))
 }

@@ -125,6 +125,18 @@ fn only_a_pod_that_has_run_for_six_hours_under_another_controller_than_a_job_is_
 }
 
 #[test]
+fn a_pdb_that_other_drains_use_up_does_not_end_the_wait_for_a_job() {
+    let used_up = |fleet: Fleet| {
+        let mut fleet = fleet.budgeted().cordoned(mins(5));
+        fleet.budgets[0]["status"]["expectedPods"] = json!(2);
+        fleet
+    };
+    let [with_job, finished] = [at_last_chance().with_job("a", mins(5)), at_last_chance()].map(used_up);
+    assert_step_contains(&with_job, &["NodeClaim a is cordoned until its Jobs have finished"]);
+    assert_eq!([with_job, finished].map(|fleet| check(&fleet).contains("create the placeholder of a")), [false, true]);
+}
+
+#[test]
 fn a_node_that_can_be_drained_starts_beside_a_cordon_at_the_last_chance() {
     let last = |claim: Object| claim.age(days(13));
     let beside_busy = at_last_chance().with_job("a", mins(5)).claim("b", last).with_job("b", mins(5));

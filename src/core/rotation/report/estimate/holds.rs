@@ -16,8 +16,7 @@ use crate::{
     view::Missing,
 };
 
-/// Checks whether something lasting keeps this node from being replaced, and what happens at its last chance. The error
-/// is empty if its Pods can't be read.
+/// Returns the lasting hold of this node, with what happens if it remains. The error is empty if its Pods can't be read.
 pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Held>, Missing> {
     if claim.node().is_none() {
         return Ok(None);

@@ -13,6 +13,8 @@ use super::{
 
 /// A closed gate or a more urgent node may cancel a start, but not this often.
 const MOST: usize = 3;
+/// A node that is left alone for this long has given the others their turn, as in a backoff.
+const REST: TimeDelta = TimeDelta::minutes(10);
 
 /// What must be the same for two starts of a node to be a repetition.
 #[derive(PartialEq)]
@@ -24,6 +26,7 @@ struct Circumstances {
 struct Series {
     circumstances: Circumstances,
     window_end: Time,
+    last_in_flight: Time,
     starts: usize,
 }
 
@@ -35,13 +38,16 @@ pub fn no_node_is_started_again_and_again(history: &History) -> Ruling {
     // A start that has met a fault is repeated.
     for pass in history.passes.iter().filter(|pass| pass.is_whole) {
         let read = history.read_by(pass);
+        for claim in read.pools.iter().flat_map(|pool| pool.anchored().chain(pool.claims().filter(|claim| claim.is_marked()))) {
+            by_claim.entry(&claim.metadata.name).and_modify(|series| series.last_in_flight = read.now);
+        }
         for start in pass.starts.iter().filter(|start| matches!(start.kind, StartKind::Anchor | StartKind::Mark)) {
             let Some((pool, claim)) = read.pool(&start.pool).and_then(|pool| Some((pool, pool.claim(&start.name)?))) else { continue };
             let failed_at = claim.metadata.stamp(keys::FAILED_AT).time();
             let circumstances = Circumstances { failed_at, pods: read.pods_on(claim).map(|pod| pod.id).collect() };
             let window = pool.settings().and_then(|settings| history.schedule(settings, read.now).open_at(read.now));
             let window_end = window.map_or(read.now + TimeDelta::days(1), |window| window.end);
-            let earlier = by_claim.get(start.name.as_str()).filter(|series| read.now < series.window_end);
+            let earlier = by_claim.get(start.name.as_str()).filter(|series| read.now < series.window_end.min(series.last_in_flight + REST));
             let starts = earlier.filter(|series| series.circumstances == circumstances).map_or(1, |series| series.starts + 1);
             if starts > MOST {
                 return Err(format!(
@@ -49,7 +55,7 @@ pub fn no_node_is_started_again_and_again(history: &History) -> Ruling {
                     read.now, start.name
                 ));
             }
-            by_claim.insert(&start.name, Series { circumstances, window_end, starts });
+            by_claim.insert(&start.name, Series { circumstances, window_end, last_in_flight: read.now, starts });
         }
     }
     Ok(())

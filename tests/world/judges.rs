@@ -6,7 +6,7 @@ pub mod gates;
 pub mod history;
 mod in_flight;
 mod leftovers;
-mod limits;
+pub mod limits;
 mod progress;
 pub mod snapshot;
 mod starts;

@@ -42,6 +42,8 @@ pub enum Exception {
     MergedByKarpenter,
     /// The node could not wait for a host of its own: it was at its last moment, or at its last attempt.
     NoTimeForAnotherHost,
+    /// `spec.limits` had no room for a host of its own.
+    NoRoomForAnotherHost,
     /// The placeholder of a whole node fitted on a larger one, which a pass doesn't cordon for that.
     LargerHost,
     /// The node was at its last moment, so the canary, a broken workload or an incident could not hold it.

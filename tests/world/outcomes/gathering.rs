@@ -9,7 +9,11 @@ use super::{
     drains::{By, Drain},
     first,
 };
-use crate::judges::{history::History, snapshot::Service};
+use crate::judges::{
+    history::History,
+    limits::{capacity, fit_limits},
+    snapshot::Service,
+};
 
 pub fn no_host_of_our_choice_gathers_a_service(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let mut cases = Vec::new();
@@ -29,6 +33,10 @@ pub fn no_host_of_our_choice_gathers_a_service(history: &History, drains: &[Drai
                 (Exception::NoTimeForAnotherHost, drain.is_out_of_time(history) || drain.has_no_time_to_fail_again(history)),
                 (Exception::LargerHost, is_larger(drain, node) && has_asked_for_whole_node(drain)),
                 (Exception::SettleTimeoutZero, drain.is_unguarded()),
+                (
+                    Exception::NoRoomForAnotherHost,
+                    !fit_limits(drain.pool, &Vec::from_iter(drain.pool.claims().chain([drain.claim]).map(capacity))),
+                ),
             ]);
             cases.push(Case {
                 words: format!("{}: the drain of {} gathers {} on {node}", drain.now(), drain.name(), before.name),

@@ -62,6 +62,7 @@ fn most_cases(exception: Exception) -> usize {
         Exception::ExpiresInHalt => 600,
         Exception::ExpiresForMajority => 200,
         Exception::PodAfterLastRead => 40,
+        Exception::NoRoomForAnotherHost => 2,
         Exception::PodWaitsForLateNode | Exception::RolloutOvertaken | Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
     }
 }

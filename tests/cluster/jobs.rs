@@ -133,18 +133,23 @@ pub async fn finish_job(passes: &Passes, name: &str) {
     passes.kubectl(&format!("wait job {name} --for=condition=Complete")).await;
 }
 
+/// Returns the NodePool `ci`. At its limits, a placeholder needs another node in the zone of the old one.
+fn in_one_zone() -> Pool {
+    expiring("ci").requirement(json!({"key": keys::ZONE_LABEL, "operator": "In", "values": ["test-zone-a"]}))
+}
+
 /// Launches the first node of the NodePool `ci` for a small Pod. Today's window is its last chance.
 async fn launch_expiring_node(passes: &Passes) -> String {
-    passes.launch(&expiring("ci"), &Workload::new("small", "ci").cpu("500m").without_budget()).await;
+    passes.launch(&in_one_zone(), &Workload::new("small", "ci").cpu("500m").without_budget()).await;
     passes.only_claim("ci").await
 }
 
 /// Launches two more nodes with this lifetime, and makes all three due, with one slot.
 async fn add_two_nodes_and_open_window(passes: &Passes, expire_after: &str, limits: Value) {
-    passes.install(&expiring("ci").expire_after(expire_after)).await;
+    passes.install(&in_one_zone().expire_after(expire_after)).await;
     passes.deploy(&Workload::new("large", "ci").cpu("5").replicas(2).without_budget()).await;
     passes.plane.wait_for_claims("ci", 3, "Initialized").await.unwrap();
-    passes.install(&expiring("ci").expire_after("720h").limits(limits)).await;
+    passes.install(&in_one_zone().expire_after("720h").limits(limits)).await;
     passes.restart(ending(policy("ci"), minute_after(40 * 60)).with("ageThreshold", "auto")).await;
 }
 

@@ -173,13 +173,19 @@ async fn with_one_slot_two_nodes_are_replaced_while_a_third_waits_for_its_job() 
     join_all([json!({}), json!({"nodes": 4})].map(with_limits)).await;
 }
 
-/// Finishes Jobs of the queue, and waits until the next ones run. No Job finishes beside a placeholder, because Karpenter
-/// could give the last room to either.
+/// Finishes Jobs of the queue, and waits until the next ones run and Karpenter has counted their node. No Job finishes beside
+/// a placeholder, because Karpenter could give the last room to either.
 async fn advance_queue(passes: &Passes) {
     if passes.placeholders().await.is_empty() {
         finish_jobs(passes).await;
         let running = format!("{PODS}?labelSelector={BUSY_LABEL}&fieldSelector=status.phase=Running");
         passes.wait_for("the next Jobs run", async || passes.items(&running).await.len() == 2).await;
+        let is_counted = async || {
+            let counted = passes.pool("ci").await["status"]["resources"]["nodes"].as_str().map(|nodes| nodes.parse::<usize>().unwrap());
+            let staying = passes.claims("ci").await.iter().filter(|claim| !is_deleting(claim)).count();
+            counted.is_none_or(|counted| counted >= staying)
+        };
+        passes.wait_for("the NodePool's status counts their node", is_counted).await;
     }
 }
 

@@ -2,7 +2,7 @@
 //! requests and workloads.
 
 use chrono::TimeDelta;
-use k8s_openapi::api::core::v1::NodeSelectorTerm;
+use k8s_openapi::{api::core::v1::NodeSelectorTerm, apimachinery::pkg::apis::meta::v1::OwnerReference};
 
 use crate::api::{
     keys,
@@ -135,7 +135,10 @@ pub fn runs_to_completion(pod: &Pod) -> bool {
 /// Returns whether a Pod that could run to completion is a service instead, such as an idle CI runner: it has run for
 /// 6 hours, and its controller is no Job.
 pub(crate) fn never_completes(pod: &Pod, now: Time) -> bool {
-    let controller = pod.metadata.owner_references.iter().find(|owner| owner.controller == Some(true));
     let has_run_long = start_time(pod).is_some_and(|started| now - started >= TimeDelta::hours(6));
-    runs_to_completion(pod) && has_run_long && controller.is_some_and(|owner| owner.kind != "Job")
+    runs_to_completion(pod) && has_run_long && controller(pod).is_some_and(|owner| owner.kind != "Job")
+}
+
+fn controller(pod: &Pod) -> Option<&OwnerReference> {
+    pod.metadata.owner_references.iter().find(|owner| owner.controller == Some(true))
 }

@@ -80,7 +80,7 @@ pub struct World {
     workload_named: BTreeMap<workload::Workload, usize>,
     budgets: Pdbs,
     /// The volumes, by namespace and name of the PersistentVolumeClaim.
-    volumes: Arc<BTreeMap<(String, String), Volume>>,
+    pub volumes: Arc<BTreeMap<(String, String), Volume>>,
     /// The zone of the first Node that has used each PersistentVolumeClaim.
     volume_zones: BTreeMap<(String, String), String>,
     hosts: Hosts,

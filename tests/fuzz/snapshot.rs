@@ -49,7 +49,7 @@ pub fn snapshot(store: &Store) -> Snapshot {
         services: Vec::new(),
         jobs: Vec::new(),
         others: Vec::new(),
-        exhausted_pdbs: Vec::new(),
+        local_volumes: Default::default(),
         is_incident: false,
     }
 }

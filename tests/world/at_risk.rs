@@ -32,7 +32,13 @@ pub enum Disk {
     NodeAffinity,
     /// It has no node affinity, so its Pod starts on any node, without its data.
     HostPath,
+    /// It is of the type `local`, and its node affinity allows the whole NodePool.
+    AnyOfPool,
+    /// Its node affinity also names a copy on another node, by its driver's own key.
+    WithCopy,
 }
+
+const DISKS: [Disk; 4] = [Disk::NodeAffinity, Disk::HostPath, Disk::AnyOfPool, Disk::WithCopy];
 
 /// Adds some of each kind to the scenario of a seed.
 pub fn add(scenario: &mut Scenario) {
@@ -56,7 +62,7 @@ pub fn add(scenario: &mut Scenario) {
     }
     for pool in 0..scenario.pools.len() {
         if rng.random_bool(0.35) {
-            let disk = one_of(rng, [Disk::NodeAffinity, Disk::HostPath]);
+            let disk = one_of(rng, DISKS);
             add_local_database(scenario, pool, disk, one_of(rng, [None, None, None, Some(keys::BY_EVICTION)]));
         }
         let spec = &mut scenario.pools[pool];
@@ -68,6 +74,15 @@ pub fn add(scenario: &mut Scenario) {
         }
     }
     add_odd_pods(scenario, rng);
+    if rng.random_bool(0.15) {
+        let pool = rng.random_range(0..scenario.pools.len());
+        add_unused_volume(scenario, pool, 0);
+    }
+    if rng.random_bool(0.3) {
+        let from = moment(rng);
+        scenario.model.bad_image.get_or_insert(from..later(from, TimeDelta::hours(90)));
+        if rng.random_bool(0.5) { add_streams(scenario) } else { add_sick_quorum(scenario, one_of(rng, [0, 1, 12])) }
+    }
     scenario.meddling.sort_by_key(|(at, _)| *at);
 }
 
@@ -102,22 +117,62 @@ pub fn add_local_database(scenario: &mut Scenario, pool: usize, disk: Disk, move
 pub fn add_with_local_volumes(scenario: &mut Scenario, pool: usize, placed: Placed, disk: Disk) {
     for (ordinal, node) in placed.nodes.iter().enumerate() {
         let claim = format!("data-{}-{ordinal}", placed.workload.name);
-        let terms = json!([{"matchExpressions": [{"key": keys::HOSTNAME_LABEL, "operator": "In", "values": [node]}]}]);
-        let volume = match disk {
-            Disk::NodeAffinity => json!({"local": {"path": "/data"}, "nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}),
-            Disk::HostPath => json!({"hostPath": {"path": "/data"}, "accessModes": ["ReadWriteOnce"]}),
-        };
-        let volume = Volume::from_spec(&claim, &volume);
-        Arc::make_mut(&mut scenario.given.volumes).insert((NAMESPACE.into(), claim), volume);
+        add_volume(scenario, pool, node, claim, disk);
     }
     scenario.pools[pool].placed.push(placed);
+}
+
+/// Adds the local volume of a database that is scaled down to a node of the NodePool of this index.
+pub fn add_unused_volume(scenario: &mut Scenario, pool: usize, node: usize) {
+    let node = scenario.pools[pool].nodes[node].node.clone();
+    add_volume(scenario, pool, &node, format!("data-{LOCAL}scaled-down-on-{node}"), Disk::NodeAffinity);
+}
+
+fn add_volume(scenario: &mut Scenario, pool: usize, node: &str, claim: String, disk: Disk) {
+    let term = |key: &str, value: &str| json!({"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]});
+    let affinity = |terms: &[Value]| json!({"required": {"nodeSelectorTerms": terms}});
+    let (here, path) = (term(keys::HOSTNAME_LABEL, node), json!({"path": "/data"}));
+    let spec = match disk {
+        Disk::NodeAffinity => json!({"local": path, "nodeAffinity": affinity(&[here])}),
+        Disk::HostPath => json!({"hostPath": path, "accessModes": ["ReadWriteOnce"]}),
+        Disk::AnyOfPool => {
+            json!({"local": path, "nodeAffinity": affinity(&[term(keys::NODEPOOL_LABEL, &scenario.pools[pool].pool.metadata.name)])})
+        }
+        Disk::WithCopy => json!({"nodeAffinity": affinity(&[here, term("linbit.com/hostname", "elsewhere")])}),
+    };
+    let volume = Volume::from_spec(&claim, &spec);
+    Arc::make_mut(&mut scenario.given.volumes).insert((NAMESPACE.into(), claim), volume);
+}
+
+/// Gives each node of the first NodePool a long-running Pod that an operator recreates.
+pub fn add_streams(scenario: &mut Scenario) {
+    for node in 0..scenario.pools[0].nodes.len() {
+        let name = format!("stream-{node}");
+        add_pod(scenario, node, &small(&name), &run_by_operator("FlinkDeployment", &name));
+    }
+}
+
+/// Adds a NodePool whose nodes are so many hours apart, for five members without a PDB. One of them crashes all the time.
+fn add_sick_quorum(scenario: &mut Scenario, hours_apart: i64) {
+    let mut spec = pool("members", 5, "168h", Some("1h"), hours_apart);
+    spec.pool.spec.disruption = scenario.pools[0].pool.spec.disruption.clone();
+    spec.workloads.clear();
+    spec.placed.push(members(&spec));
+    scenario.pools.push(spec);
+    scenario.meddling.push((begin(), Meddling::Crash("members".into(), scenario.trouble.num_minutes())));
+}
+
+/// Builds a StatefulSet without a PDB that fills each node with one replica.
+pub fn members(spec: &PoolSpec) -> Placed {
+    let nodes = Vec::from_iter(spec.nodes.iter().map(|node| node.node.clone()));
+    let replicas = u32::try_from(nodes.len()).unwrap();
+    Placed { workload: WorkloadSpec { replicas, sticky: true, request: Size::pod(5000, 64), ..small("members") }, nodes }
 }
 
 /// Adds some Pods of the kinds that are rare in the other simulated clusters, each on any node of the first NodePool.
 fn add_odd_pods(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
     let nodes = scenario.pools[0].nodes.len();
     let mut draw_node = |probability| rng.random_bool(probability).then(|| rng.random_range(0..nodes));
-    let protected = |name| WorkloadSpec { is_protected: true, ..small(name) };
     let kinds = [
         (0.3, small("stream"), run_by_operator("FlinkDeployment", "stream")),
         (0.3, protected("idle-runner"), run_by_operator("EphemeralRunner", "idle-runner")),
@@ -125,6 +180,13 @@ fn add_odd_pods(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
         (0.15, small(EMPTY_DIR), json!({})),
         (0.15, small(EPHEMERAL), json!({})),
         (0.15, small("ownerless"), json!({"metadata": {"ownerReferences": null}})),
+        (0.1, protected("protected-ownerless"), json!({"metadata": {"ownerReferences": null}})),
+        (
+            0.1,
+            WorkloadSpec { moves_by: Some(keys::BY_EVICTION), ..protected("spare-runner") },
+            run_by_operator("EphemeralRunner", "spare-runner"),
+        ),
+        (0.15, WorkloadSpec { job: Some(160 * 3600), ..protected("training") }, run_by_operator("PyTorchJob", "training")),
     ];
     for (probability, workload, patch) in kinds {
         if let Some(node) = draw_node(probability).filter(|_| !workload.is_protected || has_grace_period(&scenario.pools[0])) {
@@ -134,6 +196,10 @@ fn add_odd_pods(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
     if let Some(node) = draw_node(0.15) {
         add_pinned_pod(scenario, node, "pinned");
     }
+}
+
+pub fn protected(name: &str) -> WorkloadSpec {
+    WorkloadSpec { is_protected: true, ..small(name) }
 }
 
 pub fn small(name: &str) -> WorkloadSpec {
@@ -161,5 +227,6 @@ pub fn add_pod(scenario: &mut Scenario, node: usize, workload: &WorkloadSpec, pa
     json_patch::merge(&mut pod, &json!({"metadata": metadata, "spec": {"nodeName": node.node}, "status": {"startTime": node.created}}));
     json_patch::merge(&mut pod, patch);
     let object = serde_json::from_value(pod).unwrap();
-    Arc::make_mut(&mut scenario.given.pods).push(GivenPod { object, behavior: workload.behavior(), work_left: None });
+    let work_left = workload.job.map(|work| work - (begin() - node.created).num_seconds());
+    Arc::make_mut(&mut scenario.given.pods).push(GivenPod { object, behavior: workload.behavior(), work_left });
 }

@@ -54,20 +54,17 @@ pub enum Exception {
     ReallyDown,
     /// Its owner deployed a slow Deployment again and again, so its rollout had no Ready Pod within `readyTimeout`.
     RolloutOvertaken,
-    /// It is the one node that a halted NodePool tries.
+    /// It is the one node that a halted NodePool tries, or one on which its broken workloads fail.
     Retry,
     /// A user has requested the node, with its local volumes and Jobs.
     LossRequested,
-    /// The Pod of a local volume has `noderotation.io/move: evict`.
+    /// The Pod that is lost has `noderotation.io/move: evict`.
     MoveEvict,
-    /// The last chance overrides the hold of a service with `do-not-disrupt` or a PDB, and so that of a Job on its node.
-    JobBesideProtectedService,
     /// Karpenter has chosen the drifted node that had the volume, the Job or the majority.
     KarpentersOwnDrain,
-    /// The Pod selects its node by name.
-    PinnedPod,
     EmptyDir,
     EphemeralVolume,
+    /// The Pod has no owner, and no protection.
     OwnerlessPod,
     /// The node expires, because a drain would have destroyed a local volume.
     ExpiresWithLocalVolume,

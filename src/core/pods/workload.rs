@@ -6,7 +6,9 @@ use chrono::TimeDelta;
 use serde::{Deserialize, Serialize, Serializer};
 use smallvec::SmallVec;
 
-use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, requests::is_pinned, runs_to_completion, start_time};
+use super::{
+    controller, is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, requests::is_pinned, runs_to_completion, start_time,
+};
 use crate::api::{
     keys,
     pod::{ContainerStatus, Pod},
@@ -60,6 +62,13 @@ impl Workload {
         Self::of(pod).into_iter().chain(rollout.filter(|rollout| rollout.kind() == ARGO_ROLLOUT.0))
     }
 
+    /// Returns the workload of a Pod that a controller other than a Job recreates instead of restarting it. Its kind is not
+    /// the controller's, because Flink's workers belong to their manager's Deployment.
+    pub fn of_recreated(pod: &Pod) -> Option<Self> {
+        let owner = controller(pod).filter(|owner| runs_to_completion(pod) && owner.kind != "Job")?;
+        Self::new(&pod.metadata.namespace, &format!("{}-Pods", owner.kind), &owner.name, label_of(pod))
+    }
+
     /// Derives the workload from the Pod's controller. A ReplicaSet whose name ends with the value of the label `hash`
     /// stands for its owner of the kind `above`.
     fn from_controller((above, hash): (&str, &str), pod: &Pod) -> Option<Self> {
@@ -67,12 +76,11 @@ impl Workload {
             return None;
         }
         let meta = &pod.metadata;
-        let owner = meta.owner_references.iter().find(|owner| owner.controller == Some(true))?;
+        let owner = controller(pod)?;
         let hash = meta.label(hash).filter(|_| owner.kind == "ReplicaSet");
         let name_above = hash.and_then(|hash| owner.name.strip_suffix(hash)?.strip_suffix('-'));
         let (kind, name) = name_above.map_or((&*owner.kind, &*owner.name), |name| (above, name));
-        let label = LABELS.iter().find_map(|key| Some((*key, meta.label(key).filter(|value| is_label_value(value))?)));
-        Self::new(&meta.namespace, kind, name, label)
+        Self::new(&meta.namespace, kind, name, label_of(pod))
     }
 
     /// Creates a workload, or returns `None` if a part is unsafe in requests and messages. Tenants write a Pod's owner
@@ -121,6 +129,11 @@ impl Workload {
     fn start_of(&self, index: usize) -> usize {
         self.lengths[..index].iter().map(|length| usize::from(*length) + SEPARATOR.len()).sum()
     }
+}
+
+/// Returns the first of [`LABELS`] that the Pod has, with its value.
+fn label_of(pod: &Pod) -> Option<(&'static str, &str)> {
+    LABELS.iter().find_map(|key| Some((*key, pod.metadata.label(key).filter(|value| is_label_value(value))?)))
 }
 
 fn is_label_value(text: &str) -> bool {

@@ -6,10 +6,7 @@ use std::{
 };
 
 use chrono::TimeDelta;
-use noderotation::world::{
-    fleet::NAMESPACE,
-    models::{World, pods::Phase},
-};
+use noderotation::world::models::{World, pods::Phase};
 use noderotation_core::{
     api::{
         karpenter::{DRIFTED, Node, NodeClaim, NodePool},
@@ -18,10 +15,10 @@ use noderotation_core::{
         shared::Shared,
         time::{Time, from_api},
     },
-    pods::{node_of, volume_claims, workload::Workload},
+    pods::{node_of, runs_to_completion, volume_claims, workload::Workload},
     policy::{Policy, Settings, resolve::governing},
     stored::anchors::Anchor,
-    view::TERMINATING,
+    view::{TERMINATING, Volume},
 };
 
 /// The beginning of the names of the StatefulSets with local volumes.
@@ -37,8 +34,8 @@ pub struct Snapshot {
     pub jobs: Vec<Replica>,
     /// The Pods that belong to no service and to no Job.
     pub others: Vec<Replica>,
-    /// The PDBs that allow no eviction. Each has the name of its workload.
-    pub exhausted_pdbs: Vec<String>,
+    /// The nodes that local volumes name, by their PersistentVolumeClaims.
+    pub local_volumes: BTreeMap<String, String>,
     /// Whether `pauseWhile` has a result.
     pub is_incident: bool,
 }
@@ -107,9 +104,8 @@ impl Snapshot {
         });
         let unnamed = world.workloads.iter().filter(|workload| workload.name.is_none()).flat_map(|workload| &workload.pods);
         let (jobs, others) = unnamed.map(|id| Replica::of(world, *id)).partition(|pod| world.pods[&pod.id].template.behavior.job.is_some());
-        let exhausted = world.budgets(NAMESPACE).filter(|pdb| pdb.status.as_ref().is_some_and(|status| status.disruptions_allowed == 0));
-        let exhausted_pdbs = exhausted.filter_map(|pdb| pdb.metadata.name.clone()).collect();
-        Self { now: world.now, pools, services: services.collect(), jobs, others, exhausted_pdbs, is_incident: false }
+        let local_volumes = world.volumes.iter().filter_map(|((_, claim), volume)| Some((claim.clone(), hostname_of(volume)?))).collect();
+        Self { now: world.now, pools, services: services.collect(), jobs, others, local_volumes, is_incident: false }
     }
 
     pub fn pods(&self) -> impl Iterator<Item = &Replica> {
@@ -119,10 +115,6 @@ impl Snapshot {
     /// Returns the Pods on a NodeClaim's Node that aren't terminating.
     pub fn pods_on(&self, claim: &NodeClaim) -> impl Iterator<Item = &Replica> {
         self.pods().filter(|pod| pod.node().is_some() && pod.node() == claim.node() && !pod.is_ending)
-    }
-
-    pub fn is_blocked_by_pdb(&self, pod: &Replica) -> bool {
-        self.exhausted_pdbs.iter().any(|name| pod.object.metadata.label("app") == Some(name))
     }
 
     pub fn pool(&self, name: &str) -> Option<&Pool> {
@@ -165,6 +157,11 @@ impl Replica {
 
     pub fn is_protected(&self) -> bool {
         self.object.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true")
+    }
+
+    /// Whether it is protected, and would end by itself if it got work, like an idle CI runner.
+    pub fn is_idle_runner(&self) -> bool {
+        self.is_protected() && self.finishes_at.is_none() && runs_to_completion(&self.object)
     }
 
     pub fn node(&self) -> Option<&str> {
@@ -270,6 +267,12 @@ pub fn command_begun(claim: &NodeClaim) -> Option<Time> {
 /// Whether the data of this PersistentVolumeClaim ends with its node, whatever passes make of its PersistentVolume.
 pub fn is_local(claim: &str) -> bool {
     claim.strip_prefix("data-").is_some_and(|name| name.starts_with(LOCAL))
+}
+
+fn hostname_of(volume: &Volume) -> Option<String> {
+    let (Volume::Bound { terms, .. } | Volume::Local { terms, .. }) = volume else { return None };
+    let requirement = terms.first()?.match_expressions.iter().flatten().find(|requirement| requirement.key == keys::HOSTNAME_LABEL)?;
+    requirement.values.as_ref()?.first().cloned()
 }
 
 /// Whether its node is only cordoned until its Jobs have finished.

@@ -81,6 +81,23 @@ pub fn rollouts(history: &History) -> Vec<(Drain<'_>, usize)> {
     rollouts
 }
 
+/// Returns the index of each service whose new Pod was not Ready after `readyTimeout`, in an earlier rollout from this node.
+pub fn failed_rollouts(history: &History, rollouts: &[(Drain<'_>, usize)], drain: &Drain<'_>) -> impl Iterator<Item = usize> {
+    let has_failed = |(rollout, index): &&(Drain<'_>, usize)| {
+        let begun = &history.moments[rollout.begun].cluster;
+        let since = history.moments[rollout.begun..=drain.decided].iter().map(|moment| &moment.cluster);
+        let mut unreverted = since.take_while(|cluster| cluster.services[*index].moved_at == begun.services[*index].moved_at);
+        unreverted.any(|cluster| {
+            let is_late = |pod: &Replica| {
+                pod.is_starting && pod.object.metadata.creation_timestamp <= Some(later(cluster.now, -drain.settings().ready_timeout))
+            };
+            drain.takes_ready_pod_of(&cluster.services[*index]) && cluster.services[*index].pods.iter().any(is_late)
+        })
+    };
+    let earlier = rollouts.iter().filter(|(rollout, _)| rollout.name() == drain.name() && rollout.begun <= drain.decided);
+    BTreeSet::from_iter(earlier.filter(has_failed).map(|(_, index)| *index)).into_iter()
+}
+
 fn drain<'a>(history: &'a History, begun: usize, pool: &Pool, claim: &NodeClaim) -> Option<Drain<'a>> {
     let name = &claim.metadata.name;
     let moment = &history.moments[begun];

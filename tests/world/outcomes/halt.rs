@@ -3,7 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use noderotation_core::api::{keys, time::later};
+use noderotation_core::api::{
+    keys,
+    time::{Time, later},
+};
 
 use super::{
     Case, Exception, drains,
@@ -38,7 +41,7 @@ pub fn no_healthy_pod_moves_while_workloads_are_broken(history: &History, drains
             (Exception::OutOfTime, harmed.is_some() && drain.is_out_of_time(history)),
             (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift),
             (Exception::FreedPlace, harmed.is_none() && takes_freed_place(history, drains, &retries, drain)),
-            (Exception::Retry, harmed.is_none() && is_retry(history, &counting, &retries, drain)),
+            (Exception::Retry, harmed.is_none() && (is_retry(history, &counting, &retries, drain) || is_repair(history, &broken, drain))),
             (Exception::SettleTimeoutZero, drain.is_unguarded()),
         ]);
         if exception == Some(Exception::Retry) {
@@ -80,13 +83,28 @@ fn causes_of_halt<'a>(history: &History, moves: &[Move<'_>], broken: &[&'a Move<
     if nodes.any(|node| node[0].drain.begun <= drain.decided && node.iter().all(has_succeeded)) { Vec::new() } else { causes }
 }
 
-/// Whether this is the one node that a halted NodePool tries: in a later window, after 6 hours, or with another AMI.
+/// Whether a broken workload has a Pod on this node, which is from before a break in an earlier window.
+fn is_repair(history: &History, broken: &[&Move<'_>], drain: &Drain<'_>) -> bool {
+    let runs_here = |moved: &&Move<'_>| drain.cluster.services[moved.service].pods.iter().any(|pod| pod.node() == Some(drain.node()));
+    let mut breaks = broken.iter().filter_map(|moved| moved.broken_since).map(|since| history.moments[since].cluster.now);
+    broken.iter().any(runs_here)
+        && breaks.any(|at| drain.claim.metadata.creation_timestamp < Some(at) && at < start_of_trial(history, drain))
+}
+
+/// Returns the opening of the drain's window, but at most 6 hours ago.
+fn start_of_trial(history: &History, drain: &Drain<'_>) -> Time {
+    let now = drain.now();
+    history.schedule(drain.settings(), now).open_at(now).map_or(now, |window| window.start.max(later(now, -TRIAL)))
+}
+
+/// Whether this is the one node that a halted NodePool tries: with another AMI or, if fewer than two workloads are still
+/// broken, in a later window or after 6 hours.
 fn is_retry(history: &History, counting: &[&Move<'_>], retries: &[&Drain<'_>], drain: &Drain<'_>) -> bool {
     let now = drain.now();
     let mut breaks = Vec::from_iter(counting.iter().filter_map(|moved| moved.broken_since));
     breaks.sort_unstable();
     let halted = &history.moments[breaks[1]].cluster;
-    let window = history.schedule(drain.settings(), now).open_at(now).map_or(now, |window| window.start.max(later(now, -TRIAL)));
+    let window = start_of_trial(history, drain);
     let has_template_changed = halted.pool(drain.pool.name()).is_some_and(|then| then.note(keys::HASH) != drain.pool.note(keys::HASH));
     let has_drifted = drain.pool.claims().any(|claim| claim.drifted_at() > Some(halted.now));
     let has_failed = |retry: &Drain<'_>| counting.iter().any(|moved| moved.drain.name() == retry.name());
@@ -95,5 +113,7 @@ fn is_retry(history: &History, counting: &[&Move<'_>], retries: &[&Drain<'_>], d
         let is_other_node = retry.pool.name() == drain.pool.name() && retry.name() != drain.name();
         is_same_turn && is_other_node && (has_failed(retry) || now - retry.now() < drain.settings().settle_timeout)
     };
-    (halted.now < window || has_template_changed || has_drifted) && !retries.iter().any(is_taken)
+    let unrecovered = BTreeSet::from_iter(counting.iter().filter(|moved| !moved.has_ended_by(now)).map(|moved| moved.name()));
+    let has_time_ended_it = halted.now < window && unrecovered.len() < 2;
+    (has_time_ended_it || has_template_changed || has_drifted) && !retries.iter().any(is_taken)
 }

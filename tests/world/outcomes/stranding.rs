@@ -18,18 +18,11 @@ pub fn no_drain_strands_a_pod(history: &History, drains: &[Drain<'_>]) -> Vec<Ca
     for drain in drains.iter().filter(|drain| matches!(drain.by, By::Pass | By::Mark) && drain.pool.pinned.contains(drain.name())) {
         for (service, at_the_end) in drain.cluster.services.iter().zip(&end.cluster.services) {
             let Some(pod) = service.serving().find(|pod| pod.node() == Some(drain.node())) else { continue };
-            let names_node = names_node(&pod.object);
             let is_stranded = at_the_end.pods.iter().any(|pod| pod.node().is_none());
-            if is_stranded && (names_node || has_volume(&pod.object)) {
-                let is_out_of_time = names_node && drain.is_out_of_time(history);
+            if is_stranded && (names_node(&pod.object) || has_volume(&pod.object)) {
                 cases.push(Case {
                     words: format!("{}: the drain of {} strands {}", drain.now(), drain.name(), service.name),
-                    exception: first([
-                        (Exception::AskedFor, drain.is_asked_for()),
-                        (Exception::OutOfTime, is_out_of_time),
-                        (Exception::LastChance, names_node && drain.is_last_chance(history)),
-                        (Exception::MoveEvict, pod.has_local_volume() && pod.allows_eviction()),
-                    ]),
+                    exception: first([(Exception::AskedFor, drain.is_asked_for()), (Exception::MoveEvict, pod.allows_eviction())]),
                 });
             }
         }

@@ -1,6 +1,6 @@
 //! The judge of losses. It plays a cluster with passes and with Karpenter alone, and objects if a drain of ours destroys a
-//! local volume earlier, kills a protected Job that would have finished, or takes the majority of a workload that a bad
-//! node has hurt. It reads the Pods and the scenario, and none of our records.
+//! local volume earlier, ends a Pod that doesn't come back, kills a protected Job that would have finished, or takes the
+//! majority of a workload that a bad node has hurt. It reads the Pods and the scenario, and none of our records.
 
 use std::cell::LazyCell;
 
@@ -26,7 +26,6 @@ use crate::{
         Case, Exception, drains,
         drains::{By, Drain},
         first,
-        last_pods::is_harmed,
         stranding::names_node,
     },
     scenario::{Scenario, begin},
@@ -36,11 +35,8 @@ pub const NAME: &str = "(losses)";
 
 /// An objection ends with its cause, if that is one of these.
 pub const IN_LAST_GRACE_PERIOD: &str = ", because the node's deadline is less than its grace period away";
-pub const BESIDE_EVICTED_VOLUME: &str = ", because a local volume with `move: evict` gives up the whole node";
-pub const WITHOUT_ITS_POD: &str = ", because its Pod is not on the node";
-pub const WITH_THE_FAILING_POD: &str = ", because a failing Pod holds no node that it runs on itself";
+pub const NAMES_NO_NODE: &str = ", because its Pod is gone, and it names no node";
 pub const ON_REQUEST: &str = ", because a request overrides the hold";
-pub const OF_UNHEALTHY_WORKLOAD: &str = ", because the workload wasn't whole before its move";
 pub const WITHOUT_SAFEGUARDS: &str = ", because `settleTimeout: 0s` turns off the safeguards for workloads";
 
 /// Plays a scenario, and adds this judge's objections and exceptions to those of the others.
@@ -49,9 +45,11 @@ pub fn play_and_compare(scenario: &Scenario, defect: Option<Defect>) -> Told {
     let alone = LazyCell::new(|| play(&without_passes(scenario.clone()), None, None));
     let deleted_alone = |claim: &NodeClaim| deletion_time(&alone, claim);
     let (history, drains) = (&told.history, drains::of(&told.history));
+    let rollouts = drains::rollouts(history);
     for drain in &drains {
         let mut cases = destroyed_volumes(scenario, history, drain);
-        cases.extend(accepted_losses(drain));
+        cases.extend(lost_pods(drain));
+        cases.extend(evictions_after_failed_rollouts(history, &rollouts, drain));
         cases.retain(|_| is_destroyed_before(history, drain, deleted_alone(drain.claim)));
         cases.extend(killed_jobs(history, drain, deleted_alone));
         cases.extend(lost_majorities(scenario, history, &drains, drain));
@@ -89,63 +87,69 @@ fn is_destroyed_before(history: &History, drain: &Drain<'_>, limit: Option<Time>
     is_gone && limit.is_none_or(|limit| history.moments[drain.begun].cluster.now < limit)
 }
 
-/// Returns the local volumes on a drained node. The data of each is where its Pod last ran, even if that Pod is gone.
+/// Returns the local volumes on a drained node. The data of one that names no node is where its Pod last ran.
 fn destroyed_volumes(scenario: &Scenario, history: &History, drain: &Drain<'_>) -> Vec<Case> {
     let case = |volume: &String| {
-        let mut pods = history.moments[..drain.begun].iter().rev().flat_map(|moment| moment.cluster.pods());
-        let pod = pods.find(|pod| pod.node().is_some() && volume_claims(&pod.object).any(|claim| claim == volume))?;
-        let exception = first([(Exception::LossRequested, drain.is_asked_for()), (Exception::MoveEvict, pod.allows_eviction())]);
-        let cause = if drain.pods().any(|present| present.id == pod.id) { "" } else { WITHOUT_ITS_POD };
-        (pod.node() == Some(drain.node())).then(|| Case { words: format!("destroys the local volume {volume} early{cause}"), exception })
+        let uses_it = |pod: &&Replica| pod.node().is_some() && volume_claims(&pod.object).any(|claim| claim == volume);
+        let last_pod = || history.moments[..drain.begun].iter().rev().flat_map(|moment| moment.cluster.pods()).find(uses_it);
+        let named = drain.cluster.local_volumes.get(volume).map(String::as_str);
+        named.or_else(|| last_pod()?.node()).filter(|node| *node == drain.node())?;
+        let is_given_up = last_pod().is_some_and(Replica::allows_eviction);
+        let cause = if named.is_none() && !drain.pods().any(|pod| uses_it(&pod)) { NAMES_NO_NODE } else { "" };
+        Some(Case {
+            words: format!("destroys the local volume {volume} early{cause}"),
+            exception: first([(Exception::LossRequested, drain.is_asked_for()), (Exception::MoveEvict, is_given_up)]),
+        })
     };
     scenario.given.volumes.keys().map(|(_, claim)| claim).filter(|claim| is_local(claim)).filter_map(case).collect()
 }
 
-/// Returns the Pods on a drained node whose loss no rule prevents. They are only counted.
-fn accepted_losses(drain: &Drain<'_>) -> impl Iterator<Item = Case> {
+/// Returns the Pods on a drained node that don't come back, or only without their data or work.
+fn lost_pods(drain: &Drain<'_>) -> impl Iterator<Item = Case> {
     drain.pods().filter_map(|pod| {
         let meta = &pod.object.metadata;
-        let exception = first([
-            (Exception::PinnedPod, names_node(&pod.object)),
-            (Exception::EmptyDir, meta.label("app") == Some(EMPTY_DIR)),
-            (Exception::EphemeralVolume, meta.label("app") == Some(EPHEMERAL)),
-            (Exception::OwnerlessPod, is_ownerless(&pod.object)),
-        ]);
-        exception.is_some().then(|| Case { words: format!("ends the Pod {} early", meta.name), exception })
+        let is_lost = names_node(&pod.object) || (is_ownerless(&pod.object) && pod.is_protected());
+        let is_killed = pod.is_idle_runner() && drain.is_forced_before_deadline();
+        let exception = match is_lost || is_killed {
+            true => first([(Exception::LossRequested, drain.is_asked_for()), (Exception::MoveEvict, pod.allows_eviction())]),
+            false => Some(first([
+                (Exception::EmptyDir, meta.label("app") == Some(EMPTY_DIR)),
+                (Exception::EphemeralVolume, meta.label("app") == Some(EPHEMERAL)),
+                (Exception::OwnerlessPod, is_ownerless(&pod.object)),
+            ])?),
+        };
+        Some(Case { words: format!("ends the Pod {} early", meta.name), exception })
     })
+}
+
+/// Returns the workloads that have all their Pods on a drained node, although a rollout from it has failed.
+fn evictions_after_failed_rollouts(history: &History, rollouts: &[(Drain<'_>, usize)], drain: &Drain<'_>) -> Vec<Case> {
+    let has_only_old_pods = |service: &Service| {
+        service.serving().count() >= service.wanted.max(1) && service.serving().all(|pod| pod.node() == Some(drain.node()))
+    };
+    let failed = drains::failed_rollouts(history, rollouts, drain).map(|index| &drain.cluster.services[index]);
+    let case = |service: &Service| Case { words: format!("evicts {}, whose rollout has failed", service.name), exception: None };
+    failed.filter(|service| has_only_old_pods(service)).map(case).collect()
 }
 
 /// Returns the protected Jobs that a drain has killed, and that would have finished before Karpenter's own drain was forced.
 fn killed_jobs(history: &History, drain: &Drain<'_>, deleted_alone: impl Fn(&NodeClaim) -> Option<Time>) -> Vec<Case> {
     let forced_alone = || Some(later(deleted_alone(drain.claim)?, drain.claim.spec.grace()? - TimeDelta::seconds(GRACE_PERIOD)));
-    let is_protected_service = |pod: &Replica| pod.finishes_at.is_none() && (pod.is_protected() || drain.cluster.is_blocked_by_pdb(pod));
     let mut cases = Vec::new();
     for (before, after) in changes_during(history, drain) {
         for job in before.jobs.iter().filter(|job| job.node() == Some(drain.node()) && job.is_protected() && is_ended(job, after)) {
             let Some(finish) = job.finishes_at.filter(|finish| after.now < *finish) else { continue };
             if forced_alone().is_none_or(|forced| finish < forced) {
-                let (name, cause) = (&job.object.metadata.name, cause_of_kill(drain));
+                let is_in_last_grace_period = drain.claim.deadline().is_some() && !drain.is_forced_before_deadline();
+                let (name, cause) = (&job.object.metadata.name, if is_in_last_grace_period { IN_LAST_GRACE_PERIOD } else { "" });
                 cases.push(Case {
                     words: format!("kills the Job {name} at {}, which would have finished at {finish}{cause}", after.now),
-                    exception: first([
-                        (Exception::LossRequested, drain.is_asked_for()),
-                        (Exception::JobBesideProtectedService, drain.pods().any(is_protected_service)),
-                    ]),
+                    exception: drain.is_asked_for().then_some(Exception::LossRequested),
                 });
             }
         }
     }
     cases
-}
-
-fn cause_of_kill(drain: &Drain<'_>) -> &'static str {
-    if drain.claim.deadline().is_some() && !drain.is_forced_before_deadline() {
-        IN_LAST_GRACE_PERIOD
-    } else if drain.pods().any(|pod| pod.has_local_volume() && pod.allows_eviction()) {
-        BESIDE_EVICTED_VOLUME
-    } else {
-        ""
-    }
 }
 
 /// Whether a running Pod is terminating or gone at the next moment.
@@ -166,7 +170,7 @@ fn lost_majorities(scenario: &Scenario, history: &History, drains: &[Drain<'_>],
             let others = || drains.iter().filter(|other| other.begun < drain.begun);
             let is_moved = |pod: &&Replica| others().any(|other| has_moved(history, other, index, pod));
             if let Some(hurt) = service.pods.iter().filter(|pod| fails_on_bad_node(scenario, before, pod)).find(is_moved) {
-                let cause = cause_of_lost_majority(drain, hurt, is_harmed(history, drains, drain, index));
+                let cause = cause_of_lost_majority(drain);
                 let (name, hurt) = (&service.name, &hurt.object.metadata.name);
                 let words = format!("takes the majority of {name} at {}, whose Pod {hurt} fails on a bad node{cause}", after.now);
                 cases.push(Case { words, exception: None });
@@ -176,15 +180,11 @@ fn lost_majorities(scenario: &Scenario, history: &History, drains: &[Drain<'_>],
     cases
 }
 
-fn cause_of_lost_majority(drain: &Drain<'_>, hurt: &Replica, was_whole: bool) -> &'static str {
+fn cause_of_lost_majority(drain: &Drain<'_>) -> &'static str {
     if drain.is_unguarded() {
         WITHOUT_SAFEGUARDS
-    } else if hurt.node() == Some(drain.node()) {
-        WITH_THE_FAILING_POD
     } else if drain.is_asked_for() {
         ON_REQUEST
-    } else if !was_whole {
-        OF_UNHEALTHY_WORKLOAD
     } else {
         ""
     }

@@ -70,6 +70,14 @@ pub enum Exception {
     ExpiresWithLocalVolume,
     /// The node expires, because a forced drain could have killed a protected Job.
     ExpiresWithJob,
+    /// The node expires, because a local volume without a Pod names it.
+    ExpiresWithUnusedVolume,
+    /// The node expires, because a Pod is pinned to it, or is protected and has no owner.
+    ExpiresWithLostPod,
+    /// The node expires, because a protected Pod may be an idle runner or a long training run.
+    ExpiresWithIdleRunner,
+    /// The node expires, because a rollout from it has failed.
+    ExpiresAfterFailedRollout,
     /// The node expires, because its NodePool was halted in its last window.
     ExpiresInHalt,
     /// The node expires, because it has half or more of a workload that an earlier drain has harmed.

@@ -156,7 +156,8 @@ fn is_sound(cluster: &Snapshot, pool: &Pool, claim: &NodeClaim) -> bool {
     let Some(node) = claim.node().and_then(|node| pool.nodes.get(node)) else { return false };
     let is_protected = node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true");
     let is_opted_out = is_protected && node.metadata.annotation(keys::DO_NOT_DISRUPT_OWNED).is_none();
-    let can_move = pool.movable.contains(&claim.metadata.name) && !cluster.pods_on(claim).any(Replica::has_local_volume);
+    let has_volume = cluster.local_volumes.values().any(|node| claim.node() == Some(node));
+    let can_move = pool.movable.contains(&claim.metadata.name) && !has_volume && !cluster.pods_on(claim).any(Replica::has_local_volume);
     node.is_ready() && !is_opted_out && can_move
 }
 

@@ -1,28 +1,35 @@
 //! Finds the expirations that passes choose, because a drain would have brought a loss forward. The soak counts them
 //! apart from the others. An alert must fire for each from the node's first window on. This judge reads the Pods and our metrics.
 
-use noderotation_core::api::karpenter::NodeClaim;
+use noderotation_core::{api::karpenter::NodeClaim, pods::volume_claims};
 
 use super::{
-    Case, Exception,
+    Case, Exception, drains,
     drains::{By, Drain},
     first,
     last_pods::is_harmed,
+    stranding::is_lost_by_drain,
 };
 use crate::judges::{
     gates::closed_gate,
     history::{Gauges, History, Pass},
+    snapshot::Replica,
 };
 
 pub const NAME: &str = "(expirations)";
 
 pub fn a_node_that_is_left_to_expire_raises_an_alert(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
-    let reason_of = |drain: &Drain<'_>| reason_to_stay(history, drains, drain);
+    let rollouts = drains::rollouts(history);
+    let reason_of = |drain: &Drain<'_>| reason_to_stay(history, drains, &rollouts, drain);
     let mut cases = Vec::new();
     for claim in expired(history) {
         let (name, possible) = (&claim.metadata.name, possible_drains(history, claim));
         let Some(reason) = possible.iter().filter(|drain| drain.is_last_chance(history)).filter_map(reason_of).min() else { continue };
         cases.push(Case { words: format!("{}: {name} is left to expire", claim.deadline().unwrap()), exception: Some(reason) });
+        // Each failed rollout raises the alert about failed rotations.
+        if reason == Exception::ExpiresAfterFailedRollout {
+            continue;
+        }
         // Jobs may still end in time, so they need no alert before the last window.
         let needs_alert =
             |drain: &Drain<'_>| reason_of(drain) == Some(reason) && (reason != Exception::ExpiresWithJob || drain.is_last_chance(history));
@@ -77,12 +84,19 @@ fn possible_drains<'a>(history: &'a History, claim: &NodeClaim) -> Vec<Drain<'a>
 }
 
 /// Returns why this drain would bring a loss forward.
-fn reason_to_stay(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>) -> Option<Exception> {
-    let has_data = drain.pods().any(|pod| pod.has_local_volume() && !pod.allows_eviction());
+fn reason_to_stay(history: &History, drains: &[Drain<'_>], rollouts: &[(Drain<'_>, usize)], drain: &Drain<'_>) -> Option<Exception> {
+    let is_kept = |is_lost: fn(&Replica) -> bool| drain.pods().any(|pod| is_lost(pod) && !pod.allows_eviction());
+    let is_unused = |volume: &String| !drain.pods().any(|pod| volume_claims(&pod.object).any(|claim| claim == volume));
+    let has_unused_volume = drain.cluster.local_volumes.iter().any(|(volume, node)| node == drain.node() && is_unused(volume));
+    let mut failed = drains::failed_rollouts(history, rollouts, drain);
     let has_job = drain.pods().any(|pod| pod.finishes_at.is_some() && pod.is_protected());
     first([
-        (Exception::ExpiresWithLocalVolume, has_data),
+        (Exception::ExpiresWithLocalVolume, is_kept(Replica::has_local_volume)),
         (Exception::ExpiresWithJob, has_job && drain.is_forced_before_deadline()),
+        (Exception::ExpiresWithUnusedVolume, has_unused_volume),
+        (Exception::ExpiresWithLostPod, is_kept(is_lost_by_drain)),
+        (Exception::ExpiresWithIdleRunner, is_kept(Replica::is_idle_runner) && drain.is_forced_before_deadline()),
+        (Exception::ExpiresAfterFailedRollout, failed.any(|index| drain.takes_ready_pod_of(&drain.cluster.services[index]))),
         (Exception::ExpiresInHalt, gauges_at(history, drain).is_halted),
         (Exception::ExpiresForMajority, takes_majority(history, drains, drain)),
     ])

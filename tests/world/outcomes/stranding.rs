@@ -2,7 +2,7 @@
 
 use noderotation_core::{
     api::{keys, pod::Pod},
-    pods::{has_volume, required_terms},
+    pods::{has_volume, is_ownerless, required_terms},
 };
 
 use super::{
@@ -10,7 +10,7 @@ use super::{
     drains::{By, Drain},
     first,
 };
-use crate::judges::history::History;
+use crate::judges::{history::History, snapshot::Replica};
 
 pub fn no_drain_strands_a_pod(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let Some(end) = history.moments.last() else { return Vec::new() };
@@ -28,6 +28,11 @@ pub fn no_drain_strands_a_pod(history: &History, drains: &[Drain<'_>]) -> Vec<Ca
         }
     }
     cases
+}
+
+/// Whether the Pod doesn't come back after a drain, and nobody else would have evicted it.
+pub fn is_lost_by_drain(pod: &Replica) -> bool {
+    names_node(&pod.object) || (is_ownerless(&pod.object) && pod.is_protected())
 }
 
 pub fn names_node(pod: &Pod) -> bool {

@@ -26,7 +26,7 @@ use crate::{
         Case, Exception, drains,
         drains::{By, Drain},
         first,
-        stranding::names_node,
+        stranding::is_lost_by_drain,
     },
     scenario::{Scenario, begin},
 };
@@ -108,9 +108,8 @@ fn destroyed_volumes(scenario: &Scenario, history: &History, drain: &Drain<'_>) 
 fn lost_pods(drain: &Drain<'_>) -> impl Iterator<Item = Case> {
     drain.pods().filter_map(|pod| {
         let meta = &pod.object.metadata;
-        let is_lost = names_node(&pod.object) || (is_ownerless(&pod.object) && pod.is_protected());
         let is_killed = pod.is_idle_runner() && drain.is_forced_before_deadline();
-        let exception = match is_lost || is_killed {
+        let exception = match is_lost_by_drain(pod) || is_killed {
             true => first([(Exception::LossRequested, drain.is_asked_for()), (Exception::MoveEvict, pod.allows_eviction())]),
             false => Some(first([
                 (Exception::EmptyDir, meta.label("app") == Some(EMPTY_DIR)),

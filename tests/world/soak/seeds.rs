@@ -59,6 +59,8 @@ fn most_cases(exception: Exception) -> usize {
         Exception::KarpentersOwnDrain => 80,
         Exception::LossRequested | Exception::OwnerlessPod => 50,
         Exception::ExpiresWithLocalVolume | Exception::ExpiresWithJob => 320,
+        Exception::ExpiresWithUnusedVolume | Exception::ExpiresWithLostPod => 100,
+        Exception::ExpiresWithIdleRunner | Exception::ExpiresAfterFailedRollout => 100,
         Exception::ExpiresInHalt => 600,
         Exception::ExpiresForMajority => 200,
         Exception::PodAfterLastRead => 40,

@@ -65,7 +65,7 @@ fn pools() -> Fleet {
 /// The View, with all facts.
 pub fn view() -> View {
     let (mut fleet, placeholder) = (pools(), "noderotation-surge-batch-1");
-    let mut needs = std::collections::BTreeSet::from([Need::PodsOn(NO_NODE.into()), Need::BudgetsIn("shop".into())]);
+    let mut needs = std::collections::BTreeSet::from([Need::LocalVolumes, Need::PodsOn(NO_NODE.into()), Need::BudgetsIn("shop".into())]);
     for (pool, number, created) in [
         ("web", 1, "11-22T08"),
         ("web", 2, "11-23T08"),

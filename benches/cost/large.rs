@@ -18,7 +18,7 @@ pub fn bench(arguments: &[&str]) {
     let laptop = Shape { is_from_laptop: true, ..all_due(10, 100) };
     let idle = |pools, nodes| Shape { due: 0, ..all_due(pools, nodes) };
     let each_command = &["status", "plan", "nodes", "run"];
-    let cases: [(&str, Shape, &[&str]); 17] = [
+    let cases: [(&str, Shape, &[&str]); 19] = [
         // These show how the CPU time grows with ten times the nodes or NodePools.
         ("3x33", all_due(3, 33), each_command),
         ("3x333", all_due(3, 333), each_command),
@@ -33,6 +33,8 @@ pub fn bench(arguments: &[&str]) {
         ("100x50-held", Shape { held: 1, ..all_due(100, 50) }, &["run"; 6]),
         ("1x1000", all_due(1, 1000), &["run"]),
         ("1x1000-held", Shape { held: 1, ..all_due(1, 1000) }, &["run"]),
+        ("1x1000-volumes", Shape { volumes: 10_000, ..all_due(1, 1000) }, &["run"]),
+        ("1x1000-too-many-volumes", Shape { volumes: 50_000, ..all_due(1, 1000) }, &["run"]),
         ("2x80-shared", Shape { is_shared: true, ..all_due(2, 80) }, &["run"; 2]),
         ("1x100-quota", Shape { has_quota: true, ..all_due(1, 100) }, &["run"; 2]),
         ("10x100-laptop", Shape { due: 7, ..laptop }, &["status", "status pool-0", "plan", "nodes"]),

@@ -36,8 +36,11 @@ rules:
     verbs: [list]
   # Find volumes that exist on one node only.
   - apiGroups: [""]
-    resources: [persistentvolumeclaims, persistentvolumes]
+    resources: [persistentvolumeclaims]
     verbs: [get]
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [get, list]
   # Tell the owner of a workload why its Pod is evicted. An admission policy allows no other Event outside `default`.
   # This also covers the Role noderotation-events, which kustomize's `namespace` would move out of `default`.
   - apiGroups: [events.k8s.io]

@@ -220,8 +220,8 @@ impl Input {
             }
             ("", "PersistentVolumeClaim") => {
                 let namespace = object.node.text(&["metadata", "namespace"]).unwrap_or("default");
-                let binding = object.name().zip(object.node.text(&["spec", "volumeName"]));
-                self.bindings.extend(binding.map(|(claim, volume)| ((namespace.into(), claim.into()), volume.into())));
+                let binding = object.name().zip(Volume::name_in(&object.node.json()).map(str::to_owned));
+                self.bindings.extend(binding.map(|(claim, volume)| ((namespace.into(), claim.into()), volume)));
             }
             ("", "PersistentVolume") => {
                 self.volumes.extend(object.name().map(|name| (name.into(), Volume::from_spec(name, &object.node.json()["spec"]))));

@@ -11,7 +11,7 @@ use noderotation_core::{
 use super::{
     connection::{ClusterAccessArgs, Connection},
     exit::{CommandError, ExitCode},
-    forecast::{Depth, from_complete_view, read},
+    forecast::{Depth, describe, from_complete_view, read},
     overdue_pass::missed_passes_warning,
     pool_filter::PoolFilterArgs,
     relative_time::TimeFormatter,
@@ -110,6 +110,7 @@ async fn print_plan(
     let mut plan = Plan::new(&look, estimates);
     let is_governed = plan.pools.iter().any(|pool| pool.policy.is_some());
     plan.without_passes = missed_passes_warning(&lease, look.now, config.cadence, plan.calendar).filter(|_| is_governed);
+    plan.unlisted_volumes = describe::unlisted_volumes_warning(&look, lease.iter().flatten().find_map(|record| record.last.as_ref()));
     // Users without permission to read Leases still get the plan.
     plan.lease_holder = lease.ok().flatten().and_then(|record| record.held(look.now)).map(|held| held.to_string());
     let screen = Screen::stdout(!output.no_headers);

@@ -1,6 +1,6 @@
 //! Decides which NodeClaims of a NodePool are due for replacement, and in which order they are replaced.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 use chrono::TimeDelta;
 use serde::Serialize;
@@ -17,6 +17,7 @@ use crate::{
         derive::{Derivation, Lifetime},
         window::{Occurrence, Schedule},
     },
+    stored::canary::Canary,
 };
 
 mod backlog;
@@ -93,11 +94,18 @@ pub struct Rules<'a> {
     pool: &'a NodePool,
     /// When a user requested the replacement of all nodes.
     restart: Option<Time>,
+    /// The NodeClaims on which the workloads of a halt fail, each with the time of that halt.
+    failing: Option<&'a BTreeMap<String, Time>>,
 }
 
 impl<'a> Rules<'a> {
     pub fn new(pool: &'a NodePool, settings: &'a Settings, schedule: &'a Schedule, cadence: TimeDelta, now: Time) -> Self {
-        Self { settings, schedule, cadence, now, pool, restart: pool.metadata.stamp(keys::RESTART_REQUESTED).time() }
+        Self { settings, schedule, cadence, now, pool, restart: pool.metadata.stamp(keys::RESTART_REQUESTED).time(), failing: None }
+    }
+
+    /// Also makes the NodeClaims due on which the workloads of a halt fail.
+    pub(crate) fn with_repairs(self, canary: &'a Canary) -> Self {
+        Self { failing: Some(&canary.failing), ..self }
     }
 
     /// Derives the age threshold, lead time and rotation length from this NodeClaim's own `expireAfter` and

@@ -1,6 +1,8 @@
 //! Classifies Pods as Karpenter's `pkg/utils/pod/scheduling.go` does. The submodules evaluate evictions, scheduling,
 //! requests and workloads.
 
+use std::collections::BTreeMap;
+
 use chrono::TimeDelta;
 use k8s_openapi::{api::core::v1::NodeSelectorTerm, apimachinery::pkg::apis::meta::v1::OwnerReference};
 
@@ -16,6 +18,7 @@ pub(crate) mod daemons;
 pub mod eviction;
 pub mod fit;
 pub(crate) mod limits;
+pub mod local_volumes;
 pub(crate) mod on_node;
 pub(crate) mod preferences;
 pub mod requests;
@@ -132,11 +135,24 @@ pub fn runs_to_completion(pod: &Pod) -> bool {
     is_owned_by(pod, "batch/v1", "Job") || matches!(policy, Some("Never" | "OnFailure"))
 }
 
-/// Returns whether a Pod that could run to completion is a service instead, such as an idle CI runner: it has run for
+/// Returns whether a Pod that could run to completion may be a service instead, such as an idle CI runner: it has run for
 /// 6 hours, and its controller is no Job.
-pub(crate) fn never_completes(pod: &Pod, now: Time) -> bool {
+pub fn may_never_complete(pod: &Pod, now: Time) -> bool {
     let has_run_long = start_time(pod).is_some_and(|started| now - started >= TimeDelta::hours(6));
     runs_to_completion(pod) && has_run_long && controller(pod).is_some_and(|owner| owner.kind != "Job")
+}
+
+/// Whether the Pod has all these labels.
+pub(crate) fn has_labels(pod: &Pod, labels: &BTreeMap<String, String>) -> bool {
+    labels.iter().all(|(key, value)| pod.metadata.label(key) == Some(value))
+}
+
+/// Returns the node of each of these Pods that is in this namespace, has these labels, and isn't terminating. It is empty
+/// for an unscheduled one.
+pub fn nodes_of_pods_with<'a>(pods: impl IntoIterator<Item = &'a Pod>, namespace: &str, labels: &BTreeMap<String, String>) -> Vec<String> {
+    let counted =
+        pods.into_iter().filter(|pod| pod.metadata.namespace == namespace && has_labels(pod, labels) && !pod.metadata.is_deleting());
+    counted.map(|pod| node_of(pod).unwrap_or_default().to_owned()).collect()
 }
 
 fn controller(pod: &Pod) -> Option<&OwnerReference> {

@@ -22,6 +22,7 @@ use crate::{
     effect::{ClaimWrite, Effect, Fresh, Kind, Target},
     pods::{
         budgets::Budgets,
+        local_volumes::LocalVolumes,
         on_node::OnNode,
         workload::{Replicas, Workload},
     },
@@ -97,6 +98,10 @@ pub enum Need {
     BudgetsIn(String),
     /// The PersistentVolume of a PersistentVolumeClaim, by namespace and name.
     Volume(String, String),
+    /// The bound PersistentVolumes that name their nodes.
+    LocalVolumes,
+    /// The Pods of a namespace that have all these labels.
+    PodsWith(String, BTreeMap<String, String>),
     /// The newest Event of each reporter about a placeholder Pod.
     EventsAbout(String),
     /// Karpenter's Events about NodeClaims with this reason.
@@ -122,6 +127,8 @@ impl fmt::Display for Need {
             Self::RolloutNamespaces => write!(formatter, "the Namespaces that have opted in to rollouts"),
             Self::BudgetsIn(namespace) => write!(formatter, "the PodDisruptionBudgets in namespace {namespace}"),
             Self::Volume(namespace, claim) => write!(formatter, "the volume of PersistentVolumeClaim {namespace}/{claim}"),
+            Self::LocalVolumes => write!(formatter, "the PersistentVolumes"),
+            Self::PodsWith(namespace, _) => write!(formatter, "the Pods of a topology spread constraint in namespace {namespace}"),
             Self::EventsAbout(pod) => write!(formatter, "the Events about Pod {pod}"),
             Self::ClaimEvents(reason) => write!(formatter, "the Events with reason {reason}"),
             Self::Query(_) => write!(formatter, "the result of pauseWhile"),
@@ -214,6 +221,9 @@ pub struct Facts {
     pub budgets: BTreeMap<String, Budgets>,
     /// PersistentVolumes, by namespace and name of their PersistentVolumeClaim.
     pub volumes: BTreeMap<(String, String), Volume>,
+    pub local_volumes: Option<LocalVolumes>,
+    /// The node of each Pod that isn't terminating, by namespace and labels. It is [`NO_NODE`] for an unscheduled one.
+    pub pods_with: BTreeMap<(String, BTreeMap<String, String>), Vec<String>>,
     /// By Pod: the newest Event of each reporter, by reporter.
     pub events: BTreeMap<String, BTreeMap<String, PodEvent>>,
     /// By reason: the newest message about each NodeClaim, by UID.
@@ -326,6 +336,16 @@ impl View {
     pub fn volume(&self, namespace: &str, claim: &str) -> Result<&Volume, Missing> {
         let key = (namespace.to_owned(), claim.to_owned());
         self.facts.volumes.get(&key).ok_or_else(|| Missing::one(Need::Volume(key.0, key.1)))
+    }
+
+    pub fn local_volumes(&self) -> Result<&LocalVolumes, Missing> {
+        self.facts.local_volumes.as_ref().ok_or_else(|| Missing::one(Need::LocalVolumes))
+    }
+
+    /// Returns the node of each Pod in a namespace that has these labels, and isn't terminating.
+    pub(crate) fn pods_with(&self, namespace: &str, labels: &BTreeMap<String, String>) -> Result<&Vec<String>, Missing> {
+        let key = (namespace.to_owned(), labels.clone());
+        self.facts.pods_with.get(&key).ok_or_else(|| Missing::one(Need::PodsWith(key.0, key.1)))
     }
 
     /// Returns the newest message of Karpenter's Events with this reason, by NodeClaim UID.

@@ -6,7 +6,7 @@
 use serde::Deserialize;
 use std::{
     error::Error as StdError,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{Arc, OnceLock, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -75,6 +75,8 @@ pub(crate) struct Api {
     pub(super) kept: Ledger,
     /// Whether this pass has waited for a controller to create a Pod. It does so once.
     pub(super) has_waited: AtomicBool,
+    /// Why the local volumes can't be listed, once that was tried.
+    pub(super) volumes_unlisted: OnceLock<Option<String>>,
     /// Whether `--rollouts` can only have come from the Lease, so that the caller may lack its permissions.
     pub(super) are_rollouts_implicit: bool,
     pub settings: SessionSettings,
@@ -208,6 +210,7 @@ impl Api {
             received: Ledger::new(RECEIVED),
             kept: Ledger::new(KEPT),
             has_waited: AtomicBool::new(false),
+            volumes_unlisted: OnceLock::new(),
             are_rollouts_implicit: false,
             settings,
         }

@@ -9,6 +9,7 @@ use std::{
 
 use futures::{StreamExt, stream};
 use k8s_openapi::api::{events::v1::Event, policy::v1::PodDisruptionBudget};
+use kube::core::Selector;
 use noderotation_core::{
     api::{
         json,
@@ -22,7 +23,7 @@ use noderotation_core::{
         time::{Time, from_api, from_micro},
     },
     effect::{Effect, Fresh, Kind, Target},
-    pods::workload::Workload,
+    pods::{nodes_of_pods_with, workload::Workload},
     view::{Answer, Facts, NO_POOL, Need, PodEvent, Unread, View},
 };
 
@@ -32,7 +33,7 @@ use super::{
     execute,
     limits::estimate_memory,
     list::{List, Listed},
-    resource::{NODES, PODS, events, pod_disruption_budgets},
+    resource::{NODES, PODS, events, pod_disruption_budgets, pods},
     workloads,
     workloads::ListedPods,
 };
@@ -135,7 +136,16 @@ fn check_read_limits<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n s
             return Err(Unread::OverLimit(format!("more than {VOLUMES} volumes in one namespace")));
         }
     }
-    let is_of_tenants = matches!(need, Need::PodsOn(_) | Need::BudgetsIn(_) | Need::Scales(..) | Need::Deployment(..) | Need::Volume(..));
+    let is_of_tenants = matches!(
+        need,
+        Need::PodsOn(_)
+            | Need::PodsWith(..)
+            | Need::LocalVolumes
+            | Need::BudgetsIn(_)
+            | Need::Scales(..)
+            | Need::Deployment(..)
+            | Need::Volume(..)
+    );
     if is_of_tenants { api.has_time_for_tenants() } else { Ok(()) }
 }
 
@@ -182,19 +192,22 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
             let found = super::volume::read(api, &namespace, &claim).await?;
             Box::new(|facts| drop(facts.volumes.insert((namespace, claim), found)))
         }
+        Need::LocalVolumes => {
+            let found = super::volume::list_local(api, view).await?;
+            Box::new(|facts| facts.local_volumes = Some(found))
+        }
+        Need::PodsWith(namespace, labels) => {
+            let nodes = nodes_with(api, &namespace, &labels).await?;
+            Box::new(|facts| drop(facts.pods_with.insert((namespace, labels), nodes)))
+        }
         Need::DryRun(write) => {
             let answer = dry_run(api, pass, &write.0, view.copy_of(&write.0.target())).await;
             require_rollout_permission(api, &write.0, &answer)?;
             Box::new(|facts| drop(facts.dry_runs.insert(write, answer)))
         }
         Need::ClaimEvents(reason) => {
-            let list = super::events::list(format!("regarding.kind=NodeClaim,reason={reason}"));
-            let to_entry = |event: Event| Some((last_seen(&event), event.regarding?.uid?, one_line(&event.note?).into_owned()));
-            let mut entries = read_all_items(api, &list, |raw| json::from_slice(raw).map(to_entry)).await?;
-            entries.sort();
-            Box::new(move |facts| {
-                drop(facts.claim_events.insert(reason, entries.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
-            })
+            let notes = claim_events(api, reason).await?;
+            Box::new(move |facts| drop(facts.claim_events.insert(reason, notes)))
         }
         // The session queries Prometheus, and workloads are read in batches.
         Need::Query(_) | Need::PodsOf(_) => Box::new(|_| ()),
@@ -206,6 +219,15 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
             Box::new(|facts| drop(facts.events.insert(pod, newest)))
         }
     })
+}
+
+/// Returns the newest message of the Events with this reason about each NodeClaim, by its UID.
+async fn claim_events(api: &Api, reason: &str) -> Result<BTreeMap<String, String>, Unread> {
+    let list = super::events::list(format!("regarding.kind=NodeClaim,reason={reason}"));
+    let to_entry = |event: Event| Some((last_seen(&event), event.regarding?.uid?, one_line(&event.note?).into_owned()));
+    let mut entries = read_all_items(api, &list, |raw| json::from_slice(raw).map(to_entry)).await?;
+    entries.sort();
+    Ok(entries.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect())
 }
 
 /// Converts the failure of a read that only rollouts need.
@@ -268,6 +290,15 @@ async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread>
     let listed =
         list.read_weighed(api, read, |pod| Some((&pod.metadata.namespace, estimate_memory(&(&pod.metadata, &pod.spec, &pod.status)))));
     require_all_items(&list, listed.await)
+}
+
+/// Returns the node of each Pod in a namespace that has these labels, and has neither completed nor begun to terminate.
+async fn nodes_with(api: &Api, namespace: &str, labels: &BTreeMap<String, String>) -> Result<Vec<String>, Unread> {
+    let list = List::new("Pod", pods(namespace)).with_field_selector("status.phase!=Succeeded,status.phase!=Failed");
+    let list =
+        list.with_label_selector(Selector::from_iter(labels.clone()).to_string()).limited(format!("namespace {namespace}"), SMALL_PAGE);
+    let node = |pod: Pod| nodes_of_pods_with([&pod], namespace, labels);
+    Ok(read_all_items(api, &list, |raw| json::direct(raw).map(node)).await?.into_iter().flatten().collect())
 }
 
 /// Lists the PodDisruptionBudgets of a namespace.

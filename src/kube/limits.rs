@@ -35,7 +35,7 @@ pub(crate) enum Exceeded {
 /// A limit in bytes for one list and for a whole pass. `of` describes what is counted.
 pub(super) struct Limit {
     of: &'static str,
-    list: usize,
+    pub list: usize,
     pass: usize,
 }
 

@@ -152,6 +152,11 @@ impl Session {
         load::load(&self.api).await
     }
 
+    /// Returns whether this session has tried to list the local volumes and, if it couldn't, why.
+    pub fn volumes_unlisted(&self) -> Option<Option<String>> {
+        self.api.volumes_unlisted.get().cloned()
+    }
+
     /// Returns the API server's error message if it forbids creating Events. See [`EventPublisher::refusal`] for
     /// `before`.
     pub async fn events_refused(&self, before: bool) -> Option<String> {

@@ -1,17 +1,63 @@
-//! Reads the PersistentVolume behind a PersistentVolumeClaim.
+//! Reads the PersistentVolume behind a PersistentVolumeClaim, and lists the local ones.
 
-use noderotation_core::view::{Unread, Volume};
+use std::collections::BTreeSet;
+
+use noderotation_core::{
+    api::json,
+    pods::local_volumes::{self, ClaimName, LocalVolumes},
+    view::{Unread, View, Volume},
+};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
     call::{Api, CallError},
+    limits::KEPT,
+    list::List,
     resource::get,
 };
+use crate::cluster::Failure;
 
-#[derive(Deserialize)]
-struct Object {
+const VOLUMES: &str = "/api/v1/persistentvolumes";
+/// The maximum number of local volumes that are kept. One with copies counts for each of its nodes.
+const MOST_LOCAL: usize = 20_000;
+
+/// A listed PersistentVolume.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Listed {
     spec: Value,
+    status: Status,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    phase: String,
+}
+
+/// Lists the bound PersistentVolumes that name their nodes. Without the permission, or over the limit, the result says so
+/// instead of failing: that would hold every node of the cluster.
+pub(super) async fn list_local(api: &Api, view: &View) -> Result<LocalVolumes, Unread> {
+    let nodes = BTreeSet::from_iter(view.claims.values().filter_map(|claim| claim.node()));
+    let entries = |Listed { spec, status }| -> Option<Vec<(String, ClaimName)>> {
+        let (volume, claim) = (Volume::from_spec("", &spec), &spec["claimRef"]);
+        let (namespace, name) = claim["namespace"].as_str().zip(claim["name"].as_str()).filter(|_| status.phase == "Bound")?;
+        let named = local_volumes::nodes_of(&volume, |name| nodes.contains(name));
+        Some(named.into_iter().map(|node| (node.clone(), (namespace.into(), name.into()))).collect())
+    };
+    let read = |raw: &[u8]| json::from_slice(raw).map(|listed| entries(listed).unwrap_or_default());
+    let list = List::new("PersistentVolume", VOLUMES);
+    let listed = list.read_weighed(api, read, |entries| Some((&entries.first()?.1.0, entries.len() * (KEPT.list / MOST_LOCAL))));
+    let unlisted = |why: String| LocalVolumes { why_unlisted: Some(why), ..LocalVolumes::default() };
+    let volumes = match listed.await {
+        Ok(listed) => listed.items.into_iter().flatten().collect(),
+        Err(Failure::Forbidden { .. }) => unlisted("the permission to list PersistentVolumes is missing".into()),
+        Err(Failure::OverLimit { .. }) => unlisted(format!("there are more than {MOST_LOCAL} local PersistentVolumes")),
+        Err(failure) => return Err(failure.into()),
+    };
+    api.volumes_unlisted.get_or_init(|| volumes.why_unlisted.clone());
+    Ok(volumes)
 }
 
 /// Reads the PersistentVolume that is bound to a claim. A 403 is returned as `Forbidden`, and a 404 as `Unbound`.
@@ -26,14 +72,14 @@ pub(super) async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volu
 
 /// Gets a PersistentVolumeClaim and then its PersistentVolume.
 async fn read_bound_volume(api: &Api, namespace: &str, claim: &str) -> Result<Volume, CallError> {
-    let claim = read_spec(api, namespace, &format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims"), claim).await?;
-    let Some(name) = claim["volumeName"].as_str() else { return Ok(Volume::Unbound) };
-    Ok(Volume::from_spec(name, &read_spec(api, namespace, "/api/v1/persistentvolumes", name).await?))
+    let claim = read_object(api, namespace, &format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims"), claim).await?;
+    let Some(name) = Volume::name_in(&claim) else { return Ok(Volume::Unbound) };
+    Ok(Volume::from_spec(name, &read_object(api, namespace, VOLUMES, name).await?["spec"]))
 }
 
-/// Gets the `spec` of an object, or `null` if the name or the response is malformed. The response counts against the
+/// Gets an object, or `null` if the name or the response is malformed. The response counts against the
 /// size limit of `namespace`.
-async fn read_spec(api: &Api, namespace: &str, collection: &str, name: &str) -> Result<Value, CallError> {
+async fn read_object(api: &Api, namespace: &str, collection: &str, name: &str) -> Result<Value, CallError> {
     // The API server doesn't validate these references, and they become part of the URL path.
     if !name.starts_with(char::is_alphanumeric) || !name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter)) {
         return Ok(Value::Null);
@@ -42,5 +88,5 @@ async fn read_spec(api: &Api, namespace: &str, collection: &str, name: &str) -> 
     charge(0)?;
     let body = api.read(get(collection, name)).await?;
     charge(body.len())?;
-    Ok(serde_json::from_slice::<Object>(&body).map(|object| object.spec).unwrap_or_default())
+    Ok(serde_json::from_slice(&body).unwrap_or_default())
 }

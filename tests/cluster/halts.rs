@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use chrono::TimeDelta;
 use control_plane::{Options, Workload};
 use noderotation_core::api::{
     keys,
@@ -13,7 +14,7 @@ use crate::{
     chronicle::Chronicle,
     incident::{assert_status_begins_with, pods_that_are_ready},
     passes::Passes,
-    policy::{With, by_placeholder, now},
+    policy::{With, by_placeholder, ending, minute_after, now},
     pools::{is_deleting, name, pool},
     recovery::{are_new_pods_spoilt, spoil_new_pods_if},
     rollouts,
@@ -213,4 +214,50 @@ async fn with_six_slots_an_ami_that_passes_the_canary_takes_two_workloads_down_b
     };
     passes.until("the alert fires", has_alerted).await;
     assert_eq!(down, 2);
+}
+
+/// Halts a NodePool of four single replicas whose new Pods never become Ready.
+async fn halt_by_bad_nodes(passes: &Passes) {
+    passes.install(&pool("web")).await;
+    passes.launch_singles("web", 4).await;
+    spoil_new_pods_if(passes, "request.namespace == 'default'").await;
+    passes.restart(hasty()).await;
+    passes.until("the NodePool halts", async || passes.count("NewNodesBad").await > 0).await;
+}
+
+fn hasty() -> Value {
+    by_placeholder("web").with("surge.settleTimeout", "10s")
+}
+
+/// Lets a window open at the next whole minute, and runs passes until then.
+async fn open_next_window(passes: &Passes) {
+    let start = minute_after(0);
+    passes.apply(&[ending(hasty(), start + TimeDelta::hours(1))]).await;
+    passes.until("the window opens", async || now() > start).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_lasting_fault_breaks_no_third_node_in_later_windows() {
+    let passes = Passes::quick().await;
+    halt_by_bad_nodes(&passes).await;
+    for _ in 0..2 {
+        open_next_window(&passes).await;
+        passes.keep_running(OBSERVED).await;
+        assert_eq!(pods_that_are_ready(&passes, false).await.len(), 2);
+        assert_eq!(passes.outcomes("web").await, json!({"success": 4}), "each failing node is retried once");
+    }
+    assert_eq!(passes.count("SafeguardYielded").await, 0);
+    assert_status_begins_with(&passes, &["web is halted", "If the AMI is good, fix or delete these workloads, or risk a healthy node"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_fault_that_has_passed_by_the_next_window_is_repaired_without_a_person() {
+    let passes = Passes::quick().await;
+    halt_by_bad_nodes(&passes).await;
+    passes.kubectl("delete mutatingadmissionpolicy bad-image").await;
+    open_next_window(&passes).await;
+    passes.until_totals(&[("web", json!({"success": 6}))]).await;
+    passes.kubectl("rollout status deployments --timeout=1m").await;
 }

@@ -1,8 +1,10 @@
 //! No drain brings the loss of data, of a Job's work or of a workload forward, on real Karpenter. `make verify` runs it on
 //! the oldest version, too.
 
+mod held;
+
 use chrono::TimeDelta;
-use control_plane::{BUSY_LABEL, Pool, Workload};
+use control_plane::{BUSY_LABEL, NEVER_READY_LABEL, Pool, Workload};
 use futures::future::join_all;
 use noderotation_core::api::{keys, time::to_annotation};
 use serde_json::{Value, json};
@@ -95,7 +97,7 @@ async fn a_local_volume_holds_its_node_at_the_last_chance_until_that_is_requeste
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_job_that_outlasts_the_grace_period_finishes_at_the_last_chance_but_an_idle_runner_is_drained() {
+async fn a_job_that_outlasts_the_grace_period_finishes_at_the_last_chance_but_an_idle_runner_with_move_evict_is_drained() {
     let passes = Passes::quick().await;
     join_all(["batch", "ci"].map(async |pool| passes.install(&expiring(pool)).await)).await;
     let mut long_job = job("batch", 1);
@@ -103,7 +105,7 @@ async fn a_job_that_outlasts_the_grace_period_finishes_at_the_last_chance_but_an
     long_job["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(1);
     passes.apply(&[long_job]).await;
     let mut runner = operated_pod("runner", "ci", custom_resource("EphemeralRunner", "runner"));
-    runner["metadata"]["annotations"] = json!({keys::DO_NOT_DISRUPT: "true"});
+    runner["metadata"]["annotations"] = json!({keys::DO_NOT_DISRUPT: "true", keys::MOVE: keys::BY_EVICTION});
     runner["spec"]["terminationGracePeriodSeconds"] = json!(1);
     start_long_ago(&passes, &[runner]).await;
     passes.kubectl("wait job batch --for=jsonpath={.status.ready}=1 --timeout=5m").await;
@@ -245,4 +247,20 @@ async fn a_good_ami_raises_no_alert_for_long_running_pods_whose_successors_are_r
     }
     assert_eq!(passes.items(&format!("{PODS}?fieldSelector=status.phase=Pending")).await.len(), 5);
     assert_eq!(passes.told_as_json("status").await["notBack"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_bad_ami_halts_after_two_long_running_pods_that_an_operator_recreates() {
+    let passes = Passes::quick().await;
+    let stream = |index| operated_pod(&format!("stream-{index}"), "streams", custom_resource("Stream", &format!("stream-{index}")));
+    let never_ready = |mut pod: Value| {
+        pod["metadata"]["labels"][NEVER_READY_LABEL] = json!("true");
+        Some(pod)
+    };
+    rotate_under_operator(&passes, &["streams"], &Vec::from_iter((0..4).map(stream)), never_ready).await;
+    assert_eq!(
+        (alerts(&passes, "streams").await.first(), passes.outcomes("streams").await["success"].as_u64() <= Some(2)),
+        (Some(&ALERTS[0]), true)
+    );
 }

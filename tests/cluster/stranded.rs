@@ -24,7 +24,7 @@ pub fn term(key: &str, operator: &str, values: &[&str]) -> Value {
 }
 
 /// Returns a NodePool in which Karpenter replaces no drifted node.
-fn in_zones(name: &str, zones: &[&str]) -> Pool {
+pub fn in_zones(name: &str, zones: &[&str]) -> Pool {
     pool(name).budget("0").requirement(json!({"key": keys::ZONE_LABEL, "operator": "In", "values": zones}))
 }
 
@@ -45,14 +45,14 @@ async fn launch_database(passes: &Passes, name: &str, term: Value, selector: Val
     passes.install(&in_zones(name, &ZONES[1..])).await;
 }
 
-async fn assert_says(mut command: Command, words: &[&str]) {
+pub async fn assert_says(mut command: Command, words: &[&str]) {
     let screen = command.finish().await.said();
     println!("{screen}");
     let screen = Vec::from_iter(screen.split_whitespace()).join(" ");
     assert!(words.iter().all(|words| screen.contains(words)), "{command:?} doesn't say {words:?}");
 }
 
-async fn assert_screens_say(passes: &Passes, words: &[&str]) {
+pub async fn assert_screens_say(passes: &Passes, words: &[&str]) {
     for command in ["status", "plan", "nodes"] {
         assert_says(program(&passes.plane.kubeconfig(), command), words).await;
     }
@@ -133,7 +133,7 @@ async fn a_deployment_that_selects_a_hostname_keeps_its_node_until_that_is_reque
         assert_eq!((passes.anchor(name).await, passes.outcomes(name).await), (None, json!({})), "{name}");
     }
     passes.kubectl("rollout status deployments").await;
-    assert_screens_say(&passes, &["Pod default/pinned-", "selects nodes by name", "select nodes by another label"]).await;
+    assert_screens_say(&passes, &["Pod default/pinned-", "selects nodes by name", "Select nodes by another label"]).await;
 
     println!("{}", passes.operator(&format!("rotate --yes {pinned}")).await.succeeded().said());
     passes.until_totals(&[("pinned", json!({"success": 1}))]).await;

@@ -38,7 +38,7 @@ pub enum Disk {
     WithCopy,
 }
 
-const DISKS: [Disk; 4] = [Disk::NodeAffinity, Disk::HostPath, Disk::AnyOfPool, Disk::WithCopy];
+pub const DISKS: [Disk; 4] = [Disk::NodeAffinity, Disk::HostPath, Disk::AnyOfPool, Disk::WithCopy];
 
 /// Adds some of each kind to the scenario of a seed.
 pub fn add(scenario: &mut Scenario) {

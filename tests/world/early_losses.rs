@@ -15,7 +15,7 @@ use noderotation_core::api::{
 use serde_json::json;
 
 use crate::{
-    at_risk::{Disk, add_local_database, add_pinned_pod, add_pod, database, permanent_pool, run_by_operator, small},
+    at_risk::{DISKS, Disk, add_local_database, add_pinned_pod, add_unused_volume, database, members, permanent_pool, small},
     defects::Defect,
     jobs::add_runner,
     judges::history::Gauges,
@@ -24,16 +24,15 @@ use crate::{
 };
 
 /// The day of the first window of a weekly policy. The simulation begins on a Tuesday, which is day 0.
-const SATURDAY: i64 = 4;
-const NEXT_SATURDAY: i64 = SATURDAY + 7;
-const DISKS: [Disk; 2] = [Disk::NodeAffinity, Disk::HostPath];
+pub const SATURDAY: i64 = 4;
+pub const NEXT_SATURDAY: i64 = SATURDAY + 7;
 
-fn at(day: i64, hour: i64) -> Time {
+pub fn at(day: i64, hour: i64) -> Time {
     later(begin(), TimeDelta::days(day) + TimeDelta::hours(hour))
 }
 
 /// Returns a cluster with windows from 01:00 to 05:00 on `days`, and an empty node that expires at 14:00 on each of `deadlines`.
-fn cluster(days: &str, deadlines: &[i64]) -> Scenario {
+pub fn cluster(days: &str, deadlines: &[i64]) -> Scenario {
     let mut spec = pool("web", deadlines.len(), "720h", Some("1h"), 0);
     spec.pool.spec.disruption = json!({"budgets": [{"nodes": "0", "reasons": ["Drifted"]}, {"nodes": "10%"}]});
     spec.workloads.clear();
@@ -49,7 +48,7 @@ fn cluster(days: &str, deadlines: &[i64]) -> Scenario {
 }
 
 /// Gives each node a single replica that fits no other old node.
-fn fill_nodes(scenario: &mut Scenario) {
+pub fn fill_nodes(scenario: &mut Scenario) {
     let spec = &mut scenario.pools[0];
     for node in &spec.nodes {
         let workload = WorkloadSpec { sticky: true, request: Size::pod(5000, 64), ..small(&format!("on-{}", node.claim)) };
@@ -59,18 +58,18 @@ fn fill_nodes(scenario: &mut Scenario) {
 
 /// Plays a scenario to which no judge objects.
 #[track_caller]
-fn play(scenario: &Scenario) -> Told {
+pub fn play(scenario: &Scenario) -> Told {
     let told = play_and_compare(scenario, None);
     assert_eq!(told.wrong, [""; 0], "{}", told.log.join("\n"));
     told
 }
 
 /// Returns the day of each event of this kind.
-fn days_of(told: &Told, event: Event) -> Vec<i64> {
+pub fn days_of(told: &Told, event: Event) -> Vec<i64> {
     told.world.history.iter().filter(|entry| entry.event == event).map(|entry| (entry.at - begin()).num_days()).collect()
 }
 
-fn is_set_on(told: &Told, day: i64, gauge: fn(Gauges) -> bool) -> bool {
+pub fn is_set_on(told: &Told, day: i64, gauge: fn(Gauges) -> bool) -> bool {
     let mut passes = told.history.passes.iter().filter(|pass| (told.history.read_by(pass).now - begin()).num_days() == day);
     passes.any(|pass| gauge(pass.gauges_of("web")))
 }
@@ -89,6 +88,18 @@ fn nodes_with_local_volumes_are_reported_from_their_first_window_on_and_expire()
         assert_eq!((days_of(&told, Event::Draining), days_of(&told, Event::Expired)), (vec![], vec![13, 15, 17]), "{disk:?}");
         assert!(is_set_on(&told, SATURDAY, |gauges| gauges.has_held_nodes), "{disk:?}");
     }
+}
+
+#[test]
+fn a_local_volume_without_a_pod_holds_only_its_own_node_until_that_is_requested() {
+    let mut scenario = cluster("Sat", &[13, 15]);
+    fill_nodes(&mut scenario);
+    add_unused_volume(&mut scenario, 0, 0);
+    let told = play(&scenario);
+    assert_eq!((days_of(&told, Event::Draining), days_of(&told, Event::Expired)), (vec![SATURDAY], vec![13]));
+    assert!(is_set_on(&told, SATURDAY, |gauges| gauges.has_held_nodes));
+    let requested = play(&Scenario { meddling: vec![(at(1, 0), Meddling::Ask(0))], ..scenario });
+    assert_eq!(days_of(&requested, Event::Draining), [SATURDAY; 2]);
 }
 
 #[test]
@@ -128,16 +139,8 @@ fn a_protected_job_that_is_longer_than_the_grace_period_finishes_in_the_last_win
     assert_eq!([Event::Draining, Event::Forced, Event::Expired].map(|event| days_of(&told, event)), [vec![0], vec![], vec![]]);
 }
 
-#[test]
-fn an_idle_protected_runner_does_not_let_its_node_expire() {
-    let mut scenario = cluster("Mon-Sun", &[1]);
-    add_pod(&mut scenario, 0, &WorkloadSpec { is_protected: true, ..small("idle") }, &run_by_operator("EphemeralRunner", "idle"));
-    let told = play(&scenario);
-    assert_eq!([Event::Draining, Event::Expired].map(|event| days_of(&told, event)), [vec![1], vec![]]);
-}
-
 /// Lets no Pod become Ready on the nodes that are launched on the first Saturday.
-fn with_bad_saturday(mut scenario: Scenario) -> Scenario {
+pub fn with_bad_saturday(mut scenario: Scenario) -> Scenario {
     scenario.model.bad_image = Some(at(SATURDAY, 0)..at(SATURDAY + 1, 0));
     scenario
 }
@@ -169,6 +172,18 @@ fn a_workload_that_a_bad_node_has_hurt_keeps_its_majority_until_its_nodes_expire
     assert_eq!(drains_on_saturday(&with_bad_saturday(quorum())), 1);
 }
 
+#[test]
+fn a_workload_that_lacked_a_member_before_a_bad_node_hurt_it_keeps_its_other_members() {
+    let mut scenario = cluster("Sat", &[6, 7, 8, 9, 10]);
+    let placed = members(&scenario.pools[0]);
+    scenario.pools[0].placed.push(placed);
+    scenario.meddling = vec![(begin(), Meddling::Crash("members".into(), 30 * 24 * 60))];
+    assert_eq!(drains_on_saturday(&scenario), 5);
+    let told = play(&with_bad_saturday(scenario));
+    let mut saturday = told.history.moments.iter().map(|moment| &moment.cluster).filter(|cluster| cluster.now < at(SATURDAY + 1, 0));
+    assert!(saturday.all(|cluster| cluster.services[0].serving().count() >= 3));
+}
+
 /// The defect takes each drifted node for a requested one.
 #[test]
 fn the_judge_of_losses_catches_each_kind() {
@@ -186,10 +201,11 @@ fn the_judge_of_losses_catches_each_kind() {
 }
 
 #[test]
-fn stranded_pinned_pods_are_reported_as_down_and_halt_nothing() {
+fn pinned_pods_that_requests_have_stranded_are_reported_as_down_and_halt_nothing() {
     let mut scenario = cluster("Sat", &[5, 6, 7, 8]);
     fill_nodes(&mut scenario);
     (0..4).for_each(|node| add_pinned_pod(&mut scenario, node, &format!("pinned-{node}")));
+    scenario.meddling = Vec::from_iter((0..4).map(|node| (at(1, 0), Meddling::Ask(node))));
     let told = play(&scenario);
     assert!(!is_set_on(&told, SATURDAY, |gauges| gauges.is_halted));
     assert!(is_set_on(&told, SATURDAY, |gauges| gauges.has_workloads_down));

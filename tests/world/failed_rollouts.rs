@@ -1,4 +1,4 @@
-//! The stop after two failed rollouts keeps StatefulSets off a bad AMI, and makes no node expire on a healthy one.
+//! The stop after two failed rollouts keeps StatefulSets off a bad AMI, and makes no other node expire on a healthy one.
 
 use chrono::TimeDelta;
 use noderotation::world::{
@@ -89,24 +89,28 @@ struct Weekly {
 }
 
 impl Weekly {
-    /// Returns how many nodes expire in a month. `settleTimeout: 0s` turns the stop off.
+    /// Returns how many nodes without such a Deployment expire in a month. `settleTimeout: 0s` turns the stop off.
     fn expirations(self, settle_timeout: &str) -> usize {
         let mut scenario = with_single_pods(self.nodes, |index| index % self.one_in == 0 && index < 6 * self.one_in, self.hours_apart);
         let weekly = json!([{"timezone": "UTC", "days": ["Sat"], "start": "02:00", "end": self.window_end}]);
         let settings = json!({"maintenanceWindows": weekly, "ageThreshold": null, "surge": {"settleTimeout": settle_timeout}});
         json_patch::merge(&mut scenario.policy, &settings);
-        count(&simulate_with_leaders(&scenario, 30), Event::Expired)
+        let spec = &scenario.pools[0];
+        let others =
+            Vec::from_iter(spec.nodes.iter().zip(&spec.placed).filter(|(_, placed)| placed.workload.sticky).map(|(node, _)| &node.claim));
+        let history = simulate_with_leaders(&scenario, 30).history;
+        history.iter().filter(|entry| entry.event == Event::Expired && others.contains(&&entry.claim)).count()
     }
 }
 
 #[test]
-fn with_weekly_windows_six_deployments_that_can_never_roll_let_no_node_expire() {
+fn with_weekly_windows_six_deployments_that_can_never_roll_let_no_other_node_expire() {
     assert_eq!(Weekly { nodes: 12, one_in: 1, hours_apart: 1, window_end: "06:00" }.expirations("10m"), 0);
 }
 
 #[test]
 #[ignore = "make verify"]
-fn in_30_such_fleets_no_node_expires_by_default() {
+fn in_30_such_fleets_no_other_node_expires_by_default() {
     let (mut without, mut with) = (0, 0);
     for nodes in [8, 12, 18] {
         for (one_in, hours_apart) in [(1, 1), (1, 12), (1, 24), (2, 1), (2, 12)] {

@@ -32,6 +32,8 @@ pub struct Shape {
     pub nodes: usize,
     pub due: usize,
     pub held: usize,
+    /// The number of local PersistentVolumes.
+    pub volumes: usize,
     /// Whether a workload with a PDB runs on every node.
     pub is_shared: bool,
     /// Whether there are three slots, and a quota for only one placeholder.
@@ -69,7 +71,7 @@ impl Mock {
         let contexts = json!([{"name": "c", "context": {"cluster": "c", "user": "u"}}]);
         let config = json!({"current-context": "c", "contexts": contexts, "clusters": [cluster], "users": [{"name": "u", "user": {}}]});
         std::fs::write(&kubeconfig, config.to_string()).unwrap();
-        let tenants = Tenants::new(hosts, shape.is_shared).into();
+        let tenants = Tenants::new(hosts, shape.is_shared, shape.volumes).into();
         let mock = Arc::new(Self { shape, server, tenants, kubeconfig, traffic: Mutex::default() });
         let served = Arc::downgrade(&mock);
         thread::spawn(move || {

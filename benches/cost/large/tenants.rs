@@ -35,6 +35,8 @@ pub struct Tenants {
     on_host: Vec<Vec<usize>>,
     in_namespace: BTreeMap<String, Vec<usize>>,
     /// The JSON of a Pod, a Deployment and a ReplicaSet, with `@` for each value that varies.
+    /// The number of local PersistentVolumes.
+    volumes: usize,
     templates: [String; 3],
 }
 
@@ -61,13 +63,21 @@ fn templates() -> [String; 3] {
     [padded(pod, 7000).to_string(), deployment, set]
 }
 
+/// Returns a bound PersistentVolume of 2 KB that is local to a node outside of the NodePools.
+fn local_volume(index: usize) -> String {
+    let term = json!({"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [format!("storage-{index}")]}]});
+    let claim = json!({"namespace": "storage", "name": format!("data-{index}")});
+    let spec = json!({"claimRef": claim, "local": {"path": "/data"}, "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}});
+    padded(json!({"metadata": {"name": format!("local-{index}")}, "spec": spec, "status": {"phase": "Bound"}}), 2000).to_string()
+}
+
 fn fill(template: &str, values: &[(&str, &str)]) -> String {
     template.split('@').map(|part| values.iter().find(|(name, _)| *name == part).map_or(part, |(_, value)| value)).collect()
 }
 
 impl Tenants {
     /// Spreads the Pods at random. With `is_shared`, each node also runs a Pod of one workload with `maxUnavailable: 1`.
-    pub fn new(hosts: Vec<Host>, is_shared: bool) -> Self {
+    pub fn new(hosts: Vec<Host>, is_shared: bool, volumes: usize) -> Self {
         let mut places = Vec::from_iter((0..hosts.len() * PODS_ON_A_NODE).map(|place| place / PODS_ON_A_NODE));
         places.shuffle(&mut Pcg64Mcg::seed_from_u64(1));
         let apps = Vec::from_iter(REPLICAS.iter().enumerate().flat_map(|(app, replicas)| vec![app; *replicas]));
@@ -81,7 +91,7 @@ impl Tenants {
             on_host[pod.host].push(index);
             in_namespace.entry(pod.namespace.clone()).or_default().push(index);
         }
-        Self { hosts, pods, on_host, in_namespace, templates: templates() }
+        Self { hosts, pods, on_host, in_namespace, volumes, templates: templates() }
     }
 
     /// Returns one page of a list, or `None` if the request isn't for tenants' objects.
@@ -96,6 +106,9 @@ impl Tenants {
             let items = Vec::from_iter(items[from..to].iter().copied().map(render)).join(",");
             Some(format!(r#"{{"metadata":{{"continue":"{next}"}},"items":[{items}]}}"#))
         };
+        if path == "/api/v1/persistentvolumes" {
+            return page(&Vec::from_iter(0..self.volumes), &local_volume);
+        }
         if path == "/api/v1/pods" {
             let node = parameter("fieldSelector").strip_prefix("spec.nodeName=")?.split(',').next()?;
             let host = self.hosts.iter().position(|host| host.name == node);

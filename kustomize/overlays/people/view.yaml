@@ -27,8 +27,11 @@ rules:
     resources: [namespaces]
     verbs: [list]
   - apiGroups: [""]
-    resources: [persistentvolumeclaims, persistentvolumes]
+    resources: [persistentvolumeclaims]
     verbs: [get]
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [get, list]
   # Events about NodePools are in `default`, and kustomize's `namespace` moves every Role out of it.
   - apiGroups: ["", events.k8s.io]
     resources: [events]

@@ -4,6 +4,7 @@ use noderotation_core::{
     api::{
         budget::NO_DRIFT,
         keys,
+        safe_text::one_line,
         state::Due,
         time::{Time, duration_in_words, later, to_annotation},
     },
@@ -22,8 +23,9 @@ use crate::{
     cli::{
         calendar::Calendar,
         preview,
-        screen::{Styled, Tone, counted},
+        screen::{Screen, Styled, Tone, counted},
     },
+    kube::lease::LastPass,
     pass::Look,
 };
 
@@ -210,6 +212,32 @@ pub(crate) fn summarize_expirations<'a>(estimates: impl IntoIterator<Item = &'a 
 pub(crate) fn count_unchecked<'a>(estimates: impl IntoIterator<Item = &'a Estimate>) -> usize {
     let nodes = estimates.into_iter().flat_map(|forecast| &forecast.nodes);
     nodes.filter(|node| matches!(node.fate, Fate::Replaced(_)) && !node.is_checked).count()
+}
+
+/// Returns one line for each loss that holds one of these nodes, after the name of the node.
+pub(crate) fn list_losses<'a>(nodes: impl IntoIterator<Item = &'a NodeEstimate>, calendar: Calendar) -> Vec<String> {
+    let of_node = |node: &'a NodeEstimate| {
+        node.losses(calendar.now).iter().map(move |loss| format!("{}: {}", display_name(node), calendar.localize_timestamps(loss)))
+    };
+    nodes.into_iter().flat_map(of_node).collect()
+}
+
+/// Renders these lines of [`list_losses`] below a table.
+pub(crate) fn render_losses(losses: Vec<String>, screen: Screen) -> String {
+    if losses.is_empty() || !screen.headers {
+        return String::new();
+    }
+    let heading = Styled("These nodes are held, because a drain would lose something:".into(), Tone::Warning);
+    format!("\n{}", screen.lines(&Vec::from_iter([heading].into_iter().chain(losses.into_iter().map(Styled::plain)))))
+}
+
+/// Returns a warning if this command, or the last pass that tried it, could not list the local volumes.
+pub(crate) fn unlisted_volumes_warning(look: &Look, last: Option<&LastPass>) -> Option<String> {
+    if let Some(why) = last.and_then(|last| last.volumes_unlisted.as_deref()) {
+        return Some(format!("A drain may destroy a local volume that no Pod uses. When a pass last checked, {}.", one_line(why)));
+    }
+    let why = look.view.local_volumes().ok()?.why_unlisted.as_ref()?;
+    Some(format!("This command has not checked for local volumes that no Pod uses, because {why}."))
 }
 
 /// Returns a warning if a request has failed or was left out, because the objects that it would have listed may hold a node.

@@ -34,6 +34,8 @@ pub(super) struct InitResult {
     pub rollouts: Option<RolloutComparison>,
     pub rivals: Vec<InterferingPolicy>,
     pub exceptions: Vec<PoolException>,
+    /// What lets a node expire because a drain would lose it, each with the change that ends its hold.
+    pub losses: Vec<String>,
     /// The reason why each unsafe NodePool is unsafe, by name.
     pub troubles: BTreeMap<String, String>,
     /// The safeguards that each NodePool gives up under its policy, by name.
@@ -119,6 +121,7 @@ impl InitResult {
             rollouts,
             rivals: interfering_policies(&best, existing),
             exceptions: pools.clone().flat_map(exceptions).collect(),
+            losses: pools.clone().flat_map(|pool| pool.losses.clone()).collect(),
             troubles: pools.filter_map(|pool| Some((pool.name.clone(), pool.verdict.trouble?.to_string()))).collect(),
             prices,
             changes: best.changes,

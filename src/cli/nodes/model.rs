@@ -62,6 +62,7 @@ pub(super) struct NodeRow {
     pub reason: Option<Due>,
     pub obstacle: Option<&'static str>,
     pub why: String,
+    pub losses: Vec<String>,
     pub checked: bool,
     #[serde(skip)]
     pub forecast: NodeEstimate,
@@ -129,6 +130,7 @@ impl NodeRow {
             pool: claim.pool().map(str::to_owned),
             created_at: node.created,
             age_seconds: age.num_seconds(),
+            losses: node.losses(calendar.now).to_vec(),
             max_age,
             too_old: max_age.is_some_and(|max_age| age > max_age),
             image: claim.status.image.clone().filter(|image| !image.is_empty()),

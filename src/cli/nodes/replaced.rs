@@ -133,6 +133,7 @@ fn describe_reason(reason: Due) -> &'static str {
         Due::Restart => "a user requested the rotation of its whole NodePool",
         Due::Age => "of its age",
         Due::Blackout => "a blackout would have prevented a later rotation",
+        Due::Repair => "the workloads that had halted its NodePool failed on it",
         Due::Drift => "it had drifted, for example after an AMI update",
     }
 }

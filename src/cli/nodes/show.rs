@@ -12,7 +12,7 @@ use super::{
     model::{NodeList, NodeRow},
 };
 use crate::cli::{
-    forecast::describe::{display_name, replacement_time},
+    forecast::describe::{display_name, list_losses, render_losses, replacement_time},
     relative_time::short_duration,
     screen::{Screen, Styled, Tone, counted, or_dash},
 };
@@ -64,7 +64,8 @@ pub(super) fn table(nodes: &NodeList, wide: bool, screen: Screen) -> String {
         return table;
     }
     let separator = if table.is_empty() { "" } else { "\n" };
-    format!("{}{separator}{table}", screen.lines(&summary_lines(nodes)))
+    let losses = render_losses(list_losses(nodes.nodes.iter().map(|row| &row.forecast), calendar), screen);
+    format!("{}{separator}{table}{losses}", screen.lines(&summary_lines(nodes)))
 }
 
 /// Shortens an image ID to its end, because other clouds have the version at the end of a path.

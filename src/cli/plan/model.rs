@@ -54,6 +54,9 @@ pub(crate) struct Plan {
     /// The warning to show if no passes are running.
     #[serde(skip)]
     pub without_passes: Option<String>,
+    /// The warning to show if local volumes can't be listed.
+    #[serde(skip)]
+    pub unlisted_volumes: Option<String>,
     /// The warning to show if a request has failed.
     #[serde(skip)]
     pub incomplete: Option<String>,
@@ -203,6 +206,7 @@ impl Plan {
             errors: decision.errors.clone().into_iter().chain(unreadable).collect(),
             calendar: calendar(look),
             without_passes: None,
+            unlisted_volumes: None,
             incomplete: incomplete_warning(look),
         }
     }

@@ -46,6 +46,7 @@ pub(super) fn headline(plan: &Plan, screen: Screen) -> String {
         ),
     };
     lines.push(Styled(format!("{}. {answer}", calendar.date_time_with_zone(plan.now)), tone));
+    lines.extend(plan.unlisted_volumes.clone().map(|line| Styled(line, Tone::Warning)));
     lines.extend(plan.without_passes.clone().map(|line| Styled(line, Tone::Bad)));
     screen.lines(&lines) + "\n"
 }
@@ -97,7 +98,16 @@ pub(super) fn render_pools(plan: &Plan, screen: Screen) -> String {
     let mut rows: Vec<Vec<Styled>> = plan.pools.iter().map(row).collect();
     rows.sort_by_key(|row| std::cmp::Reverse(row.last().map(|Styled(_, tone)| *tone).filter(|tone| *tone >= Tone::Warning)));
     let text = screen.table_or_list(&["NODEPOOL", "NODES", "OLDEST", "NEXT"], rows, &[]) + &wide::render_errors(plan, screen);
-    text + &render_unchecked_note(plan, screen)
+    text + &render_losses(plan, screen) + &render_unchecked_note(plan, screen)
+}
+
+/// Renders the first losses that hold due nodes, and counts the rest.
+fn render_losses(plan: &Plan, screen: Screen) -> String {
+    let mut losses = describe::list_losses(plan.pools.iter().flat_map(|pool| &pool.ends.nodes), plan.calendar);
+    if let more @ 1.. = losses.len().saturating_sub(LISTED) {
+        losses.splice(LISTED.., [format!("and {more} more: run `noderotation nodes` to list all")]);
+    }
+    describe::render_losses(losses, screen)
 }
 
 /// Renders a footnote with the number of nodes whose Pods were not checked, or an empty string if there are none.
@@ -172,7 +182,10 @@ fn describe_findings(pool: &PoolPlan, now: Time) -> Option<Styled> {
 pub(super) fn render_pool(plan: &Plan, screen: Screen) -> String {
     let one =
         |pool: &PoolPlan| format!("{}\n{}", screen.lines(&describe_pool(pool, plan.calendar)), render_nodes(pool, plan.calendar, screen));
-    plan.pools.iter().map(one).collect::<String>() + &wide::render_errors(plan, screen) + &render_unchecked_note(plan, screen)
+    plan.pools.iter().map(one).collect::<String>()
+        + &wide::render_errors(plan, screen)
+        + &render_losses(plan, screen)
+        + &render_unchecked_note(plan, screen)
 }
 
 /// Returns the lines that describe a NodePool: its policy, gates, findings, Events and next step.

@@ -202,9 +202,11 @@ async fn run_with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &
         look => PassResult::from_report(pass::pass_over(&session, args.concurrency.get(), look).await),
     };
     let mut result = result.with_signal(stop);
+    let volumes_unlisted = session.volumes_unlisted().unwrap_or_else(|| before.as_ref()?.volumes_unlisted.clone());
     let events_refused = session.events_refused(before.is_some_and(|before| before.events_refused.is_some())).await;
     let looked_at = this_look.filter(|_| !result.report.is_history_behind).or(last_look);
-    let last = LastPass { events_refused, late, looked_at, setup, ..result.to_last_pass(session.now()).with_queries(queries) };
+    let last =
+        LastPass { events_refused, volumes_unlisted, late, looked_at, setup, ..result.to_last_pass(session.now()).with_queries(queries) };
     if last.events_refused.is_some() {
         result.report.errors.insert(Stage::Events, 1);
     }

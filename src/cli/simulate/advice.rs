@@ -46,7 +46,14 @@ pub(crate) fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<NextStep>
     }
     let for_pools = actions.into_iter().map(|(action, pools)| action.step(&pools));
     let for_cluster = [begin_earlier(forecast, command), daily_windows(forecast)];
-    for_cluster.into_iter().flatten().chain(for_pools).chain(prevent_other_outages(forecast)).collect()
+    for_cluster.into_iter().flatten().chain(for_pools).chain(decide_on_losses(forecast)).chain(prevent_other_outages(forecast)).collect()
+}
+
+/// Returns the step that names each Pod and volume for which a node is left to expire, if there are any.
+fn decide_on_losses(forecast: &Forecast) -> Option<NextStep> {
+    let losses = Vec::from_iter(forecast.pools.iter().flat_map(|pool| &pool.losses).cloned().map(Detail::Text));
+    let step = NextStep::required("Decide about these Pods and volumes. A drain would lose them, so their nodes are left to expire.");
+    (!losses.is_empty()).then(|| step.with(losses))
 }
 
 /// Formats the names of the NodePools that match a predicate as a short list.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::{StreamExt, stream};
 use noderotation_core::{
     api::{deployment::Deployment, pod::Pod, scale::Controller, shared::Shared},
+    pods::local_volumes::ClaimName,
     pods::{volume_claims, workload::Workload},
     view::{Facts, NO_NODE, NO_POOL, Need, Unread, Unreadable, View},
 };
@@ -87,7 +88,18 @@ impl FleetReader<'_> {
             needs.extend(controller.map(|controller| Need::Scales(namespace.clone(), controller)));
             needs.extend(volume_claims(pod).map(|claim| Need::Volume(namespace.clone(), claim.into())));
         }
+        needs.extend(self.claims_of_local_volumes().await?.into_iter().map(|(namespace, claim)| Need::Volume(namespace, claim)));
         self.read_each(needs).await
+    }
+
+    /// Returns the PersistentVolumeClaims whose data is on the fleet's nodes, even if no Pod uses them.
+    async fn claims_of_local_volumes(&mut self) -> Result<Vec<ClaimName>, CommandError> {
+        let mut view = View { claims: self.objects.claims.clone().into(), ..View::default() };
+        self.connection.unchecked_session().read(&mut view, &[Need::LocalVolumes].into()).await;
+        let local = view.facts.local_volumes.take().unwrap_or_default();
+        self.store(view.facts)?;
+        self.objects.left_out.extend(local.why_unlisted.iter().map(|why| format!("local volumes without a Pod: {why}")));
+        Ok(self.objects.nodes.values().flat_map(|node| local.on(node)).cloned().collect())
     }
 
     /// Reads the Deployments of the Pods. Their strategies decide whether a rollout can prevent an outage.

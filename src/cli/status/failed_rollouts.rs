@@ -30,7 +30,7 @@ pub(super) fn summarize(problems: &[Note]) -> Vec<Summary> {
     let summarize_pool = |failures: &[&Note]| {
         let Note { pool, message, .. } = failures[0];
         let entry = Note::new(pool, Kind::FailedRollouts, String::new());
-        let holds = problems.iter().filter(|note| note.cause == Some(BlockerKind::NoRollout.into()));
+        let holds = problems.iter().filter(|note| note.cause == Some(BlockerKind::FailedRollout.into()));
         let holds = holds.filter(|hold| failures.iter().any(|failure| failure.claim == hold.claim));
         let mut entries = Vec::from_iter(holds.map(|hold| entry.clone().about(&hold.claim)));
         let level = if entries.is_empty() { Level::Warning } else { Level::ActionNeeded };

@@ -47,7 +47,7 @@ use super::{
 use crate::{
     cli::{
         calendar::Calendar,
-        forecast::{Estimates, calendar},
+        forecast::{Estimates, calendar, describe::unlisted_volumes_warning},
         overdue_pass,
     },
     kube::lease::{LastPass, Record},
@@ -234,6 +234,9 @@ impl Status {
         let forced_ends = rotating.flat_map(|(pool, _)| basis.forced_ends(pool)).collect();
         let mut problems = problems::find_all(look, estimates, &freezes);
         problems.extend(problems::forced_in_flight(look, &forced_ends));
+        let last_pass = lease.iter().flatten().find_map(|record| record.last.as_ref());
+        problems.extend(unlisted_volumes_warning(look, last_pass).map(|message| Note::new("", Kind::VolumesUnlisted, message)));
+        notes.extend(problems::unchecked_nodes(look, estimates));
         failed_rollouts::add(look, basis, &mut problems, &mut notes);
         notes.extend(next_node::notes(look, estimates, &problems));
         let (history, rollouts) = history::collect(look, estimates, &forced_ends, &problems);

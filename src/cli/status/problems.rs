@@ -14,7 +14,7 @@ use noderotation_core::{
         advise_freeze,
         blocker_table::BlockerKind,
         report::{
-            estimate::{Fate, NodeEstimate, Obstacle},
+            estimate::{Estimate, Fate, NodeEstimate, Obstacle},
             problems,
             problems::{Kind, Problem},
         },
@@ -22,13 +22,13 @@ use noderotation_core::{
     },
 };
 
-use super::{freezes::FrozenPool, history::ForcedEnds, note::Note};
+use super::{CHECKED, freezes::FrozenPool, history::ForcedEnds, note::Note};
 use crate::{
     cli::{
         forecast,
         forecast::{Estimates, describe},
         preview,
-        screen::Styled,
+        screen::{Styled, counted},
     },
     pass::Look,
 };
@@ -156,6 +156,20 @@ pub(super) fn requests(look: &Look, estimates: &Estimates) -> Vec<Note> {
         }
     }
     notes
+}
+
+/// Returns a note for each NodePool with more due nodes than the command checks for holds.
+pub(super) fn unchecked_nodes(look: &Look, estimates: &Estimates) -> Vec<Note> {
+    let note = |(pool, forecast): (&String, &Estimate)| {
+        let due = forecast.nodes.iter().filter(|node| node.is_due(look.now));
+        let count = due.clone().filter(|node| matches!(node.fate, Fate::Replaced(_)) && !node.is_checked).count();
+        let message = format!(
+            "The Pods of {} were not checked: `noderotation nodes {pool}` names their holds",
+            counted(count, "due node", "due nodes")
+        );
+        (count > 0 && due.count() > CHECKED).then(|| Note::new(pool, Kind::NodesUnchecked, message))
+    };
+    estimates.iter().filter_map(note).collect()
 }
 
 /// Returns a note for each NodePool whose drifted nodes are meant to stay.

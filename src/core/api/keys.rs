@@ -71,7 +71,7 @@ keys! {
     ROLLOUTS = "noderotation.io/rollouts", "NodeClaim", "JSON", "The Deployments that move by a rollout in this attempt, and since when.";
     ROLLOUTS_FAILED = "noderotation.io/rollouts-failed", "NodeClaim", "namespace/name, …", "Deployments whose new Pods weren't Ready in time. They hold the node until the next window.";
     ROLLOUTS_ABANDONED = "noderotation.io/rollouts-abandoned", "NodeClaim", "JSON", "Deployments, opted in by Namespace label, whose rollout was not possible. Until the next window, their Pods are evicted instead.";
-    MOVE = "noderotation.io/move", "Pod template", "`rollout`, `drain`, `evict`", "Set by the workload's owner. `rollout`: the Deployment moves by a rollout. `drain`: a rotation may evict the Pod despite its protection. `evict`: the Pod is evicted as usual. It may lose a local volume at its node's last chance. As a Namespace label, `rollout` applies to all Pods without the annotation.";
+    MOVE = "noderotation.io/move", "Pod template", "`rollout`, `drain`, `evict`", "Set by the workload's owner. `rollout`: the Deployment moves by a rollout. `drain`: a rotation may evict the Pod despite its protection. `evict`: the Pod is evicted as usual. It may be lost, or lose a local volume. As a Namespace label, `rollout` applies to all Pods without the annotation.";
     STANDBY = "noderotation.io/standby", "Pod template", "`true`", "Set by the workload's owner: a running Pod counts as Ready.";
     MOVED_AT = "noderotation.io/moved-at", "Pod template", "RFC 3339, digest", "Triggers a rollout. The digest shows whether the template has changed since.";
     SHORTAGE = "noderotation.io/shortage", "NodeClaim", "`true`", "An attempt failed for lack of capacity.";

@@ -85,6 +85,8 @@ pub enum Due {
     Blackout,
     /// It has the condition `Drifted`. Without `replaceDrifted`, Karpenter replaces it, and no rotation is started.
     Drift,
+    /// The workloads that have halted its NodePool fail on it.
+    Repair,
 }
 
 impl std::fmt::Display for Due {

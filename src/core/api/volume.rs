@@ -11,31 +11,37 @@ const AZURE_LOCAL_DISK: &str = "localdisk.csi.acstor.io";
 #[derive(Debug, Clone, PartialEq)]
 pub enum Volume {
     /// The claim is bound to this volume. `terms` are those of the volume's node affinity.
-    Bound {
-        name: String,
-        terms: Vec<NodeSelectorTerm>,
-    },
+    Bound { name: String, terms: Vec<NodeSelectorTerm> },
     /// The claim is bound to a volume whose type keeps the data on the Pod's node, whatever its node affinity says.
     Local {
         name: String,
         terms: Vec<NodeSelectorTerm>,
-        /// Whether it is a `hostPath`, which may really be a network mount.
-        is_host_path: bool,
+        /// Whether it is a `hostPath` or `local` path, which may really be a network mount.
+        is_path: bool,
     },
+    /// The claim has no volume, or is deleted with its Pod.
     Unbound,
     /// noderotation lacks permission to read it.
     Forbidden,
 }
 
 impl Volume {
-    /// Classifies the PersistentVolume with this name and `spec`. A `hostPath` that several nodes may mount is assumed to be
+    /// Returns the name of the volume that this PersistentVolumeClaim is bound to, unless it is ephemeral. Such a claim belongs
+    /// to a Pod, and is named after it.
+    pub fn name_in(claim: &Value) -> Option<&str> {
+        let (name, owners) = (claim["metadata"]["name"].as_str()?, claim["metadata"]["ownerReferences"].as_array());
+        let mut pods = owners.into_iter().flatten().filter(|owner| owner["kind"] == "Pod").filter_map(|owner| owner["name"].as_str());
+        claim["spec"]["volumeName"].as_str().filter(|_| !pods.any(|pod| name.starts_with(&format!("{pod}-"))))
+    }
+
+    /// Classifies the PersistentVolume with this name and `spec`. A path that several nodes may mount is assumed to be
     /// a network mount.
     pub fn from_spec(name: &str, spec: &Value) -> Self {
         let terms = Vec::deserialize(&spec["nodeAffinity"]["required"]["nodeSelectorTerms"]).unwrap_or_default();
         let mut modes = spec["accessModes"].as_array().into_iter().flatten().filter_map(Value::as_str);
-        let is_host_path = spec["hostPath"].is_object() && !modes.any(|mode| mode.ends_with("Many"));
-        if is_host_path || spec["csi"]["driver"] == AZURE_LOCAL_DISK {
-            return Self::Local { name: name.into(), terms, is_host_path };
+        let is_path = (spec["hostPath"].is_object() || spec["local"].is_object()) && !modes.any(|mode| mode.ends_with("Many"));
+        if is_path || spec["csi"]["driver"] == AZURE_LOCAL_DISK {
+            return Self::Local { name: name.into(), terms, is_path };
         }
         Self::Bound { name: name.into(), terms }
     }

@@ -18,13 +18,14 @@ use crate::{
 type Since = fn(&Rules<'_>, &Life<'_>) -> Option<Time>;
 
 /// The reasons for being due, in order of precedence.
-const REASONS: [(Due, Since); 5] = [
+const REASONS: [(Due, Since); 6] = [
     // This is first, because a requested NodeClaim is replaced before all others, whatever its age.
     (Due::Asked, |_, life| requested_at(life.claim)),
     (Due::Restart, |rules, life| rules.restart.filter(|at| life.claim.metadata.creation_timestamp < Some(*at))),
     (Due::Age, |_, life| soonest(life.old_at(), life.turn_by_age)),
     // A blackout only brings a replacement for age forward.
     (Due::Blackout, before_blackout),
+    (Due::Repair, |rules, life| rules.failing?.get(&life.claim.metadata.name).copied()),
     // This is last, because with `driftInWindows` a pass starts rotations only for the other reasons.
     (Due::Drift, due_by_drift),
 ];

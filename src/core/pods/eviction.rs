@@ -9,7 +9,7 @@ use k8s_openapi::api::{core::v1::Taint, policy::v1::PodDisruptionBudget};
 use super::{
     budgets::{Budgets, in_namespace_of},
     fit::untolerated,
-    is_completed, is_daemonset, is_mirror, is_ready, phase, pod_name, runs_to_completion, start_time,
+    is_completed, is_daemonset, is_mirror, is_ownerless, is_ready, may_never_complete, phase, pod_name, runs_to_completion, start_time,
 };
 use crate::api::{
     karpenter::{Condition, NodeClaim},
@@ -138,6 +138,16 @@ impl HeldPod<'_> {
     /// Whether a drain would destroy a local volume of the Pod, and its owner has not accepted that.
     pub fn would_lose_data(&self) -> bool {
         self.holds.iter().any(|hold| hold.cause == Cause::LocalVolume) && !allows_eviction(self.pod)
+    }
+
+    /// Whether a forced drain would end a service that nothing recreates, and its owner has not accepted that.
+    pub(crate) fn would_be_lost(&self) -> bool {
+        is_ownerless(self.pod) && !self.ends_by_itself() && !allows_eviction(self.pod)
+    }
+
+    /// Whether a forced drain would kill work that may still finish. Only its owner can say that a long-running Pod is idle.
+    pub(crate) fn would_lose_work(&self, now: Time) -> bool {
+        self.ends_by_itself() && !(allows_eviction(self.pod) && may_never_complete(self.pod, now))
     }
 }
 

@@ -128,7 +128,7 @@ fn resize_is_infeasible(pod: &Pod) -> bool {
 pub(crate) fn is_pinned(pod: &Pod) -> bool {
     let Some(spec) = &pod.spec else { return false };
     spec.node_selector.as_ref().is_some_and(|selector| selector.contains_key(keys::HOSTNAME_LABEL))
-        || pins_to_nodes(required_terms(pod), None)
+        || !named_nodes(required_terms(pod), lists_names).is_empty()
 }
 
 fn lists_names(requirement: &NodeSelectorRequirement) -> bool {
@@ -139,16 +139,12 @@ fn is_empty(term: &NodeSelectorTerm) -> bool {
     term.match_expressions.iter().flatten().next().is_none() && term.match_fields.iter().flatten().next().is_none()
 }
 
-/// Whether every term of a node affinity is limited to specific nodes by name. A term that requires `node` under any
-/// key also counts, because storage drivers use their own keys.
-pub fn pins_to_nodes(terms: &[NodeSelectorTerm], node: Option<&str>) -> bool {
-    let names = |requirement: &NodeSelectorRequirement| {
-        let is_this_node = node.is_some_and(|node| requirement.values.as_deref().unwrap_or_default() == [node]);
-        lists_names(requirement) || (requirement.operator == "In" && is_this_node)
-    };
+/// Returns the nodes of a node affinity if each of its terms is limited to some by name, and otherwise none.
+pub(super) fn named_nodes(terms: &[NodeSelectorTerm], names_nodes: impl Fn(&NodeSelectorRequirement) -> bool) -> Vec<&String> {
     // A term without any requirement matches no node at all.
-    let mut terms = terms.iter().filter(|term| !is_empty(term)).peekable();
-    terms.peek().is_some() && terms.all(|term| term.match_fields.iter().chain(&term.match_expressions).flatten().any(names))
+    let terms = terms.iter().filter(|term| !is_empty(term));
+    let naming = terms.map(|term| term.match_fields.iter().chain(&term.match_expressions).flatten().find(|one| names_nodes(one)));
+    naming.collect::<Option<Vec<_>>>().into_iter().flatten().flat_map(|requirement| requirement.values.iter().flatten()).collect()
 }
 
 #[cfg(test)]

@@ -56,10 +56,10 @@ impl Workload {
         Self::from_controller(DEPLOYMENT, pod)
     }
 
-    /// Returns the Pod's workload and, if it belongs to one, its whole Argo Rollout, which stored records may name.
+    /// Returns each workload by which stored records may name the Pod. One is its whole Argo Rollout, if it belongs to one.
     pub fn all_of(pod: &Pod) -> impl Iterator<Item = Self> {
         let rollout = pod.metadata.label(ARGO_ROLLOUT.1).and_then(|_| Self::from_controller(ARGO_ROLLOUT, pod));
-        Self::of(pod).into_iter().chain(rollout.filter(|rollout| rollout.kind() == ARGO_ROLLOUT.0))
+        Self::of(pod).into_iter().chain(rollout.filter(|rollout| rollout.kind() == ARGO_ROLLOUT.0)).chain(Self::of_recreated(pod))
     }
 
     /// Returns the workload of a Pod that a controller other than a Job recreates instead of restarting it. Its kind is not
@@ -136,7 +136,7 @@ fn label_of(pod: &Pod) -> Option<(&'static str, &str)> {
     LABELS.iter().find_map(|key| Some((*key, pod.metadata.label(key).filter(|value| is_label_value(value))?)))
 }
 
-fn is_label_value(text: &str) -> bool {
+pub(crate) fn is_label_value(text: &str) -> bool {
     let is_inner = |letter: u8| letter.is_ascii_alphanumeric() || matches!(letter, b'-' | b'_' | b'.');
     text.len() <= 63 && text.starts_with(|first: char| first.is_ascii_alphanumeric()) && text.bytes().all(is_inner)
 }
@@ -207,9 +207,10 @@ pub struct Unready {
 }
 
 impl Replicas {
-    /// Adds a Pod as Ready, not Ready or terminating. Completed Pods are ignored.
+    /// Adds a Pod as Ready, not Ready or terminating. Completed Pods are ignored, and so are unscheduled ones that run to
+    /// completion: those are often just queued, and say nothing about a node.
     pub fn add(&mut self, pod: &Pod) {
-        if is_completed(pod) {
+        if is_completed(pod) || (runs_to_completion(pod) && node_of(pod).is_none()) {
             return;
         }
         let (meta, node) = (&pod.metadata, node_of(pod));

@@ -40,6 +40,8 @@ pub enum Urgency {
     RequestedSinceFailure,
     /// A user has requested the node, and it runs unready Pods of a late or broken workload.
     RequestedForRepair,
+    /// The workloads of a halt fail on it, and the halt is from an earlier window.
+    Failing,
 }
 
 /// Whether a blocker can be overridden.
@@ -205,7 +207,7 @@ blockers! {
     QueryFailed, "query-failed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[LastMoment], Lifted), ByRepair, None,
         "Fix the `pauseWhile` query, the `--prometheus` flag or Prometheus itself. `status` shows the error";
     // No deadline overrides this. One window would move the Pods of a whole week's expirations onto bad nodes.
-    NewNodesBad, "new-nodes-bad", Gate, [Start, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Requested], Lifted),
+    NewNodesBad, "new-nodes-bad", Gate, [Start, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Requested, Failing], Lifted),
         ByItself, None, "[Fix or roll back the AMI](#noderotationworkloadnotback)";
     Headroom, "headroom", Gate, [Start, Retry, GoByMarks], Never, ByRepair, None, "Raise `spec.limits` of the NodePool by one node";
     Refused, "refused", Gate, [Start, Drain], Never, ByRepair, None, "See [rejected writes](#refused-writes)";
@@ -248,8 +250,7 @@ blockers! {
         To(&[Requested, LastMoment, LastAttempt], Lifted), ByItself, None, READ_EVENT;
     Gathering, "The placeholder's node would have all Ready Pods of a workload", Quiet, [Drain],
         To(&[LastMoment, LastAttempt], Lifted), Soon, None, NOTHING;
-    // A request doesn't override this: the eviction would remove a Pod whose successor is known to fail. It retries a
-    // failed rollout instead.
+    // A request doesn't override this, because it asks for no outage. The name also lists `FailedRollout`, and is stored.
     NoRollout, "A rollout has failed in this window, is under way, or would be refused", Held, [Start, Retry, Drain],
         To(&[LastMoment, LastAttempt], Lifted), ByRepair, Some(Rollouts), "[Fix the Deployment](workloads.md#move-by-a-rollout)";
     OwnerDeploys, "A Deployment that would move by a rollout is being deployed", Quiet, [Start, Retry, Drain],
@@ -289,12 +290,21 @@ blockers! {
         To(&[Requested, LastMoment], Lifted), Soon, None, NOTHING;
     NewNodeUnhealthy, "EKS reports a fault on the new node", Quiet, [Drain],
         To(&[Requested, LastMoment, LastAttempt], Lifted), ByItself, None, READ_EVENT;
+    // No deadline overrides the following holds. A last chance can be a week before the deadline, and one window would then
+    // lose several Pods or volumes for good.
     PodPinned, "A Pod selects its node by name", Held, [Start, Retry, KeepMark, Drain],
-        To(&[Requested, LastChance, LastMoment], GoesLast), ByItself, Some(Replicas), "Contact the owner of the Pod in the `NodeHeld` Event";
-    // No deadline overrides this. A last chance can be a week before the deadline, and one window would then destroy the
-    // data of several replicas.
+        To(&[Requested], GoesLast), ByChoice, Some(Replicas), SEE_HELD;
     LocalVolume, "A local volume", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested], NeedsGrace), ByChoice, Some(Pods), SEE_HELD;
+    NoOwner, "A protected Pod has no owner", Held, [Start, Retry, KeepMark, Drain],
+        To(&[Requested], NeedsGrace), ByChoice, Some(Pods), SEE_HELD;
+    UnusedVolume, "A local volume has no Pod on its node", Held, [Start, Retry, KeepMark, Drain],
+        To(&[Requested], GoesLast), ByChoice, Some(Pods), SEE_HELD;
+    PodSkewed, "A Pod's spread by zone forbids the zone of its volume", Held, [Start, Retry, KeepMark, Drain],
+        To(&[Requested], GoesLast), ByChoice, Some(Replicas), SEE_HELD;
+    // A request retries the rollout instead. An eviction would remove a Pod whose successor is known to fail.
+    FailedRollout, "A rollout from the node has failed", Held, [Start, Retry, Drain],
+        Never, ByRepair, Some(Rollouts), "[Fix the Deployment](workloads.md#move-by-a-rollout)";
 }
 
 impl BlockerKind {

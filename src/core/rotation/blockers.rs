@@ -27,6 +27,7 @@ pub(super) mod rejected;
 pub(super) mod remedy;
 pub(super) mod replacement;
 pub(super) mod rollout_stop;
+pub(super) mod skewed_pods;
 pub(super) mod unrecovered_workloads;
 pub(super) mod volumes;
 mod waiver;

@@ -174,7 +174,7 @@ impl<'a> PoolContext<'a> {
         let stored = &records.pools[&pool.metadata.name];
         let (anchors, marks) = (&stored.anchors, &stored.marks);
         let settings = settings_of(policy);
-        let rules = Rules::new(pool, settings, schedule, config.cadence, now);
+        let rules = Rules::new(pool, settings, schedule, config.cadence, now).with_repairs(&stored.moved.canary);
         let nodes = view.facts.nodes_of_pool.get(&pool.metadata.name).map(AsRef::as_ref);
         let around = Around { nodes, anchors, marks };
         let census = policy.map(|_| rules.census(claims, around));
@@ -355,7 +355,7 @@ impl<'a> PoolContext<'a> {
 
     /// Returns the rules that decide when this NodePool's NodeClaims are due, and when they may be retried.
     pub fn rules(&self) -> Rules<'a> {
-        Rules::new(self.pool, self.settings(), self.schedule, self.config.cadence, self.now)
+        Rules::new(self.pool, self.settings(), self.schedule, self.config.cadence, self.now).with_repairs(&self.stored.moved.canary)
     }
 
     /// Returns the window that is open now: the policy's, the one-off window, or their union. It ignores blackouts.

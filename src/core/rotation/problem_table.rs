@@ -84,6 +84,7 @@ problems! {
     Ungoverned, [NeedsYou], Some("ActionNeeded"), [];
 
     NotChecked, [Warnings], None, [];
+    VolumesUnlisted, [Warnings], None, [];
     NoReadyPod, [Warnings], None, [OfPool(Incident)];
     RolloutFailed, [Warnings], None, [OfPool(FailedRollouts)];
     ForcedSoon, [Warnings], None, [OfNode(NodeHeld)];
@@ -100,6 +101,7 @@ problems! {
     DisruptionBlocked, [Notes], None, [];
     BudgetKept, [Notes], None, [];
     DriftedNodesKept, [Notes], None, [];
+    NodesUnchecked, [Notes], None, [OfPool(Outage)];
     PaceLimited, [Details], None, [];
     RolloutOptOut, [Details], None, [];
     LabelWithoutEffect, [Notes], None, [];

@@ -117,6 +117,11 @@ impl Records {
         self.pools.values().flat_map(|stored| &stored.moved.watches)
     }
 
+    /// Whether a move has broken this workload, even if it was unhealthy before.
+    pub(super) fn is_broken(&self, workload: &Workload) -> bool {
+        self.watches().any(|watch| watch.is_broken() && watch.pods_of(workload).is_some())
+    }
+
     /// Whether this workload was healthy before a rotation that may have moved it, and has not recovered since.
     pub(super) fn is_in_doubt(&self, view: &View, workload: &Workload) -> bool {
         let may_have_moved = |stored: &OfPool, claim: &str| view.has_drain_begun(claim) || !stored.is_anchored(claim);

@@ -15,6 +15,7 @@ pub(super) mod advice;
 pub(crate) mod baseline;
 pub(crate) mod bookkeeping;
 pub(crate) mod canary;
+pub(crate) mod failing_nodes;
 pub(crate) mod new_nodes;
 pub(crate) mod progress;
 pub(crate) mod repair;

@@ -23,6 +23,7 @@ use crate::{
         budgets::demands,
         eviction::is_waited_for,
         fit::untolerated,
+        pod_name,
         requests::is_pinned,
         workload::{Workload, is_serving},
     },
@@ -129,7 +130,8 @@ fn find_obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'
         return passing("its last rollout failed");
     }
     if !has_time(context, claim) {
-        return lasting("the node is too close to its expiration");
+        let why = "the node is too close to its expiration";
+        return if has_failed(claim, opted) { passing(why) } else { lasting(why) };
     }
     if deployment.is_rolling_out() {
         let deploy = is_by_label.then(|| best_effort::classify_deploy(context, opted, deployment, attempt_start(context, claim)));
@@ -163,7 +165,12 @@ pub(super) fn request_dry_runs(context: &PoolContext<'_>, claim: &NodeClaim) -> 
 /// Returns whether a Deployment's Pods may be evicted if its rollout can't happen: it is opted in only by its
 /// Namespace's label, and no rollout of it from this node has failed. After a failure, new Pods are known not to start.
 pub(super) fn may_abandon(claim: &NodeClaim, opted: &OptedIn<'_>) -> bool {
-    opted.opt_in() == OptIn::Label && !failed(claim).contains(opted.name().as_str())
+    opted.opt_in() == OptIn::Label && !has_failed(claim, opted)
+}
+
+/// Returns whether a rollout of this Deployment from this node has ever failed.
+fn has_failed(claim: &NodeClaim, opted: &OptedIn<'_>) -> bool {
+    failed(claim).contains(opted.name().as_str())
 }
 
 /// Returns why this Deployment can't move by a rollout or needs none, for a reason that waiting doesn't resolve.
@@ -251,8 +258,7 @@ pub fn failed(claim: &NodeClaim) -> BTreeSet<&str> {
 }
 
 /// Returns the Deployments, as `namespace/name`, whose rollouts from this node failed and are not retried now. Each
-/// window and each request tries once, and the node's last window as often as it can. While nodes are short of time, only
-/// a request does, because a rollout that fails again takes a whole `readyTimeout` from them.
+/// window and each request tries once, and the node's last window as often as it can.
 fn recently_failed<'a>(context: &PoolContext<'_>, claim: &'a NodeClaim) -> BTreeSet<&'a str> {
     let failed = failed(claim);
     if failed.is_empty() || !context.config.rollouts {
@@ -261,7 +267,7 @@ fn recently_failed<'a>(context: &PoolContext<'_>, claim: &'a NodeClaim) -> BTree
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time();
     let is_requested = failed_at.is_some_and(|failed_at| context.rules().is_requested_after(claim, failed_at));
     let is_due = failed_at.is_some_and(|failed_at| is_due_for_retry(context, failed_at)) || deadline::is_last_chance(context, claim);
-    if is_requested || (is_due && context.backlog.nodes == 0) { BTreeSet::new() } else { failed }
+    if is_requested || is_due { BTreeSet::new() } else { failed }
 }
 
 /// Returns why an earlier attempt gave up this Deployment's rollout; `None` if none did, or it is time to try again.
@@ -283,9 +289,6 @@ fn end_of_wait(window: Occurrence, tried_at: Time) -> Time {
 /// Returns from when a failed rollout that holds this node can be retried without a request, if one does.
 pub(super) fn next_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
     first_failed(context, claim).ok()??;
-    if context.backlog.nodes > 0 {
-        return None;
-    }
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time()?;
     let from = context.window().map_or(context.now, |window| end_of_wait(window, failed_at).min(window.end));
     let due_at = context.rules().upcoming(&[claim]).pop()?.triggered_at;
@@ -295,23 +298,32 @@ pub(super) fn next_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Option
 /// Returns the blocker that holds a node because one of its Deployments can't move by a rollout now, but may later. It
 /// requests no dry run.
 pub(super) fn find_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let no_rollout =
-        |opted: &OptedIn<'_>, why: String| Blocker { remedy: remedy(context, opted), ..Blocker::new(BlockerKind::NoRollout, why) };
     if let Some(opted) = first_failed(context, claim)? {
-        let why = format!("the rollout of {} produced no Ready Pod, so only the old Pod is serving", opted.workload);
-        let remedy = "Its Event RolloutFailed has the cause".to_owned();
-        return Ok(Some(Blocker { remedy: Some(remedy), ..Blocker::new(BlockerKind::NoRollout, why) }));
+        return Ok(Some(hold_after_failure(&opted, None)));
     }
     // With a record, the rollouts in progress are noderotation's own.
     if Record::of(context, claim).is_some() {
         return Ok(None);
     }
     let holds = opted_in_with_obstacles(context, claim)?.into_iter().filter_map(|(opted, obstacle)| match obstacle? {
-        Obstacle::Passing(why) => Some(no_rollout(&opted, format!("{} can't move by a rollout now, because {why}", opted.workload))),
-        Obstacle::OwnerDeploys => Some(Blocker::new(BlockerKind::OwnerDeploys, format!("{} is in the middle of a deploy", opted.workload))),
         Obstacle::Lasting(_) | Obstacle::Abandoned(_) => None,
+        Obstacle::Passing(why) if has_failed(claim, &opted) => Some(hold_after_failure(&opted, Some(&why))),
+        Obstacle::OwnerDeploys if has_failed(claim, &opted) => Some(hold_after_failure(&opted, Some("its owner is deploying it"))),
+        Obstacle::Passing(why) => {
+            let why = format!("{} can't move by a rollout now, because {why}", opted.workload);
+            Some(Blocker { remedy: remedy(context, &opted), ..Blocker::new(BlockerKind::NoRollout, why) })
+        }
+        Obstacle::OwnerDeploys => Some(Blocker::new(BlockerKind::OwnerDeploys, format!("{} is in the middle of a deploy", opted.workload))),
     });
-    Ok(holds.min_by_key(|hold| (hold.kind, hold.detail.clone())))
+    Ok(holds.min_by_key(|hold| (hold.kind.overridden_by().len(), hold.kind, hold.detail.clone())))
+}
+
+/// Returns the hold of a node from which this Deployment's rollout has failed. `obstacle` keeps it from being retried.
+fn hold_after_failure(opted: &OptedIn<'_>, obstacle: Option<&str>) -> Blocker {
+    let mut why = format!("the rollout of {} produced no Ready Pod, so only the old Pod is serving", opted.workload);
+    why.extend(obstacle.map(|obstacle| format!(", and {obstacle}")));
+    let remedy = "Its Event RolloutFailed has the cause. Fix that, or opt out of rollouts and risk its outage".into();
+    Blocker { remedy: Some(remedy), pod: Some(pod_name(opted.pod)), ..Blocker::new(BlockerKind::FailedRollout, why) }
 }
 
 /// Returns the advice for a node that this Deployment's rollout holds.

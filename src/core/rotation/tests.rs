@@ -58,6 +58,7 @@ mod rollback;
 mod rollouts;
 mod shortage;
 mod sizes;
+mod skewed;
 mod start;
 mod stranding;
 mod sweep;

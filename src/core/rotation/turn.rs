@@ -7,7 +7,7 @@ use crate::{
         blocker_table::Urgency,
         blockers::{Hold, Holds, overrides},
         context::PoolContext,
-        deadline,
+        deadline, rollouts,
     },
 };
 
@@ -23,7 +23,8 @@ pub(crate) enum Turn {
     /// It is held, and can't wait for the nodes with a later window. They may fill this one, as after a new AMI.
     Overridden,
     Free,
-    /// Only its last window has ended its backoff. With an earlier turn, two nodes that always fail would take every slot.
+    /// Only its last window has ended its backoff, or a rollout from it has failed and nodes are short of time. With an earlier
+    /// turn, two nodes that always fail would take every slot.
     EarlyRetry,
     /// It is held. A large NodePool always has free nodes in flight, so it only waits until a slot is left over.
     Held,
@@ -39,6 +40,7 @@ impl Turn {
             _ if claim.awaits_jobs() => Self::AfterJobs,
             Due::Asked => Self::Urgent,
             _ if context.rules().is_early_retry(claim) => Self::EarlyRetry,
+            _ if context.backlog.nodes > 0 && !rollouts::failed(claim).is_empty() => Self::EarlyRetry,
             _ if is_urgent || deadline::is_last_chance(context, claim) => Self::Urgent,
             _ => Self::Free,
         }

@@ -9,8 +9,10 @@
 //!   │        a failure or a loss      └── a later canary passes ──────┤  └─── the canary fails ─────┘  │
 //!   └──────────────────────────────────── the workloads recover ──────┴────────────────────────────────┘
 //! ```
+//!
+//! While two workloads are broken, the next window only replaces the nodes on which they fail (`recovery::failing_nodes`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +28,9 @@ pub struct Canary {
     pub run: Option<Run>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lapse: Option<Lapse>,
+    /// The NodeClaims on which the workloads of a halt fail, each with the time of that halt. They are due.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub failing: BTreeMap<String, Time>,
 }
 
 /// A DaemonSet that every pass since some time has found unready on a new node. Pods that are recreated again and again
@@ -138,7 +143,7 @@ pub enum Event {
     Recovered,
     /// The passed canary is too old, or an attempt or a workload has failed since.
     Doubted,
-    /// The window of the halt is over, or the AMI has changed.
+    /// The AMI has changed, or the window of the halt is over and fewer than two workloads are broken.
     RetryDue,
 }
 
@@ -147,7 +152,7 @@ impl Canary {
     pub fn after(self, event: Event) -> Self {
         use Verdict::{Halted, Passed, Retrying, Untested};
         let (verdict, run) = match (event, self.verdict, self.run) {
-            (Event::Lapsed(lapse), verdict, run) => return Self { verdict, run, lapse: Some(lapse) },
+            (Event::Lapsed(lapse), verdict, run) => return Self { verdict, run, lapse: Some(lapse), ..self },
             (Event::Started(run), verdict, None) if verdict.is_tested_by(&run) => (verdict, Some(run)),
             (Event::Passed { at, scope }, verdict, Some(run)) if verdict.is_settled_by(scope) => {
                 (Passed(Pass { at, scope, nodes: run.nodes }), None)

@@ -187,6 +187,8 @@ pub struct Fleet {
     pub min_ready: crate::api::scale::MinReady,
     /// Behind every PersistentVolumeClaim.
     pub volume: Option<Volume>,
+    /// The volumes of single claims. Only these are listed.
+    pub volumes: BTreeMap<(String, String), Volume>,
     /// Events about every placeholder, by their reporter.
     pub said: BTreeMap<String, PodEvent>,
     /// The messages of Karpenter's Events about NodeClaims, by UID, whatever their reason.

@@ -111,6 +111,9 @@ pub struct LastPass {
     /// The API server's error message, if it forbids creating Events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events_refused: Option<String>,
+    /// Why the last pass that needed the local volumes couldn't list them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volumes_unlisted: Option<String>,
     /// A warning if the pass started much later than `--cadence` implies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late: Option<String>,

@@ -63,6 +63,9 @@ pub const METRICS: &[Metric] = &[
     gauge("noderotation_due_by_blackout", "NodeClaims that are due ahead of a blackout.", |pool| due(pool, Due::Blackout)),
     gauge("noderotation_due_by_request", "NodeClaims that are due because a user requested their rotation.", |pool| due(pool, Due::Asked)),
     gauge("noderotation_due_by_restart", "NodeClaims that are due because a user requested a restart.", |pool| due(pool, Due::Restart)),
+    gauge("noderotation_due_by_repair", "NodeClaims that are due because the workloads of a halt fail on them.", |pool| {
+        due(pool, Due::Repair)
+    }),
     gauge("noderotation_due_by_drift", "NodeClaims that are due only because they are drifted.", |pool| due(pool, Due::Drift)),
     gauge(
         "noderotation_in_progress_since_timestamp",

@@ -15,6 +15,7 @@ use noderotation_core::{
     },
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},
     pods::budgets::Budgets,
+    pods::{local_volumes::LocalVolumes, nodes_of_pods_with},
     rotation::notice::Notice,
     view::{Answer, Facts, NO_NODE, NO_POOL, Need, Volume},
 };
@@ -154,6 +155,11 @@ impl World {
                 let volume = self.volumes.get(&key).cloned().unwrap_or(Volume::Unbound);
                 facts.volumes.insert(key, volume);
             }
+            Need::LocalVolumes => facts.local_volumes = Some(LocalVolumes::among(&self.volumes, |name| self.host_of.contains_key(name))),
+            Need::PodsWith(namespace, labels) => {
+                let pods = self.pods.iter().map(|(_, pod)| &*pod.object);
+                facts.pods_with.insert((namespace.clone(), labels.clone()), nodes_of_pods_with(pods, namespace, labels));
+            }
             Need::EventsAbout(pod) => {
                 let answer = self.placeholders.get(pod).and_then(|id| self.pods.get(id)?.answer.clone());
                 let by_reporter = answer.map(|event| ("karpenter".into(), *event));
@@ -209,6 +215,9 @@ impl World {
         let Some(pool) = self.pool_named(&notice.pool) else { return };
         if HOLDS.iter().any(|reason| notice.is(*reason)) {
             self.pools[pool].held.entry(notice.subject.clone()).or_insert_with(|| notice.clone());
+        }
+        if !notice.losses.is_empty() {
+            self.pools[pool].losses.entry(notice.subject.clone()).or_insert_with(|| notice.losses.clone());
         }
         if notice.is(Reason::AwaitingJobs) {
             self.pools[pool].held.remove(&notice.subject);

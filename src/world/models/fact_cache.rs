@@ -91,6 +91,7 @@ impl FactCache {
             budgets,
             deployments,
             volumes,
+            local_volumes,
             rollout_namespaces,
             // These two are read together, so keeping only one would hide the other.
             scales,
@@ -98,6 +99,7 @@ impl FactCache {
             nodes_of_pool: _,
             unready_nodes: _,
             some_pods_of: _,
+            pods_with: _,
             scale: _,
             events: _,
             claim_events: _,
@@ -105,8 +107,19 @@ impl FactCache {
             dry_runs: _,
             failed: _,
         } = view.facts;
-        self.facts =
-            Facts { nodes, pods_on, pods_of, budgets, deployments, volumes, rollout_namespaces, scales, min_ready, ..Facts::default() };
+        self.facts = Facts {
+            nodes,
+            pods_on,
+            pods_of,
+            budgets,
+            deployments,
+            volumes,
+            local_volumes,
+            rollout_namespaces,
+            scales,
+            min_ready,
+            ..Facts::default()
+        };
     }
 
     /// Updates the recorded workload and host of a changed Pod, and returns both the old and the new ones.

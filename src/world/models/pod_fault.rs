@@ -47,6 +47,8 @@ pub enum Symptom {
 pub enum FaultyNodes {
     /// Those that are launched in the period of the fault.
     New,
+    /// Those of them that are launched before this time. They stay faulty, and nothing drifts.
+    NewUntil(Time),
     Any,
 }
 
@@ -106,7 +108,11 @@ impl World {
         let pod = self.pods.get(&id)?;
         let Owner::Workload(index) = pod.owner else { return None };
         let launched = self.view.claims.get(&self.hosts.get(pod.host?)?.claim)?.metadata.creation_timestamp?;
-        let is_on_faulty_node = fault.nodes == FaultyNodes::Any || fault.period.contains(&launched);
+        let is_on_faulty_node = match fault.nodes {
+            FaultyNodes::New => fault.period.contains(&launched),
+            FaultyNodes::NewUntil(end) => (fault.period.start..end).contains(&launched),
+            FaultyNodes::Any => true,
+        };
         let is_affected = self.workloads[index].name.as_ref()?.name().contains(fault.workloads);
         let is_successor = pod.phase == Phase::Starting && self.evicted_workloads.contains(&index);
         let symptom = if is_successor { Symptom::NeverReady } else { fault.symptom };

@@ -32,6 +32,8 @@ pub struct Pool {
     pub pace: Vec<Finding>,
     /// The first Event about each NodeClaim that was held.
     pub held: BTreeMap<String, Notice>,
+    /// The losses that have held each NodeClaim, from the first Event that lists any.
+    pub losses: BTreeMap<String, Vec<String>>,
     pub most_down: MostDown,
     pub moved: Moved,
     /// The outages of workloads so far.
@@ -66,6 +68,7 @@ impl Pool {
             conditions: BTreeMap::new(),
             pace: Vec::new(),
             held: BTreeMap::new(),
+            losses: BTreeMap::new(),
             most_down: MostDown::default(),
             moved: Moved::default(),
             outages: Vec::new(),

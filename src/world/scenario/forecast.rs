@@ -139,6 +139,9 @@ pub(crate) struct PoolForecast {
     /// The NodeClaims that were held, each with the first Event about that.
     #[serde(skip)]
     pub held: BTreeMap<String, Notice>,
+    /// What holds today's nodes because a drain would lose it, each after the name of its Node.
+    #[serde(skip)]
+    pub losses: Vec<String>,
     /// The outages of workloads with noderotation.
     #[serde(skip)]
     pub outages: Vec<WorkloadOutage>,
@@ -265,6 +268,9 @@ impl PoolForecast {
         }
         let mut conditions = Vec::from_iter(with.conditions.into_values());
         conditions.retain(|condition| !verdict::disproves(scenario, rule, &verdict, condition.reason));
+        let of_nodes =
+            pool.given.iter().filter_map(|given| Some((&given.node.metadata.name, with.losses.get(&given.claim.metadata.name)?)));
+        let losses = of_nodes.flat_map(|(node, losses)| losses.iter().map(move |loss| format!("{node}: {loss}"))).collect();
         let span = || scenario.from..scenario.until;
         let never_ends = derivation.expire_after.is_none() && max_age.is_none() && without_fate.expired == 0;
         let forecast = Self {
@@ -286,6 +292,7 @@ impl PoolForecast {
                 .filter(|policy| has_new_image && !drift::keeps_nodes(&pool.pool, &policy.settings))
                 .and_then(|policy| drift::remedy(&pool.pool, &policy.settings)),
             held: with.held,
+            losses,
             oldest: max_age.and_then(|_| {
                 verdict::lifetimes(rule, &with.history, scenario.until).into_values().map(|life| life.end - life.start).max()
             }),

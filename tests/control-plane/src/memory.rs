@@ -421,8 +421,8 @@ fn is_selectable(plural: &str, field: &str) -> bool {
 
 fn is_collection(path: &str) -> bool {
     let collections = ["nodepools", "nodeclaims", "rotationpolicies", "pods", "nodes", "events", "poddisruptionbudgets", "namespaces"];
-    let of_apps = ["deployments", "replicasets"];
-    path.rsplit('/').next().is_some_and(|plural| collections.contains(&plural) || of_apps.contains(&plural))
+    let others = ["deployments", "replicasets", "persistentvolumes"];
+    path.rsplit('/').next().is_some_and(|plural| collections.contains(&plural) || others.contains(&plural))
 }
 
 fn missing() -> (u16, Value) {

@@ -47,6 +47,8 @@ pub fn flaw(screen: &str) -> Option<&'static str> {
 fn applies(sentence: &str, trouble: &Trouble, world: &World) -> bool {
     match sentence.split_once(", ").unwrap_or_default().0 {
         "If the AMI is bad" => trouble.cause.is_bad_ami(),
+        // That is for the next working day, when the cause is known.
+        "If the AMI is good" => false,
         "If that lasts" => true,
         "After a fix" => trouble.pinned_at.is_some(),
         "Once the cause is resolved" => down(world).is_empty(),

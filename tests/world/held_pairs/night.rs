@@ -1,5 +1,7 @@
 //! Builds a night in which the first two nodes of a NodePool can each be given a hold.
 
+use std::sync::Arc;
+
 use chrono::TimeDelta;
 use noderotation::world::{
     fleet::{NAMESPACE, Placed, WorkloadSpec},
@@ -13,12 +15,12 @@ use noderotation_core::{
         time::{Time, later},
     },
     rotation::blocker_table::BlockerKind,
-    view::Unread,
+    view::{Unread, Volume},
 };
 use serde_json::json;
 
 use crate::{
-    at_risk::{Disk, add_pinned_pod, add_with_local_volumes, small},
+    at_risk::{Disk, add_pinned_pod, add_pod, add_unused_volume, add_with_local_volumes, protected, small},
     jobs::add_runner,
     judges::snapshot::LOCAL,
     scenario::{Meddling, Scenario, begin, pool},
@@ -120,7 +122,14 @@ fn add_hold(night: &mut Scenario, node: usize, kind: BlockerKind) {
             night.unread.push((name.into(), Unread::OverLimit("too many".into())));
         }
         BlockerKind::LastPods => place(night, fragile, &pair),
-        BlockerKind::NoRollout => place(night, WorkloadSpec { moves_by: Some(keys::BY_ROLLOUT), ..fragile }, &[node]),
+        BlockerKind::NoOwner => add_pod(night, node, &protected(name), &json!({"metadata": {"ownerReferences": null}})),
+        BlockerKind::UnusedVolume => add_unused_volume(night, 0, node),
+        BlockerKind::PodSkewed => add_skewed_pods(night, node, name),
+        BlockerKind::NoRollout => {
+            night.meddling.push((at(0, 59), Meddling::Deploy(night.pools[0].placed.len())));
+            place(night, WorkloadSpec { moves_by: Some(keys::BY_ROLLOUT), ..fragile }, &[node]);
+        }
+        BlockerKind::FailedRollout => place(night, WorkloadSpec { moves_by: Some(keys::BY_ROLLOUT), ..fragile }, &[node]),
         BlockerKind::OwnerDeploys => {
             night.meddling.push((at(1, 1), Meddling::Deploy(night.pools[0].placed.len())));
             place(night, WorkloadSpec { is_deployment: true, ..slow }, &[node]);
@@ -139,6 +148,20 @@ fn add_hold(night: &mut Scenario, node: usize, kind: BlockerKind) {
             add_with_local_volumes(night, 0, database, Disk::NodeAffinity);
         }
         _ => panic!("{kind:?} needs an arm here"),
+    }
+}
+
+/// Adds two Pods with a hard spread by zone and a zonal volume to one node. The other zone has none.
+fn add_skewed_pods(night: &mut Scenario, node: usize, name: &str) {
+    let spec = &night.pools[0];
+    let term = json!({"matchExpressions": [{"key": keys::ZONE_LABEL, "operator": "In", "values": [spec.zones[spec.nodes[node].zone]]}]});
+    let volume = Volume::from_spec(name, &json!({"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}));
+    Arc::make_mut(&mut night.given.volumes).insert((NAMESPACE.into(), format!("data-{name}-0")), volume);
+    let own = json!({"matchLabels": {"app": name}});
+    let hard = json!({"maxSkew": 1, "topologyKey": keys::ZONE_LABEL, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": own});
+    for pod in [0, 1].map(|ordinal| format!("{name}-{ordinal}")) {
+        let patch = json!({"metadata": {"name": pod, "uid": pod}, "spec": {"topologySpreadConstraints": [hard]}});
+        add_pod(night, node, &WorkloadSpec { sticky: true, ..small(name) }, &patch);
     }
 }
 

@@ -135,6 +135,8 @@ fn after_an_abort_no_rotation_starts_during_the_failure_pause_even_on_an_earlier
 #[test]
 fn opening_a_window_in_a_halted_nodepool_names_the_canary_and_what_runs_on_it() {
     let (look, estimates) = look_closely(&open(halted(20, "1/0")), &config());
+    assert_eq!(Outlook::of(&look, &estimates, [("web", end())]).replaced, 0, "time alone risks no healthy node");
+    let (look, estimates) = look_closely(&open(halted(20, "1/0").host("x", |claim| claim.drifted_since(mins(1)))), &config());
     let outlook = Outlook::of(&look, &estimates, [("web", end())]);
     assert_eq!(outlook.replaced, 1);
     insta::assert_snapshot!(outlook.obstacles.join("\n"), @"NodePool web is halted, and tries node-a as a canary. It runs StatefulSet shop/db: if the AMI is still bad, those Pods go down too. If the canary passes, the other due nodes follow.");

@@ -4,7 +4,7 @@ use super::{
     last_resort::LastResort,
     pinned_pods,
     pods::{self, Drainer},
-    ready_replicas, rejected, unrecovered_workloads,
+    ready_replicas, rejected, skewed_pods, unrecovered_workloads, volumes,
 };
 use crate::{
     api::karpenter::NodeClaim,
@@ -43,17 +43,23 @@ pub(crate) fn against_drift<'a>(context: &PoolContext<'_>, drifted: &[&'a NodeCl
 
 /// Runs one check on the node, and returns the holds that it finds.
 fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
+    let or_unreadable = |hold: Result<_, _>| hold.or_else(|missing| pods::hold_for_unreadable_fact(context, claim, missing).map(Some));
     let hold = match check {
         Check::Replicas => {
-            let (pinned, of_replicas) = Missing::both(pinned_pods::hold(context, claim), ready_replicas::find_holds(context, claim))?;
-            return Ok(pinned.into_iter().chain(of_replicas).collect());
+            let stranding = Missing::all([pinned_pods::hold(context, claim), or_unreadable(skewed_pods::hold(context, claim))]);
+            let (stranding, of_replicas) = Missing::both(stranding, ready_replicas::find_holds(context, claim))?;
+            return Ok(stranding.into_iter().flatten().chain(of_replicas).collect());
         }
         Check::Workloads => return unrecovered_workloads::holds(context, claim),
         Check::Rollouts => {
             Ok(context.view.or_default_if_failed(rollouts::find_hold(context, claim))?.or_else(|| rejected::stored_hold(context, claim)))
         }
-        Check::Pods if matches!(act, Act::KeepMark | Act::OpenDrift) => pods::hold(context, claim, Drainer::Karpenter),
-        Check::Pods => pods::hold(context, claim, Drainer::Pass),
+        Check::Pods => {
+            let drainer = if matches!(act, Act::KeepMark | Act::OpenDrift) { Drainer::Karpenter } else { Drainer::Pass };
+            let (of_pods, unused) =
+                Missing::both(pods::hold(context, claim, drainer), or_unreadable(volumes::hold_for_unused(context, claim)))?;
+            return Ok(of_pods.into_iter().chain(unused).collect());
+        }
         Check::Placement => context.view.or_default_if_failed(pods::unschedulable_pod_blocker(context, claim)),
     };
     hold.map(Vec::from_iter)

@@ -71,6 +71,7 @@ pub(crate) fn override_reason(
     for &urgency in BlockerKind::DaemonSetNotReady.overridden_by() {
         let has_waited = match urgency {
             Urgency::Requested | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair | Urgency::TwoWindows => true,
+            Urgency::Failing => false,
             // The canary tests the AMI for all other nodes.
             Urgency::LastMoment => !verdict.needs_canary() && context.now - started >= context.derivation.provisioning_estimate(),
             Urgency::LastChance | Urgency::LastAttempt => is_ending || new_nodes::is_ready_for(context, new, settings.settle_timeout),

@@ -39,7 +39,7 @@ pub(crate) fn for_report(context: &PoolContext<'_>, claim: &NodeClaim, holds: &H
     }
     let event = match holds.only_jobs().filter(|jobs| jobs.is_in_time) {
         Some(jobs) => context.notice(Reason::AwaitingJobs, describe_jobs(context, claim, hold, jobs)).on(&claim.metadata.name),
-        None => blocker.event().unwrap_or_else(|| node_held(context, claim, blocker, root_cause(context, claim, holds, hold))),
+        None => blocker.event().unwrap_or_else(|| node_held(context, claim, holds, hold)),
     };
     Some(blocker.clone().with_event(event))
 }
@@ -73,13 +73,21 @@ pub(crate) fn describe_cordon(context: &PoolContext<'_>, Outlook { cordon_at, en
 
 /// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do. Commands
 /// take the time from the estimate instead, which also knows the gates and the other nodes.
-fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, cause: Explains) -> Notice {
-    let name = &claim.metadata.name;
-    let (why, advice) = (format!("{NODE_OF_CLAIM} {name} can't be drained now: {}.", hold.detail), advice(hold));
+fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, decisive: &Hold) -> Notice {
+    let (name, hold) = (&claim.metadata.name, &decisive.blocker);
+    let (why, mut advice) = (format!("{NODE_OF_CLAIM} {name} can't be drained now: {}.", hold.detail), advice(hold));
+    let others = holds.against_losses().filter(|other| other.blocker.kind != hold.kind);
+    advice.extend(others.map(|other| format!(" It is also held, because {}", describe_loss(other))));
     let outlook = if context.config.look_ahead == LookAhead::Nowhere { describe_last_resort(context, claim, hold) } else { ".".into() };
     let event = context.notice(Reason::NodeHeld, format!("{why} Other nodes are replaced first{outlook}{advice}"));
-    let event = event.on(name).explaining(cause);
-    Notice { around_outlook: Some((why, advice).into()), pod: hold.pod.clone(), ..event }
+    let event = event.on(name).explaining(root_cause(context, claim, holds, decisive));
+    let losses = holds.against_losses().map(describe_loss).collect();
+    Notice { around_outlook: Some((why, advice).into()), pod: hold.pod.clone(), losses, ..event }
+}
+
+/// Says what a drain would lose, and which change ends that hold.
+pub(crate) fn describe_loss(Hold { blocker, .. }: &Hold) -> String {
+    format!("{}.{}", blocker.detail, advice(blocker))
 }
 
 /// Returns the kind of a hold, or `WorkloadNotBack` if all holds of the node follow from moved workloads that lack Pods.
@@ -103,7 +111,7 @@ pub(crate) fn root_cause(context: &PoolContext<'_>, claim: &NodeClaim, holds: &H
 fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> String {
     let last_resort = LastResort::of(claim, hold);
     let (then, afterwards) = match last_resort {
-        LastResort::OnlyCordoned | LastResort::LosesData(None) => ("cordoned", " It is drained as soon as nothing blocks the drain."),
+        LastResort::OnlyCordoned | LastResort::ForcedOnRequest(None) => ("cordoned", " It is drained as soon as nothing blocks the drain."),
         LastResort::AwaitsPods => ("replaced anyway", " Its drain then waits until these Pods have finished."),
         _ => ("replaced anyway", ""),
     };
@@ -113,8 +121,8 @@ fn describe_last_resort(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blo
         _ if context.rules().is_asked_for(claim) && last_resort != LastResort::OnlyBeforeExpiration => {
             format!("; then this one is {then}, because a user requested it")
         }
-        (LastResort::LosesData(_), None) => return ".".into(),
-        (LastResort::LosesData(_), Some(deadline)) => return format!("; this one is left to expire on {deadline}."),
+        (LastResort::ForcedOnRequest(_), None) => return ".".into(),
+        (LastResort::ForcedOnRequest(_), Some(deadline)) => return format!("; this one is left to expire on {deadline}."),
         (LastResort::SparesJobs(..), Some(deadline)) if from.is_none() => {
             format!("; this one may expire on {deadline}, because an earlier drain could kill its Jobs")
         }

@@ -101,6 +101,16 @@ impl Holds {
         self.remaining().rfind(|hold| !hold.is_overridden(Then::GoesLast))
     }
 
+    /// Returns the holds that let the node expire rather than lose a Pod, its work or its data. Young Jobs are only waited for.
+    pub(crate) fn against_losses(&self) -> impl Iterator<Item = &Hold> {
+        self.all.iter().filter(|hold| match hold.blocker.kind {
+            _ if hold.is_brief || hold.overridden_by.is_some() => false,
+            BlockerKind::Work => hold.last_resort.spares_jobs_until().is_some() && self.jobs.is_none(),
+            BlockerKind::LocalVolume | BlockerKind::UnusedVolume | BlockerKind::NoOwner | BlockerKind::FailedRollout => true,
+            kind => matches!(kind, BlockerKind::PodPinned | BlockerKind::PodSkewed),
+        })
+    }
+
     /// Returns what a cordon can do, if Jobs are the only lasting hold, and nothing overrides that.
     pub(crate) fn only_jobs(&self) -> Option<&Outlook> {
         let is_of_jobs = |hold: &Hold| hold.blocker.kind == BlockerKind::Work && hold.overridden_by.is_none();

@@ -1,7 +1,7 @@
 //! Recognizes a due node that keeps getting new protected Jobs, as CI runners do. Its hold never ends unless it is
 //! cordoned. `placeholder/awaiting_jobs.rs` has the steps of that wait.
 //!
-//! Only Pods that finish by themselves may hold the node. Busy nodes take turns, beside the rotations of other nodes. A
+//! Other Pods may only hold the node too if its last chance overrides their hold. Busy nodes take turns, beside the rotations of other nodes. A
 //! node is reported as held once a Job has run for [`LONGEST_WAIT`], once its Jobs have outlasted a cordon that began in
 //! the first half of a window, in the second half of its last window, or if it expires before it could be cordoned.
 
@@ -35,12 +35,14 @@ pub(crate) struct Outlook {
     pub end: &'static str,
 }
 
-/// Returns the outlook of a node that Jobs hold, or `None` if one of them is so old that a cordon probably won't help.
-/// Those Pods must have been read already.
+/// Returns the outlook of a node that Jobs hold, or `None` if a cordon probably won't help: one of them is too old, or
+/// another Pod would still hold the node. Those Pods must have been read already.
 pub(super) fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> {
     let held = pods::blocking_pods(context, claim, Drainer::Pass).ok()?.ok()?.held;
+    let (held, others): (Vec<_>, Vec<_>) = held.into_iter().partition(|held| held.would_lose_work(context.now));
     let created = || held.iter().filter_map(|held| held.pod.metadata.creation_timestamp);
-    if context.now - created().min()? > LONGEST_WAIT {
+    let is_last_chance = deadline::is_last_chance(context, claim);
+    if context.now - created().min()? > LONGEST_WAIT || !(others.is_empty() || is_last_chance) {
         return None;
     }
     let due_at = match context.candidates().iter().find(|candidate| candidate.claim == claim.metadata.name) {
@@ -53,7 +55,6 @@ pub(super) fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Ou
         true => later(due_at, TimeDelta::days(1)),
         false => context.schedule.open_from(due_at).next()?.end,
     };
-    let is_last_chance = deadline::is_last_chance(context, claim);
     let from = if is_last_chance { context.now } else { first_window_end.max(context.now) };
     let has_half_left = context.window().is_some_and(|window| context.now - window.start < window.end - context.now);
     let cordon_at = context.open_from(from).next()?.start;

@@ -6,7 +6,7 @@ use crate::{
     api::{karpenter::NodeClaim, time::Time},
     rotation::{
         blocker::Blocker,
-        blocker_table::{BlockerKind, Then, Urgency},
+        blocker_table::{Then, Urgency},
     },
 };
 
@@ -30,8 +30,8 @@ pub enum LastResort {
     SparesJobs(Time, TimeDelta),
     /// It is drained if a user requests it, and otherwise left to expire.
     OnRequest,
-    /// The same, and the drain destroys its local volumes after this grace period. Without one, it is only cordoned.
-    LosesData(Option<TimeDelta>),
+    /// The same, and the drain is forced after this grace period. Without one, it is only cordoned.
+    ForcedOnRequest(Option<TimeDelta>),
     /// It is only cordoned, because nothing would end its drain.
     OnlyCordoned,
     /// It is left to expire, even if a user requests it.
@@ -44,7 +44,7 @@ impl LastResort {
         let urgencies = hold.kind.overridden_by();
         match (hold.kind.override_effect(), claim.spec.grace()) {
             (None, _) => Self::Never,
-            (_, grace) if hold.kind == BlockerKind::LocalVolume => Self::LosesData(grace),
+            (Some(Then::NeedsGrace), grace) if urgencies == [Urgency::Requested] => Self::ForcedOnRequest(grace),
             (Some(Then::NeedsGrace), None) => Self::OnlyCordoned,
             (Some(Then::AwaitsPods), None) => Self::AwaitsPods,
             (Some(Then::AwaitsPods), Some(grace)) if let Some(until) = hold.until => Self::SparesJobs(until, grace),
@@ -59,7 +59,7 @@ impl LastResort {
 
     /// Whether the node can be drained while the hold remains.
     pub fn can_drain(self) -> bool {
-        !matches!(self, Self::LosesData(None) | Self::OnlyCordoned | Self::Never)
+        !matches!(self, Self::ForcedOnRequest(None) | Self::OnlyCordoned | Self::Never)
     }
 
     /// Whether no deadline leads to a drain.
@@ -70,7 +70,7 @@ impl LastResort {
     /// Returns how long the drain waits until Karpenter deletes the Pods that hold the node, if it does.
     pub fn forced_after(self) -> Option<TimeDelta> {
         match self {
-            Self::Forced(grace) | Self::SparesJobs(_, grace) | Self::LosesData(Some(grace)) => Some(grace),
+            Self::Forced(grace) | Self::SparesJobs(_, grace) | Self::ForcedOnRequest(Some(grace)) => Some(grace),
             _ => None,
         }
     }

@@ -3,7 +3,13 @@
 use super::{canary, checks, overrides};
 use crate::{
     api::karpenter::NodeClaim,
-    rotation::{blocker::Blocker, blocker_table::Act, context::PoolContext, notice::Notice, state::PoolState},
+    rotation::{
+        blocker::Blocker,
+        blocker_table::{Act, Urgency},
+        context::PoolContext,
+        notice::Notice,
+        state::PoolState,
+    },
     view::Missing,
 };
 
@@ -26,6 +32,8 @@ pub(crate) fn for_safeguards<'a>(
 ) -> Result<Vec<Notice>, Missing> {
     let event = |safeguard: &Blocker| {
         Ok(overrides::reason_for(context, claim, safeguard.kind)?
+            // That retry is what a halt is meant to do.
+            .filter(|urgency| *urgency != Urgency::Failing)
             .map(|urgency| overrides::override_event(context, claim, safeguard, urgency)))
     };
     Ok(Missing::all(blockers.filter(|blocker| blocker.kind.is_safeguard()).map(event))?.into_iter().flatten().collect())

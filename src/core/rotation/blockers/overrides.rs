@@ -9,6 +9,7 @@ use crate::{
         context::PoolContext,
         deadline,
         notice::{Explains, Notice},
+        recovery::failing_nodes,
         state::Stage,
     },
     stored::history::Yield,
@@ -40,6 +41,7 @@ pub(crate) fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency:
         Urgency::Requested => context.rules().is_asked_for(claim),
         Urgency::RequestedSinceFailure => is_requested_since_failure(context, claim),
         Urgency::RequestedForRepair => is_requested_for_repair(context, claim),
+        Urgency::Failing => failing_nodes::is_retried(context, claim),
         _ if is_in_one_off_window(context) && !started_in_regular_window(context, claim) => false,
         Urgency::LastChance => deadline::is_last_chance(context, claim),
         Urgency::LastMoment => last_moment::has_come(context, claim)?,
@@ -81,6 +83,7 @@ pub(crate) fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeg
         Urgency::Requested | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair => "a user requested it",
         Urgency::LastChance | Urgency::LastMoment => "it would otherwise risk expiring",
         Urgency::TwoWindows => "it never expires and has been due for two windows",
+        Urgency::Failing => "a new node may fix the Pods that fail on it",
         Urgency::LastAttempt => "a retry would be too late for its expiration",
     };
     override_event_because(context, claim, safeguard, why)

@@ -2,34 +2,36 @@
 //! and the checks of their nodes leave these Pods out. Other nodes that a Pod names don't count, because the placeholder
 //! may take their room.
 
+use std::collections::BTreeSet;
+
 use crate::{
-    api::{karpenter::NodeClaim, keys},
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        safe_text::{NAMED, list_first},
+    },
     pods::{eviction::allows_eviction, pod_name, workload::is_pinned_replica},
     rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext},
     view::Missing,
 };
 
-/// Returns the hold of a node with such a Pod. Its last chance overrides it, because operators pin their helpers in the
-/// same way, and recreate them afterwards.
+/// Returns the hold of a node with such Pods. Operators pin their helpers in the same way, and recreate them afterwards, but
+/// only their owner knows which kind a Pod is.
 pub(crate) fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let pods = context.view.or_default_if_failed(context.view.pods_of_claim(claim))?;
     if pods.excess().is_some() {
         return Ok(None);
     }
-    let holding = pods.iter().filter(|pod| is_pinned_replica(pod) && !allows_eviction(pod));
-    let Some(pod) = holding.min_by_key(|pod| pod_name(pod)) else { return Ok(None) };
-    let detail = format!(
-        "Pod {} selects nodes by name, and would stay Pending after a drain (select nodes by another label in its Pod template)",
-        pod_name(pod)
-    );
+    let holding = BTreeSet::from_iter(pods.iter().filter(|pod| is_pinned_replica(pod) && !allows_eviction(pod)).map(pod_name));
+    let Some(pod) = holding.first().cloned() else { return Ok(None) };
+    let detail = format!("Pod {} selects nodes by name, and would stay Pending after a drain", list_first(holding, NAMED));
     let remedy = format!(
-        "If it is a helper that its operator recreates, annotate it with {}: {}. A real service would stay down. To accept that outage, \
-         run `noderotation rotate {}`",
+        "Select nodes by another label in its Pod template. If it is a helper that its operator recreates, annotate it with {}: {} instead. \
+         A real service would then stay down",
         keys::MOVE,
-        keys::BY_EVICTION,
-        claim.node().unwrap_or_default()
+        keys::BY_EVICTION
     );
-    Ok(Some(Blocker { remedy: Some(remedy), pod: Some(pod_name(pod)), ..Blocker::new(BlockerKind::PodPinned, detail) }))
+    Ok(Some(Blocker { remedy: Some(remedy), pod: Some(pod), ..Blocker::new(BlockerKind::PodPinned, detail) }))
 }
 
 /// Whether the node has such a Pod, even one that doesn't hold it. Karpenter finds no other node for that Pod, so it

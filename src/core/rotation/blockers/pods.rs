@@ -14,7 +14,7 @@ use crate::{
     pods::{
         budgets::{STARTING, awaits_a_successor, exhausted_at, in_namespace_of},
         eviction::{self, Cause, HeldPod},
-        fit, is_pass, is_placeholder, limits, never_completes, pod_name, template,
+        fit, is_pass, is_placeholder, limits, pod_name, template,
         workload::{Unready, Workload, is_serving},
     },
     rotation::{
@@ -86,26 +86,29 @@ fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer)
         Ok(blocking) => blocking,
         Err(excess) => return Ok(Some(unchecked_node_hold(context, claim, BlockerKind::OverLimit, &excess))),
     };
-    let Some(pod) = held.first().map(|held| pod_name(held.pod)) else { return Ok(None) };
-    let kind = if held.iter().any(HeldPod::would_lose_data) {
-        BlockerKind::LocalVolume
-    } else if held.iter().all(HeldPod::ends_by_itself) {
-        BlockerKind::Work
-    } else {
-        BlockerKind::Protection
+    let Some(first) = held.first() else { return Ok(None) };
+    let until = spared_until(context, claim, &held);
+    let working = held.iter().find(|held| until.is_some() && held.would_lose_work(context.now));
+    let (kind, deciding) = match (held.iter().find(|held| held.would_lose_data()), held.iter().find(|held| held.would_be_lost())) {
+        (Some(with_data), _) => (BlockerKind::LocalVolume, with_data),
+        (None, Some(ownerless)) => (BlockerKind::NoOwner, ownerless),
+        _ if working.is_some() || held.iter().all(HeldPod::ends_by_itself) => (BlockerKind::Work, working.unwrap_or(first)),
+        _ => (BlockerKind::Protection, first),
     };
+    let pod = pod_name(deciding.pod);
     let mut detail = eviction::describe(&held);
+    detail.extend((kind == BlockerKind::NoOwner).then(|| format!(". Nothing would recreate Pod {pod}, because it has no owner")));
     detail.extend(context.view.or_default_if_failed(unready_replica(context, &held))?.map(|unready| format!(". {unready}")));
-    let until = if kind == BlockerKind::Work { spared_until(context, claim, &held) } else { None };
-    let remedy = obstacle.or_else(|| remedy::for_held_pods(context, claim, &held));
+    let until = until.filter(|_| kind == BlockerKind::Work);
+    let remedy = obstacle.or_else(|| remedy::for_held_pods(context, claim, &held, until.is_some()));
     Ok(Some(Blocker { until, remedy, pod: Some(pod), ..Blocker::new(kind, detail) }))
 }
 
 /// Returns until when a drain would be forced before the node's deadline, and so kill Jobs that expiration lets finish. It is
-/// `None` if that time has passed, if no drain is forced, or if waiting is useless because one of the Pods never completes.
+/// `None` if that time has passed, if no drain is forced, or if no Pod would lose work.
 fn spared_until(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<Time> {
     let until = later(claim.deadline()?, -claim.spec.grace()?);
-    (context.now < until && !held.iter().any(|held| never_completes(held.pod, context.now))).then_some(until)
+    (context.now < until && held.iter().any(|held| held.would_lose_work(context.now))).then_some(until)
 }
 
 /// Returns an unready Pod that has used up the PDB of a Ready one. `ready_replicas` reads the same Pods, unless it is off.
@@ -147,7 +150,7 @@ pub(super) fn blocking_pods<'a>(
     let others = volumes.into_iter().filter(|(pod, _)| !is_own(context, pod));
     let evicted = others.filter(|(pod, _)| !not_evicted.iter().any(|other| std::ptr::eq(*other, *pod)));
     let mut held = eviction::holding_within(evicted, all, context.drain_period(claim));
-    // Other rotations use up PDBs during a wait for Jobs. That must not turn its hold into one that the last chance overrides.
+    // Other rotations use up PDBs during a wait for Jobs. That must not end the wait, as a protected service would.
     if claim.metadata.annotation(keys::AWAITING_JOBS).is_some() && held.iter().any(HeldPod::ends_by_itself) {
         held.retain(|held| held.ends_by_itself() || held.holds.iter().any(|hold| hold.cause != Cause::BudgetUsedUp));
     }
@@ -178,7 +181,9 @@ pub(crate) fn is_held_only_by_recovering_pdbs(context: &PoolContext<'_>, claim: 
     };
     let volumes = pods.iter().map(|pod| (pod, volumes::describe_local_volume(context, pod).unwrap_or_default()));
     let other_holds = || eviction::holding_within(volumes, &Default::default(), context.drain_period(claim));
-    matches!(hold.kind, BlockerKind::Work | BlockerKind::Protection) && pdbs_of(context, claim).all(can_allow) && other_holds().is_empty()
+    matches!(hold.kind, BlockerKind::Work | BlockerKind::Protection | BlockerKind::NoOwner)
+        && pdbs_of(context, claim).all(can_allow)
+        && other_holds().is_empty()
 }
 
 /// Whether the node is held only because recently moved Pods exhaust its PDBs. That applies for five minutes after any

@@ -1,6 +1,6 @@
 //! Holds nodes whose drain would leave a workload with too few Ready Pods.
 //!
-//! A node is held if it runs a Ready Pod of a workload that is already missing a Pod elsewhere, for whatever reason,
+//! A node is held if it runs a Ready Pod of a workload that is already missing a Pod, for whatever reason,
 //! and at most half of the desired Pods would remain.
 
 use super::pods::hold_for_unreadable_fact;
@@ -131,7 +131,8 @@ fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &W
     }
     let first = |cause: MissingCause| missing_pods.iter().find(|missing| missing.cause == cause);
     let coming: usize = missing_pods.iter().filter(|missing| missing.cause != MissingCause::Lasting).map(|missing| missing.pods).sum();
-    let has_last_pods = (left == 0 && status.is_fully_ready()) || context.records.is_in_doubt(context.view, workload);
+    let is_harmed = context.records.is_in_doubt(context.view, workload) || context.records.is_broken(workload);
+    let has_last_pods = (left == 0 && status.is_fully_ready()) || is_harmed;
     let lasting = first(MissingCause::Lasting).filter(|_| is_too_few(left + coming));
     let lasting = lasting.map(|missing| (if has_last_pods { BlockerKind::LastPods } else { BlockerKind::WorkloadDown }, missing));
     let brief = match (first(MissingCause::OwnDrain), first(MissingCause::Temporary)) {
@@ -182,7 +183,8 @@ pub(super) fn drain_impact<'a>(
     }
     let drains = || context.baselines_of(workload);
     let is_young = |pod: &Unready| context.now - pod.created < context.settings().settle_timeout;
-    let unready = status.replicas.unready.iter().filter(|pod| pod.node.as_deref() != Some(own));
+    // An unready Pod of this node is replaced anyway. That only helps if no move has broken the workload.
+    let unready = status.replicas.unready.iter().filter(|pod| pod.node.as_deref() != Some(own) || context.records.is_broken(workload));
     impact.missing_pods.extend(unready.map(|pod| {
         let cause = match drains().any(|drain| drain.since <= pod.created) {
             _ if !is_young(pod) => MissingCause::Lasting,

@@ -8,7 +8,7 @@ use crate::{
     pods::{
         budgets::{awaits_a_successor, in_namespace_of},
         eviction::{self, Cause, HeldPod},
-        has_volume, limits, runs_to_completion,
+        has_volume, limits, may_never_complete, pod_name, runs_to_completion,
         workload::Workload,
     },
     rotation::{context::PoolContext, rollouts},
@@ -16,11 +16,25 @@ use crate::{
 
 const DOWNTIME: &str = "That means downtime for a single replica";
 
-/// Returns advice on how to release a held node. It is about the first held Pod that would lose data, or else the first
-/// that doesn't end by itself, or else the first.
-pub(crate) fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<String> {
+/// Returns advice on how to release a held node. It is about the first held Pod that would be lost or lose data, or else one
+/// that may never end while Jobs are spared, or else the first that doesn't end by itself, or else the first.
+pub(crate) fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>], spares_jobs: bool) -> Option<String> {
+    let with_data = held.iter().find(|held| held.would_lose_data());
+    if with_data.is_none() && held.iter().any(HeldPod::would_be_lost) {
+        return Some(release_from_ownerless_pod(claim));
+    }
+    let may_be_idle = |held: &&HeldPod<'_>| held.would_lose_work(context.now) && may_never_complete(held.pod, context.now);
+    if let Some(HeldPod { pod, .. }) = held.iter().find(may_be_idle).filter(|_| spares_jobs && with_data.is_none()) {
+        return Some(format!(
+            "If Pod {} only waits for work, annotate it and its template with {}: {}. The node's last window then kills such Pods once \
+             they are 6 hours old, even if they are busy",
+            pod_name(pod),
+            keys::MOVE,
+            keys::BY_EVICTION
+        ));
+    }
     let stays = |held: &&HeldPod<'_>| !held.ends_by_itself() || held.pod.start_error(context.now).is_some();
-    let HeldPod { pod, holds } = held.iter().find(|held| held.would_lose_data()).or(held.iter().find(stays)).or(held.first())?;
+    let HeldPod { pod, holds } = with_data.or(held.iter().find(stays)).or(held.first())?;
     let unprotect = format!("annotate it with {}: {}{}", keys::MOVE, keys::BY_DRAIN, missing_component(context.config.drains, "drains"));
     Some(match holds.last()?.cause {
         Cause::Terminating => "Wait until the Pod has terminated".into(),
@@ -108,6 +122,14 @@ fn release_from_local_volume(claim: &NodeClaim, pod: &Pod) -> String {
         keys::MOVE,
         keys::BY_EVICTION
     )
+}
+
+/// Returns the advice for a protected Pod without an owner. Without a grace period, no drain would end it.
+fn release_from_ownerless_pod(claim: &NodeClaim) -> String {
+    if claim.spec.grace().is_none() {
+        return "Delete the Pod when it is no longer needed, or run it with a controller".into();
+    }
+    format!("To give the Pod up for good in the node's last window, annotate it with {}: {}", keys::MOVE, keys::BY_EVICTION)
 }
 
 /// Returns the advice for a Pod whose PDB never allows an eviction.

@@ -1,5 +1,7 @@
 //! Detects PersistentVolumes that their Pods can't take to a new node: local ones, and those in a zone without new nodes.
 
+use std::collections::BTreeSet;
+
 use chrono::TimeDelta;
 
 use crate::{
@@ -12,9 +14,9 @@ use crate::{
         time::{later, to_annotation},
     },
     pods::{
+        eviction::{allows_eviction, is_waited_for},
         fit::LabelRequirement,
-        has_volume, is_daemonset, limits, node_of, pod_name,
-        requests::pins_to_nodes,
+        has_volume, is_daemonset, limits, local_volumes, node_of, pod_name,
         template::{self, NewNodes},
         volume_claims,
     },
@@ -30,6 +32,11 @@ fn volumes_of<'a>(context: &PoolContext<'a>, pod: &'a Pod) -> Result<Vec<(&'a st
     Missing::all(volume_claims(pod).map(|claim| Ok((claim, context.view.volume(&pod.metadata.namespace, claim)?))))
 }
 
+/// Whether the node affinity of this Pod's volume lists nodes by name.
+fn names_nodes(volume: &Volume, pod: &Pod) -> bool {
+    !local_volumes::nodes_of(volume, |name| node_of(pod) == Some(name)).is_empty()
+}
+
 /// Describes the local volume that binds this Pod to its node, including the remedy. Returns `None` if there is none.
 pub(crate) fn describe_local_volume(context: &PoolContext<'_>, pod: &Pod) -> Result<Option<String>, Missing> {
     if !has_volume(pod) || is_daemonset(pod) {
@@ -37,16 +44,36 @@ pub(crate) fn describe_local_volume(context: &PoolContext<'_>, pod: &Pod) -> Res
     }
     Ok(volumes_of(context, pod)?.into_iter().find_map(|(claim, volume)| {
         let (name, alternative) = match volume {
-            Volume::Bound { name, terms } | Volume::Local { name, terms, .. } if pins_to_nodes(terms, node_of(pod)) => (name, ""),
-            Volume::Local { name, is_host_path: true, .. } => {
-                (name, "; if its hostPath is a network mount, add the access mode ReadWriteMany")
-            }
+            Volume::Bound { name, .. } | Volume::Local { name, .. } if names_nodes(volume, pod) => (name, ""),
+            Volume::Local { name, is_path: true, .. } => (name, "; if its path is a network mount, add the access mode ReadWriteMany"),
             Volume::Local { name, .. } => (name, ""),
             Volume::Bound { .. } | Volume::Unbound | Volume::Forbidden => return None,
         };
         let remedy = format!("migrate the data, then delete PersistentVolumeClaim {claim} and the Pod{alternative}");
         Some(format!("PersistentVolume {name} is local to the node ({remedy})"))
     }))
+}
+
+/// Returns the hold of a node with local volumes for which none of its Pods decides, as after a scale-down.
+pub(super) fn hold_for_unused(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    let (view, name) = (context.view, claim.node().unwrap_or_default());
+    let (local, pods) = Missing::both(view.local_volumes(), view.or_default_if_failed(view.pods_of_claim(claim).map(Some)))?;
+    // The check of the Pods reports it if they are unknown.
+    let Some(pods) = pods.filter(|pods| pods.excess().is_none() && !local.by_node.is_empty()) else { return Ok(None) };
+    let Some(node) = view.node(name)? else { return Ok(None) };
+    let deciding = pods.iter().filter(|pod| is_waited_for(pod, context.now) || is_daemonset(pod) || allows_eviction(pod));
+    let used = BTreeSet::from_iter(deciding.flat_map(|pod| volume_claims(pod).map(|claim| (pod.metadata.namespace.as_str(), claim))));
+    let others = local.on(node).filter(|(namespace, claim)| !used.contains(&(namespace.as_str(), claim.as_str())));
+    // Only its claim shows that a volume is ephemeral.
+    let read =
+        Missing::all(others.map(|(namespace, claim)| Ok((format!("{namespace}/{}", one_line(claim)), view.volume(namespace, claim)?))))?;
+    let unused = BTreeSet::from_iter(read.into_iter().filter(|(_, volume)| **volume != Volume::Unbound).map(|(claim, _)| claim));
+    if unused.is_empty() {
+        return Ok(None);
+    }
+    let detail = format!("the data of PersistentVolumeClaim {} is local to the node, and has no Pod to move", list_first(unused, NAMED));
+    let remedy = format!("Delete the claim, or run `noderotation rotate {name}`. Both destroy the data");
+    Ok(Some(Blocker { remedy: Some(remedy), ..Blocker::new(BlockerKind::UnusedVolume, detail) }))
 }
 
 /// Describes a volume of this Pod that no new node of the NodePool could attach, including the remedy. Returns `None` if
@@ -60,7 +87,7 @@ pub(super) fn describe_unattachable_volume(
 ) -> Result<Option<String>, Missing> {
     let new_nodes = NewNodes { pool: context.pool, old: Some(claim) };
     let first_unmet = volumes_of(context, pod)?.into_iter().find_map(|(_, volume)| match volume {
-        Volume::Bound { name, terms } if !pins_to_nodes(terms, node_of(pod)) => Some((name, new_nodes.unmet_by_volume(terms, node)?)),
+        Volume::Bound { name, terms } if !names_nodes(volume, pod) => Some((name, new_nodes.unmet_by_volume(terms, node)?)),
         _ => None,
     });
     let Some((name, LabelRequirement { key, operator, values })) = first_unmet else { return Ok(None) };

@@ -1,6 +1,7 @@
 //! Counts the Ready Pods of a node's workloads when its rotation begins, and again before its drain.
 
 use std::{
+    borrow::Cow,
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
 };
@@ -16,7 +17,9 @@ use crate::{
         time::{Time, later},
     },
     pods::{
-        is_ready, template,
+        is_ready, may_never_complete,
+        on_node::OnNode,
+        template,
         workload::{Unready, Workload, is_pinned_replica, is_serving},
     },
     rotation::context::PoolContext,
@@ -59,12 +62,22 @@ pub(crate) fn record_counts<'a>(
         let pods = context.view.pods_of_claim(claim)?;
         // Karpenter can begin its drain after the NodeClaims were listed, and no later pass would count this node.
         let evicted = Vec::from_iter(pods.iter().filter(|pod| claim.is_leaving() && is_evicted_while_ready(pod)));
-        let mut workloads = pods.ready_workloads().clone();
+        let mut workloads = watched_workloads(context, pods).into_owned();
         workloads.extend(evicted.iter().copied().filter_map(Workload::of));
         let serving = Vec::from_iter(pods.iter().filter(|pod| is_serving(pod)).chain(evicted));
         Ok((claim.metadata.name.as_str(), count_ready_pods(context, &workloads, &serving, now)?))
     });
     Ok(store_counts(moved, Missing::all(counted)?, since, is_canary))
+}
+
+/// Returns the workloads with a Ready Pod on a node that are watched after its drain. That includes long-running Pods which
+/// an operator recreates, although they hold no node.
+pub(super) fn watched_workloads<'a>(context: &PoolContext<'_>, pods: &'a OnNode) -> Cow<'a, BTreeSet<Workload>> {
+    let mut workloads = Cow::Borrowed(pods.ready_workloads());
+    for pod in pods.iter().filter(|pod| may_never_complete(pod, context.now) && is_serving(pod)) {
+        workloads.to_mut().extend(Workload::of_recreated(pod));
+    }
+    workloads
 }
 
 /// Whether the Pod is still Ready, but terminating after an eviction. A scale-down or a deploy sets no `DisruptionTarget`.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{advice, baseline, canary, repair, time_to_act};
+use super::{advice, baseline, canary, failing_nodes, repair, time_to_act};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, meta::Stamp, safe_text::list_first, time::to_annotation},
     effect::PoolWrite,
@@ -94,6 +94,10 @@ fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> No
     }
     let consequence = match recovery.canary.verdict {
         Verdict::Retrying(_) => "Canary nodes are tried one at a time, until one passes or fails. Other nodes wait, and may expire",
+        _ if canary::has_witnesses(&recovery.moved) => {
+            "Only the nodes on which they fail are tried again, once. Others may expire until you fix or delete a workload, change the AMI, \
+             or request a healthy node"
+        }
         _ if halt.is_unwatched => "A broken workload is too large to watch, so the halt lasts until a new canary succeeds",
         _ if halt.is_moved_back => "Their Pods now run on old nodes. No node is replaced for the rest of this window, so nodes may expire",
         _ => "No node is replaced until the failing Pods recover or a new canary succeeds in the next window, so nodes may expire",
@@ -131,7 +135,9 @@ pub(crate) fn record_before(
     let mut unwatched = baseline::record_counts(context, &mut counted, claims.iter().copied(), is_canary)?;
     unwatched.extend(counted.make_room());
     if is_canary && intent.starts_drains() {
-        canary::start(context, &mut counted, claims)?;
+        // The other Pods of a failing node are known to run on bad nodes, so they prove nothing.
+        let testing = Vec::from_iter(claims.iter().copied().filter(|claim| !failing_nodes::is_retried(context, claim)));
+        canary::start(context, &mut counted, &testing)?;
     }
     if counted.canary.run.is_some() {
         command.wait = std::mem::take(&mut command.wait).and(Wait::until(context.horizon()));

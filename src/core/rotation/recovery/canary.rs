@@ -38,7 +38,7 @@ use crate::{
 };
 
 /// How long a drain counts as a test of the current AMI, in a long window.
-const VALID_FOR: TimeDelta = TimeDelta::hours(6);
+pub(super) const VALID_FOR: TimeDelta = TimeDelta::hours(6);
 
 /// The number of broken workloads that halts the NodePool.
 const BROKEN_TO_HALT: usize = 2;
@@ -105,7 +105,6 @@ pub(crate) fn advance(
             recovery.moved.watches.iter_mut().for_each(|watch| watch.health.is_cleared |= was_halted && watch.is_broken());
         }
     }
-    recovery.moved.canary = recovery.canary.clone();
     Ok(())
 }
 
@@ -161,7 +160,7 @@ pub(crate) fn is_undecided(context: &PoolContext<'_>, watch: &Watch) -> bool {
 }
 
 /// Returns the entries with broken workloads that count toward a halt.
-fn evidence(moved: &Moved) -> impl Iterator<Item = &Watch> {
+pub(super) fn evidence(moved: &Moved) -> impl Iterator<Item = &Watch> {
     moved.watches.iter().filter(|watch| watch.counted().next().is_some())
 }
 
@@ -373,11 +372,17 @@ fn is_outdated(context: &PoolContext<'_>, pass: &Pass) -> bool {
     pass.at > context.horizon() || (last_confirmed < valid_since(context) && !is_finishing)
 }
 
-/// Returns `RetryDue` if a halted NodePool can try a new canary: the halt is from an earlier window or six hours old,
-/// or the AMI may have changed since.
+/// Returns `RetryDue` if a halted NodePool can try a new canary: the AMI may have changed since, or time can end the halt and
+/// it is from an earlier window or six hours old.
 fn retry_due(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
     let Verdict::Halted(halt) = &recovery.canary.verdict else { return Ok(None) };
-    Ok((halt.at < valid_since(context) || may_ami_have_changed(context, halt)).then_some(Event::RetryDue))
+    let is_time = halt.at < valid_since(context) && !has_witnesses(&recovery.moved);
+    Ok((is_time || may_ami_have_changed(context, halt)).then_some(Event::RetryDue))
+}
+
+/// Whether enough workloads are broken to show when new nodes work again. No healthy one is then risked for that.
+pub(crate) fn has_witnesses(moved: &Moved) -> bool {
+    broken_workloads(moved).len() >= BROKEN_TO_HALT
 }
 
 /// Whether a node has drifted since the halt, or the NodePool's template or NodeClass has changed.

@@ -5,6 +5,7 @@ use std::{cmp::Reverse, collections::BTreeSet};
 
 use chrono::{SubsecRound, TimeDelta};
 
+use super::baseline;
 use super::verdict;
 use crate::{
     api::{karpenter::NodeClaim, keys, safe_text::one_line, time::Time},
@@ -53,7 +54,7 @@ pub(crate) fn expectations_for(context: &PoolContext<'_>, old: &NodeClaim, since
 /// Returns what this node can test as a canary: `Workloads` if it runs a Ready Pod of a long-running workload, and
 /// otherwise `DaemonSets`. A node whose Pods can't be read may run one.
 pub(crate) fn scope_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Scope, Missing> {
-    let has_no_workload = context.view.pods_of_claim(claim).map(|pods| pods.ready_workloads().is_empty());
+    let has_no_workload = context.view.pods_of_claim(claim).map(|pods| baseline::watched_workloads(context, pods).is_empty());
     Ok(if context.view.or_default_if_failed(has_no_workload)? { Scope::DaemonSets } else { Scope::Workloads })
 }
 

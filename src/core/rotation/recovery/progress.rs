@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use chrono::SubsecRound;
 
 use super::{
-    baseline, canary,
+    baseline, canary, failing_nodes,
     verdict::{self, Verdict},
     workload_status::REMEMBERED,
 };
@@ -59,6 +59,8 @@ pub(crate) fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[T
     recovery.unwatched.extend(recovery.moved.make_room());
     recovery.next_look = recovery.moved.watches.iter().map(|watch| next_look(context, watch)).fold(recovery.next_look, soonest);
     canary::advance(context, marks, transitions, &mut recovery)?;
+    recovery.canary.failing = failing_nodes::find(context, &recovery);
+    recovery.moved.canary = recovery.canary.clone();
     Ok(recovery)
 }
 
@@ -166,8 +168,9 @@ fn verdicts_of_drain(context: &PoolContext<'_>, marks: &Marks, entry: &Watch) ->
         Some(old) if entry.ended.is_some() => Some(context.view.or_default_if_failed(context.view.pods_of_claim(old))?),
         Some(old) => context.view.or_default_if_failed(context.view.pods_of_claim(old).map(Some))?,
     };
-    Missing::all(entry.workloads.iter().map(|moved| match staying {
-        Some(pods) if !pods.ready_workloads().contains(&moved.0) => verdict::of(context, entry, moved).map(Some),
+    let staying = staying.map(|pods| baseline::watched_workloads(context, pods));
+    Missing::all(entry.workloads.iter().map(|moved| match &staying {
+        Some(workloads) if !workloads.contains(&moved.0) => verdict::of(context, entry, moved).map(Some),
         Some(_) | None => Ok(None),
     }))
 }

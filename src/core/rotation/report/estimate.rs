@@ -59,6 +59,8 @@ pub struct Held {
     pub last_resort: LastResort,
     /// Whether a request destroys local volumes, even if another hold delays that.
     pub loses_data: bool,
+    /// What a drain would lose, each with the change that ends its hold.
+    pub losses: Vec<String>,
     /// Its turns now, at its last chance and at its last moment. Commands drop the Pods of a large cluster, so they are kept.
     turns: [Turn; 3],
 }
@@ -187,6 +189,14 @@ impl NodeEstimate {
         if let Some(Obstacle::Held(held)) = &self.obstacle { Some(held.last_resort) } else { None }
     }
 
+    /// Returns what keeps it from being drained because that would be lost, if it is due.
+    pub fn losses(&self, now: Time) -> &[String] {
+        match &self.obstacle {
+            Some(Obstacle::Held(held)) if self.is_due(now) => &held.losses,
+            _ => &[],
+        }
+    }
+
     /// Whether it is the node that a halted NodePool tries next.
     pub fn is_canary_of_halt(&self) -> bool {
         matches!((self.fate, &self.obstacle), (Fate::Replaced(_), Some(Obstacle::Gate(gate))) if gate.kind == BlockerKind::NewNodesBad)
@@ -251,7 +261,8 @@ pub(super) fn of_pool(context: &PoolContext<'_>, assessment: &Assessment, holds:
         settings.drift_in_windows = false;
         settings.replace_drifted = false;
     }
-    let rules = Rules::new(context.pool, &settings, context.schedule, context.config.cadence, context.now);
+    let rules = Rules::new(context.pool, &settings, context.schedule, context.config.cadence, context.now)
+        .with_repairs(&context.stored.moved.canary);
     let upcoming = if context.policy.is_some() { rules.upcoming(context.claims) } else { Vec::new() };
     let mut upcoming: BTreeMap<String, Candidate> = upcoming.into_iter().map(|candidate| (candidate.claim.clone(), candidate)).collect();
     let has_drift = upcoming.values().any(|candidate| candidate.due == Due::Drift);

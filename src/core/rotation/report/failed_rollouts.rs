@@ -21,7 +21,7 @@ use crate::{
 pub struct FailedRollouts {
     /// Each NodeClaim with a rollout that has failed or is failing, in that order, with a message.
     pub failures: Vec<(String, String)>,
-    /// How to end the hold of each Deployment that its Namespace has opted in.
+    /// How to end the hold of each Deployment.
     pub ways_to_opt_out: Vec<String>,
 }
 
@@ -38,7 +38,7 @@ pub(super) fn find(context: &PoolContext<'_>) -> Result<FailedRollouts, Missing>
     }
     // Only the nodes whose Pods have been read can be shown as held.
     let holding = waiting.iter().filter_map(|claim| rollouts::holding(context, claim).ok()?);
-    found.ways_to_opt_out.extend(holding.filter_map(|opted| best_effort::ways_to_opt_out(&opted)));
+    found.ways_to_opt_out.extend(holding.map(|opted| best_effort::ways_to_opt_out(&opted)));
     Ok(found)
 }
 

@@ -22,7 +22,7 @@ use crate::{
     },
     rotation::{
         context::PoolContext,
-        recovery::{advice, advice::advise_freeze, canary, progress, repair},
+        recovery::{advice, advice::advise_freeze, canary, failing_nodes, progress, repair},
         state::{Absence, Recovery, Stage},
         step::Assessment,
     },
@@ -124,14 +124,28 @@ fn find(
         None if worst.is_overdue() || halt.is_some() || context.freeze() != Stamp::Absent => repair(),
         None => advise_freeze("further rotations", context.name()) + ".",
     };
+    let ways_out = if halt.is_some() && worst.recovers_at.is_none() && failing_nodes::are_only_retries(context) {
+        describe_ways_out(forecast, &nodes, &serving)
+    } else {
+        String::new()
+    };
     let state = if halt.is_some() { " is halted" } else { "" };
     Some(Incident {
         phase: if worst.is_overdue() { Phase::Broken } else { Phase::Late },
-        summary: format!("{}{state}: {}. {image}{next_step}{at_risk}", context.name(), describe_failure(context, &failing, halt)),
+        summary: format!("{}{state}: {}. {image}{next_step}{ways_out}{at_risk}", context.name(), describe_failure(context, &failing, halt)),
         next_start: next,
         serving,
         failed: nodes,
     })
+}
+
+/// Returns a sentence with a leading space on how to end a halt if the AMI is good, because time doesn't.
+fn describe_ways_out(forecast: &Estimate, failed: &BTreeSet<String>, serving: &BTreeSet<String>) -> String {
+    let is_only_halted = |node: &&NodeEstimate| matches!(node.obstacle, Some(Obstacle::Gate(_))) && !node.is_canary_of_halt();
+    let mut names = forecast.nodes.iter().filter(is_only_halted).filter_map(|node| node.node.as_ref());
+    let healthy = names.find(|name| !failed.contains(*name) && !serving.contains(*name));
+    let test = healthy.map(|node| format!(", or risk a healthy node: `noderotation rotate {node}`")).unwrap_or_default();
+    format!(" If the AMI is good, fix or delete these workloads{test}.")
 }
 
 /// Returns a sentence with a leading space that names those of these nodes that are due or held, and get no rotation before

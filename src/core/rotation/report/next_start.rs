@@ -7,7 +7,7 @@ use crate::{
     rotation::{
         context::{LookAhead, PoolContext},
         notice::Notice,
-        recovery::{advice::advise_freeze, canary},
+        recovery::{advice::advise_freeze, canary, failing_nodes},
         state::Recovery,
         step::{Assessment, InFlight},
     },
@@ -43,6 +43,9 @@ fn describe_first_start(context: &PoolContext<'_>, assessment: &Assessment, fore
         let from = if first > context.now { format!(", from {}", to_annotation(first)) } else { String::new() };
         return Some(format!("Only nodes that would expire are replaced{from}"));
     };
+    if node.is_canary_of_halt() && failing_nodes::are_only_retries(context) {
+        return Some(format!("Only the failing nodes are retried, from {}", to_annotation(at)));
+    }
     let when = if at <= context.now {
         "continue".into()
     } else if node.awaits_settling() {

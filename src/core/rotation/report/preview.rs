@@ -70,6 +70,9 @@ pub(crate) fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
 /// Returns the Event about the brief downtime of a node's drain, unless a Pod could run nowhere afterwards.
 fn brief_outages(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
     let (holds, outages) = Missing::both(Holds::of(context, claim, Act::Start), rollouts::expected_outages(context, claim))?;
-    let strands_a_pod = holds.all.iter().any(|hold| matches!(hold.blocker.kind, BlockerKind::FitsNoNewNode | BlockerKind::PodPinned));
+    let strands_a_pod = holds
+        .all
+        .iter()
+        .any(|hold| matches!(hold.blocker.kind, BlockerKind::FitsNoNewNode | BlockerKind::PodPinned | BlockerKind::PodSkewed));
     Ok(outages.filter(|_| !strands_a_pod))
 }

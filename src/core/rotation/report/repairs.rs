@@ -17,6 +17,7 @@ use crate::{
         blocker_table::BlockerKind,
         blockers::{checks::BATCH_SIZE, held_event, rejected, replacement},
         context::PoolContext,
+        deadline,
         notice::Notice,
         rollouts,
     },
@@ -56,15 +57,15 @@ pub(super) fn all_stored<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = 
     context.claims.iter().filter_map(|claim| Some((*claim, from_stored_state(context, claim)?)))
 }
 
-/// Returns the cause and the remedy if this node's attempts keep failing, unless a rollout is the cause.
+/// Returns the cause and the remedy if this node's attempts keep failing.
 fn repeated_failures(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Repair> {
     let failures = Some(retry_count(&claim.metadata)).filter(|failures| *failures >= REPEATED)?;
     let of_pool = || LastFailure::of(&context.pool.metadata).filter(|failure| failure.claim == claim.metadata.name);
     let (cause, remedy) = match FailedAttempt::last(&claim.metadata) {
-        // That is reported as a hold, and is overridden at the last moment.
-        Some(FailedAttempt { kind: FailureKind::Rollout, .. }) => return None,
+        // That is reported as a hold, except in the last window, which keeps retrying.
+        Some(FailedAttempt { kind: FailureKind::Rollout, .. }) if !deadline::is_last_chance(context, claim) => return None,
         Some(FailedAttempt { kind: FailureKind::NoNode, why, .. }) => (Some(why), ALLOW_MORE_TYPES),
-        Some(FailedAttempt { kind: FailureKind::Other, why, .. }) => (Some(why), FIX_CAUSE),
+        Some(FailedAttempt { kind: FailureKind::Other | FailureKind::Rollout, why, .. }) => (Some(why), FIX_CAUSE),
         None => (of_pool().map(|failure| failure.why), FIX_CAUSE),
     };
     let cause = cause.unwrap_or_else(|| format!("see `kubectl describe nodeclaim {}`", claim.metadata.name));

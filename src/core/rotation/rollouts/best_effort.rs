@@ -65,32 +65,32 @@ pub(crate) fn quota_error<'a>(
     Ok((has_waited && !has_unready_pod).then_some(&failure.message))
 }
 
-/// Returns whether a Deployment that was opted in by label has since opted out, in one of the [`ways_to_opt_out`]. The
-/// old Pod doesn't show a change of its template.
+/// Returns whether a Deployment has since opted out, in one of the [`ways_to_opt_out`]. The old Pod doesn't show a change of
+/// its template.
 pub(crate) fn has_opted_out(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Result<bool, Missing> {
-    if opted.opt_in() == OptIn::Annotation || !context.config.rollouts {
+    if !context.config.rollouts {
         return Ok(false);
     }
-    let (labeled, deployment) = Missing::both(context.view.rollout_namespaces(), opted.deployment(context))?;
+    let is_labeled = || Ok(context.view.rollout_namespaces()?.contains(opted.workload.namespace()));
+    let is_covered = if opted.opt_in() == OptIn::Label { is_labeled() } else { Ok(true) };
+    let (is_covered, deployment) = Missing::both(is_covered, opted.deployment(context))?;
     let by_owner = deployment
         .is_some_and(|deployment| deployment.spec.template.move_annotation == MoveAnnotation::Other || !deployment.has_rolling_update());
-    Ok(by_owner || !labeled.contains(opted.workload.namespace()))
+    Ok(by_owner || !is_covered)
 }
 
-/// Says how to end the hold of this Deployment, and at what risk; `None` if it has opted in by its own annotation.
-pub(crate) fn ways_to_opt_out(opted: &OptedIn<'_>) -> Option<String> {
-    (opted.opt_in() == OptIn::Label).then(|| {
-        format!(
-            "Without a rollout, {} loses its old Pod, and stays down unless a new one becomes Ready. To accept that risk, add \
-             {key}: {} to the annotations of its Pod template, which restarts the Pod, or run `kubectl patch deployment {} -n \
-             {namespace} --type=merge -p '{RECREATE}'`, or `kubectl label namespace {namespace} {key}-`",
-            opted.workload,
-            keys::BY_EVICTION,
-            shell_word(opted.workload.name()),
-            namespace = opted.workload.namespace(),
-            key = keys::MOVE
-        )
-    })
+/// Says how to end the hold of this Deployment, and at what risk.
+pub(crate) fn ways_to_opt_out(opted: &OptedIn<'_>) -> String {
+    let (workload, namespace, key) = (&opted.workload, opted.workload.namespace(), keys::MOVE);
+    let by_label =
+        if opted.opt_in() == OptIn::Label { format!(", or `kubectl label namespace {namespace} {key}-`") } else { String::new() };
+    format!(
+        "Without a rollout, {workload} loses its old Pod, and stays down unless a new one becomes Ready. To accept that risk, add \
+         {key}: {} to the annotations of its Pod template, which restarts the Pod, or run `kubectl patch deployment {} -n \
+         {namespace} --type=merge -p '{RECREATE}'`{by_label}",
+        keys::BY_EVICTION,
+        shell_word(workload.name()),
+    )
 }
 
 /// The state of a Deployment that is rolling out.

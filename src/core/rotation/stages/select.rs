@@ -16,7 +16,7 @@
 //! | has no slot for a mark | Queued | Its facts aren't even read |
 //! | has a workload, and another node with one is the canary | Skip | A canary without a workload has opened the slots |
 //! | is held | Skip, or Held | Held if its hold is overridden, or it keeps getting new Jobs: it is set aside for a later turn |
-//! | has a Pod that has waived its hold, or selects nodes by name | Placeholder | Karpenter would leave the node alone |
+//! | has a Pod that has waived its hold, or would stay Pending | Placeholder | Karpenter would leave the node alone |
 //! | has a Pod that moves by a rollout, and the placeholder lacks the time | Crowded | It is set aside until the urgent nodes that are free have had their turn |
 //! | has a Pod that moves by a rollout | Placeholder | Karpenter would evict it |
 //! | is drifted | Skip | It needs no mark |
@@ -36,7 +36,7 @@ use crate::{
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
-        blockers::{Holds, checks::BATCH_SIZE, held_event, overrides, pinned_pods, pods, pool, replacement},
+        blockers::{Holds, checks::BATCH_SIZE, held_event, overrides, pinned_pods, pods, pool, replacement, skewed_pods},
         context::PoolContext,
         deadline,
         methods::placeholder,
@@ -173,7 +173,11 @@ pub(super) fn choose(
             return Ok(Choice::Skip(hold));
         }
     }
-    if needs_placeholder || pods::needs_waiver(context, claim)? || pinned_pods::is_any_on(context, claim)? {
+    if needs_placeholder
+        || pods::needs_waiver(context, claim)?
+        || pinned_pods::is_any_on(context, claim)?
+        || skewed_pods::is_any_on(context, claim)?
+    {
         return Ok(Choice::Placeholder);
     }
     if turn != Turn::Crowded && !rollouts::moving(context, claim)?.is_empty() {

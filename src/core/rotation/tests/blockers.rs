@@ -18,7 +18,7 @@ use crate::{
 
 const ACTS: [Act; 8] = [Act::Start, Act::Retry, Act::KeepMark, Act::GoByMarks, Act::OpenDrift, Act::Drain, Act::Launch, Act::KeepRotation];
 
-const URGENCIES: [Urgency; 7] = [
+const URGENCIES: [Urgency; 8] = [
     Urgency::Requested,
     Urgency::LastChance,
     Urgency::LastMoment,
@@ -26,6 +26,7 @@ const URGENCIES: [Urgency; 7] = [
     Urgency::TwoWindows,
     Urgency::RequestedSinceFailure,
     Urgency::RequestedForRepair,
+    Urgency::Failing,
 ];
 
 /// The step of the pool `web`.
@@ -76,7 +77,7 @@ fn happens(kind: Option<BlockerKind>, act: Act) -> bool {
     }
 }
 
-fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
+fn urgent(fleet: Fleet, kind: BlockerKind, urgency: Urgency) -> Fleet {
     match urgency {
         Urgency::Requested => fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))),
         Urgency::RequestedSinceFailure => fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(secs(1)))),
@@ -85,7 +86,12 @@ fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
             let pod = |pod: Object| pod.age(mins(29)).condition("Ready", "False");
             let has_watches = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MOVED].to_string().contains("watches");
             let fleet = if has_watches { fleet } else { fleet.moved("web", "watches", json!([broken])).running("crashing", "node-a", pod) };
-            urgent(fleet, Urgency::Requested)
+            urgent(fleet, kind, Urgency::Requested)
+        }
+        Urgency::Failing => {
+            let halt = json!({"at": ago(days(1)), "why": "x", "cause": "workloads"});
+            let is_halted = kind == BlockerKind::NewNodesBad;
+            if is_halted { fleet.canary(json!({"verdict": {"halted": halt}, "failing": {"a": ago(days(1))}})) } else { fleet }
         }
         Urgency::LastChance => fleet.old_claim(|claim| claim.age(days(13))),
         Urgency::LastMoment => fleet.old_claim(|claim| claim.age(LAST_MOMENT)),
@@ -96,8 +102,8 @@ fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
 
 fn yields_to(kind: BlockerKind) -> Vec<Urgency> {
     let goes = |urgency: &Urgency| match (happens(Some(kind), Act::Start), happens(Some(kind), Act::Drain)) {
-        (false, _) => starts_a(&step(Some(kind), urgent(hashed(due()), *urgency))),
-        (true, false) => step(Some(kind), urgent(hashed(surged(mins(5))), *urgency)).action == Action::Drain,
+        (false, _) => starts_a(&step(Some(kind), urgent(hashed(due()), kind, *urgency))),
+        (true, false) => step(Some(kind), urgent(hashed(surged(mins(5))), kind, *urgency)).action == Action::Drain,
         (true, true) => false,
     };
     let mut found = Vec::from_iter(URGENCIES.into_iter().filter(goes));
@@ -109,13 +115,15 @@ fn yields_to(kind: BlockerKind) -> Vec<Urgency> {
 }
 
 fn then(kind: BlockerKind, urgency: Urgency) -> Then {
-    let step = |fleet: Fleet| step(Some(kind), urgent(fleet, urgency));
+    let step = |fleet: Fleet| step(Some(kind), urgent(fleet, kind, urgency));
     // The free node is at its last chance, so only a node that counts as free starts before it.
     if starts_a(&step(hashed(due()).hashed("free", |claim| claim.age(days(12))))) {
         return Then::Lifted;
     }
-    // A pinned Pod rules out a mark, with or without its hold.
-    if kind == BlockerKind::PodPinned || step(by_karpenter().hashed("a", |claim| claim)).detail.starts_with("marking a") {
+    // A Pod that would stay Pending rules out a mark, with or without its hold.
+    if matches!(kind, BlockerKind::PodPinned | BlockerKind::PodSkewed)
+        || step(by_karpenter().hashed("a", |claim| claim)).detail.starts_with("marking a")
+    {
         return Then::GoesLast;
     }
     let without_grace = step(hashed(due()).old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null)));

@@ -189,10 +189,11 @@ fn a_halt_holds_rotations_in_flight_whatever_max_surge_says_and_also_after_the_w
 }
 
 #[test]
-fn a_failing_pod_on_a_due_node_does_not_exempt_that_node_from_the_halt_but_makes_it_the_retry() {
+fn a_failing_pod_on_an_old_node_does_not_exempt_that_node_from_the_halt_but_makes_it_the_canary_of_a_new_ami() {
     let halted = halted(due().claim("older", |claim| claim.age(days(7))));
-    let fleet = halted.running("one", "node-a", |pod| pod.age(mins(29)).condition("Ready", "False"));
-    assert_eq!([fleet.clone(), fleet.when(now() + days(3))].map(|fleet| starts(&fleet)), ["", "placeholder a"]);
+    let fleet = after_pass(halted.running("one", "node-a", |pod| pod.age(mins(29)).condition("Ready", "False")), mins(1));
+    let new_ami = fleet.clone().host("x", |claim| claim.age(days(1)).drifted_since(mins(1))).alerted_earlier();
+    assert_eq!([fleet.clone(), fleet.when(now() + days(3)), new_ami].map(|fleet| starts(&fleet)), ["", "", "placeholder a"]);
 }
 
 #[test]
@@ -237,8 +238,16 @@ fn the_node_after_a_retry_has_a_time_once_the_moved_pods_only_have_to_stay_ready
 }
 
 #[test]
-fn the_next_window_retries_one_node_and_halts_again_if_its_pod_crashes() {
-    assert_step_contains(&halted(due()).when(now() + days(3)), &["web: start:", "Warning NewNodesBad"]);
+fn the_next_window_only_replaces_the_failing_node_from_before_the_halt_and_keeps_its_other_safeguards() {
+    let failing_on = |age| after_pass(halted(due().host("bad", |claim| claim.age(age))), mins(1));
+    let later = |fleet: Fleet| starts(&fleet.when(now() + days(3)));
+    let protected = failing_on(mins(31)).pod("agent", "node-bad", |pod| pod.note(keys::DO_NOT_DISRUPT, "true"));
+    assert_eq!([failing_on(mins(31)), failing_on(mins(10)), protected].map(later), ["placeholder bad", "", ""]);
+    assert_eq!(starts(&failing_on(mins(31))), "");
+}
+
+#[test]
+fn a_retry_halts_again_if_its_pod_crashes() {
     let retried = after_pass(with_canary(losing(due(), &["one", "two"]), retrying(), "workloads"), mins(5));
     assert!(is_halted(&retried.crashed("db")));
 }
@@ -307,8 +316,8 @@ fn the_events_say_what_follows_a_broken_workload_and_a_halt() {
         (losing(due(), &["one"]).alerted_earlier(), "Rotations continue, unless nodes are held. To stop that: `noderotation freeze web`."),
         (frozen(losing(due().host("bad", |claim| claim), &["one"])), "pin a good one, then run `noderotation rotate node-bad`"),
         (halted(due().host("bad", |claim| claim)), "pin a good one, then run `noderotation rotate node-bad`"),
-        (halted(due()), "until the failing Pods recover or a new canary succeeds in the next window"),
-        (halted(due()).when(now() + days(3)), "Canary nodes are tried one at a time"),
+        (halted(due()), "until you fix or delete a workload, change the AMI, or request a healthy node"),
+        (losing(due(), &["one", "two"]).canary(json!({"verdict": retrying()})), "Canary nodes are tried one at a time"),
         (new_ami.clone(), "so one node tests it as a canary. "),
         (frozen(new_ami), "so one node tests it as a canary after the freeze. "),
     ] {

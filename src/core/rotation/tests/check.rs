@@ -102,7 +102,8 @@ fn asks(need: &Need) -> String {
         Need::Scales(..) | Need::Scale(_) | Need::Deployment(..) | Need::RolloutNamespaces => need.to_string(),
         Need::BudgetsIn(namespace) => format!("budgets in {namespace}"),
         Need::Volume(_, claim) => format!("volume of {claim}"),
-        Need::ClaimEvents(_) | Need::Query(_) => need.to_string(),
+        Need::LocalVolumes => "local volumes".into(),
+        Need::ClaimEvents(_) | Need::Query(_) | Need::PodsWith(..) => need.to_string(),
         Need::EventsAbout(pod) => format!("events about {pod}"),
         Need::DryRun(dry_run) => format!("dry run: {}", words(&dry_run.0)),
     }

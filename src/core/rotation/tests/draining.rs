@@ -32,9 +32,9 @@ fn a_lost_delete_waits_for_a_freeze_and_is_canceled_after_ready_timeout() {
 
 #[test]
 fn a_delete_that_was_lost_is_issued_again() {
-    assert_snapshot!(check(&interrupted(mins(15))), @"
+    assert_snapshot!(check(&interrupted(mins(15))), @r"
     asks nodes of web
-    asks pods on node-a
+    asks pods on node-a, local volumes
     asks budgets in shop
     asks node-b
     asks node-a, pods on node-b
@@ -51,9 +51,9 @@ fn a_delete_that_was_lost_is_issued_again() {
 #[test]
 fn annotations_alone_delete_no_node() {
     let forged = fleet().with_draining_anchor("a", mins(1)).claim("a", |claim| claim.state("draining"));
-    assert_snapshot!(check(&forged), @"
+    assert_snapshot!(check(&forged), @r"
     asks nodes of web
-    asks pods on node-a
+    asks pods on node-a, local volumes
     asks budgets in shop
     web: release: canceling the rotation of NodeClaim a: no other Ready node in the NodePool is annotated as its replacement
       restore node-a from a | gone is fine

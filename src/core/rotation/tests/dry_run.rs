@@ -36,7 +36,7 @@ fn is_taint(planned: &Planned) -> bool {
 fn a_start_is_asked_for_in_full_within_the_rounds() {
     assert_snapshot!(rehearsed(&four()), @"
     asks nodes of web
-    asks node-a, pods on node-a
+    asks node-a, pods on node-a, local volumes
     asks budgets in shop
     asks dry run: begin a from [None, Failed] at 2026-12-02T03:00:00Z, dry run: cordon node-a for a, dry run: create the placeholder of a (cpu 1), dry run: delete claim a (uid-a)
     start: starting the rotation of NodeClaim a on Node node-a, age 168h, deadline 2026-12-09T03:00:00Z

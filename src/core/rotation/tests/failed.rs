@@ -47,7 +47,7 @@ fn an_accounted_failure_that_is_being_deleted_expires() {
 fn an_accounted_failure_past_its_backoff_is_tried_again() {
     assert_snapshot!(check(&accounted(mins(31))), @"
     asks nodes of web
-    asks node-a, pods on node-a
+    asks node-a, pods on node-a, local volumes
     asks budgets in shop
     web: retry: retrying the rotation of NodeClaim a
       begin a from [Failed] now | refused: SurgeRefused | instead: give up

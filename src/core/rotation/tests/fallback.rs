@@ -15,7 +15,7 @@ fn begun(change: impl FnOnce(Object) -> Object) -> Fleet {
 fn less_than_t_rot_before_the_deadline_it_starts() {
     assert_snapshot!(check(&near(mins(79) - secs(1))), @"
     asks nodes of web
-    asks node-a, pods on node-a
+    asks node-a, pods on node-a, local volumes
     asks budgets in shop
     web: forceful-fallback: deleting NodeClaim a on Node node-a, age 334h41m1s, deadline 2026-12-02T04:18:59Z: less time is left than a rotation can take (1h19m), and forcefulFallback is enabled
       NodePool web: write noderotation.io/moved-workloads
@@ -39,7 +39,7 @@ fn it_is_off_by_default_gated_like_any_start_and_never_without_a_deadline() {
 fn once_begun_it_is_resumed_whatever_the_state() {
     assert_snapshot!(check(&begun(|claim| claim)), @"
     asks nodes of web
-    asks pods on node-a
+    asks pods on node-a, local volumes
     asks budgets in shop
     web: forceful-fallback: deleting NodeClaim a without a replacement node
       NodePool web: write noderotation.io/moved-workloads

@@ -6,7 +6,7 @@ use super::*;
 fn a_closed_window() {
     assert_snapshot!(check(&due().when(at("2026-12-02T06:00:00Z"))), @r#"
     asks nodes of web
-    asks node-a, pods on node-a
+    asks node-a, pods on node-a, local volumes
     asks budgets in shop
     web: gated: no rotation can start (window-closed): the next maintenance window opens at 2026-12-05T02:00:00Z
       aside: settle web from Some("2026-12-02T02:30:00Z uid-weekly/1") to 2026-12-02T06:00:00Z uid-weekly/1, 1 missed | gone is fine | says WindowMissed

@@ -46,7 +46,7 @@ fn cordons(fleet: &Fleet) -> bool {
 fn it_is_cordoned_and_nothing_is_launched_or_drained() {
     assert_snapshot!(check(&busy()), @"
     asks nodes of web
-    asks node-a, pods on node-a
+    asks node-a, pods on node-a, local volumes
     asks budgets in shop
     web: start: starting the rotation of NodeClaim a on Node node-a, age 252h, deadline 2026-12-21T15:00:00Z; it is held, so it is only cordoned
       NodePool web: write noderotation.io/moved-workloads
@@ -102,7 +102,7 @@ fn the_wait_outlasts_ready_timeout_without_a_warning() {
     let waiting = busy().cordoned(mins(50));
     assert_snapshot!(check(&waiting), @"
     asks nodes of web
-    asks pods on node-a
+    asks pods on node-a, local volumes
     asks budgets in shop
     web: await-surge: The node of NodeClaim a is cordoned until its Jobs have finished, or until 2026-12-02T06:00:00Z: Pod shop/job-4: karpenter.sh/do-not-disrupt=true.
       begin a from [Pending] now | refused: SurgeRefused | instead: give up

@@ -1,7 +1,10 @@
 //! No deadline is a reason to destroy data, a Job's work or a majority earlier than Karpenter would.
 
 use super::{marks::starts, recovery::LAST_MOMENT, *};
-use crate::{rotation::blocker_table::BlockerKind, view::Volume};
+use crate::{
+    rotation::blocker_table::BlockerKind,
+    view::{Need, Volume},
+};
 
 const STARTS_A: &str = "placeholder a";
 
@@ -64,9 +67,54 @@ fn a_volume_without_node_affinity_is_local_if_its_type_says_so() {
 }
 
 #[test]
+fn a_local_path_and_the_node_keys_of_storage_drivers_make_a_volume_local() {
+    let with = |mut spec: Value, terms: &[Value]| {
+        spec["nodeAffinity"] = json!({"required": {"nodeSelectorTerms": terms}});
+        Fleet { volume: Some(Volume::from_spec("disk", &spec)), ..with_local_volume(due()) }
+    };
+    let (path, of_pool) = (json!({"local": {"path": "/data"}}), [term(keys::NODEPOOL_LABEL, "In", &["web"])]);
+    let told = check(&with(path.clone(), &of_pool));
+    assert!(told.contains("disk is local to the node") && !told.contains("hostPath"), "{told}");
+    let copies = ["node-a", "node-b"].map(|node| term("linbit.com/hostname", "In", &[node]));
+    for terms in [&copies[..], &[term("openebs.io/nodeid", "In", &["17"])]] {
+        assert_step_contains(&with(json!({}), terms), &["disk is local to the node"]);
+    }
+    let shared = merged(path, &json!({"accessModes": ["ReadWriteMany"]}));
+    assert_eq!([with(shared, &of_pool), with(json!({}), &of_pool)].each_ref().map(starts), [STARTS_A; 2]);
+}
+
+#[test]
+fn a_volume_without_a_pod_holds_the_node_that_it_names_by_any_identity() {
+    let labelled = at_age(&due(), LAST_MOMENT)
+        .change(Kind::Node, "node-a", |node| node.label(keys::HOSTNAME_LABEL, "host").label("openebs.io/nodeid", "17"));
+    let naming = |key: &str, value: &str| labelled.clone().with_volume("old", &[term(key, "In", &[value])]);
+    for held in [naming(keys::HOSTNAME_LABEL, "host"), naming("openebs.io/nodeid", "17"), naming("example.com/disk", "node-a")] {
+        assert_step_contains(&held, &["web: idle", "PersistentVolumeClaim shop/old is local to the node", "left to expire"]);
+        assert_eq!(starts(&without_grace(requested(held))), STARTS_A);
+    }
+    assert_eq!([naming(keys::HOSTNAME_LABEL, "node-b"), naming(keys::ZONE_LABEL, "a")].each_ref().map(starts), [STARTS_A; 2]);
+}
+
+#[test]
+fn a_failed_list_of_volumes_holds_the_node_and_an_idle_pass_needs_none() {
+    let failing = |fleet: Fleet| Fleet { failing: [(Need::LocalVolumes, "timeout".into())].into(), ..fleet };
+    assert_step_contains(&failing(due()), &["NodeUnjudged", "the PersistentVolumes: timeout"]);
+    assert!(!check(&failing(at_age(&due(), days(1)))).contains("volumes"));
+}
+
+#[test]
+fn no_deadline_overrides_a_failed_rollout_but_one_overrides_a_deploy() {
+    let expiring = |kind| at_age(&troubles::add(due(), kind), LAST_MOMENT);
+    assert_eq!([BlockerKind::FailedRollout, BlockerKind::NoRollout].map(|kind| starts(&expiring(kind))), ["", STARTS_A]);
+    // It has no time left for a rollout.
+    let late = at_age(&due(), days(14) - mins(80)).opting_in("a");
+    assert_eq!([late.clone().old_claim(|claim| claim.note(keys::ROLLOUTS_FAILED, "shop/a")), late].each_ref().map(starts), ["", STARTS_A]);
+}
+
+#[test]
 fn no_deadline_overrides_a_halt() {
     let halted = losing(at_age(&due(), LAST_MOMENT), &["one", "two"]);
-    assert_step_contains(&halted, &["no rotation can start (new-nodes-bad)", "so nodes may expire"]);
+    assert_step_contains(&halted, &["no rotation can start (new-nodes-bad)", "Others may expire"]);
     assert_eq!(starts(&requested(halted)), STARTS_A);
 }
 
@@ -78,6 +126,18 @@ fn no_deadline_takes_the_majority_of_a_workload_that_a_drain_has_hurt() {
     };
     let hurt = |others| one_down(others).watching("web", "db", others + 2, mins(1));
     assert_eq!([hurt(1), hurt(2), hurt(3), one_down(1)].each_ref().map(starts), ["", "", STARTS_A, STARTS_A]);
+}
+
+#[test]
+fn that_includes_one_that_was_unhealthy_before_and_one_whose_failing_pod_is_on_the_node() {
+    let with_failing_pod_on = |node: &str, was_ill: bool| {
+        let fleet = at_age(&due(), LAST_MOMENT).host("y", |claim| claim).serving("node-a").serving("node-y").unready(node, mins(29));
+        let db = json!(["shop", "StatefulSet", "db", [1, ""]]);
+        let health = json!({"brokenAt": ago(mins(15))});
+        let watch = json!({"claim": "old", "since": ago(mins(30)), "ended": ago(mins(28)), "workloads": [[db, 3]], "health": health});
+        fleet.moved("web", "watches", json!([merged(watch, &json!({"ill": if was_ill { json!([db]) } else { json!([]) }}))]))
+    };
+    assert_eq!([with_failing_pod_on("node-x", true), with_failing_pod_on("node-a", false)].each_ref().map(starts), ["", ""]);
 }
 
 const CORDONS_A: &str = "NodeClaim a: write noderotation.io/awaiting-jobs";
@@ -115,13 +175,38 @@ fn its_drain_begins_if_it_is_requested_or_would_not_be_forced_before_the_deadlin
 }
 
 #[test]
-fn only_a_pod_that_has_run_for_six_hours_under_another_controller_than_a_job_is_not_waited_for() {
+fn move_evict_only_gives_up_a_pod_that_has_run_for_six_hours_under_another_controller_than_a_job() {
     let runner = |patch: Value| troubles::add(at_last_chance(), BlockerKind::Work).patch(Kind::Pod, "app-a", patch);
     let started = |since| runner(json!({"status": {"startTime": ago(since)}}));
     let ownerless = runner(json!({"metadata": {"ownerReferences": null}}));
     let job = json!({"apiVersion": "batch/v1", "kind": "Job", "name": "app", "uid": "app", "controller": true});
     let fleets = [started(hours(6)), started(hours(6) - secs(1)), runner(json!({"metadata": {"ownerReferences": [job]}})), ownerless];
     assert_eq!(fleets.each_ref().map(starts), [STARTS_A, "", "", ""]);
+    let unannotated = runner(json!({"metadata": {"annotations": {keys::MOVE: null}}}));
+    assert_step_contains(&unannotated, &["web: idle", "this one may expire", "If Pod shop/app-a only waits for work, annotate it"]);
+}
+
+#[test]
+fn one_job_decides_for_its_node_whatever_else_holds_it() {
+    let evicted_volume = with_local_volume(at_last_chance()).change(Kind::Pod, "app-a", |pod| pod.note(keys::MOVE, keys::BY_EVICTION));
+    for other in [at_last_chance().budgeted(), evicted_volume, troubles::add(at_last_chance(), BlockerKind::Work)] {
+        let with_job = |age| other.clone().with_job("a", age);
+        assert_step_contains(&other, &["create the placeholder of a"]);
+        assert_step_contains(&with_job(hours(2)), &[CORDONS_A]);
+        assert_step_contains(&with_job(hours(7)), &["web: idle", "because an earlier drain could kill its Jobs"]);
+    }
+}
+
+#[test]
+fn only_a_request_or_its_owner_gives_up_a_pod_that_would_not_come_back() {
+    for kind in [BlockerKind::PodPinned, BlockerKind::NoOwner] {
+        let expiring = at_age(&troubles::add(due(), kind), LAST_MOMENT);
+        assert_step_contains(&expiring, &["web: idle", "Warning NodeHeld", "left to expire", "noderotation.io/move: evict"]);
+        let given_up = expiring.clone().change(Kind::Pod, "app-a", |pod| pod.note(keys::MOVE, keys::BY_EVICTION));
+        assert_eq!([requested(expiring), given_up].each_ref().map(starts), [STARTS_A; 2], "{kind:?}");
+    }
+    let unprotected = due().patch(Kind::Pod, "app-a", json!({"metadata": {"ownerReferences": null}}));
+    assert_eq!(starts(&unprotected), STARTS_A);
 }
 
 #[test]

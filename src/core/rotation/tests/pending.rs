@@ -15,9 +15,9 @@ fn an_anchor_alone_begins_the_attempt() {
 
 #[test]
 fn a_missing_placeholder_is_created_and_everything_re_asserted() {
-    assert_snapshot!(check(&fleet().awaiting(mins(5))), @"
+    assert_snapshot!(check(&fleet().awaiting(mins(5))), @r"
     asks nodes of web
-    asks pods on node-a
+    asks pods on node-a, local volumes
     asks budgets in shop
     asks node-a
     web: await-surge: creating its placeholder
@@ -189,12 +189,12 @@ fn a_running_placeholder_on_a_node_that_is_not_ready_waits() {
 
 #[test]
 fn a_ready_surge_drains_the_old_node() {
-    assert_snapshot!(check(&surged(mins(5))), @"
+    assert_snapshot!(check(&surged(mins(5))), @r"
     asks nodes of web
     asks pods on node-a
     asks node-b
     asks node-a, pods on node-b
-    asks budgets in shop
+    asks budgets in shop, local volumes
     web: drain: Node node-b (provisioned) is Ready after 5m: deleting and draining NodeClaim a
       NodePool web: write noderotation.io/moved-workloads
       [begin a]
@@ -234,9 +234,9 @@ fn the_start_of_an_earlier_attempt_does_not_end_this_one() {
 #[test]
 fn a_node_that_is_gone_waits_for_the_timeout_and_is_reported() {
     let fleet = fleet().awaiting(mins(5)).without(Kind::Node, "node-a");
-    assert_snapshot!(check(&fleet), @"
+    assert_snapshot!(check(&fleet), @r"
     asks nodes of web
-    asks pods on node-a
+    asks pods on node-a, local volumes
     asks budgets in shop
     asks node-a
     web: await-surge: Node node-a of NodeClaim a no longer exists

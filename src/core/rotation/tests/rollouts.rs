@@ -154,14 +154,19 @@ fn a_requested_retry_rolls_the_pod_out_again_and_never_evicts_it() {
 }
 
 #[test]
-fn the_pod_is_evicted_only_when_no_time_is_left_for_another_rollout() {
-    let last_chance = rolling(mins(16)).old_claim(|claim| claim.age(days(13)));
-    assert_step_contains(&last_chance, &["web: rollback:"]);
-    let last_attempt = last_chance.surge("failurePause", json!("5h"));
-    assert_step_contains(
-        &last_attempt,
-        &["web: await-surge:", "revert the rollout", "instead of being moved by a rollout", "the node is about to expire, and its new Pod"],
-    );
+fn the_pod_is_not_evicted_even_if_no_time_is_left_for_another_rollout() {
+    let last_attempt = rolling(mins(16)).old_claim(|claim| claim.age(days(13))).surge("failurePause", json!("5h"));
+    assert_step_contains(&last_attempt, &["web: rollback:", "revert the rollout", "record that the rollouts of shop/a failed"]);
+}
+
+#[test]
+fn a_deployment_that_can_never_roll_out_ends_its_hold_by_opting_out() {
+    let failed = due().opting_in("a").old_claim(|claim| claim.failed(mins(45)).note(keys::ROLLOUTS_FAILED, "shop/a"));
+    assert_step_contains(&failed, &["web: idle:", "produced no Ready Pod"]);
+    let by_template = json!({"spec": {"template": {"metadata": {"annotations": {keys::MOVE: keys::BY_EVICTION}}}}});
+    for change in [by_template, json!({"spec": {"strategy": {"type": "Recreate", "rollingUpdate": null}}})] {
+        assert_step_contains(&failed.clone().deployment(change), &["web: start:"]);
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use super::*;
 fn a_due_claim_and_open_gates_start_a_rotation() {
     assert_snapshot!(check(&due()), @"
     asks nodes of web
-    asks node-a, pods on node-a
+    asks node-a, pods on node-a, local volumes
     asks budgets in shop
     web: start: starting the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
       anchor web on a | says RotationStarted
@@ -36,7 +36,7 @@ fn no_headroom_no_start_and_the_numbers_are_reported() {
         |cpu: &str| due().patch(Kind::NodePool, "web", json!({"spec": {"limits": {"cpu": cpu}}, "status": {"resources": {"cpu": "4"}}}));
     assert_snapshot!(check(&limited("4500m")), @"
     asks nodes of web
-    asks node-a, pods on node-a
+    asks node-a, pods on node-a, local volumes
     asks budgets in shop
     web: gated: no rotation can start (headroom): the replacement node for a would exceed spec.limits: cpu: 1 requested, 500m remaining of limit 4500m
       ! Warning InsufficientHeadroom on NodePool web: Rotations are blocked: the replacement node for a would exceed spec.limits: cpu: 1 requested, 500m remaining of limit 4500m. Raise the limits of NodePool web by at least one node.
@@ -50,7 +50,7 @@ fn the_clamp_is_reported_with_the_start() {
     let fleet = due().old_claim(|claim| claim.status("allocatable", json!({"cpu": "900m"})));
     assert_snapshot!(check(&fleet), @"
     asks nodes of web
-    asks node-a, pods on node-a
+    asks node-a, pods on node-a, local volumes
     asks budgets in shop
     asks pods without a node
     web: start: starting the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
@@ -84,7 +84,7 @@ fn a_quantity_that_cannot_be_read_fails_the_pool_and_no_other() {
         .change(Kind::NodePool, "web", |pool| pool.spec("limits", json!({"cpu": "many"})));
     assert_snapshot!(check(&fleet), @r#"
     asks nodes of web
-    asks node-a, pods on node-a
+    asks node-a, pods on node-a, local volumes
     asks budgets in shop
     other: idle: no node is eligible for replacement
       wakes 2026-12-02T06:00:00Z
@@ -100,7 +100,7 @@ fn a_fact_that_cannot_be_read_fails_the_pool_alone() {
     fleet.failing.insert(crate::view::Need::PodsOn("node-a".into()), "timeout".into());
     assert_snapshot!(check(&fleet), @"
     asks nodes of web
-    asks node-a, pods on node-a
+    asks node-a, pods on node-a, local volumes
     other: idle: no node is eligible for replacement
       wakes 2026-12-02T06:00:00Z
     web: idle: The node of NodeClaim a is skipped, because noderotation can't check whether it is safe to drain: the Pods on Node node-a: timeout.

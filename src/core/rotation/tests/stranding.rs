@@ -133,8 +133,8 @@ fn a_pod_that_selects_its_node_by_name_holds_it() {
                 "NodeHeld",
                 "Pod shop/app-a selects nodes by name",
                 "noderotation.io/move: evict",
-                "A real service would stay down",
-                "can be replaced anyway from 2026-12-09T02:00:00Z",
+                "A real service would then stay down",
+                "left to expire, unless you run `noderotation rotate a`",
             ],
         );
         assert!(!promises_brief_downtime(&fleet));
@@ -150,12 +150,12 @@ fn it_also_holds_its_node_while_it_restarts() {
 }
 
 #[test]
-fn only_a_request_or_the_last_chance_overrides_that_hold() {
+fn only_a_request_overrides_that_hold() {
     let requested = |fleet: Fleet| fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(6))));
     let at_age = |age| pinned().old_claim(|claim| claim.age(age));
     assert_eq!(
         [at_age(days(9)), at_age(days(13)), at_age(LAST_MOMENT), requested(pinned())].each_ref().map(starts),
-        ["", STARTS_A, STARTS_A, STARTS_A]
+        ["", "", "", STARTS_A]
     );
 
     let in_flight = pinned_by(surged(mins(5)), term(keys::HOSTNAME_LABEL, "In", &["node-a"]));
@@ -167,26 +167,13 @@ fn only_a_request_or_the_last_chance_overrides_that_hold() {
 }
 
 #[test]
-fn at_its_last_chance_it_is_drained_with_or_without_a_grace_period_and_an_event_reports_that() {
-    for grace in [json!("1h"), Value::Null] {
-        let fleet = pinned_by(surged(mins(5)), term(keys::HOSTNAME_LABEL, "In", &["node-a"]));
-        let fleet = fleet.old_claim(|claim| claim.age(days(13)).spec("terminationGracePeriod", grace));
-        assert_step_contains(&fleet, &["delete claim a", "SafeguardYielded", "A Pod selects its node by name"]);
-    }
-}
-
-#[test]
 fn its_workload_is_watched_but_counts_toward_no_halt() {
     let recorded = |fleet: Fleet| {
-        let drained = canary::record(&fleet.old_claim(|claim| claim.age(days(13)))).drains.remove("a").unwrap();
+        let drained =
+            canary::record(&fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(6))))).drains.remove("a").unwrap();
         (drained.workloads.len(), drained.ill.len())
     };
     assert_eq!([owned_by(due(), "StatefulSet"), pinned()].map(recorded), [(1, 0), (1, 1)]);
-}
-
-#[test]
-fn nodes_with_a_later_window_do_not_use_up_that_last_chance() {
-    assert_eq!(starts(&pinned().old_claim(|claim| claim.age(days(13))).claim("b", |claim| claim)), STARTS_A);
 }
 
 #[test]
@@ -196,8 +183,7 @@ fn it_holds_nothing_if_it_allows_its_eviction_and_its_node_never_gets_a_mark() {
     assert_eq!([&free, &pinned].map(starts), ["a", ""]);
     for (case, fleet) in [
         ("annotated", pinned.clone().change(Kind::Pod, "app-a", |pod| pod.note(keys::MOVE, keys::BY_EVICTION))),
-        ("requested", pinned.clone().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))))),
-        ("last chance", pinned.old_claim(|claim| claim.age(days(13)))),
+        ("requested", pinned.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))))),
     ] {
         assert_eq!(starts(&fleet), STARTS_A, "{case}");
     }

@@ -54,7 +54,7 @@ fn these_are_all_transitions() {
     let mut lines = Vec::new();
     for verdict in verdicts {
         for run in [None, Some(run(Scope::Workloads, 10))] {
-            let before = Canary { verdict: verdict.clone(), run, lapse: None };
+            let before = Canary { verdict: verdict.clone(), run, ..Canary::default() };
             lines.push(describe(&before));
             let changes = events.iter().map(|(name, event)| (name, before.clone().after(event.clone())));
             lines.extend(changes.filter(|(_, after)| *after != before).map(|(name, after)| format!("  {name}: {}", describe(&after))));

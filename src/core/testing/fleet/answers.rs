@@ -7,6 +7,7 @@ use crate::{
     api::{karpenter::Node, keys, pod::Pod, query::QueryResult, shared::Shared},
     effect::{ClaimWrite, Effect, Kind},
     pods::workload::Workload,
+    pods::{local_volumes::LocalVolumes, nodes_of_pods_with},
     policy::read,
     view::{Answer, NO_POOL, Need, Unread, View, Volume},
 };
@@ -93,27 +94,35 @@ impl Fleet {
                     let budgets = self.budgets.iter().filter(|budget| budget["metadata"]["namespace"] == *namespace).map(typed);
                     facts.budgets.insert(namespace.clone(), budgets.collect());
                 }
+                Need::LocalVolumes => facts.local_volumes = Some(LocalVolumes::among(&self.volumes, |name| name.starts_with("node-"))),
+                Need::PodsWith(namespace, labels) => {
+                    let pods = Vec::from_iter(self.all(Kind::Pod).map(|(_, pod)| typed::<Pod>(&pod.0)));
+                    facts.pods_with.insert((namespace.clone(), labels.clone()), nodes_of_pods_with(&pods, namespace, labels));
+                }
                 Need::Volume(namespace, claim) => {
-                    drop(facts.volumes.insert((namespace.clone(), claim.clone()), self.volume.clone().unwrap_or(Volume::Unbound)))
+                    let key = (namespace.clone(), claim.clone());
+                    let volume = self.volumes.get(&key).or(self.volume.as_ref()).cloned();
+                    facts.volumes.insert(key, volume.unwrap_or(Volume::Unbound));
                 }
                 Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, self.said_of_claims.clone())),
                 Need::Query(query) => drop(facts.queries.insert(query.clone(), self.query.clone().unwrap_or(QueryResult::Empty))),
                 Need::EventsAbout(pod) => {
                     facts.events.insert(pod.clone(), self.said.clone());
                 }
-                Need::DryRun(dry_run) => {
-                    let kind = match &dry_run.0 {
-                        Effect::Claim(_, ClaimWrite::Delete { .. }) => "delete",
-                        Effect::Claim(..) => "stamp",
-                        Effect::Node(..) => "hold",
-                        Effect::Pool(..) | Effect::Placeholder(_) => "create",
-                        Effect::Deployment { .. } | Effect::Unprotect { .. } => "patch",
-                    };
-                    let refusal = self.answers.get(&(kind, dry_run.0.target().name)).cloned();
-                    facts.dry_runs.insert(dry_run.clone(), refusal.unwrap_or(Answer::Agreed { after: None }));
-                }
+                Need::DryRun(dry_run) => drop(facts.dry_runs.insert(dry_run.clone(), self.try_write(&dry_run.0))),
             }
         }
+    }
+
+    fn try_write(&self, write: &Effect) -> Answer {
+        let kind = match write {
+            Effect::Claim(_, ClaimWrite::Delete { .. }) => "delete",
+            Effect::Claim(..) => "stamp",
+            Effect::Node(..) => "hold",
+            Effect::Pool(..) | Effect::Placeholder(_) => "create",
+            Effect::Deployment { .. } | Effect::Unprotect { .. } => "patch",
+        };
+        self.answers.get(&(kind, write.target().name)).cloned().unwrap_or(Answer::Agreed { after: None })
     }
 }
 

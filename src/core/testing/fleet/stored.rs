@@ -27,7 +27,30 @@ impl Fleet {
         self.pod(&name, node, |pod| pod.label("app", "db")).patch(Kind::Pod, &name, json!({"metadata": {"ownerReferences": [owner]}}))
     }
 
-    /// Adds a Pod of it that isn't Ready at this age.
+    /// Binds a claim to a volume with this node affinity.
+    pub fn with_volume(mut self, claim: &str, terms: &[Value]) -> Self {
+        self.volumes.insert(("shop".into(), claim.into()), Volume::Bound { name: "disk".into(), terms: typed(&json!(terms)) });
+        self
+    }
+
+    /// Adds a young claim in another zone than `a`.
+    pub fn in_zone(self, name: &str, zone: &str) -> Self {
+        let labelled = |object: Object| object.label(keys::ZONE_LABEL, zone);
+        self.host(name, labelled).change(Kind::Node, &format!("node-{name}"), labelled)
+    }
+
+    /// Adds the Pod `spread-NODE` of a StatefulSet with a hard spread by zone, and with a volume in the zone `a`.
+    pub fn spread(self, node: &str) -> Self {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "spread", "uid": "spread", "controller": true});
+        let own = json!({"matchLabels": {"app": "spread"}});
+        let hard = json!({"maxSkew": 1, "topologyKey": keys::ZONE_LABEL, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": own});
+        let spec = json!({"topologySpreadConstraints": [hard], "volumes": [{"persistentVolumeClaim": {"claimName": "zonal"}}]});
+        let name = format!("spread-{node}");
+        let fleet = self.with_volume("zonal", &[term(keys::ZONE_LABEL, "In", &["a"])]).pod(&name, node, |pod| pod.label("app", "spread"));
+        fleet.patch(Kind::Pod, &name, json!({"metadata": {"ownerReferences": [owner]}, "spec": spec}))
+    }
+
+    /// Adds a Pod of `db` that isn't Ready at this age.
     pub fn unready(self, node: &str, age: TimeDelta) -> Self {
         let name = format!("db-{}", self.objects.len());
         self.serving(node).change(Kind::Pod, &name, |pod| pod.age(age).condition("Ready", "False"))

@@ -93,8 +93,8 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
         }
         BlockerKind::Work => {
             let owner = json!({"apiVersion": "example.com/v1", "kind": "Runner", "name": "idle", "uid": "idle", "controller": true});
-            let metadata =
-                json!({"annotations": {keys::DO_NOT_DISRUPT: "true"}, "creationTimestamp": ago(days(30)), "ownerReferences": [owner]});
+            let annotations = json!({keys::DO_NOT_DISRUPT: "true", keys::MOVE: keys::BY_EVICTION});
+            let metadata = json!({"annotations": annotations, "creationTimestamp": ago(days(30)), "ownerReferences": [owner]});
             pod(fleet, json!({"metadata": metadata, "spec": {"restartPolicy": "Never"}, "status": {"startTime": ago(days(30))}}))
         }
         BlockerKind::Protection => fleet.budgeted(),
@@ -209,6 +209,13 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
         BlockerKind::LocalVolume => {
             let terms = vec![typed(&term(keys::HOSTNAME_LABEL, "In", &["node-a"]))];
             Fleet { volume: Some(Volume::Bound { name: "disk".into(), terms }), ..pod(fleet, volume) }
+        }
+        BlockerKind::NoOwner => pod(fleet, json!({"metadata": {"ownerReferences": null, "annotations": {keys::DO_NOT_DISRUPT: "true"}}})),
+        BlockerKind::UnusedVolume => fleet.with_volume("unused", &[term(keys::HOSTNAME_LABEL, "In", &["node-a"])]),
+        BlockerKind::PodSkewed => fleet.host("in-a", |claim| claim).in_zone("in-c", "c").spread("node-a").spread("node-in-a"),
+        BlockerKind::FailedRollout => {
+            let failed = |claim: Object| claim.note(keys::ROLLOUTS_FAILED, "shop/a");
+            fleet.opting_in("a").old_claim(failed).patch(Kind::Deployment, "a", json!({"status": {"replicas": 2}}))
         }
         #[allow(unreachable_patterns, reason = "in the program's crate, the enum is not exhaustive")]
         _ => panic!("{kind:?} needs an arm here"),

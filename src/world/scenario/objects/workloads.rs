@@ -19,8 +19,8 @@ use noderotation_core::{
         budgets::Budgets,
         eviction,
         eviction::{has_failed_to_sync, is_stuck},
-        has_volume, is_daemonset, is_mirror, is_placeholder, is_ready, leaves_node_empty, node_of, phase, pod_name, runs_to_completion,
-        volume_claims,
+        has_volume, is_daemonset, is_mirror, is_placeholder, is_ready, leaves_node_empty, may_never_complete, node_of, phase, pod_name,
+        runs_to_completion, volume_claims,
         workload::Workload,
     },
     view::Volume,
@@ -124,6 +124,7 @@ impl Objects {
         let jobs = format!(
             "each Pod that runs to completion is assumed to run twice as long as it has so far, {least} to {most} hours, and is then followed by another"
         );
+        let endless = "Pods that could run to completion never do if they are 6 hours old and belong to no Job";
         let starting = format!("Pods that are not Ready and younger than {} minutes become Ready", STARTUP.num_minutes());
         let unready = "older Pods that are not Ready never become Ready, and neither do their replacement Pods";
         let unfit = "Pods that request a device that no node offers can't be rescheduled, and no PDB is assumed for them";
@@ -134,6 +135,7 @@ impl Objects {
         let sentences = [
             assumption_about(drained, named(&|pod| eviction::has_opted_in(&pod.object) && in_pools(&pod.object))),
             assumption_about(&jobs, named(&|pod| pod.behavior.job.is_some() && in_pools(&pod.object))),
+            assumption_about(endless, named(&|pod| pod.behavior.job.is_none() && runs_to_completion(&pod.object) && in_pools(&pod.object))),
             assumption_about(&starting, named(&|pod| is_waited_for(pod) && pod.behavior.health == Health::Sound)),
             assumption_about(unready, named(&|pod| pod.behavior.health == Health::Unready)),
             assumption_about(unfit, named(&|pod| is_unfit(&pod.object))),
@@ -191,7 +193,8 @@ fn given_pod(object: Shared<Pod>, from: Time) -> GivenPod {
     let is_young = object.metadata.creation_timestamp.is_some_and(|created| from - created < STARTUP);
     let is_sound = is_ready(&object) || is_young || object.metadata.is_deleting();
     let age = started.map_or(0, |since| (from - since).num_seconds().max(0));
-    let job = runs_to_completion(&object).then(|| (2 * age).clamp(JOB_HOURS.0 * 3600, JOB_HOURS.1 * 3600));
+    let job = (runs_to_completion(&object) && !may_never_complete(&object, from))
+        .then(|| (2 * age).clamp(JOB_HOURS.0 * 3600, JOB_HOURS.1 * 3600));
     let grace = object.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds).unwrap_or(GRACE_PERIOD);
     let behavior = PodBehavior {
         ready_after: if has_volume(&object) { POD_START_WITH_VOLUME } else { POD_START },

@@ -4,6 +4,7 @@ use std::{cell::RefCell, collections::BTreeSet};
 
 use chrono::TimeDelta;
 use futures::FutureExt;
+use noderotation_core::pods::local_volumes::LocalVolumes;
 use noderotation_core::{
     api::{
         keys,
@@ -185,9 +186,10 @@ impl Cluster for AsGiven {
                 Need::PodsOn(node) => drop(facts.pods_on.insert(node.clone(), pods().filter(|pod| node_of(pod) == Some(&node)).collect())),
                 Need::BudgetsIn(namespace) => drop(facts.budgets.insert(namespace, budgets.iter().flatten().cloned().collect())),
                 Need::Volume(..) => facts.volumes.clone_from(volumes),
+                Need::LocalVolumes => facts.local_volumes = Some(LocalVolumes::among(volumes, |name| nodes.contains_key(name))),
                 Need::PodsOf(workload) => {
                     let replicas = facts.pods_of.entry(workload.clone()).or_default();
-                    pods().filter(|pod| Workload::of(pod).as_ref() == Some(&workload)).for_each(|pod| replicas.add(&pod));
+                    pods().filter(|pod| Workload::all_of(pod).any(|own| own == workload)).for_each(|pod| replicas.add(&pod));
                 }
                 // These clusters have none of the rest.
                 other => World::new(Vec::new(), &Default::default(), &Default::default(), now()).answer(&other, facts),

@@ -105,6 +105,7 @@ fn describe_cause(context: &PoolContext<'_>, claim: &NodeClaim) -> &'static str 
         Some(Due::Asked | Due::Restart) => " at an administrator's request",
         Some(Due::Age) => " because of its age",
         Some(Due::Blackout) => " because of its age, ahead of a period without maintenance",
+        Some(Due::Repair) => " because Pods fail on it",
         Some(Due::Drift) => " because it has drifted, as after a new node image (AMI)",
         None => "",
     }

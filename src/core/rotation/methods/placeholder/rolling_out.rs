@@ -22,12 +22,10 @@ use crate::{
     },
     effect::{ClaimWrite, Effect},
     rotation::{
-        blocker_table::BlockerKind,
-        blockers::overrides,
         context::PoolContext,
         recovery::advice,
         rollouts::{self, OptedIn},
-        step::{Action, Command, Intent, Next, OnLanded, Planned, Wait},
+        step::{Command, Intent, Next, OnLanded, Planned, Wait},
     },
     stored::rollouts::{Abandonment, Record},
     view::{Answer, Missing},
@@ -176,7 +174,7 @@ pub(super) fn find_failure(
     }
     let event = |pod: &OptedIn<'_>| {
         let why = why_unfinished(context, pod, record)?;
-        let message = format!("{} keeps its old Pod until the node's last attempt, because {why}", pod.workload);
+        let message = format!("{} keeps its old Pod, because {why}", pod.workload);
         Ok(pod.notice(context, Reason::RolloutFailed, message))
     };
     let events = Missing::all(pods.iter().map(event))?;
@@ -190,28 +188,6 @@ pub(super) fn find_failure(
         note: store_as_failed(context, claim, &pods.iter().map(OptedIn::name).collect()).on_landed(OnLanded::Events(events)),
         why,
     }))
-}
-
-/// Returns the command that reverts timed-out rollouts and leaves their Pods to the drain, if the node has no time for
-/// another attempt.
-pub(super) fn evict_if_out_of_time(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
-    let pods = context.view.or_default_if_failed(record.staying(context, claim))?;
-    if pods.is_empty() || overrides::reason_for(context, claim, BlockerKind::NoRollout)?.is_none() {
-        return Ok(None);
-    }
-    let mut next = Command::new(Action::AwaitSurge, "");
-    let event = |pod| {
-        Ok(rollouts::evicted(context, claim, pod, &format!("the node is about to expire, and {}", why_unfinished(context, pod, record)?)))
-    };
-    next.events = Missing::all(pods.iter().map(event))?;
-    next.effects = revert_rollouts(context, claim)?;
-    let nothing_left = Record { since: context.now.trunc_subsecs(0), deployments: BTreeSet::new(), ..record.clone() };
-    next.effects.push(store_record(context, claim, &nothing_left));
-    next.wait = Wait::until(context.horizon());
-    Ok(Some(next.waiting(format!(
-        "the rollouts from NodeClaim {} failed, and there is no time for a retry before it expires",
-        claim.metadata.name
-    ))))
 }
 
 /// Returns why a rollout has not finished.

@@ -35,11 +35,6 @@ pub(super) fn time_out(
     gate: Option<&Blocker>,
 ) -> Result<Command, Missing> {
     let unblocked_rollouts = if gate.is_none() { rotation.rollouts() } else { None };
-    if let Some(record) = unblocked_rollouts
-        && let Some(eviction) = rolling_out::evict_if_out_of_time(context, rotation.claim, record)?
-    {
-        return Ok(eviction);
-    }
     if let Some(pause) = long_pause(context)
         && context.view.or_default_if_failed(has_only_lacked_passes(context, rotation, gate))?
     {

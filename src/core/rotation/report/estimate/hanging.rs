@@ -46,8 +46,13 @@ impl Basis<'_> {
                 };
                 if drain::is_late(context, claim) || remedy::is_drain_hopeless(context, claim) {
                     let why = format!("{pods}. {}", drain::describe_outlook(context, claim));
-                    node.obstacle =
-                        Some(Obstacle::Held(Held { why, last_resort: LastResort::Never, loses_data: false, turns: [Turn::Held; 3] }));
+                    node.obstacle = Some(Obstacle::Held(Held {
+                        why,
+                        last_resort: LastResort::Never,
+                        loses_data: false,
+                        losses: Vec::new(),
+                        turns: [Turn::Held; 3],
+                    }));
                 }
             }
         });

@@ -55,17 +55,20 @@ fn describe(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, hold: &
             Some(format!("`noderotation open {} --for 2h` gives it another window", context.name()))
         }
         LastResort::OnlyCordoned if remedy::may_operator_end_hold(context, claim) => Some(describe_operator(context, claim)),
-        _ if kind == BlockerKind::NoRollout => rollouts::next_retry(context, claim)
+        _ if kind == BlockerKind::FailedRollout => rollouts::next_retry(context, claim)
             .map(|retry| format!("it is not retried before {}, except by `noderotation rotate {node}`", to_annotation(retry))),
         _ => None,
     };
     if cordon.is_some() {
         last_resort = LastResort::AfterJobs(last_resort.spares_jobs_until());
     }
-    let loses_data = holds.all.iter().any(|hold| matches!(hold.last_resort, LastResort::LosesData(Some(_))));
+    let loses_data = holds.all.iter().any(|hold| match hold.blocker.kind {
+        BlockerKind::LocalVolume => hold.last_resort.can_drain(),
+        kind => kind == BlockerKind::UnusedVolume,
+    });
     let turns = [None, Some(Urgency::LastChance), Some(Urgency::LastMoment)].map(|urgency| Turn::of_held(context, claim, holds, urgency));
     let why = Vec::from_iter([Some(hold.blocker.detail.clone()), cordon, advice].into_iter().flatten()).join("; ");
-    Held { why, last_resort, loses_data, turns }
+    Held { why, last_resort, loses_data, losses: holds.against_losses().map(held_event::describe_loss).collect(), turns }
 }
 
 /// Returns the phrase for a node that is only ever cordoned, which may make an operator move its Pod.

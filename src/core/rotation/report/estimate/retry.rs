@@ -3,7 +3,7 @@
 use super::{Fate, NodeEstimate, Obstacle};
 use crate::{
     api::time::Time,
-    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, step::Assessment},
+    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, recovery::failing_nodes, step::Assessment},
 };
 
 /// Gives the canary its start, which is not before `from`. No other node that waits only for the halt gets one.
@@ -15,7 +15,9 @@ pub(super) fn name_canary(context: &PoolContext<'_>, assessment: &Assessment, fr
     }
     let is_only_halted =
         |node: &&mut NodeEstimate| matches!(&node.obstacle, Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::NewNodesBad);
-    let starts = nodes.iter_mut().filter(is_only_halted).filter_map(|node| {
+    let are_only_retries = failing_nodes::are_only_retries(context);
+    let may_be_tried = |node: &&mut NodeEstimate| !are_only_retries || context.stored.moved.canary.failing.contains_key(&node.claim);
+    let starts = nodes.iter_mut().filter(is_only_halted).filter(may_be_tried).filter_map(|node| {
         let earliest = node.backoff_until.into_iter().chain([from, retry_from]).fold(node.due?.1, Time::max);
         let start = context.open_from(earliest).next()?.start;
         node.deadline.is_none_or(|deadline| start < deadline).then_some((start, node))

@@ -126,21 +126,16 @@ fn the_cause_that_a_rollback_stores_counts_even_beside_one_without_a_pod() {
 }
 
 #[test]
-fn a_failed_rollout_is_only_retried_on_request_while_nodes_are_short_of_time() {
-    let failed = fleet().failed_rollout("a", days(3), CRASHED);
-    let short_of_time = failed.clone().claim("late", |claim| claim.age(LAST_MOMENT));
-    let requested = short_of_time.clone().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
-    let is_held = |fleet: Fleet| {
-        let decision = decided(&fleet, &Config { look_ahead: LookAhead::Everywhere, ..config() });
-        decision.steps["web"].events().any(|event| event.reason == "NodeHeld" && event.message.contains("produced no Ready Pod"))
-    };
-    assert_eq!([failed, short_of_time, requested].map(is_held), [false, true, false]);
+fn while_nodes_are_short_of_time_a_failed_rollout_is_retried_after_the_others() {
+    let failed = fleet().failed_rollout("a", days(3), CRASHED).old_claim(|claim| claim.age(LAST_MOMENT + mins(1)));
+    let with_other = failed.clone().claim("late", |claim| claim.age(LAST_MOMENT));
+    assert_eq!([failed, with_other].map(|fleet| only_step(&fleet).start.unwrap().candidate.claim), ["a", "late"]);
 }
 
 #[test]
-fn at_its_last_moment_such_a_pod_is_evicted_without_another_rollout() {
+fn at_its_last_moment_such_a_pod_is_not_evicted_either() {
     let failed = |claim: Object| claim.note(keys::ROLLOUTS_FAILED, "shop/a").note(keys::FAILED_AT, ago(days(3)));
     let retrying = surged(mins(5)).opting_in("a").old_claim(|claim| failed(claim).age(days(14) - hours(2)));
     let crowded = (0..9).fold(retrying.clone(), |fleet, index| fleet.claim(&format!("n{index}"), |claim| claim.age(days(14) - hours(2))));
-    assert_eq!([retrying, crowded].map(|fleet| only_step(&fleet).action), [Action::AwaitSurge, Action::Drain]);
+    assert_eq!([retrying, crowded].map(|fleet| only_step(&fleet).action), [Action::AwaitSurge; 2]);
 }

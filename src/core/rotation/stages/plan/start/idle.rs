@@ -23,7 +23,11 @@ pub(super) fn explain_idle(
 ) -> (Command, Option<Blocker>) {
     let in_flight = state.marks.in_flight();
     // Pods, PDBs and time end such a wait, without a change to any object of the NodePool.
-    let ends_unseen = |skip: &Blocker| skip.is_quiet() || skip.kind == BlockerKind::Work || skip.kind.row().check == Some(Check::Replicas);
+    let ends_unseen = |skip: &Blocker| {
+        skip.is_quiet()
+            || matches!(skip.kind, BlockerKind::Work | BlockerKind::FailedRollout)
+            || skip.kind.row().check == Some(Check::Replicas)
+    };
     let may_end_unseen = planning.skipped.iter().any(|skip| ends_unseen(skip) || skip.kind.overridden_by().contains(&Urgency::LastMoment));
     if planning.wants_placeholder || (state.blockers.allow(Act::GoByMarks) && in_flight > 0) {
         let command = Command::new(Action::AwaitKarpenter, format!("NodeClaims that Karpenter is replacing: {in_flight}"));

@@ -1,0 +1,50 @@
+//! Lets a halted NodePool test its AMI with the workloads that are broken anyway: a later window replaces the nodes on which
+//! they fail. That repairs a fault that has passed, and costs nothing if it lasts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::canary::{self, VALID_FOR};
+use crate::{
+    api::{
+        karpenter::NodeClaim,
+        time::{Time, later},
+    },
+    rotation::{context::PoolContext, state::Recovery},
+    stored::canary::Verdict,
+};
+
+/// The maximum number of failing nodes that are due at a time.
+const MOST: usize = 10;
+
+/// Returns the NodeClaims that are due because broken workloads fail on them, each with the time of its halt. One stays due
+/// if the repair of another ends that halt.
+pub(super) fn find(context: &PoolContext<'_>, recovery: &Recovery) -> BTreeMap<String, Time> {
+    let nodes = BTreeSet::from_iter(recovery.overdue().flat_map(|absence| absence.failing_nodes.iter().chain(&absence.unready_nodes)));
+    let failing = nodes.into_iter().filter_map(|node| context.claim_on(node));
+    let due_since = |claim: &NodeClaim| {
+        let known = recovery.canary.failing.get(&claim.metadata.name).copied().filter(|since| *since <= context.horizon());
+        known.or_else(|| halt_that_blames(recovery, claim))
+    };
+    failing.filter_map(|claim| Some((claim.metadata.name.clone(), due_since(claim)?))).take(MOST).collect()
+}
+
+/// Returns the time of the halt, if this node was launched for the drains that caused it. An older node would take its healthy
+/// Pods into a fault that isn't the AMI's. A later one is a retry itself.
+fn halt_that_blames(recovery: &Recovery, claim: &NodeClaim) -> Option<Time> {
+    let halt = recovery.canary.verdict.halt().filter(|_| canary::has_witnesses(&recovery.moved))?;
+    let first_drain = canary::evidence(&recovery.moved).map(|watch| watch.since).min()?;
+    (later(first_drain, -VALID_FOR)..halt.at).contains(&claim.metadata.creation_timestamp?).then_some(halt.at)
+}
+
+/// Whether this node is replaced despite a halt, because that is from an earlier window or six hours old.
+pub(crate) fn is_retried(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let stored = &context.stored.moved.canary;
+    stored.failing.contains_key(&claim.metadata.name)
+        && matches!(&stored.verdict, Verdict::Halted(halt) if halt.at < canary::valid_since(context))
+}
+
+/// Whether the NodePool is halted, and tries no other nodes until its AMI changes or a workload recovers.
+pub(crate) fn are_only_retries(context: &PoolContext<'_>) -> bool {
+    let moved = &context.stored.moved;
+    canary::has_witnesses(moved) && matches!(&moved.canary.verdict, Verdict::Halted(halt) if !canary::may_ami_have_changed(context, halt))
+}

@@ -1,9 +1,9 @@
 //! Recognizes a due node that keeps getting new protected Jobs, as CI runners do. Its hold never ends unless it is
 //! cordoned. `placeholder/awaiting_jobs.rs` has the steps of that wait.
 //!
-//! Other Pods may only hold the node too if its last chance overrides their hold. Busy nodes take turns, beside the rotations of other nodes. A
-//! node is reported as held once a Job has run for [`LONGEST_WAIT`], once its Jobs have outlasted a cordon that began in
-//! the first half of a window, in the second half of its last window, or if it expires before it could be cordoned.
+//! Beside protected services, only the node's last chance cordons it. Busy nodes take turns, beside the rotations of other
+//! nodes. A node is reported as held once a Job has run for [`LONGEST_WAIT`], once its Jobs have outlasted a cordon that began
+//! in the first half of a window, in the second half of its last window, or if it expires before it could be cordoned.
 
 use chrono::TimeDelta;
 
@@ -14,6 +14,7 @@ use crate::{
         keys,
         time::{Time, later},
     },
+    pods::start_time,
     rotation::{context::PoolContext, deadline},
 };
 
@@ -40,9 +41,10 @@ pub(crate) struct Outlook {
 pub(super) fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> {
     let held = pods::blocking_pods(context, claim, Drainer::Pass).ok()?.ok()?.held;
     let (held, others): (Vec<_>, Vec<_>) = held.into_iter().partition(|held| held.would_lose_work(context.now));
-    let created = || held.iter().filter_map(|held| held.pod.metadata.creation_timestamp);
+    let started = held.iter().filter_map(|held| start_time(held.pod).or(held.pod.metadata.creation_timestamp)).min()?;
+    let last_created = held.iter().filter_map(|held| held.pod.metadata.creation_timestamp).max();
     let is_last_chance = deadline::is_last_chance(context, claim);
-    if context.now - created().min()? > LONGEST_WAIT || !(others.is_empty() || is_last_chance) {
+    if context.now - started > LONGEST_WAIT || !(others.is_empty() || is_last_chance) {
         return None;
     }
     let due_at = match context.candidates().iter().find(|candidate| candidate.claim == claim.metadata.name) {
@@ -61,7 +63,7 @@ pub(super) fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Ou
     let is_overdue = (is_last_chance && !has_half_left) || claim.metadata.stamp(keys::BACKED_OFF_AT).time() > Some(first_window_end);
     Some(Outlook {
         cordon_at,
-        needs_cordon: cordon_at <= context.now && (is_last_chance || created().max()? > due_at),
+        needs_cordon: cordon_at <= context.now && (is_last_chance || last_created > Some(due_at)),
         is_overdue,
         is_in_time: !is_overdue && claim.deadline().is_none_or(|deadline| cordon_at < deadline),
         end: if held.iter().all(|held| held.pod.metadata.is_deleting()) {

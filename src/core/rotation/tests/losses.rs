@@ -180,8 +180,10 @@ fn move_evict_only_gives_up_a_pod_that_has_run_for_six_hours_under_another_contr
     let started = |since| runner(json!({"status": {"startTime": ago(since)}}));
     let ownerless = runner(json!({"metadata": {"ownerReferences": null}}));
     let job = json!({"apiVersion": "batch/v1", "kind": "Job", "name": "app", "uid": "app", "controller": true});
-    let fleets = [started(hours(6)), started(hours(6) - secs(1)), runner(json!({"metadata": {"ownerReferences": [job]}})), ownerless];
-    assert_eq!(fleets.each_ref().map(starts), [STARTS_A, "", "", ""]);
+    let fleets = [started(hours(6)), runner(json!({"metadata": {"ownerReferences": [job]}})), ownerless];
+    assert_eq!(fleets.each_ref().map(starts), [STARTS_A, "", ""]);
+    assert_step_contains(&started(hours(6)), &["create the placeholder of a"]);
+    assert_step_contains(&started(hours(6) - secs(1)), &[CORDONS_A]);
     let unannotated = runner(json!({"metadata": {"annotations": {keys::MOVE: null}}}));
     assert_step_contains(&unannotated, &["web: idle", "this one may expire", "If Pod shop/app-a only waits for work, annotate it"]);
 }

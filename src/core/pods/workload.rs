@@ -65,7 +65,8 @@ impl Workload {
     /// Returns the workload of a Pod that a controller other than a Job recreates instead of restarting it. Its kind is not
     /// the controller's, because Flink's workers belong to their manager's Deployment.
     pub fn of_recreated(pod: &Pod) -> Option<Self> {
-        let owner = controller(pod).filter(|owner| runs_to_completion(pod) && owner.kind != "Job")?;
+        let is_recreated = runs_to_completion(pod) && !is_daemonset(pod) && !is_mirror(pod);
+        let owner = controller(pod).filter(|owner| is_recreated && owner.kind != "Job")?;
         Self::new(&pod.metadata.namespace, &format!("{}-Pods", owner.kind), &owner.name, label_of(pod))
     }
 

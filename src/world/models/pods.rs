@@ -137,7 +137,8 @@ impl World {
 
     /// Returns the index of the workload that a Pod template belongs to, adding the workload if it is new.
     pub(super) fn workload_of(&mut self, template: &Arc<PodTemplate>) -> usize {
-        let recreated = || workload::Workload::of_recreated(&template.object).filter(|_| template.behavior.job.is_none());
+        let is_service = |name: &workload::Workload| template.behavior.job.is_none() || self.workload_named.contains_key(name);
+        let recreated = || workload::Workload::of_recreated(&template.object).filter(is_service);
         let name = workload::Workload::of(&template.object).or_else(recreated);
         let next = self.workloads.len();
         let index = name.clone().map_or(next, |name| *self.workload_named.entry(name).or_insert(next));

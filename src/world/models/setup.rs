@@ -4,7 +4,7 @@ use std::{cmp::Reverse, sync::Arc};
 
 use noderotation_core::{
     api::{keys, shared::Shared, time::later},
-    pods::{is_daemonset, is_ready, node_of, workload::Workload},
+    pods::{is_daemonset, is_ready, node_of, runs_to_completion, workload::Workload},
 };
 
 use super::{
@@ -29,6 +29,11 @@ impl World {
         for spec in self.pools.iter().map(|pool| &pool.spec) {
             let made_up = spec.workloads.iter().chain(spec.placed.iter().map(|placed| &placed.workload));
             made_up.filter_map(WorkloadSpec::budget).for_each(|budget| self.budgets.add(budget.into()));
+        }
+        // Only these Pods show that their operator runs a service, to which its younger Pods belong too.
+        for pod in given.pods.iter().filter(|pod| pod.behavior.job.is_none() && runs_to_completion(&pod.object)) {
+            let template = self.template(pod.object.clone(), pod.behavior.clone());
+            self.workload_of(&template);
         }
         given.pods.iter().for_each(|pod| self.add_given_pod(pod));
         for workload in &mut self.workloads {

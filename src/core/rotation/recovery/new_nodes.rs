@@ -5,8 +5,7 @@ use std::{cmp::Reverse, collections::BTreeSet};
 
 use chrono::{SubsecRound, TimeDelta};
 
-use super::baseline;
-use super::verdict;
+use super::{baseline, verdict};
 use crate::{
     api::{karpenter::NodeClaim, keys, safe_text::one_line, time::Time},
     pods::{

@@ -12,6 +12,7 @@ use noderotation_core::{
     rotation::{
         context::{Config, LookAhead},
         decide::{Schedules, schedules},
+        report::estimate::HeldNodes,
         step::{Awaited, Step, Wait},
     },
 };
@@ -46,26 +47,47 @@ pub fn run(world: &RefCell<World>, passes: Option<&Passes>, until: Time) {
 /// pass, and then `until`.
 pub fn run_reporting(world: &RefCell<World>, passes: Option<&Passes>, until: Time, on_progress: impl FnMut(Time)) {
     if let Some(passes) = passes {
-        note_pace_limits(world, &passes.config).now_or_never();
+        note_start(world, &passes.config).now_or_never();
         let kept = FactCache::new(&world.borrow());
         passes.run(world, until, wait_after, Some(kept), on_progress);
     }
     world.borrow_mut().advance(until);
 }
 
-/// Records the findings that `plan` would report on the pace of each NodePool in which something other than the slots
-/// limits it.
-async fn note_pace_limits(world: &RefCell<World>, config: &Config) {
+/// Records what `plan` and `nodes` would report at the start: the findings on the pace of each NodePool in which something
+/// other than the slots limits it, and the losses that hold its nodes. No pass may ever look at those nodes.
+async fn note_start(world: &RefCell<World>, config: &Config) {
     let client = FakeClient(world);
     let Ok(view) = client.load().await else { return };
     let schedules = schedules(&view, client.now());
     let config = Config { look_ahead: LookAhead::OnlyPace, ..config.clone() };
-    let steps = decide_with_facts(&client, view, &config, &schedules).await.decision.steps;
-    for pool in &mut world.borrow_mut().pools {
-        let limited =
-            steps.get(&pool.name).map(|step| &step.assessment).filter(|seen| seen.derivation.is_some_and(|one| one.is_pace_limited));
+    let mut look = decide_with_facts(&client, view, &config, &schedules).await;
+    let names = Vec::from_iter(world.borrow().pools.iter().map(|pool| pool.name.clone()));
+    for (index, name) in names.iter().enumerate() {
+        let losses = find_losses(&client, &mut look, &config, name).await;
+        let limited = look
+            .decision
+            .steps
+            .get(name)
+            .map(|step| &step.assessment)
+            .filter(|seen| seen.derivation.is_some_and(|one| one.is_pace_limited));
+        let pool = &mut world.borrow_mut().pools[index];
         pool.pace = limited.iter().flat_map(|seen| &seen.findings).filter(|finding| finding.code.is_only_a_pace()).cloned().collect();
+        pool.losses = losses;
     }
+}
+
+/// Returns the losses that hold each NodeClaim of a NodePool, if it has a policy.
+async fn find_losses(client: &FakeClient<'_>, look: &mut Look, config: &Config, pool: &str) -> BTreeMap<String, Vec<String>> {
+    let is_governed = look.decision.steps.get(pool).is_some_and(|step| step.assessment.governed);
+    let staying = look.view.claims_of(pool).filter(|claim| is_governed && !claim.is_leaving());
+    let (claims, mut holds) = (Vec::from_iter(staying.map(|claim| claim.metadata.name.clone())), HeldNodes::new());
+    while let needs = look.basis(config).add_holds(pool, &claims, &mut holds)
+        && !needs.is_empty()
+    {
+        client.read(&mut look.view, &needs).await;
+    }
+    holds.into_iter().filter_map(|(claim, held)| Some((claim, held?.losses))).collect()
 }
 
 impl Passes {

@@ -36,10 +36,11 @@ pub fn node(name: &str, created: Time) -> [Value; 2] {
 
 /// A Pod on each node of `db`, under a budget that allows nothing.
 fn database() -> Vec<Value> {
+    let owner = json!({"apiVersion": "example.com/v1", "kind": "Database", "name": "db", "uid": "db"});
     let pod = |number| {
         json!({
             "apiVersion": "v1", "kind": "Pod", "spec": {"nodeName": format!("ip-db-{number}"), "containers": []},
-            "metadata": {"name": format!("db-{number}"), "namespace": "shop", "labels": {"app": "db"}},
+            "metadata": {"name": format!("db-{number}"), "namespace": "shop", "labels": {"app": "db"}, "ownerReferences": [owner]},
             "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
         })
     };
@@ -177,8 +178,8 @@ fn the_cells_of_csv_stay_text() {
     change(&server, "/apis/karpenter.sh/v1/nodeclaims/web-2", json!({"status": {"imageID": "=1+1,\"x\";@A1"}}));
     let csv = server.run("nodes web-2 -o csv").exits(0).stdout;
     insta::assert_snapshot!(csv, @r#"
-    node,claim,pool,createdAt,ageSeconds,maxAge,tooOld,image,fate,at,deadline,reason,obstacle,why,checked
-    ip-web-2,web-2,web,2026-12-22T22:00:00Z,259200,,false,"'=1+1,""x"";'@A1",replaced,2027-01-20T01:00:00Z,2027-01-21T22:00:00Z,age,,age,true
+    node,claim,pool,createdAt,ageSeconds,maxAge,tooOld,image,fate,at,deadline,reason,obstacle,why,checked,losses
+    ip-web-2,web-2,web,2026-12-22T22:00:00Z,259200,,false,"'=1+1,""x"";'@A1",replaced,2027-01-20T01:00:00Z,2027-01-21T22:00:00Z,age,,age,true,
     "#);
     let fields = json_of(&server, "nodes web-2")["nodes"][0].as_object().unwrap().len();
     assert_eq!(csv.lines().next().unwrap().split(',').count(), fields);

@@ -18,7 +18,7 @@ use crate::cli::{
 };
 
 /// The CSV columns, which are fields of the JSON output.
-const COLUMNS: [&str; 15] = [
+const COLUMNS: [&str; 16] = [
     "node",
     "claim",
     "pool",
@@ -34,6 +34,7 @@ const COLUMNS: [&str; 15] = [
     "obstacle",
     "why",
     "checked",
+    "losses",
 ];
 /// What an answer about the age of nodes leaves out.
 pub(super) const COVERAGE: &str = "This covers only Karpenter's nodes, and not those of managed node groups or Fargate.";
@@ -139,6 +140,7 @@ fn cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.split(';').map(as_text).collect::<Vec<_>>().join(";"),
+        Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(" "),
         other => other.to_string(),
     }
 }

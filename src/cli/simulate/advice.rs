@@ -49,11 +49,10 @@ pub(crate) fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<NextStep>
     for_cluster.into_iter().flatten().chain(for_pools).chain(decide_on_losses(forecast)).chain(prevent_other_outages(forecast)).collect()
 }
 
-/// Returns the step that names each Pod and volume for which a node is left to expire, if there are any.
+/// Returns the step for the Pods and volumes for which nodes are left to expire, if there are any.
 fn decide_on_losses(forecast: &Forecast) -> Option<NextStep> {
-    let losses = Vec::from_iter(forecast.pools.iter().flat_map(|pool| &pool.losses).cloned().map(Detail::Text));
-    let step = NextStep::required("Decide about these Pods and volumes. A drain would lose them, so their nodes are left to expire.");
-    (!losses.is_empty()).then(|| step.with(losses))
+    let step = "Decide about the Pods and volumes that a drain would lose, or their nodes expire. The warnings name each.";
+    forecast.pools.iter().any(|pool| !pool.losses.is_empty()).then(|| NextStep::required(step))
 }
 
 /// Formats the names of the NodePools that match a predicate as a short list.

@@ -25,12 +25,14 @@ pub(crate) struct Warning<'a> {
     pub text: String,
 }
 
-/// Returns the warnings for the default report, including `others`. Each kind is listed once for all NodePools.
+/// Returns the warnings for the default report, including `others`. Each kind is listed once for all NodePools, but
+/// each loss that holds a node has its own line.
 pub(crate) fn summary<'a>(forecast: &'a Forecast, calendar: Calendar, others: Vec<Warning<'a>>) -> Vec<String> {
     let left_out = forecast.left_out.iter().map(|objects| format!("Left out: {objects}"));
     let label = forecast.label_without_effect.iter().map(|warning| format!("{warning} To forecast with rollouts, add `--rollouts`."));
     let of_pools = forecast.pools.iter().flat_map(|pool| main_warnings(pool, calendar));
-    left_out.chain(label).chain(grouped(of_pools.chain(others), calendar)).collect()
+    let losses = forecast.pools.iter().flat_map(|pool| &pool.losses).map(|loss| format!("Node {}", calendar.localize_timestamps(loss)));
+    left_out.chain(label).chain(grouped(of_pools.chain(others), calendar)).chain(losses).collect()
 }
 
 /// Returns every finding, and the first Event of each reason, with their full messages.

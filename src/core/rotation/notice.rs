@@ -104,8 +104,6 @@ pub struct Notice {
     pub about_claim: Option<String>,
     /// The first Pod that holds the node, as `namespace/name`.
     pub pod: Option<String>,
-    /// What a drain of that node would lose, each with the change that ends its hold.
-    pub losses: Vec<String>,
     /// Whether a rotation in flight shows this message as what it waits for.
     pub is_awaited: bool,
     /// The sentences of `NodeHeld` before and after its outlook, between which commands put their estimate.
@@ -136,7 +134,6 @@ impl Notice {
             explains: None,
             about_claim: None,
             pod: None,
-            losses: Vec::new(),
             is_awaited: false,
             around_outlook: None,
         }

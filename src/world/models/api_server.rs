@@ -216,9 +216,6 @@ impl World {
         if HOLDS.iter().any(|reason| notice.is(*reason)) {
             self.pools[pool].held.entry(notice.subject.clone()).or_insert_with(|| notice.clone());
         }
-        if !notice.losses.is_empty() {
-            self.pools[pool].losses.entry(notice.subject.clone()).or_insert_with(|| notice.losses.clone());
-        }
         if notice.is(Reason::AwaitingJobs) {
             self.pools[pool].held.remove(&notice.subject);
         }

@@ -32,7 +32,7 @@ pub struct Pool {
     pub pace: Vec<Finding>,
     /// The first Event about each NodeClaim that was held.
     pub held: BTreeMap<String, Notice>,
-    /// The losses that have held each NodeClaim, from the first Event that lists any.
+    /// The losses that hold each NodeClaim at the start of a forecast.
     pub losses: BTreeMap<String, Vec<String>>,
     pub most_down: MostDown,
     pub moved: Moved,

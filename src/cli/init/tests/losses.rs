@@ -32,6 +32,19 @@ fn a_node_with_a_local_volume_is_named_before_other_held_nodes() {
 }
 
 #[test]
+fn each_pod_that_a_drain_would_lose_is_named_even_if_its_node_expires_before_the_first_window() {
+    let pinned = |node| pod(node, &json!({"spec": {"nodeSelector": {"kubernetes.io/hostname": format!("data-{node}")}}}));
+    let mut helper = pinned(0);
+    helper["metadata"]["annotations"] = json!({"noderotation.io/move": "evict"});
+    let life = json!({"spec": {"template": {"spec": {"expireAfter": "336h10m"}}}});
+    let pods = (2..8).map(pinned).chain([helper, pod(1, &json!({}))]);
+    let answer = init(&Vec::from_iter(pool("data", 8, 14, &life).into_iter().chain(pods)), NIGHTS);
+    let named = Vec::from_iter(answer.losses.iter().map(|loss| loss.split(" selects nodes by name").next().unwrap()));
+    assert_eq!(named, Vec::from_iter((2..8).map(|node| format!("data-{node}: Pod shop/db-{node}-0"))));
+    assert!(report(&answer).contains("data-7: Pod shop/db-7-0"), "{}", report(&answer));
+}
+
+#[test]
 fn no_budget_is_loosened_for_nodes_that_are_meant_to_stay_and_the_drift_budget_is_optional() {
     let kept = |name, patch: Value| {
         let mut spec = json!({"spec": {"template": {"spec": {"expireAfter": "Never"}}, "disruption": {"budgets": [{"nodes": "0"}]}}});

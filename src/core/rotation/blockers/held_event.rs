@@ -81,8 +81,7 @@ fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, decisi
     let outlook = if context.config.look_ahead == LookAhead::Nowhere { describe_last_resort(context, claim, hold) } else { ".".into() };
     let event = context.notice(Reason::NodeHeld, format!("{why} Other nodes are replaced first{outlook}{advice}"));
     let event = event.on(name).explaining(root_cause(context, claim, holds, decisive));
-    let losses = holds.against_losses().map(describe_loss).collect();
-    Notice { around_outlook: Some((why, advice).into()), pod: hold.pod.clone(), losses, ..event }
+    Notice { around_outlook: Some((why, advice).into()), pod: hold.pod.clone(), ..event }
 }
 
 /// Says what a drain would lose, and which change ends that hold.

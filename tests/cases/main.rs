@@ -20,6 +20,7 @@ mod incident;
 mod laptop;
 mod large;
 mod linger;
+mod losses;
 mod manual;
 mod manual_pass;
 #[cfg(target_os = "linux")]

@@ -27,7 +27,7 @@ fn after_a_drain(words: &'static str, status: &'static str) -> Server {
     server.with(node("web-new", ago(15))).with(pods)
 }
 
-fn pod(kind: &str, app: &str, node: &str) -> Value {
+pub fn pod(kind: &str, app: &str, node: &str) -> Value {
     let owner = json!({"apiVersion": "apps/v1", "kind": kind, "name": app, "uid": app, "controller": true});
     json!({
         "apiVersion": "v1", "kind": "Pod",
@@ -37,7 +37,7 @@ fn pod(kind: &str, app: &str, node: &str) -> Value {
     })
 }
 
-fn has_started(server: &Server) -> bool {
+pub fn has_started(server: &Server) -> bool {
     server.cluster.get(&format!("{POOLS}/web")).unwrap()["metadata"]["annotations"][keys::ACTIVE_ROTATION].is_string()
 }
 

@@ -18,6 +18,8 @@ use crate::{
     pools::{is_deleting, name, pool},
     recovery::{are_new_pods_spoilt, spoil_new_pods_if},
     rollouts,
+    shell::program,
+    stranded::assert_says,
 };
 
 /// How long a crashing Pod is Ready, in seconds. It is shorter than the cooldown, as with the default times.
@@ -248,7 +250,9 @@ async fn a_lasting_fault_breaks_no_third_node_in_later_windows() {
         assert_eq!(passes.outcomes("web").await, json!({"success": 4}), "each failing node is retried once");
     }
     assert_eq!(passes.count("SafeguardYielded").await, 0);
-    assert_status_begins_with(&passes, &["web is halted", "If the AMI is good, fix or delete these workloads, or risk a healthy node"]);
+    assert_status_begins_with(&passes, &["web is halted"]);
+    let ways_out = ["If the AMI is good, fix or delete these workloads, or risk a healthy node"];
+    assert_says(program(&passes.plane.kubeconfig(), "status"), &ways_out).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -34,9 +34,9 @@ pub struct Tenants {
     pods: Vec<Pod>,
     on_host: Vec<Vec<usize>>,
     in_namespace: BTreeMap<String, Vec<usize>>,
-    /// The JSON of a Pod, a Deployment and a ReplicaSet, with `@` for each value that varies.
     /// The number of local PersistentVolumes.
     volumes: usize,
+    /// The JSON of a Pod, a Deployment and a ReplicaSet, with `@` for each value that varies.
     templates: [String; 3],
 }
 

@@ -10,13 +10,13 @@ use crate::{
     incident::pods_that_are_ready,
     installed::deploy_stateful,
     jobs::{PODS, finish_job, job},
+    ordinary::workloads::ZONES,
     passes::Passes,
     placement::volume,
     policy::{by_karpenter, by_placeholder},
     pools::{is_deleting, name},
     shell::program,
     stranded::{assert_says, assert_screens_say, hostname, in_zones, term},
-    surge::benchmark::ZONES,
 };
 
 /// Launches the only node of an expiring NodePool, and returns its label `kubernetes.io/hostname`.
@@ -86,7 +86,8 @@ async fn what_would_not_come_back_holds_its_node_until_its_owner_gives_it_up() {
 
     passes.kubectl(&format!("annotate pods pinned-0 training ownerless {}={}", keys::MOVE, keys::BY_EVICTION)).await;
     passes.kubectl("delete persistentvolumeclaim scaled-down-data").await;
-    passes.until_totals(&held.map(|pool| (pool, json!({"success": 1})))).await;
+    let (plain, forced) = (json!({"success": 1}), json!({"success": 1, "drainsForced": 1}));
+    passes.until_totals(&[("pinned", plain.clone()), ("scaled-down", plain), ("training", forced.clone()), ("ownerless", forced)]).await;
     passes.assert_rights_sufficed();
 }
 
@@ -127,7 +128,7 @@ async fn a_job_beside_a_protected_service_finishes_at_the_last_chance_and_the_no
     assert!(passes.items(PODS).await.iter().any(|pod| name(pod) == worker && !is_deleting(pod)), "the Job's Pod was killed");
     assert_eq!(passes.marks(&claim).await["unschedulable"], true);
     finish_job(&passes, "batch").await;
-    passes.until_totals(&[("batch", json!({"success": 1}))]).await;
+    passes.until_totals(&[("batch", json!({"success": 1, "drainsForced": 1}))]).await;
 }
 
 /// Deploys three members with a hard spread by zone. The volumes of two are in the first zone, and one is in the second.
@@ -150,7 +151,7 @@ async fn launch_members(passes: &Passes, pool: &str) {
 
 /// Gives the NodePool a node in the third zone, with a Pod that has these labels too.
 async fn launch_third_zone(passes: &Passes, pool: &str, labels: Value) {
-    passes.install(&in_zones(pool, &ZONES[..3])).await;
+    passes.install(&in_zones(pool, &ZONES)).await;
     let selector = json!({keys::NODEPOOL_LABEL: pool, keys::ZONE_LABEL: ZONES[2]});
     let workload = Workload::new(&format!("other-{pool}"), pool).without_budget().pod_spec("nodeSelector", selector);
     let mut deployment = workload.objects().remove(0);
@@ -169,7 +170,7 @@ async fn a_member_whose_spread_forbids_the_zone_of_its_volume_holds_its_node_and
     let third = [("skewed", json!({})), ("marked", json!({})), ("shared", json!({"app": "shared"}))];
     join_all(third.map(|(pool, labels)| launch_third_zone(&passes, pool, labels))).await;
     let policy = |pool| if pool == "marked" { by_karpenter(pool, 1) } else { by_placeholder(pool) };
-    passes.install(&in_zones("marked", &ZONES[..3]).budget("100%")).await;
+    passes.install(&in_zones("marked", &ZONES).budget("100%")).await;
     join_all(pools.map(|pool| passes.restart(policy(pool)))).await;
 
     let totals = [("skewed", 2), ("marked", 2), ("two-zones", 2), ("shared", 3)];

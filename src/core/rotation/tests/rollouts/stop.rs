@@ -127,9 +127,9 @@ fn the_cause_that_a_rollback_stores_counts_even_beside_one_without_a_pod() {
 
 #[test]
 fn while_nodes_are_short_of_time_a_failed_rollout_is_retried_after_the_others() {
-    let failed = fleet().failed_rollout("a", days(3), CRASHED).old_claim(|claim| claim.age(LAST_MOMENT + mins(1)));
-    let with_other = failed.clone().claim("late", |claim| claim.age(LAST_MOMENT));
-    assert_eq!([failed, with_other].map(|fleet| only_step(&fleet).start.unwrap().candidate.claim), ["a", "late"]);
+    let failed = fleet().failed_rollout("a", days(3), CRASHED).old_claim(|claim| claim.age(days(14) - hours(2)));
+    let crowded = (0..9).fold(failed.clone(), |fleet, index| fleet.claim(&format!("n{index}"), |claim| claim.age(days(14) - mins(121))));
+    assert_eq!([failed, crowded].map(|fleet| only_step(&fleet).start.unwrap().candidate.claim), ["a", "n0"]);
 }
 
 #[test]

@@ -127,6 +127,13 @@ fn the_wait_for_a_workload_until_ready_timeout_is_no_failure() {
 }
 
 #[test]
+fn after_that_wait_only_a_failing_node_of_a_halt_backs_off() {
+    let waiting = surged(mins(16)).serving("node-a").unready("node-x", mins(1));
+    let failing = waiting.clone().canary(json!({"failing": {"a": ago(days(1))}}));
+    assert_eq!([waiting, failing].map(|fleet| check(&fleet).contains("back off a")), [false, true]);
+}
+
+#[test]
 fn the_hold_of_a_workload_is_overridden_at_the_last_moment_only_if_it_was_unhealthy_before_the_drains() {
     let ill = |age| with_pods(due().old_claim(|claim| claim.age(age)), 0, 1);
     assert_eq!([days(13), LAST_MOMENT].map(|age| starts(&ill(age))), ["", "placeholder a"]);

@@ -64,6 +64,10 @@ pub(super) fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause
     if let RollbackCause::Timeout { gate } = cause
         && let Some(hold) = awaited_workload(context, rotation, gate)?
     {
+        // Pods in a crash loop would end this hold just long enough for the next launch.
+        if context.stored.moved.canary.failing.contains_key(name) {
+            return Ok(cancel(context, claim, Cancellation::StillHeld(&hold)));
+        }
         // The new node is kept for the next attempt, which starts as soon as the wait is over.
         return Ok(cancel(context, claim, Cancellation::WaitingForWorkload(&hold)));
     }

@@ -83,12 +83,16 @@ fn causes_of_halt<'a>(history: &History, moves: &[Move<'_>], broken: &[&'a Move<
     if nodes.any(|node| node[0].drain.begun <= drain.decided && node.iter().all(has_succeeded)) { Vec::new() } else { causes }
 }
 
-/// Whether a broken workload has a Pod on this node, which is from before a break in an earlier window.
+/// Whether a broken workload has a Pod on this node, which is from before a break that was due in an earlier window.
 fn is_repair(history: &History, broken: &[&Move<'_>], drain: &Drain<'_>) -> bool {
     let runs_here = |moved: &&Move<'_>| drain.cluster.services[moved.service].pods.iter().any(|pod| pod.node() == Some(drain.node()));
-    let mut breaks = broken.iter().filter_map(|moved| moved.broken_since).map(|since| history.moments[since].cluster.now);
-    broken.iter().any(runs_here)
-        && breaks.any(|at| drain.claim.metadata.creation_timestamp < Some(at) && at < start_of_trial(history, drain))
+    let is_blamed_earlier = |moved: &&Move<'_>| {
+        let Some(at) = moved.broken_since.map(|since| history.moments[since].cluster.now) else { return false };
+        // Passes count from the drain, and this judge from the new Pod.
+        let earliest = at.min(moved.drain.now() + drain.settings().settle_timeout);
+        drain.claim.metadata.creation_timestamp < Some(at) && earliest < start_of_trial(history, drain)
+    };
+    broken.iter().any(runs_here) && broken.iter().any(is_blamed_earlier)
 }
 
 /// Returns the opening of the drain's window, but at most 6 hours ago.

@@ -8,7 +8,7 @@ use noderotation_core::{
         karpenter::NodeClaim,
         keys,
         pod::Pod,
-        state::retry_count,
+        state::{Due, retry_count},
         time::{Time, later},
     },
     candidates::Rules,
@@ -180,9 +180,14 @@ impl Drain<'_> {
     }
 
     pub fn is_due(&self, history: &History) -> bool {
+        self.due(history).is_some()
+    }
+
+    /// Returns why the node is due, if it is.
+    pub fn due(&self, history: &History) -> Option<Due> {
         let schedule = history.schedule(self.settings(), self.now());
         let rules = Rules::new(&self.pool.object, self.settings(), &schedule, history.cadence, self.now());
-        rules.upcoming(&[self.claim]).iter().any(|due| due.triggered_at <= self.now())
+        rules.upcoming(&[self.claim]).iter().find(|due| due.triggered_at <= self.now()).map(|due| due.due)
     }
 
     pub fn is_last_chance(&self, history: &History) -> bool {

@@ -1,7 +1,10 @@
 //! Finds the expirations that passes choose, because a drain would have brought a loss forward. The soak counts them
 //! apart from the others. An alert must fire for each from the node's first window on. This judge reads the Pods and our metrics.
 
-use noderotation_core::{api::karpenter::NodeClaim, pods::volume_claims};
+use noderotation_core::{
+    api::{karpenter::NodeClaim, state::Due},
+    pods::volume_claims,
+};
 
 use super::{
     Case, Exception, drains,
@@ -31,8 +34,10 @@ pub fn a_node_that_is_left_to_expire_raises_an_alert(history: &History, drains: 
             continue;
         }
         // Jobs may still end in time, so they need no alert before the last window.
-        let needs_alert =
-            |drain: &Drain<'_>| reason_of(drain) == Some(reason) && (reason != Exception::ExpiresWithJob || drain.is_last_chance(history));
+        let needs_alert = |drain: &Drain<'_>| {
+            let is_time = reason != Exception::ExpiresWithJob || drain.is_last_chance(history);
+            reason_of(drain) == Some(reason) && is_time && is_checked_by_passes(history, drain)
+        };
         for window in possible.chunk_by(|one, next| are_in_one_window(history, one, next)) {
             // Another NodePool's drain can have hurt the workload.
             let alerts = |drain: &Drain<'_>| match reason {
@@ -46,6 +51,14 @@ pub fn a_node_that_is_left_to_expire_raises_an_alert(history: &History, drains: 
         }
     }
     cases
+}
+
+/// Whether passes look for the node's holds. They don't while `pauseWhile` stops them, or while only Karpenter's drift would
+/// replace it, which has its own alert.
+fn is_checked_by_passes(history: &History, drain: &Drain<'_>) -> bool {
+    let is_paused = drain.cluster.is_incident && drain.settings().pause_while.is_some();
+    let is_left_to_drift = drain.settings().drift_in_windows && drain.due(history) == Some(Due::Drift);
+    !is_paused && !is_left_to_drift
 }
 
 fn are_in_one_window(history: &History, one: &Drain<'_>, next: &Drain<'_>) -> bool {

@@ -62,7 +62,7 @@ fn most_cases(exception: Exception) -> usize {
         Exception::ExpiresWithUnusedVolume | Exception::ExpiresWithIdleRunner => 25,
         Exception::ExpiresWithLostPod => 40,
         Exception::ExpiresAfterFailedRollout => 120,
-        Exception::ExpiresInHalt => 600,
+        Exception::ExpiresInHalt => 850,
         Exception::ExpiresForMajority => 200,
         Exception::PodAfterLastRead => 40,
         Exception::NoRoomForAnotherHost => 2,

@@ -175,8 +175,10 @@ async fn moving_the_failing_pods_back_to_old_nodes_does_not_end_the_halt() {
 
     passes.kubectl("delete mutatingadmissionpolicy bad-image").await;
     passes.wait_for("new Pods are good", async || !are_new_pods_spoilt(&passes).await).await;
-    let new_node = new_pods(&passes, since).await[0].0["spec"]["nodeName"].clone();
-    passes.kubectl(&format!("cordon {}", new_node.as_str().unwrap())).await;
+    // The scheduler may have put the failing Pods on old nodes, so they don't show which one is new.
+    let claims = passes.claims("web").await;
+    let newest = claims.iter().max_by_key(|claim| claim["metadata"]["creationTimestamp"].as_str()).unwrap();
+    passes.kubectl(&format!("cordon {}", newest["status"]["nodeName"].as_str().unwrap())).await;
     passes.kubectl("delete pods --selector=app!=web-0,app!=web-1,app!=web-2").await;
     let have_recovered = async || passes.says("run --metrics-file -").await.contains("noderotation_workloads_not_back{nodepool=\"web\"} 0");
     passes.until("both workloads have recovered", have_recovered).await;

@@ -18,6 +18,11 @@ const ALIASES: [(&str, &str); 5] = [
     ("failure-domain.beta.kubernetes.io/zone", keys::ZONE_LABEL),
 ];
 
+/// Parts of the domains of the labels that the AWS, Azure and GCP providers set, from the `labels.go` of their APIs.
+const PROVIDER_DOMAINS: [&str; 8] = ["kubernetes", "k8s", "karpenter", "topology", "nvidia", "cloud.google.com", "gke.io", "projectcalico"];
+/// Those of Azure that have no domain.
+const AZURE_LABELS: [&str; 4] = ["agentpool", "storageprofile", "storagetier", "accelerator"];
+
 /// Returns the current name of a deprecated label key, as Karpenter normalizes it. Other keys are unchanged.
 pub fn normalized_label(key: &str) -> &str {
     ALIASES.iter().find(|(alias, _)| *alias == key).map_or(key, |(_, name)| *name)
@@ -65,10 +70,11 @@ impl NewNodes<'_> {
     /// Whether this label comes from an earlier template, and not from the cloud provider.
     fn is_of_earlier_template(&self, key: &str) -> bool {
         let Some(old) = self.old else { return false };
-        let is_of_cloud = key.split_once('/').is_some_and(|(domain, _)| {
-            domain == old.spec.node_class_ref.group
-                || ["kubernetes", "k8s", "karpenter", "topology"].iter().any(|word| domain.contains(word))
-        });
+        let provider = &old.spec.node_class_ref.group;
+        let is_of_cloud = match key.split_once('/') {
+            Some((domain, _)) => domain == provider || PROVIDER_DOMAINS.iter().any(|word| domain.contains(word)),
+            None => provider.contains("azure") && AZURE_LABELS.contains(&key),
+        };
         !is_of_cloud && old.is("Drifted") && old.metadata.labels.contains_key(key)
     }
 }

@@ -110,6 +110,23 @@ async fn a_full_node_with_a_pending_daemonset_pod_is_replaced() {
     assert!(matches!(&rotation.before[..], [old] if old.starts_with("c6g.medium")), "{rotation}");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_pod_that_selects_the_gpu_label_of_the_provider_moves_after_a_new_ami() {
+    let cloud = &Cloud::start().await;
+    let story = async {
+        let fleet = cloud.fleet("gpu", &["g4dn.xlarge"], ON_DEMAND).await;
+        let workload = fleet.pods(1, "1", 512).pod_spec("nodeSelector", json!({"nvidia.com/gpu.present": "true"}));
+        fleet.deploy(&workload).await;
+        fleet.new_image().await;
+        assert!(fleet.until(async || fleet.claims().await.iter().all(|claim| has_condition(claim, "Drifted"))).await);
+        let policy = [by_placeholder("gpu").with("replaceDrifted", true)];
+        fleet.watch(cloud.passes.apply(&policy), &workload, async || cloud.passes.count("PodFitsNoNewNode").await > 0).await
+    };
+    let rotation = cloud.play(story).await;
+    assert!(rotation.is_smooth(), "{rotation}");
+}
+
 fn unless(is_right: bool, rotation: &Rotation) -> Mistakes {
     Vec::from_iter((!is_right).then(|| rotation.to_string()))
 }

@@ -32,6 +32,7 @@ mod forecast;
 mod gates;
 mod halts;
 mod held;
+mod hosts;
 mod incident;
 mod installed;
 mod jobs;

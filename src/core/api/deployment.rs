@@ -208,8 +208,9 @@ impl Deployment {
         self.spec.strategy.kind.as_deref().is_none_or(|kind| kind == "RollingUpdate")
     }
 
+    /// Whether an operator may manage it. A Gateway doesn't count, because its controllers tolerate a rollout.
     pub fn has_owner(&self) -> bool {
-        !self.metadata.owner_references.is_empty()
+        self.metadata.owner_references.iter().any(|owner| !owner.api_version.starts_with("gateway.networking.k8s.io/"))
     }
 
     /// Whether the status is outdated, or the numbers of existing, updated and available Pods aren't all as desired.

@@ -132,9 +132,7 @@ fn collide(one: &ContainerPort, other: &ContainerPort) -> bool {
 /// Describes the Pod's per-hostname spread constraint that adding `moving` to the Pods `there` would violate, if any.
 /// The draining node counts as an empty domain, so other nodes may have `maxSkew` Pods. A node with none always passes.
 fn skew(pod: &Pod, moving: &[&Pod], there: &[&Pod]) -> Option<String> {
-    let constraints = pod.spec.iter().flat_map(|spec| spec.topology_spread_constraints.iter().flatten());
-    let strict = constraints.filter(|one| one.topology_key == keys::HOSTNAME_LABEL && one.when_unsatisfiable == "DoNotSchedule");
-    strict.into_iter().find_map(|constraint| {
+    spreads_by_hostname(pod).filter(|one| one.when_unsatisfiable == "DoNotSchedule").find_map(|constraint| {
         let selector = constraint.label_selector.as_ref()?;
         let is_counted =
             |other: &&&Pod| other.metadata.namespace == pod.metadata.namespace && labels::selects(selector, &other.metadata.labels);
@@ -172,8 +170,19 @@ fn terms_against_sharing(pod: &Pod) -> impl Iterator<Item = &PodAffinityTerm> {
 }
 
 fn spreads_against_sharing(pod: &Pod) -> impl Iterator<Item = &TopologySpreadConstraint> {
+    spreads_by_hostname(pod).filter(|spread| spread.max_skew == 1)
+}
+
+/// Returns the Pod's spread constraints by hostname. The scheduler counts no Pod for one without any term, so that is left out.
+fn spreads_by_hostname(pod: &Pod) -> impl Iterator<Item = &TopologySpreadConstraint> {
+    let has_terms = |spread: &TopologySpreadConstraint| {
+        let Some(LabelSelector { match_labels, match_expressions }) = &spread.label_selector else { return false };
+        match_labels.iter().any(|labels| !labels.is_empty())
+            || match_expressions.iter().any(|terms| !terms.is_empty())
+            || spread.match_label_keys.iter().any(|keys| !keys.is_empty())
+    };
     let constraints = pod.spec.iter().flat_map(|spec| spec.topology_spread_constraints.iter().flatten());
-    constraints.filter(|constraint| constraint.topology_key == keys::HOSTNAME_LABEL && constraint.max_skew == 1)
+    constraints.filter(move |spread| spread.topology_key == keys::HOSTNAME_LABEL && has_terms(spread))
 }
 
 /// Whether a preferred affinity of `pod` draws `other` to its node.

@@ -34,6 +34,7 @@ mod governance;
 mod guards;
 mod held;
 mod history;
+mod hosts;
 mod incident;
 mod jobs;
 mod judge;

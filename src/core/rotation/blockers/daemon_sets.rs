@@ -1,6 +1,8 @@
 //! Delays a drain until the DaemonSets that are Ready on the old node are also Ready on the placeholder's node, and
 //! while EKS reports that node as broken.
 
+use chrono::TimeDelta;
+
 use super::overrides;
 use crate::{
     api::{
@@ -20,6 +22,9 @@ use crate::{
 
 /// The number of passes that an attempt reserves at its end for starting the drain.
 const LAST_PASSES: i32 = 2;
+
+/// How long even a requested node waits for the DaemonSets of a new node, such as the CNI plugin.
+const USUAL_START: TimeDelta = TimeDelta::minutes(2);
 
 /// The Node conditions of the EKS node monitoring agent. A node that fails one stays Ready and gets no taint.
 const EKS_CONDITIONS: [&str; 5] = ["NetworkingReady", "KernelReady", "ContainerRuntimeReady", "StorageReady", "AcceleratedHardwareReady"];
@@ -70,7 +75,8 @@ pub(crate) fn override_reason(
     let is_ending = later(context.now, context.config.cadence * LAST_PASSES) >= end;
     for &urgency in BlockerKind::DaemonSetNotReady.overridden_by() {
         let has_waited = match urgency {
-            Urgency::Requested | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair | Urgency::TwoWindows => true,
+            Urgency::Requested => is_ending || new_nodes::is_ready_for(context, new, USUAL_START.min(settings.settle_timeout)),
+            Urgency::RequestedSinceFailure | Urgency::RequestedForRepair | Urgency::TwoWindows => true,
             Urgency::Failing => false,
             // The canary tests the AMI for all other nodes.
             Urgency::LastMoment => !verdict.needs_canary() && context.now - started >= context.derivation.provisioning_estimate(),

@@ -13,6 +13,11 @@ fn broken(fleet: Fleet) -> Fleet {
     reporting(fleet, "node-b", "NetworkingReady", "False")
 }
 
+/// The old node is requested, and the new one has had its first minutes.
+fn requested(fleet: Fleet) -> Fleet {
+    fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(9)))).change(Kind::NodeClaim, "b", |claim| claim.age(mins(3)))
+}
+
 #[test]
 fn only_false_in_one_of_the_five_conditions_holds_the_drain() {
     let drains = |kind, status| check(&reporting(surged(mins(5)), "node-b", kind, status)).contains(DRAINS);
@@ -38,14 +43,13 @@ fn the_attempt_fails_with_the_condition_and_halts_nothing() {
 #[test]
 fn a_node_that_breaks_during_the_rollouts_holds_the_drain_too() {
     let rolled_out = rolling(mins(1)).change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)));
-    let requested = broken(rolled_out.clone()).old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(9))));
+    let requested = requested(broken(rolled_out.clone()));
     assert_eq!([rolled_out.clone(), broken(rolled_out), requested].map(|fleet| check(&fleet).contains(DRAINS)), [true, false, true]);
 }
 
 #[test]
 fn it_has_the_overrides_of_an_unready_daemon_set() {
-    let requested = |claim: Object| claim.note(keys::ROTATE_REQUESTED, ago(mins(9)));
-    for fleet in [surged(mins(5)).old_claim(requested), surged(mins(14)).old_claim(|claim| claim.age(LAST_MOMENT))] {
+    for fleet in [requested(surged(mins(5))), surged(mins(14)).old_claim(|claim| claim.age(LAST_MOMENT))] {
         assert_step_contains(&fleet.clone().agent("node-a", "True").agent("node-b", "False"), &[DRAINS]);
         assert_step_contains(&broken(fleet), &[DRAINS, "SafeguardYielded", "NetworkingReady=False"]);
     }

@@ -87,7 +87,7 @@ fn a_larger_host_with_healthy_workloads_is_not_cordoned_for_its_drift() {
     let unwatched = on_host_in_use().unready("node-b", hours(1));
     let slow = with_moved_pod(on_host_in_use(), mins(8), mins(5));
     for fleet in [on_host_in_use(), on_host_in_use().setting("replaceDrifted", json!(true)), unwatched, slow].map(whole) {
-        let told = check(&fleet);
+        let told = check(&fleet.patch(Kind::NodeClaim, "b", json!({"status": {"allocatable": {"cpu": "64"}}})));
         assert!(told.contains("web: drain:") && !told.contains("cordon node-b"), "{told}");
     }
 }

@@ -110,6 +110,7 @@ fn a_misfit_that_takes_even_a_whole_node_is_cordoned_also_after_a_shortage() {
 fn with_several_slots_a_misfit_that_was_launched_for_an_earlier_rotation_is_cordoned() {
     let port = json!({"containers": [{"name": "c", "ports": [{"hostPort": 9100}]}]});
     let whole = hosted(&port, &port, "9").change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, keys::WHOLE_NODE));
+    let whole = whole.patch(Kind::Pod, "there", owned("apps/v1", "DaemonSet"));
     let for_placeholder = json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}]);
     let is_cordoned = |age| {
         let launched = whole.clone().change(Kind::NodeClaim, "b", |claim| claim.age(age).spec("requirements", for_placeholder.clone()));

@@ -147,8 +147,6 @@ fn a_placeholder_on_a_node_that_is_due_makes_way_for_one_as_large_as_a_node() {
       create the placeholder of a (cpu 3800m) | refused: SurgeRefused | instead: clean up
       wakes 2026-12-02T03:10:01Z
     ");
-    let whole = due.clone().change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"));
-    assert_eq!(action(&whole), drains("absorbed"));
     let full = due.change(Kind::NodePool, "web", |pool| pool.spec("limits", json!({"nodes": 2})));
     assert_eq!(action(&full), drains("absorbed"));
 }

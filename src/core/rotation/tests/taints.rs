@@ -105,7 +105,7 @@ fn a_replacement_is_not_tainted_although_it_is_due() {
 
 #[test]
 fn a_due_node_loses_its_taint_while_it_is_the_replacement() {
-    let due = surged(mins(5)).host("b", |claim| claim.age(days(7)));
+    let due = surged(mins(5)).host("b", |claim| claim.age(days(7)).status("allocatable", json!({"cpu": "64"})));
     let whole = due.change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"));
     assert_eq!(taints_beside_free_nodes(&tainted(whole, "node-b")), "-node-b");
 

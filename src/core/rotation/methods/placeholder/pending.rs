@@ -16,6 +16,7 @@ use super::{
 use crate::{
     api::{karpenter::NodeClaim, pod::Pod, state::State, time::to_annotation},
     effect::{ClaimWrite, Effect, NodeWrite},
+    pods::fit,
     rotation::{
         blocker::Blocker,
         blocker_table::Act,
@@ -76,10 +77,14 @@ pub(super) fn pending(
     if let Some(record) = rotation.rollouts() {
         return rolled_out::await_rollouts(context, verdict, rotation, record, next);
     }
-    if let Some(node) = rotation.placeholder_state.node()
-        && let Some(recreation) = reason_to_recreate(context, rotation, node, host)?
+    if let Some(why) = rotation.placeholder_state.node().and_then(|node| reason_to_leave(context, rotation, node)) {
+        return recreate_placeholder(context, rotation, Recreation::SameSize(why), next).map(Next::from);
+    }
+    if let Some(host) = host
+        && let Some(why) = placement::objection(context, rotation, host)?
+        && let Some(again) = reject_host(context, rotation, &why, &next)?
     {
-        return recreate_placeholder(context, rotation, recreation, next).map(Next::from);
+        return Ok(again.into());
     }
     let command = match &rotation.placeholder_state {
         PlaceholderState::Missing => {
@@ -111,6 +116,7 @@ fn await_replacement(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Ro
     // After a shortage, a host that has only drifted is better than none.
     if let Some(why) = drifted::reason_to_reject(context, rotation)?
         && (launches::is_possible(context, claim) || !rotation.asks_for_whole_node())
+        && placement::has_pods_to_move(context, claim)?
         && let Some(again) = reject_host(context, rotation, &why, &next)?
     {
         return Ok(again.into());
@@ -134,12 +140,6 @@ fn await_replacement(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Ro
         }
         Replacement::Awaited(why) => return Ok(next.waiting(why).into()),
     };
-    if rotation.asks_for_whole_node()
-        && let Some(why) = placement::objection_despite_whole_node(context, claim, &node)?
-        && let Some(again) = reject_host(context, rotation, &why, &next)?
-    {
-        return Ok(again.into());
-    }
     if is_disrupted(context, claim)? {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into());
     }
@@ -157,19 +157,15 @@ fn await_replacement(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Ro
 
 /// Returns the command that moves the placeholder off its node, or `None` if no other node can be had.
 ///
-/// It first grows to a whole node, which fits on no node of that size that is in use. If it lands on an older node again,
+/// It first grows to a whole node, which fits on no node of that size that is in use. If it lands on such a node again,
 /// that is cordoned until the attempt ends, because Karpenter ignores a Pod whose affinity names a hostname. The cordon
 /// comes second, because it makes some operators move their Pods.
 fn reject_host(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str, next: &Command) -> Result<Option<Command>, Missing> {
     let claim = rotation.claim;
     let mut next = next.clone();
     if rotation.asks_for_whole_node() {
-        let host = rotation.replacement.as_ref().and_then(|node| context.claim_on(node));
-        // With several slots, a node of an earlier rotation still counts as new, although it has taken Pods.
-        let is_own = |host: &NodeClaim| launches::is_new(context, claim, host) && ready::came_after(host, rotation.started);
-        let is_older = !host.is_some_and(is_own) || drifted::older_host(context, rotation)?.is_some();
-        let Some(node) = host.and_then(NodeClaim::node) else { return Ok(None) };
-        if !is_older || !launches::is_within_limits(context, claim) {
+        let Some(node) = rotation.replacement.as_deref() else { return Ok(None) };
+        if !launches::is_within_limits(context, claim) || !would_another_differ(context, rotation, node)? {
             return Ok(None);
         }
         next.effects.push(context.dispensable(Effect::Node(node.into(), NodeWrite::Cordon { claim: claim.metadata.name.clone() })));
@@ -179,53 +175,39 @@ fn reject_host(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str, ne
     recreate_placeholder(context, rotation, Recreation::WholeNode(why.into()), next).map(Some)
 }
 
+/// Whether a further node would differ from this one, which is older than the attempt or has taken other Pods.
+fn would_another_differ(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str) -> Result<bool, Missing> {
+    let Some(host) = context.claim_on(node) else { return Ok(false) };
+    // With several slots, a node of an earlier rotation still counts as new, although it has taken Pods.
+    if !launches::is_new(context, rotation.claim, host) || !ready::came_after(host, rotation.started) {
+        return Ok(true);
+    }
+    let there = fit::staying(context.view.or_default_if_failed(context.view.pods_on(node))?, &context.config.placeholder.namespace);
+    Ok(!replacement::are_own(context, rotation.claim, &there))
+}
+
 /// Returns whether this Node is older than the attempt, and its DaemonSets have had time to start.
 fn is_established(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str) -> bool {
     context.claim_on(node).is_some_and(|host| !ready::came_after(host, rotation.started))
         && new_nodes::has_had_time_in_attempt(context, node)
 }
 
-/// Returns why the placeholder can't stay on this node, and the size with which to recreate it; `None` if it can stay.
-fn reason_to_recreate(
-    context: &PoolContext<'_>,
-    rotation: &Rotation<'_>,
-    node: &str,
-    host: Option<&NodeClaim>,
-) -> Result<Option<Recreation>, Missing> {
+/// Returns why the placeholder can't stay on this node, whatever its size; `None` if it can stay.
+fn reason_to_leave(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str) -> Option<String> {
     let claim = rotation.claim;
     // The scheduler may see the placeholder before a cordon.
     if claim.node() == Some(node) {
-        return Ok(Some(Recreation::SameSize(format!("the placeholder is running on the old node {node}"))));
+        return Some(format!("the placeholder is running on the old node {node}"));
     }
     if rotation.rejected_hosts.contains(&node) {
-        return Ok(Some(Recreation::SameSize(format!("the placeholder is running on the rejected node {node}"))));
+        return Some(format!("the placeholder is running on the rejected node {node}"));
     }
     // A cluster may forbid the label that keeps placeholders off such a node.
     if let Some(other) = context.owner_of(node).filter(|owner| *owner != claim.metadata.name && context.is_anchored(owner)) {
-        return Ok(Some(Recreation::SameSize(format!("the placeholder's node {node} is reserved for the rotation of {other}"))));
+        return Some(format!("the placeholder's node {node} is reserved for the rotation of {other}"));
     }
-    let Some(host) = host else { return Ok(None) };
-    if host.metadata.is_deleting() {
-        // Karpenter evicts no protected Pod, so the placeholder would hold the drain of that node.
-        return Ok(Some(Recreation::SameSize(format!("the placeholder's node {node} is being deleted"))));
-    }
-    // It can't grow any further, so `await_replacement` rejects its host instead.
-    if rotation.asks_for_whole_node() {
-        return Ok(None);
-    }
-    // With a short lifetime, a node launched for this attempt may be due from its first second.
-    let is_due = !ready::came_after(host, rotation.started) && context.is_due(&host.metadata.name);
-    // The Pods would move twice. Not every version of Karpenter accepts a term that keeps a Pod off one node, but a Pod
-    // of the size of a whole node fits on no node that is in use.
-    let objection = if is_due {
-        Some(format!("the placeholder's node {node} is also due for replacement"))
-    } else if drifted::older_host(context, rotation)?.is_some() {
-        Some(format!("the placeholder's node {node} has drifted"))
-    } else {
-        let of_spread = placement::objection_of_spread(context, claim, node)?;
-        of_spread.or(context.view.or_default_if_failed(placement::objection_of_preferences(context, claim, node))?)
-    };
-    Recreation::for_objection(context, claim, objection)
+    // Karpenter evicts no protected Pod, so the placeholder would hold the drain of that node.
+    context.claim_on(node).filter(|host| host.metadata.is_deleting()).map(|_| format!("the placeholder's node {node} is being deleted"))
 }
 
 /// Returns the next command while the placeholder is not scheduled: wait, enlarge it, or roll back. If Karpenter

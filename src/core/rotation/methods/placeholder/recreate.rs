@@ -27,15 +27,6 @@ pub(super) enum Recreation {
     StartOver(String),
 }
 
-impl Recreation {
-    /// Answers an objection to a host with a whole node. Returns `None`, so that the host is accepted, if there is no
-    /// objection or the NodePool's limits have no room.
-    pub(super) fn for_objection(context: &PoolContext<'_>, claim: &NodeClaim, objection: Option<String>) -> Result<Option<Self>, Missing> {
-        let Some(why) = objection else { return Ok(None) };
-        Ok(whole_node_fits(context, claim)?.then_some(Self::WholeNode(why)))
-    }
-}
-
 /// Adds the writes to `next` that delete the attempt's placeholder, if it has one, and create another. They don't
 /// extend its timeout.
 pub(super) fn recreate_placeholder(

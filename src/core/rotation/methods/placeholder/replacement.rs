@@ -129,8 +129,12 @@ fn reason_pods_do_not_fit(context: &PoolContext<'_>, claim: &NodeClaim, host: &N
 /// Whether `host` has the old node's instance type, and runs no workload but those that this attempt has moved there.
 /// No other node would have more Pod slots then, as after `maxPods` was lowered.
 fn is_empty_and_of_old_type(context: &PoolContext<'_>, claim: &NodeClaim, host: &Node, staying: &[&Pod]) -> bool {
+    context.claim_on(&host.metadata.name).is_some_and(|host| launches::is_of_same_type(host, claim)) && are_own(context, claim, staying)
+}
+
+/// Whether each of these Pods is no workload, or was moved by a rollout of this attempt.
+pub(super) fn are_own(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[&Pod]) -> bool {
     let rollouts = Record::of(context, claim);
-    let is_own = |pod: &Pod| ready::is_disposable(pod, &claim.metadata.name, &context.config.placeholder.namespace);
-    context.claim_on(&host.metadata.name).is_some_and(|host| launches::is_of_same_type(host, claim))
-        && staying.iter().all(|pod| is_own(pod) || rollouts.as_ref().is_some_and(|record| record.includes(pod)))
+    let is_disposable = |pod: &Pod| ready::is_disposable(pod, &claim.metadata.name, &context.config.placeholder.namespace);
+    pods.iter().all(|pod| is_disposable(pod) || rollouts.as_ref().is_some_and(|record| record.includes(pod)))
 }

@@ -6,7 +6,7 @@ use super::{
     handover::{is_disrupted, move_pods, with_room},
     phase::Rotation,
     placement,
-    recreate::{Recreation, recreate_placeholder},
+    recreate::{Recreation, recreate_placeholder, whole_node_fits},
     replacement, rolling_out, room,
 };
 use crate::{
@@ -88,7 +88,8 @@ fn reason_to_start_over(context: &PoolContext<'_>, rotation: &Rotation<'_>, host
         return Ok(Some(unusable(&why)));
     }
     // Another replica may have arrived during the rollouts.
-    Recreation::for_objection(context, claim, placement::objection_of_spread(context, claim, host)?)
+    let Some(why) = placement::objection_of_spread(context, claim, host)? else { return Ok(None) };
+    Ok(whole_node_fits(context, claim)?.then_some(Recreation::WholeNode(why)))
 }
 
 /// Returns the command that drains the old node after its rollouts, or waits if the replacement has broken meanwhile.

@@ -103,6 +103,12 @@ fn a_deployment_with_any_owner_is_evicted_unless_it_has_the_annotation() {
 }
 
 #[test]
+fn a_gateway_is_no_such_owner() {
+    let gateway = json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "name": "a", "uid": "a"});
+    assert_step_contains(&labelled().deployment(json!({"metadata": {"ownerReferences": [gateway]}})), &ROLLS_OUT);
+}
+
+#[test]
 fn a_reverted_write_is_followed_by_the_drain_in_the_same_attempt() {
     let fleet = without_pdb(reverted(Fleet::opting_in_by_label));
     assert_step_contains(&fleet, &[ABANDONED, "a tool reverts the annotation"]);

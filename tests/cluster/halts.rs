@@ -169,7 +169,6 @@ async fn moving_the_failing_pods_back_to_old_nodes_does_not_end_the_halt() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     passes.launch_singles("web", 3).await;
     spoil_new_pods_if(&passes, "has(object.metadata.labels.app) && object.metadata.labels.app in ['probe', 'java-0', 'java-1']").await;
-    let since = now();
     passes.restart(policy()).await;
     passes.until("the NodePool halts", async || passes.count("NewNodesBad").await > 0).await;
 

@@ -34,6 +34,8 @@ async fn a_replica_that_takes_the_host_port_of_the_new_node_costs_another_node_a
     let passes = Passes::quick().await;
     let workload = Workload::new("web", "web").cpu("100m").without_budget();
     passes.launch(&pool("web"), &workload.container("ports", json!([{"containerPort": 80, "hostPort": 80}]))).await;
+    // A whole-node placeholder leaves at most half of what the Pods request.
+    passes.deploy(&Workload::new("large", "web").cpu("2").without_budget()).await;
     passes.restart(impatient()).await;
     passes.until("the attempt begins", async || !passes.placeholders().await.is_empty()).await;
     passes.plane.wait_for_claims("web", 2, "Initialized").await.unwrap();
@@ -87,7 +89,7 @@ async fn the_deployment_of_a_gateway_moves_by_a_rollout_with_the_namespace_label
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_request_waits_for_a_daemon_set_that_starts_in_the_usual_time() {
-    let passes = Passes::quick().await;
+    let passes = Passes::start(Options { pod_ready_delay: Duration::from_secs(1), ..Options::default() }).await;
     let mut daemon_set = agent("web");
     daemon_set["spec"]["template"]["metadata"]["annotations"] = json!({SLOW_START_ANNOTATION: "20"});
     passes.apply(&[daemon_set]).await;

@@ -147,6 +147,20 @@ const LAYERS: [&[&str]; 11] = [
 ];
 
 #[test]
+fn rules_about_new_nodes_read_the_destination() {
+    let words = [
+        "context.pool.spec.template",
+        "context.pool.spec.limits",
+        "Spare::of(context.pool",
+        "full(context.pool",
+        "headroom(context.pool",
+        "pod, context.pool",
+    ];
+    let is_rule = |source: &Source, index: usize, line: &str| source.path.starts_with("src/core/rotation") && source.ships(index, line);
+    forbid(&words, is_rule, "use `context.destination`, because a NodePool's successor launches its new nodes");
+}
+
+#[test]
 fn modules_import_from_lower_layers_only() {
     let layer = |module: &str| LAYERS.iter().position(|modules| modules.contains(&module));
     let upward = imports().into_iter().filter(|(from, to)| from[0] != to[0] && layer(&from[0]) <= layer(&to[0]));

@@ -5,6 +5,7 @@ use std::fmt;
 
 use crate::api::{
     karpenter::{NodeClaim, NodePool},
+    keys,
     quantity::{Quantity, Resources, UnreadableQuantity},
 };
 
@@ -86,8 +87,18 @@ pub fn remedy(pool: &NodePool, pools: &[&NodePool]) -> String {
              NodePool {}, because they would fill {name} again",
             overflow_pool.metadata.name
         ),
+        None if is_closed(pool) => format!(
+            "Raise the limits of NodePool {name}. To move its Pods to another NodePool instead, name that in its annotation {}",
+            keys::SUCCESSOR
+        ),
         None => format!("Raise the limits of NodePool {name} by at least one node"),
     }
+}
+
+/// Whether a limit of 0 lets the NodePool launch no node at all.
+fn is_closed(pool: &NodePool) -> bool {
+    let limits = pool.spec.limits.iter().flatten().filter(|(resource, _)| ["cpu", "memory", NODES].contains(&resource.as_str()));
+    limits.filter_map(|(_, limit)| Quantity::parse_value(limit)).any(|limit| !limit.is_positive())
 }
 
 /// Returns the limits that have room for the request, but probably not for a whole node. Karpenter charges the whole

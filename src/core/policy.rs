@@ -1,15 +1,23 @@
 //! Defines a parsed RotationPolicy and its defaults. An invalid field never hides the others: an invalid policy starts
 //! no rotation, but its valid fields are still available to those in flight.
 
+use std::borrow::Cow;
+
 use chrono::{NaiveDate, TimeDelta, Weekday, WeekdaySet};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
-use crate::api::{budget::Nodes, karpenter::QUEUE, keys, zone::Zone};
+use crate::api::{
+    budget::Nodes,
+    karpenter::{NodePool, QUEUE},
+    keys,
+    zone::Zone,
+};
 
 pub mod drift;
 pub mod read;
 pub mod resolve;
 pub mod status;
+pub mod successor;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Policy {
@@ -165,6 +173,22 @@ impl Settings {
             settings.by_karpenter(Nodes::Count(u32::try_from(at_once).unwrap_or(1)));
         }
         settings
+    }
+
+    /// Returns the settings that apply to this NodePool. With a successor, each node needs a placeholder, because nothing else
+    /// shows that the successor can launch a node.
+    pub fn for_pool(&self, pool: &NodePool) -> Cow<'_, Self> {
+        if pool.successor().is_none() {
+            return Cow::Borrowed(self);
+        }
+        let replace_drifted = self.holds_drift();
+        Cow::Owned(Self {
+            by: ReplacementMethod::Placeholder,
+            forceful_fallback: false,
+            drift_in_windows: false,
+            replace_drifted,
+            ..self.clone()
+        })
     }
 
     /// Switches the settings to replacement by Karpenter, `at_once` nodes at a time and without a cooldown.

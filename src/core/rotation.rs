@@ -8,6 +8,7 @@ pub(crate) mod blockers;
 pub mod context;
 pub(crate) mod deadline;
 pub mod decide;
+mod destination;
 mod drain;
 pub mod methods;
 pub mod notice;

@@ -100,6 +100,8 @@ pub enum Need {
     Volume(String, String),
     /// The bound PersistentVolumes that name their nodes.
     LocalVolumes,
+    /// The drivers that the CSINode of this Node lists.
+    CsiDrivers(String),
     /// The Pods of a namespace that have all these labels.
     PodsWith(String, BTreeMap<String, String>),
     /// The newest Event of each reporter about a placeholder Pod.
@@ -128,6 +130,7 @@ impl fmt::Display for Need {
             Self::BudgetsIn(namespace) => write!(formatter, "the PodDisruptionBudgets in namespace {namespace}"),
             Self::Volume(namespace, claim) => write!(formatter, "the volume of PersistentVolumeClaim {namespace}/{claim}"),
             Self::LocalVolumes => write!(formatter, "the PersistentVolumes"),
+            Self::CsiDrivers(node) => write!(formatter, "the CSINode {node}"),
             Self::PodsWith(namespace, _) => write!(formatter, "the Pods of a topology spread constraint in namespace {namespace}"),
             Self::EventsAbout(pod) => write!(formatter, "the Events about Pod {pod}"),
             Self::ClaimEvents(reason) => write!(formatter, "the Events with reason {reason}"),
@@ -222,6 +225,8 @@ pub struct Facts {
     /// PersistentVolumes, by namespace and name of their PersistentVolumeClaim.
     pub volumes: BTreeMap<(String, String), Volume>,
     pub local_volumes: Option<LocalVolumes>,
+    /// By Node. `None` stands for a missing permission.
+    pub csi_drivers: BTreeMap<String, Option<Vec<String>>>,
     /// The node of each Pod that isn't terminating, by namespace and labels. It is [`NO_NODE`] for an unscheduled one.
     pub pods_with: BTreeMap<(String, BTreeMap<String, String>), Vec<String>>,
     /// By Pod: the newest Event of each reporter, by reporter.
@@ -336,6 +341,16 @@ impl View {
     pub fn volume(&self, namespace: &str, claim: &str) -> Result<&Volume, Missing> {
         let key = (namespace.to_owned(), claim.to_owned());
         self.facts.volumes.get(&key).ok_or_else(|| Missing::one(Need::Volume(key.0, key.1)))
+    }
+
+    /// Returns the NodePool in which the replacement nodes of `pool` launch: its successor if that exists, or else itself.
+    pub fn destination<'a>(&'a self, pool: &'a NodePool) -> &'a NodePool {
+        pool.successor().and_then(|name| self.pools.get(name)).map_or(pool, |successor| successor)
+    }
+
+    /// Returns the CSI drivers of a Node, or `None` without the permission to read them.
+    pub(crate) fn csi_drivers(&self, node: &str) -> Result<Option<&Vec<String>>, Missing> {
+        self.facts.csi_drivers.get(node).map(Option::as_ref).ok_or_else(|| Missing::one(Need::CsiDrivers(node.into())))
     }
 
     pub fn local_volumes(&self) -> Result<&LocalVolumes, Missing> {

@@ -196,6 +196,10 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
             let found = super::volume::list_local(api, view).await?;
             Box::new(|facts| facts.local_volumes = Some(found))
         }
+        Need::CsiDrivers(node) => {
+            let found = super::volume::read_drivers(api, &node).await?;
+            Box::new(|facts| drop(facts.csi_drivers.insert(node, found)))
+        }
         Need::PodsWith(namespace, labels) => {
             let nodes = nodes_with(api, &namespace, &labels).await?;
             Box::new(|facts| drop(facts.pods_with.insert((namespace, labels), nodes)))

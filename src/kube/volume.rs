@@ -1,4 +1,4 @@
-//! Reads the PersistentVolume behind a PersistentVolumeClaim, and lists the local ones.
+//! Reads the PersistentVolume behind a PersistentVolumeClaim, lists the local ones, and reads the CSI drivers of a Node.
 
 use std::collections::BTreeSet;
 
@@ -89,4 +89,17 @@ async fn read_object(api: &Api, namespace: &str, collection: &str, name: &str) -
     let body = api.read(get(collection, name)).await?;
     charge(body.len())?;
     Ok(serde_json::from_slice(&body).unwrap_or_default())
+}
+
+/// Returns the drivers that a Node's CSINode lists, or `None` without the permission. A new Node may have no CSINode yet.
+pub(super) async fn read_drivers(api: &Api, node: &str) -> Result<Option<Vec<String>>, Unread> {
+    match read_object(api, "", "/apis/storage.k8s.io/v1/csinodes", node).await {
+        Ok(object) => {
+            let drivers = object["spec"]["drivers"].as_array().into_iter().flatten();
+            Ok(Some(drivers.filter_map(|driver| driver["name"].as_str().map(str::to_owned)).collect()))
+        }
+        Err(CallError::Status { code: 403, .. }) => Ok(None),
+        Err(CallError::Status { code: 404, .. }) => Ok(Some(Vec::new())),
+        Err(error) => Err(error.failure("get").into()),
+    }
 }

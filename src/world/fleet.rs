@@ -86,7 +86,7 @@ impl PoolSpec {
 
     /// Whether a placeholder finds neither headroom in `spec.limits` nor a spare node.
     pub fn is_full(&self) -> bool {
-        headroom::full(&self.pool, self.size()).is_some() && !self.has_spare_node
+        self.pool.successor().is_none() && headroom::full(&self.pool, self.size()).is_some() && !self.has_spare_node
     }
 }
 

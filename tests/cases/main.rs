@@ -42,6 +42,7 @@ mod secrets;
 mod server;
 mod setup;
 mod slots;
+mod successor;
 mod surroundings;
 mod tenants;
 mod unread;

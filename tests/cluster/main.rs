@@ -71,6 +71,7 @@ mod shell;
 mod stops;
 mod storm;
 mod stranded;
+mod successor;
 mod surge;
 mod teams;
 mod tenants;

@@ -42,5 +42,6 @@ fn pod(claim: &str, request: &[(&str, &str)]) -> Value {
         pull_secrets: Vec::new(),
     };
     let pool: NodePool = serde_json::from_value(json!({"metadata": {"name": "gpu"}})).unwrap();
-    json!(placeholder(&settings, &pool, claim, &Resources(request.collect()), NodeAffinity::default()))
+    let claim = serde_json::from_value(json!({"metadata": {"name": claim}})).unwrap();
+    json!(placeholder(&settings, &pool, &claim, &Resources(request.collect()), NodeAffinity::default()))
 }

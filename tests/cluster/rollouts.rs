@@ -50,11 +50,11 @@ pub async fn moved_at(passes: &Passes, name: &str) -> Option<String> {
 }
 
 /// The Services that have been without a ready address.
-struct Gaps(Arc<Mutex<BTreeSet<String>>>, tokio::task::JoinHandle<()>);
+pub struct Gaps(Arc<Mutex<BTreeSet<String>>>, tokio::task::JoinHandle<()>);
 
 impl Gaps {
     /// Gives each workload a Service, and watches their EndpointSlices once they have an address.
-    async fn watch(passes: &Passes, workloads: &[Workload]) -> Self {
+    pub async fn watch(passes: &Passes, workloads: &[Workload]) -> Self {
         let service = |workload: &Workload| {
             let spec = json!({"selector": {"app": workload.name()}, "ports": [{"port": 80}]});
             json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": workload.name(), "namespace": "default"}, "spec": spec})
@@ -78,7 +78,7 @@ impl Gaps {
         Self(gaps, tokio::spawn(async { panic!("{:?}", following.await) }))
     }
 
-    fn end(self) -> Vec<String> {
+    pub fn end(self) -> Vec<String> {
         assert!(!self.1.is_finished());
         self.1.abort();
         self.0.lock().unwrap().iter().cloned().collect()

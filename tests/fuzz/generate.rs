@@ -41,6 +41,9 @@ pub fn cluster(random: &mut StdRng) -> Cluster {
     if random.random_bool(0.1) {
         fleet = fleet.note(keys::OPEN, format!("{}/{}", ago(hours(2)), ago(hours(random.random_range(-2..2)))));
     }
+    if random.random_bool(0.15) {
+        fleet = with_successor(random, fleet);
+    }
     let mut objects = paths(&fleet);
     objects.extend(budgets(random));
     let breaks = [0, 0, 1, 1, 2, 3, 5, 8, 13].choose(random).copied().unwrap_or(1);
@@ -49,6 +52,18 @@ pub fn cluster(random: &mut StdRng) -> Cluster {
         broken::break_somewhere(random, &mut objects[index].1);
     }
     Cluster { objects, is_broken: breaks > 0 }
+}
+
+/// Names a successor, which may be unusable. The new node of a rotation may be one of its nodes.
+fn with_successor(random: &mut StdRng, fleet: Fleet) -> Fleet {
+    let name = ["next", "next", "next", "web", "missing"].choose(random).copied().unwrap_or_default();
+    let mut fleet = fleet.pool("next", |pool| pool).note(keys::SUCCESSOR, name);
+    if random.random_bool(0.7) {
+        for key in [(Kind::NodeClaim, "b".to_owned()), (Kind::Node, "node-b".to_owned())] {
+            fleet.objects.entry(key).and_modify(|object| object.0["metadata"]["labels"][keys::NODEPOOL_LABEL] = json!("next"));
+        }
+    }
+    fleet
 }
 
 /// The objects of a fleet, by their paths.

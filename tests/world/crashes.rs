@@ -7,12 +7,13 @@ use serde_json::json;
 
 use crate::{
     faults::FAULTS,
+    moves,
     scenario::{Meddling, Scenario, begin, pool},
     soak::play,
 };
 
 /// Each kind by its name, with the Event that shows it.
-fn kinds() -> [(&'static str, &'static str, Scenario); 11] {
+fn kinds() -> [(&'static str, &'static str, Scenario); 13] {
     let due = |change: &dyn Fn(&mut Scenario)| {
         let mut scenario =
             Scenario { length: TimeDelta::hours(64), pools: vec![pool("web", 1, "168h", Some("1h"), 0)], ..Scenario::quiet() };
@@ -51,6 +52,8 @@ fn kinds() -> [(&'static str, &'static str, Scenario); 11] {
         ("overtaken", "RotationExpired", Scenario { calm: false, ..meddled(30, Meddling::DeleteInFlight) }),
         ("ungoverned", "GovernanceLost", meddled(30, Meddling::Ungovern(300))),
         ("abandoned", "GovernanceLost", meddled(70, Meddling::Ungovern(300))),
+        ("successor", "RotationCompleted", moves::moving(due(&|_| ()))),
+        ("redirected", "RotationReleased", moves::moving(meddled(30, Meddling::Successor(None)))),
         ("frozen", "RotationStarted", meddled(5, Meddling::Freeze(120))),
     ]
 }

@@ -21,7 +21,7 @@ use crate::{
     canary::{oldest, terminate_in, with_single_workloads},
     failing_pods,
     failing_pods::Theme,
-    motion, rollout_troubles,
+    motion, moves, rollout_troubles,
     scenario::{Meddling, Scenario, begin, one_of},
     ways::{add_slots, pin_the_oldest},
 };
@@ -53,6 +53,9 @@ pub fn add(mut scenario: Scenario) -> Scenario {
     failing_pods::add_to_some(&mut scenario);
     if Theme::of(&scenario) == Some(Theme::Losses) {
         at_risk::add(&mut scenario);
+    }
+    if Theme::of(&scenario).is_none() && scenario.seed % 5 == 1 {
+        moves::add(&mut scenario);
     }
     if scenario.seed % 8 == 7 {
         motion::add(&mut scenario);

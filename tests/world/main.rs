@@ -34,6 +34,7 @@ mod lost_pods;
 mod marks;
 mod mixed;
 mod motion;
+mod moves;
 mod node_history;
 mod noise;
 mod operator;

@@ -132,6 +132,8 @@ pub enum Meddling {
     /// Sets one of our own annotations, by key and value, on the object of this kind and index.
     Spoil(Kind, usize, &'static str, &'static str),
     Restart,
+    /// Names this successor on all other NodePools, or removes it.
+    Successor(Option<&'static str>),
     ChangeTemplate,
     /// Changes the template of only the NodePool of this index.
     NewAmiIn(usize),

@@ -347,8 +347,8 @@ pub fn meddle_with(world: &mut World, pool: usize, ledger: &mut Ledger, now: Tim
             world.annotate(Kind::NodePool, &name, keys::ABORT, Some(&claim));
         }
         Meddling::Ask(index) => world.annotate(Kind::NodeClaim, claims.get(index)?, keys::ROTATE_REQUESTED, Some(&to_annotation(now))),
-        // A broken freeze would hold the world.
-        Meddling::Spoil(kind, index, key, value) if key != keys::FREEZE => {
+        // A broken freeze or successor would hold the world.
+        Meddling::Spoil(kind, index, key, value) if ![keys::FREEZE, keys::SUCCESSOR].contains(&key) => {
             let object = match kind {
                 Kind::NodePool => &name,
                 Kind::NodeClaim => claims.get(index)?,
@@ -362,6 +362,7 @@ pub fn meddle_with(world: &mut World, pool: usize, ledger: &mut Ledger, now: Tim
         Meddling::Deploy(index) => world.deploy(index),
         Meddling::ProtectPod(index, value) => world.annotate_pod_on(nodes.get(index)?, keys::DO_NOT_DISRUPT, value),
         Meddling::Restart => world.annotate(Kind::NodePool, &name, keys::RESTART_REQUESTED, Some(&to_annotation(now))),
+        Meddling::Successor(successor) if successor != Some(&name) => world.annotate(Kind::NodePool, &name, keys::SUCCESSOR, successor),
         Meddling::ChangeTemplate => world.change_template(pool),
         Meddling::Lose(index) => world.lose_node(nodes.get(index)?),
         Meddling::Hang(index) => world.hang_drain(claims.get(index)?, true),

@@ -41,7 +41,7 @@ pub fn add(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
     spec.zones.push(REMOVED_ZONE.into());
     spec.placed.push(Placed { workload: WorkloadSpec { name: DATABASE.into(), sticky: true, ..small }, nodes: vec![node.node.clone()] });
     let terms = json!([{"matchExpressions": [{"key": keys::ZONE_LABEL, "operator": "In", "values": [REMOVED_ZONE]}]}]);
-    let volume = Volume::Bound { name: DATABASE.into(), terms: serde_json::from_value(terms).unwrap() };
+    let volume = Volume::Bound { driver: None, name: DATABASE.into(), terms: serde_json::from_value(terms).unwrap() };
     scenario.given.volumes = std::sync::Arc::new([((NAMESPACE.into(), format!("data-{DATABASE}-0")), volume)].into());
 }
 

@@ -10,6 +10,7 @@ use noderotation_core::{
     policy::{
         Policy, ReplacementMethod,
         resolve::{Constraint, constraints, governing},
+        successor,
     },
     schedule::{
         derive::Derivation,
@@ -214,7 +215,10 @@ fn check_pools(
                 let new = on.findings.iter().filter(|finding| finding.code != Code::BudgetUnreadable);
                 diagnostics.extend(new.map(|finding| finding_to_diagnostic(checked, Some(object), finding)));
                 diagnostics.extend(drift_not_held_warning(checked, pool, object, options.now));
-                diagnostics.extend(limits_diagnostic(checked, pool, &all, object, options.nodes));
+                match pool.successor() {
+                    None => diagnostics.extend(limits_diagnostic(checked, pool, &all, object, options.nodes)),
+                    Some(_) => diagnostics.extend(successor_diagnostic(pool, &all, &by_name, object)),
+                }
                 governed.push(PolicyOnPool { pool: Some(pool.metadata.name.clone()), ..on });
             }
             tied => {
@@ -235,6 +239,20 @@ fn check_pools(
     diagnostics
         .extend(idle.map(|checked| Diagnostic::new(Severity::Note, "GovernsNothing", &checked.object, "spec.nodePoolSelector", message)));
     governed
+}
+
+/// Returns an error if the NodePool's successor can't take its Pods. One that is missing may be in other files.
+fn successor_diagnostic(
+    pool: &NodePool,
+    pools: &[&NodePool],
+    policies: &BTreeMap<String, Policy>,
+    object: &FileObject,
+) -> Option<Diagnostic> {
+    let why = successor::obstacle(pool, pools, policies)?;
+    let is_known = pools.iter().any(|other| pool.successor() == Some(&other.metadata.name));
+    let (severity, place) = if is_known { (Severity::Error, "") } else { (Severity::Warning, "judging by these files, ") };
+    let message = format!("{place}no node of this NodePool is replaced, because {why}");
+    Some(Diagnostic::new(severity, "SuccessorUnusable", object, "metadata.annotations", &message))
 }
 
 /// Returns a diagnostic if `spec.limits` leaves no room for a replacement node, now or once the NodePool is full.

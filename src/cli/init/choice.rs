@@ -110,6 +110,9 @@ pub(super) fn general_budget(pool: &NodePool, nodes: usize) -> usize {
 /// Returns why placeholder Pods can't launch this NodePool's replacement nodes, or `None` if they can.
 fn why_no_placeholder(spec: &PoolSpec, settings: &Settings, pools: &[&NodePool]) -> Option<NoPlaceholderReason> {
     let (pool, nodes) = (&*spec.pool, spec.size());
+    if pool.successor().is_some() {
+        return None;
+    }
     if spec.is_full() {
         return Some(NoPlaceholderReason::Full);
     }

@@ -20,6 +20,7 @@ mod losses;
 mod search;
 mod seeded;
 mod steps;
+mod successor;
 
 const NIGHTS: &str = "daily 01:00-05:00 Europe/Berlin";
 

@@ -34,6 +34,9 @@ pub(super) struct NodeList {
     pub errors: BTreeMap<String, String>,
     #[serde(skip)]
     pub calendar: Calendar,
+    /// The progress of each NodePool that has a successor.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<String>,
     #[serde(skip)]
     pub without_passes: Option<String>,
     /// The warning to show if a request has failed.
@@ -77,6 +80,8 @@ impl NodeList {
         let Look { view, decision, .. } = look;
         let calendar = Calendar { now: look.now.trunc_subsecs(0), ..forecast::calendar(look) };
         let mut ends: BTreeMap<String, (NodeEstimate, TimeDelta)> = BTreeMap::new();
+        let selected = estimates.iter().filter(|(pool, _)| filter.claim.is_none() && filter.has_pool(Some(pool)));
+        let moves = selected.filter_map(|(_, forecast)| forecast.moving.clone()).collect();
         for forecast in estimates.into_values() {
             ends.extend(forecast.nodes.into_iter().map(|node| (node.claim.clone(), (node, forecast.rotation))));
         }
@@ -93,7 +98,17 @@ impl NodeList {
         let unreadable = unreadable.filter(|broken| filter.has_pool(broken.pool.as_deref()));
         let errors = unreadable.map(|broken| (format!("NodeClaim {}", broken.name), broken.why.clone())).collect();
         let incomplete = describe::incomplete_warning(look);
-        Self { now: calendar.now, nodes, replaced: Vec::new(), errors, calendar, without_passes: None, incomplete, filter: filter.clone() }
+        Self {
+            now: calendar.now,
+            nodes,
+            replaced: Vec::new(),
+            errors,
+            calendar,
+            moves,
+            without_passes: None,
+            incomplete,
+            filter: filter.clone(),
+        }
     }
 }
 

@@ -80,6 +80,7 @@ fn summary_lines(nodes: &NodeList) -> Vec<Styled> {
     let mut lines = Vec::from_iter(nodes.incomplete.clone().map(|line| Styled(line, Tone::Bad)));
     lines.extend(nodes.errors.iter().map(|(name, why)| Styled(format!("{name} can't be read: {why}"), Tone::Bad)));
     lines.extend(nodes.replaced.iter().map(|node| Styled::plain(node.describe(nodes.calendar))));
+    lines.extend(nodes.moves.iter().map(Styled::plain));
     let Some(oldest) = nodes.nodes.iter().map(|row| row.created_at).min() else {
         lines.extend(nodes.replaced.is_empty().then(|| Styled::plain("Karpenter has no nodes here.")));
         return lines;

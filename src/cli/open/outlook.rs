@@ -90,7 +90,7 @@ impl Outlook {
     }
 
     /// Adds one NodePool: counts the nodes whose rotation starts before `end`, and explains what blocks the others.
-    fn add_pool(&mut self, look: &Look, seen: &Assessment, Estimate { nodes, rotation }: &Estimate, end: Time) {
+    fn add_pool(&mut self, look: &Look, seen: &Assessment, Estimate { nodes, rotation, .. }: &Estimate, end: Time) {
         let (pool, calendar) = (&seen.pool, forecast::calendar(look));
         let is_due = |node: &&NodeEstimate| node.fate != Fate::Leaving && node.due.is_some_and(|(_, since)| since < end);
         let goes = |node: &&NodeEstimate| node.fate.start().is_some_and(|start| start < end);

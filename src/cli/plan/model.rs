@@ -93,6 +93,9 @@ pub(crate) struct PoolPlan {
     pub marked: Vec<InFlight>,
     pub by: Option<ReplacementMethod>,
     pub drift: Drift,
+    /// The progress of the move to its successor, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub moving: Option<String>,
     pub next_deadline: Option<Time>,
     pub findings: Vec<Finding>,
     /// The conditions that the next pass reports as Events, other than findings and gates.
@@ -252,6 +255,7 @@ impl PoolPlan {
                 wake_at: step.wait.until,
                 error: step.error.clone(),
             },
+            moving: ends.moving.clone(),
             forecast: by_window(&ends, &schedule, now),
             expiring: expiring.collect(),
             is_frozen_with_all: view.pools.get(&seen.pool).is_some_and(|pool| pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some()),

@@ -46,6 +46,7 @@ pub(super) fn headline(plan: &Plan, screen: Screen) -> String {
         ),
     };
     lines.push(Styled(format!("{}. {answer}", calendar.date_time_with_zone(plan.now)), tone));
+    lines.extend(plan.pools.iter().filter_map(|pool| pool.moving.clone()).map(Styled::plain));
     lines.extend(plan.unlisted_volumes.clone().map(|line| Styled(line, Tone::Warning)));
     lines.extend(plan.without_passes.clone().map(|line| Styled(line, Tone::Bad)));
     screen.lines(&lines) + "\n"

@@ -220,6 +220,7 @@ impl Status {
         let events = Vec::from_iter(steps.values().flat_map(Step::events).filter_map(|notice| Note::of_event(notice, estimates, now)));
         let mut notes = problems::requests(look, estimates);
         notes.extend(problems::kept_nodes(look, estimates));
+        notes.extend(estimates.iter().filter_map(|(pool, forecast)| Some(Note::new(pool, Kind::Moving, forecast.moving.clone()?))));
         notes.extend(events.iter().filter(|note| note.reason.is_note() && !note.is_awaited).cloned());
         // Until a pass has ended, its flags are unknown.
         if matches!(lease, Ok(Some(Record { last: Some(_), .. }))) {

@@ -234,6 +234,11 @@ impl Node {
 }
 
 impl NodePool {
+    /// Returns the name of the NodePool to which a user moves this one's Pods.
+    pub fn successor(&self) -> Option<&str> {
+        self.metadata.annotation(keys::SUCCESSOR)
+    }
+
     /// Returns whether noderotation is a field manager of `spec.disruption.budgets`.
     pub fn shares_budgets(&self) -> bool {
         self.budget_managers.iter().any(|(name, _)| name == keys::PROGRAM)

@@ -52,6 +52,7 @@ keys! {
     OPEN = "noderotation.io/open", "NodePool", "RFC 3339/RFC 3339", "Set by a user: a one-off window of at most 24 hours. A pass removes it after it ends.";
     ABORT = "noderotation.io/abort", "NodePool", "NodeClaim name, …", "Set by a user: the rotations of these NodeClaims are rolled back, unless their drains have started.";
     RESTART_REQUESTED = "noderotation.io/restart-requested", "NodePool", "RFC 3339", "Set by a user: every NodeClaim created before this time is due. It is removed when the last of them is gone.";
+    SUCCESSOR = "noderotation.io/successor", "NodePool", "NodePool name", "Set by a user: the replacements of its nodes launch in that NodePool.";
     MARKS = "noderotation.io/marks", "NodePool", "JSON", "The NodeClaims that Karpenter is asked to replace, and their progress. Also slow drains that have released their slot.";
     MOVED = "noderotation.io/moved-workloads", "NodePool", "JSON", "The workloads on rotated nodes and their previous number of Ready Pods, until they have recovered. Also the state of the canary.";
     DRIFT_BUDGETS = "noderotation.io/drift-budgets", "NodePool", "JSON", "A copy of noderotation's entries in `spec.disruption.budgets`.";

@@ -6,12 +6,15 @@ use serde_json::Value;
 
 /// The CSI driver of Azure Container Storage for local NVMe disks. Its volumes have no node affinity.
 const AZURE_LOCAL_DISK: &str = "localdisk.csi.acstor.io";
+/// The in-tree disks, each with the CSI driver that attaches them.
+const MIGRATED: [(&str, &str); 3] =
+    [("awsElasticBlockStore", "ebs.csi.aws.com"), ("azureDisk", "disk.csi.azure.com"), ("gcePersistentDisk", "pd.csi.storage.gke.io")];
 
 /// The PersistentVolume behind a PersistentVolumeClaim.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Volume {
-    /// The claim is bound to this volume. `terms` are those of the volume's node affinity.
-    Bound { name: String, terms: Vec<NodeSelectorTerm> },
+    /// The claim is bound to this volume. `terms` are those of the volume's node affinity, and `driver` is its CSI driver.
+    Bound { name: String, terms: Vec<NodeSelectorTerm>, driver: Option<String> },
     /// The claim is bound to a volume whose type keeps the data on the Pod's node, whatever its node affinity says.
     Local {
         name: String,
@@ -43,6 +46,7 @@ impl Volume {
         if is_path || spec["csi"]["driver"] == AZURE_LOCAL_DISK {
             return Self::Local { name: name.into(), terms, is_path };
         }
-        Self::Bound { name: name.into(), terms }
+        let migrated = MIGRATED.iter().find(|(field, _)| spec[field].is_object()).map(|(_, driver)| *driver);
+        Self::Bound { name: name.into(), terms, driver: spec["csi"]["driver"].as_str().or(migrated).map(str::to_owned) }
     }
 }

@@ -67,7 +67,7 @@ impl NewNodes<'_> {
         }
     }
 
-    /// Whether this label comes from an earlier template, and not from the cloud provider.
+    /// Whether this label comes from an earlier template or another NodePool's, and not from the cloud provider.
     fn is_of_earlier_template(&self, key: &str) -> bool {
         let Some(old) = self.old else { return false };
         let provider = &old.spec.node_class_ref.group;
@@ -75,7 +75,8 @@ impl NewNodes<'_> {
             Some((domain, _)) => domain == provider || PROVIDER_DOMAINS.iter().any(|word| domain.contains(word)),
             None => provider.contains("azure") && AZURE_LABELS.contains(&key),
         };
-        !is_of_cloud && old.is("Drifted") && old.metadata.labels.contains_key(key)
+        let has_other_template = old.is("Drifted") || old.pool().is_some_and(|pool| pool != self.pool.metadata.name);
+        !is_of_cloud && has_other_template && old.metadata.labels.contains_key(key)
     }
 }
 

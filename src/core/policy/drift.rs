@@ -98,6 +98,11 @@ pub fn is_forbidden(pool: &NodePool) -> bool {
     budget::forbidding(&budget::of_others(pool)).is_some()
 }
 
+/// Returns whether that is so, or noderotation's own budget blocks drift for as long as the NodePool has a successor.
+pub fn is_stopped(pool: &NodePool) -> bool {
+    is_forbidden(pool) || (pool.successor().is_some() && budget::has_ours(pool))
+}
+
 /// Returns whether the NodePool's nodes are meant to stay even if they drift: they never expire, and a disruption budget
 /// forbids every disruption. [`NO_DRIFT`] beside that budget, or an age in the policy, asks for their replacement anyway.
 pub fn keeps_nodes(pool: &NodePool, settings: &Settings) -> bool {

@@ -305,6 +305,8 @@ blockers! {
     // A request retries the rollout instead. An eviction would remove a Pod whose successor is known to fail.
     FailedRollout, "A rollout from the node has failed", Held, [Start, Retry, Drain],
         Never, ByRepair, Some(Rollouts), "[Fix the Deployment](workloads.md#move-by-a-rollout)";
+    Successor, "successor", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain, Launch], Never, ByRepair, None,
+        "Correct the NodePool's [successor](guides/move.md), as the message says";
 }
 
 impl BlockerKind {

@@ -1,6 +1,7 @@
 //! Provides the input of every stage: one NodePool's part of the View, with its policy and stored state.
 
 use std::{
+    borrow::Cow,
     cell::{OnceCell, RefCell},
     collections::{BTreeMap, BTreeSet},
     ops::Range,
@@ -12,9 +13,10 @@ use chrono::TimeDelta;
 use crate::{
     api::{
         events::Reason,
-        karpenter::{NodeClaim, NodePool},
+        karpenter::{Node, NodeClaim, NodePool},
         keys,
         meta::Stamp,
+        shared::Shared,
         state::State,
         time::{Time, later},
     },
@@ -23,6 +25,7 @@ use crate::{
     pods::workload::Workload,
     policy::{Policy, ReplacementMethod, Settings, resolve::governing},
     rotation::{
+        destination::Destination,
         notice::{Notice, Regarding},
         records::{Baseline, OfPool, Records},
         state::{Absence, RolloutObstacles},
@@ -39,6 +42,8 @@ use crate::{
     },
     view::{Missing, View},
 };
+
+mod neighbors;
 
 /// The schedule of each policy, by name. It is computed once for all NodePools and rounds of a pass.
 pub type Schedules = BTreeMap<String, Arc<Schedule>>;
@@ -112,10 +117,13 @@ pub struct PoolContext<'a> {
     pub pool: &'a NodePool,
     /// The NodePool's NodeClaims, sorted by name.
     pub claims: &'a [&'a NodeClaim],
+    pub destination: Destination<'a>,
     /// The policies that tie for this NodePool; empty if there is no conflict.
     pub tied: Vec<&'a Policy>,
     /// The policy that governs the NodePool. In a conflict it is the first by name, so that a drain is still tracked.
     pub policy: Option<&'a Policy>,
+    settings: Cow<'a, Settings>,
+    schedules: &'a Schedules,
     /// The windows and blackouts of the governing policy; empty without one.
     pub schedule: &'a Schedule,
     /// The one-off window, even if it has already ended.
@@ -140,6 +148,8 @@ pub struct PoolContext<'a> {
     pub backlog: Backlog,
     /// Caches the nodes that are out of time. Only safeguards need them, and finding them reads the Pods of many nodes.
     pub(super) out_of_time: OnceCell<Result<Excess, Missing>>,
+    /// Caches the other NodePools that have the same destination.
+    neighbors: OnceCell<Vec<String>>,
     /// Caches what rules derive from each workload. Several look at the same ones.
     pub(super) evaluated: RefCell<BTreeMap<Workload, Evaluated>>,
     /// Caches which rollouts are possible, by NodeClaim. Several checks of one node ask that.
@@ -173,14 +183,14 @@ impl<'a> PoolContext<'a> {
         let schedule = policy.and_then(|policy| schedules.get(&policy.name)).map_or(&*NEVER, AsRef::as_ref);
         let stored = &records.pools[&pool.metadata.name];
         let (anchors, marks) = (&stored.anchors, &stored.marks);
-        let settings = settings_of(policy);
-        let rules = Rules::new(pool, settings, schedule, config.cadence, now).with_repairs(&stored.moved.canary);
+        let settings = settings_of(policy).for_pool(pool);
+        let rules = Rules::new(pool, &settings, schedule, config.cadence, now).with_repairs(&stored.moved.canary);
         let nodes = view.facts.nodes_of_pool.get(&pool.metadata.name).map(AsRef::as_ref);
         let around = Around { nodes, anchors, marks };
         let census = policy.map(|_| rules.census(claims, around));
         let size = claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count();
         let staying = if settings.allows_several() { size - replacements(&anchors[..stored.taken_slots], claims) } else { size };
-        let derivation = Derivation::of_pool(settings, schedule, pool, staying, config.cadence);
+        let derivation = Derivation::of_pool(&settings, schedule, pool, staying, config.cadence);
         let backlog = census.as_ref().map(|census| Backlog::of(&rules, &derivation, census)).unwrap_or_default();
         Self {
             view,
@@ -188,8 +198,11 @@ impl<'a> PoolContext<'a> {
             config,
             pool,
             claims,
+            destination: Destination::of(view, pool, claims),
             tied,
             policy,
+            settings,
+            schedules,
             schedule,
             once: one_off_window::read(&pool.metadata),
             census,
@@ -202,6 +215,7 @@ impl<'a> PoolContext<'a> {
             size,
             backlog,
             out_of_time: OnceCell::new(),
+            neighbors: OnceCell::new(),
             evaluated: RefCell::default(),
             rollout_obstacles: RefCell::default(),
             absent_here: OnceCell::new(),
@@ -332,9 +346,15 @@ impl<'a> PoolContext<'a> {
     /// Returns the Nodes that are cordoned or reserved for this NodeClaim's rotation, by their `surge-for` annotation.
     /// It also searches Nodes without noderotation's label, because an admission policy may forbid that.
     pub fn nodes_for(&self, claim: &str) -> BTreeSet<&'a str> {
-        let of_pool = self.view.facts.nodes_of_pool.get(self.name()).into_iter().flat_map(|nodes| nodes.iter());
-        let nodes = self.view.marked.iter().chain(of_pool);
+        let nodes = self.view.marked.iter().chain(self.listed_nodes().flatten());
         nodes.filter(|(_, node)| node.metadata.annotation(keys::SURGE_FOR) == Some(claim)).map(|(name, _)| name.as_str()).collect()
+    }
+
+    /// Returns the Nodes of the NodePool and of its successor, as far as they have been read.
+    fn listed_nodes(&self) -> impl Iterator<Item = &'a BTreeMap<String, Shared<Node>>> + use<'a> {
+        let pools = [Some(self.name()), self.destination.is_successor.then(|| self.destination.name())];
+        let lists = &self.view.facts.nodes_of_pool;
+        pools.into_iter().flatten().filter_map(|pool| lists.get(pool)).map(AsRef::as_ref)
     }
 
     /// Returns the Nodes other than the old one whose `surge-for` annotation names this NodeClaim's rotation.
@@ -344,17 +364,17 @@ impl<'a> PoolContext<'a> {
 
     /// Returns the NodeClaim for whose rotation this Node is cordoned or reserved, by its `surge-for` annotation.
     pub fn owner_of(&self, node: &str) -> Option<&'a str> {
-        let of_pool = || self.view.facts.nodes_of_pool.get(self.name())?.get(node);
+        let of_pool = || self.listed_nodes().find_map(|nodes| nodes.get(node));
         self.view.marked.get(node).or_else(of_pool)?.metadata.annotation(keys::SURGE_FOR)
     }
 
-    /// Returns the policy's settings, or the defaults if no policy governs the NodePool.
-    pub fn settings(&self) -> &'a Settings {
-        settings_of(self.policy)
+    /// Returns the policy's settings as they apply to this NodePool, or the defaults if no policy governs the NodePool.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
     }
 
     /// Returns the rules that decide when this NodePool's NodeClaims are due, and when they may be retried.
-    pub fn rules(&self) -> Rules<'a> {
+    pub fn rules(&self) -> Rules<'_> {
         Rules::new(self.pool, self.settings(), self.schedule, self.config.cadence, self.now).with_repairs(&self.stored.moved.canary)
     }
 

@@ -101,6 +101,7 @@ problems! {
     DisruptionBlocked, [Notes], None, [];
     BudgetKept, [Notes], None, [];
     DriftedNodesKept, [Notes], None, [];
+    Moving, [Notes], None, [];
     NodesUnchecked, [Notes], None, [OfPool(Outage)];
     PaceLimited, [Details], None, [];
     RolloutOptOut, [Details], None, [];

@@ -17,4 +17,5 @@ pub mod problems;
 mod repairs;
 pub(super) mod restart;
 pub(super) mod stalled_drift;
+mod successor;
 pub(super) mod unsolved;

@@ -7,7 +7,7 @@ use crate::{
     api::{keys, meta::Meta, quantity::Resources},
     candidates::Candidate,
     effect::{Effect, NodeWrite, is_tainted},
-    headroom::{Spare, headroom},
+    headroom::headroom,
     policy::ReplacementMethod,
     rotation::{
         blocker_table::{Act, BlockerKind},
@@ -94,7 +94,7 @@ fn may_need_some(context: &PoolContext<'_>) -> bool {
 /// replacement, and with a very low `ageThreshold` a new one is due at once. Its taint would make Karpenter launch
 /// another node for the evicted Pods.
 fn may_be_replacement(context: &PoolContext<'_>, candidate: &Candidate) -> bool {
-    if context.owner_of(&candidate.node).is_some_and(|owner| context.is_anchored(owner)) {
+    if context.user_of(&candidate.node).is_some() {
         return true;
     }
     let Some(created) = context.claim(&candidate.claim).and_then(|claim| claim.metadata.creation_timestamp) else { return false };
@@ -134,20 +134,21 @@ fn may_have_some(context: &PoolContext<'_>) -> bool {
 /// Returns whether `spec.limits` has no room for another node. The old nodes then have the only room, and Karpenter
 /// plans no Pod for a tainted node.
 fn is_at_limits(context: &PoolContext<'_>, state: &PoolState) -> bool {
-    if context.pool.spec.limits.is_none() {
+    if context.destination.pool.spec.limits.is_none() {
         return false;
     }
     let next = state.marks.claims.keys().chain(context.candidates().iter().map(|candidate| &candidate.claim));
     let Some(claim) = next.filter_map(|name| context.claim(name)).next() else { return false };
     let node = Resources::from_raw(&claim.status.capacity).unwrap_or_default();
-    !headroom(context.pool, &node, context.size).is_ok_and(|shortfalls| shortfalls.is_empty())
+    let nodes = if context.destination.is_successor { context.destination.claims.len() } else { context.size };
+    !headroom(context.destination.pool, &node, nodes).is_ok_and(|shortfalls| shortfalls.is_empty())
 }
 
 /// Returns whether a replacement for the candidate fits within the limits while draining nodes still count. The
 /// NodePool's status omits a node as soon as its drain starts (Karpenter's `pkg/controllers/state/cluster.go`), so new
 /// taints could make Karpenter launch beyond the limits.
 fn fits_beside_drains(context: &PoolContext<'_>, candidate: &Candidate) -> bool {
-    let spare = Spare::of(context.pool, context.claims);
+    let spare = context.destination.spare();
     context.claim(&candidate.claim).is_some_and(|claim| spare.holds(claim))
 }
 

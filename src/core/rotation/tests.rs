@@ -62,6 +62,7 @@ mod sizes;
 mod skewed;
 mod start;
 mod stranding;
+mod successor;
 mod sweep;
 mod taints;
 mod turns;

@@ -189,6 +189,8 @@ pub struct Fleet {
     pub volume: Option<Volume>,
     /// The volumes of single claims. Only these are listed.
     pub volumes: BTreeMap<(String, String), Volume>,
+    /// By Node; by default it has none.
+    pub csi_drivers: BTreeMap<String, Option<Vec<String>>>,
     /// Events about every placeholder, by their reporter.
     pub said: BTreeMap<String, PodEvent>,
     /// The messages of Karpenter's Events about NodeClaims, by UID, whatever their reason.

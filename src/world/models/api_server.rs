@@ -156,6 +156,7 @@ impl World {
                 facts.volumes.insert(key, volume);
             }
             Need::LocalVolumes => facts.local_volumes = Some(LocalVolumes::among(&self.volumes, |name| self.host_of.contains_key(name))),
+            Need::CsiDrivers(node) => drop(facts.csi_drivers.insert(node.clone(), Some(Vec::new()))),
             Need::PodsWith(namespace, labels) => {
                 let pods = self.pods.iter().map(|(_, pod)| &*pod.object);
                 facts.pods_with.insert((namespace.clone(), labels.clone()), nodes_of_pods_with(pods, namespace, labels));

@@ -100,6 +100,7 @@ impl FactCache {
             unready_nodes: _,
             some_pods_of: _,
             pods_with: _,
+            csi_drivers: _,
             scale: _,
             events: _,
             claim_events: _,

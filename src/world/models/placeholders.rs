@@ -25,7 +25,8 @@ impl World {
         object.metadata.uid = format!("pod-{serial}");
         object.metadata.resource_version = serial.to_string();
         object.status = Some(PodStatus { conditions: None, ..pod_status("Pending", false, self.now) });
-        let pool = &self.pools[object.metadata.label(keys::NODEPOOL_LABEL).and_then(|pool| self.pool_named(pool)).unwrap_or_default()];
+        let own = object.metadata.label(keys::NODEPOOL_LABEL).and_then(|pool| self.view.pools.get(pool));
+        let pool = &self.pools[own.and_then(|own| self.pool_named(&self.view.destination(own).metadata.name)).unwrap_or_default()];
         let affinity = object.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.node_affinity.as_ref());
         let is_repelled = untolerated(&pool.spec.pool.spec.template.spec.taints, Some(&object)).is_some();
         let pod = Pod {

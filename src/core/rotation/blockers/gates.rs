@@ -10,7 +10,7 @@ use crate::{
         safe_text::{NAMED, list_first, with_colons},
         time::{format_duration, later, to_annotation},
     },
-    policy::{Policy, ReplacementMethod},
+    policy::{Policy, ReplacementMethod, successor},
     rotation::{
         blocker::Blocker,
         blocker_table::BlockerKind,
@@ -44,15 +44,24 @@ pub(crate) fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolS
     if context.pool.metadata.is_deleting() {
         gates.push(Blocker::new(BlockerKind::Deleting, "the NodePool is being deleted"));
     }
-    if let Some(ready) = context.pool.status.conditions.iter().find(|condition| condition.kind == "Ready" && condition.status != "True") {
+    if let Some(ready) =
+        context.destination.pool.status.conditions.iter().find(|condition| condition.kind == "Ready" && condition.status != "True")
+    {
         let message = with_colons(&[&ready.reason, &ready.message]);
-        let detail = format!("the NodePool is not Ready, so Karpenter can't launch nodes for it ({message})");
-        gates.push(Blocker { until: context.pool.reconciling_until(context.now), ..Blocker::new(BlockerKind::PoolNotReady, detail) });
+        let detail = format!("{} is not Ready, so Karpenter can't launch nodes for it ({message})", context.destination.describe());
+        gates.push(Blocker {
+            until: context.destination.pool.reconciling_until(context.now),
+            ..Blocker::new(BlockerKind::PoolNotReady, detail)
+        });
     }
     if let Some(replicas) = context.pool.spec.replicas {
         let code = Code::StaticNodePool.name();
         let detail = format!("{code}: spec.replicas is {replicas}, and Karpenter doesn't launch nodes for Pods in a static NodePool");
         gates.push(Blocker::new(BlockerKind::StaticPool, detail));
+    }
+    if context.pool.successor().is_some() {
+        let obstacle = successor::obstacle(context.pool, &context.view.all_pools(), &context.view.policies);
+        gates.extend(obstacle.map(|why| Blocker::new(BlockerKind::Successor, why)));
     }
     gates.extend(orphaned_drain(context));
     gates.extend(stuck_drains(context));

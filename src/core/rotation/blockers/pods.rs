@@ -6,17 +6,19 @@ use super::{remedy, volumes, waiver};
 use crate::{
     api::{
         events::Reason,
-        karpenter::{NodeClaim, NodePool},
+        karpenter::{Node, NodeClaim, NodePool},
         keys,
         pod::Pod,
         time::{Time, later, to_annotation},
     },
+    headroom,
     pods::{
         budgets::{STARTING, awaits_a_successor, exhausted_at, in_namespace_of},
         eviction::{self, Cause, HeldPod},
         fit, is_pass, is_placeholder, limits, pod_name, template,
         workload::{Unready, Workload, is_serving},
     },
+    policy::successor,
     rotation::{
         blocker::Blocker,
         blocker_table::BlockerKind,
@@ -53,19 +55,55 @@ pub(crate) fn needs_waiver(context: &PoolContext<'_>, claim: &NodeClaim) -> Resu
 pub(super) fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let (name, node) = (&claim.metadata.name, claim.node().unwrap_or_default());
     let (Some(node), pods) = Missing::both(context.view.node(node), context.view.pods_on(node))? else { return Ok(None) };
-    let refusal = |pod: &Pod| match template::refusal(pod, context.pool, Some(claim)) {
-        Some(why) => Ok(Some(format!("it {why}. Change the Pod's scheduling constraints, or move it to another NodePool"))),
-        // `hold` reports Pods that exceed a limit, and volumes that can't be read.
-        None if pods.excess().is_some() => Ok(None),
-        None => context.view.or_default_if_failed(volumes::describe_unattachable_volume(context, claim, node, pod)),
-    };
+    let refusal = |pod| why_refused(context, context.destination.pool, (claim, node), pod);
     let refused = Missing::all(fit::moving(pods, claim, node).into_iter().map(|pod| Ok(refusal(pod)?.map(|why| (pod_name(pod), why)))))?;
     let Some((pod, why)) = refused.into_iter().flatten().min() else { return Ok(None) };
-    let detail = format!("Pod {pod} can't be scheduled on any new node of the NodePool: {why}");
-    let outlook = claim.deadline().map(|at| format!(" Unless that changes, the node will expire on {}.", to_annotation(at)));
+    let detail = format!("Pod {pod} can't be scheduled on any new node of {}: {why}", context.destination.describe());
+    let outlook = match claim.deadline() {
+        _ if may_drift_to_other_pools(context, claim) => {
+            Some(" It has drifted, so Karpenter may move its Pods to another NodePool.".into())
+        }
+        deadline => deadline.map(|at| format!(" Unless that changes, the node will expire on {}.", to_annotation(at))),
+    };
     let message = format!("NodeClaim {name} is skipped, because {detail}.{}", outlook.unwrap_or_default());
     let event = context.notice(Reason::PodFitsNoNewNode, message).on(name).explaining(BlockerKind::FitsNoNewNode);
     Ok(Some(Blocker::new(BlockerKind::FitsNoNewNode, detail).with_event(Notice { pod: Some(pod), ..event })))
+}
+
+/// Returns why no new node of `pool` could run this Pod of an old node, with the remedy.
+fn why_refused(
+    context: &PoolContext<'_>,
+    pool: &NodePool,
+    (claim, node): (&NodeClaim, &Node),
+    pod: &Pod,
+) -> Result<Option<String>, Missing> {
+    let is_retired = || pool.spec.template.spec.taints.iter().any(|taint| !claim.spec.taints.contains(taint));
+    match template::refusal(pod, pool, Some(claim)) {
+        Some(why) if context.pool.successor().is_some() => Ok(Some(format!("it {why}. Change the Pod's scheduling constraints"))),
+        Some(why) if is_retired() => Ok(Some(format!("it {why}. Change the Pod's scheduling constraints. {}", successor::offer()))),
+        Some(why) => Ok(Some(format!("it {why}. Change the Pod's scheduling constraints, or move it to another NodePool"))),
+        // `hold` reports Pods that exceed a limit, and volumes that can't be read.
+        None if context.view.pods_of_claim(claim)?.excess().is_some() => Ok(None),
+        None => context.view.or_default_if_failed(volumes::describe_unattachable_volume(context, pool, (claim, node), pod)),
+    }
+}
+
+/// Whether `driftInWindows` lets Karpenter replace this node although its own NodePool can't, because others accept its Pods.
+/// Pods that haven't been read are assumed to fit.
+pub(crate) fn may_drift_to_other_pools(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    if !context.settings().drift_in_windows || claim.drifted_at().is_none() {
+        return false;
+    }
+    let can_launch = |pool: &&NodePool| pool.spec.replicas.is_none() && !pool.metadata.is_deleting() && headroom::full(pool, 0).is_none();
+    let pools = Vec::from_iter(context.view.all_pools().into_iter().filter(can_launch));
+    let (node, pods) = (context.view.node(claim.node().unwrap_or_default()), context.view.pods_of_claim(claim));
+    let is_accepted = |node, pod| pools.iter().any(|pool| !matches!(why_refused(context, pool, (claim, node), pod), Ok(Some(_))));
+    pools.iter().any(|pool| pool.metadata.name != context.name())
+        && node
+            .ok()
+            .flatten()
+            .zip(pods.ok())
+            .is_none_or(|(node, pods)| fit::moving(pods, claim, node).iter().all(|pod| is_accepted(node, pod)))
 }
 
 /// Converts cluster data that failed to load, or exceeds a size limit, into a hold for the node. Returns `Err` if the

@@ -28,7 +28,8 @@ pub(crate) fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         }
         Sizing::Done(Surge { shortfall: Some(shortfall), pod, .. }) if !may_need_no_launch(context, claim, &pod)? => {
             let detail = format!("the replacement node for {name} would exceed spec.limits: {shortfall}");
-            let message = format!("Rotations are blocked: {detail}. {}.", headroom::remedy(context.pool, &context.view.all_pools()));
+            let message =
+                format!("Rotations are blocked: {detail}. {}.", headroom::remedy(context.destination.pool, &context.view.all_pools()));
             let event = context.notice(Reason::InsufficientHeadroom, message).explaining(BlockerKind::Headroom);
             Err(Blocker::new(BlockerKind::Headroom, detail).with_event(event))
         }
@@ -41,13 +42,14 @@ fn may_need_no_launch(context: &PoolContext<'_>, claim: &NodeClaim, placeholder:
     // A node that was launched during a wait for Jobs has taken over their work, and may have room for the remaining Pods.
     let is_new =
         |new: &&NodeClaim| new.metadata.creation_timestamp >= claim.metadata.stamp(keys::AWAITING_JOBS).time() && !new.is_leaving();
-    let has_displaced_jobs = claim.awaits_jobs() && context.claims.iter().any(is_new);
+    let has_displaced_jobs = claim.awaits_jobs() && context.destination.claims.iter().any(is_new);
     Ok(has_displaced_jobs || spare_node(context)?.is_some_and(|spare| may_fit(spare, placeholder)))
 }
 
 /// Returns the empty node that an earlier attempt has left behind, unless a rotation in flight may use it.
 pub(crate) fn spare_node<'a>(context: &PoolContext<'a>) -> Result<Option<&'a NodeClaim>, Missing> {
-    let spare = headroom::possible_spare_node(context.claims.iter().copied()).filter(|_| context.taken_slots() == 0);
+    let spare = headroom::possible_spare_node(context.destination.claims.iter().copied())
+        .filter(|_| context.taken_slots() == 0 && context.rivals().next().is_none());
     let Some(spare) = spare else { return Ok(None) };
     let is_negligible = |pod: &Pod| leaves_node_empty(pod, &context.config.placeholder.namespace);
     let is_empty = context.view.pods_of_claim(spare).map(|pods| pods.excess().is_none() && pods.iter().all(is_negligible));

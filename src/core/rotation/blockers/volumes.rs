@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
+use k8s_openapi::api::core::v1::NodeSelectorTerm;
 
 use crate::{
     api::{
         events::Reason,
-        karpenter::{Node, NodeClaim},
+        karpenter::{Node, NodeClaim, NodePool},
         keys,
         pod::Pod,
         safe_text::{NAMED, list_first, one_line},
@@ -15,7 +16,7 @@ use crate::{
     },
     pods::{
         eviction::{allows_eviction, is_waited_for},
-        fit::LabelRequirement,
+        fit::{self, LabelRequirement},
         has_volume, is_daemonset, limits, local_volumes, node_of, pod_name,
         template::{self, NewNodes},
         volume_claims,
@@ -76,18 +77,21 @@ pub(super) fn hold_for_unused(context: &PoolContext<'_>, claim: &NodeClaim) -> R
     Ok(Some(Blocker { remedy: Some(remedy), ..Blocker::new(BlockerKind::UnusedVolume, detail) }))
 }
 
-/// Describes a volume of this Pod that no new node of the NodePool could attach, including the remedy. Returns `None` if
+/// Describes a volume of this Pod that no new node of `pool` could attach, including the remedy. Returns `None` if
 /// there is none. Local volumes have their own hold. Other NodePools don't count, because no placeholder shows that they
 /// can launch a node.
 pub(super) fn describe_unattachable_volume(
     context: &PoolContext<'_>,
-    claim: &NodeClaim,
-    node: &Node,
+    pool: &NodePool,
+    (claim, node): (&NodeClaim, &Node),
     pod: &Pod,
 ) -> Result<Option<String>, Missing> {
-    let new_nodes = NewNodes { pool: context.pool, old: Some(claim) };
+    if let Some(why) = describe_unchecked_volume(context, node, pod)? {
+        return Ok(Some(why));
+    }
+    let new_nodes = NewNodes { pool, old: Some(claim) };
     let first_unmet = volumes_of(context, pod)?.into_iter().find_map(|(_, volume)| match volume {
-        Volume::Bound { name, terms } if !names_nodes(volume, pod) => Some((name, new_nodes.unmet_by_volume(terms, node)?)),
+        Volume::Bound { name, terms, .. } if !names_nodes(volume, pod) => Some((name, new_nodes.unmet_by_volume(terms, node)?)),
         _ => None,
     });
     let Some((name, LabelRequirement { key, operator, values })) = first_unmet else { return Ok(None) };
@@ -95,6 +99,51 @@ pub(super) fn describe_unattachable_volume(
     let remedy = "Allow that in the NodePool, or migrate the data to a new volume. If another NodePool can launch a node for it, cordon \
                   the node and delete the Pod";
     Ok(Some(format!("its PersistentVolume {name} requires {}. {remedy}", one_line(&requirement))))
+}
+
+/// Describes a volume of this Pod of which passes can't tell whether a successor's node could attach it, for lack of a permission.
+fn describe_unchecked_volume(context: &PoolContext<'_>, node: &Node, pod: &Pod) -> Result<Option<String>, Missing> {
+    if !context.destination.is_successor {
+        return Ok(None);
+    }
+    for (claim, volume) in volumes_of(context, pod)? {
+        let resource = match volume {
+            Volume::Forbidden => "PersistentVolumeClaims and PersistentVolumes",
+            Volume::Bound { driver: Some(_), .. } if context.view.csi_drivers(&node.metadata.name)?.is_none() => "CSINodes",
+            _ => continue,
+        };
+        let why = format!("it is unknown where the volume of PersistentVolumeClaim {} can be attached", one_line(claim));
+        return Ok(Some(format!("{why}. Apply the current manifests, which grant permission to get {resource}")));
+    }
+    Ok(None)
+}
+
+/// Describes a volume of the old node's Pods that this Node of a successor can't attach. No template shows its CSI drivers.
+pub(crate) fn describe_volume_refused_by(context: &PoolContext<'_>, claim: &NodeClaim, host: &Node) -> Result<Option<String>, Missing> {
+    if !context.destination.is_successor {
+        return Ok(None);
+    }
+    let (view, name) = (context.view, claim.node().unwrap_or_default());
+    let (Some(old), pods) = Missing::both(view.node(name), view.pods_on(name))? else { return Ok(None) };
+    let lists = |node: &str, driver: &String| Ok(view.csi_drivers(node)?.is_some_and(|drivers| drivers.contains(driver)));
+    let is_met = |term: &NodeSelectorTerm| term.match_expressions.iter().flatten().all(|wanted| fit::holds(wanted, &host.metadata.labels));
+    let refusal = |pod: &Pod, volume: &Volume| {
+        let Volume::Bound { name: volume_name, terms, driver } = volume else { return Ok(None) };
+        let lack = match driver {
+            _ if names_nodes(volume, pod) => return Ok(None),
+            _ if !terms.is_empty() && !terms.iter().any(is_met) => "the labels".into(),
+            Some(driver) if Missing::both(lists(name, driver), lists(&host.metadata.name, driver))? == (true, false) => {
+                format!("the CSI driver {}", one_line(driver))
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(format!("it lacks {lack} that PersistentVolume {volume_name} of Pod {} requires", pod_name(pod))))
+    };
+    let of_pod = |pod| {
+        let refusals = volumes_of(context, pod)?.into_iter().map(|(_, volume)| refusal(pod, volume));
+        Missing::all([describe_unchecked_volume(context, old, pod)].into_iter().chain(refusals))
+    };
+    Ok(Missing::all(fit::moving(pods, claim, old).into_iter().map(of_pod))?.into_iter().flatten().flatten().next())
 }
 
 /// Returns the gate for a Pod with a volume that has been unscheduled since the last drain, if passes lack permission
@@ -110,8 +159,8 @@ pub(crate) fn stranded_pod_gate(context: &PoolContext<'_>) -> Result<Option<Bloc
     let drain = later(succeeded, -context.derivation.drain_bound)..=later(ended, STRANDED_AFTER);
     let suspects = context.view.pods_on(NO_NODE)?.iter().filter_map(|pod| {
         let (since, claim) = (pod.metadata.creation_timestamp.filter(|created| drain.contains(created))?, volume_claims(pod).next()?);
-        let is_of_pool =
-            limits::exceeded_by_pods(std::slice::from_ref(pod)).is_none() && template::refusal(pod, context.pool, None).is_none();
+        let is_of_pool = limits::exceeded_by_pods(std::slice::from_ref(pod)).is_none()
+            && template::refusal(pod, context.destination.pool, None).is_none();
         is_of_pool.then(|| (since, pod_name(pod), &pod.metadata.namespace, claim))
     });
     let Some((since, pod, namespace, claim)) = suspects.min() else { return Ok(None) };

@@ -82,6 +82,9 @@ fn wanted_entries(context: &PoolContext<'_>, state: &PoolState) -> WantedBudget 
         let is_asked = settings.drift_in_windows || context.tied.iter().any(|policy| policy.settings.drift_in_windows);
         return if has_ours() || is_asked { WantedBudget::Closed } else { WantedBudget::NoEntries };
     }
+    if is_closed_for_successor(context) {
+        return WantedBudget::Closed;
+    }
     let is_stopped = state.blockers.stopping(Act::OpenDrift).any(Blocker::closes_pool);
     if settings.drift_in_windows {
         let open = context.open_part().filter(|_| !is_stopped);
@@ -93,11 +96,17 @@ fn wanted_entries(context: &PoolContext<'_>, state: &PoolState) -> WantedBudget 
     if marks_must_go && has_marks() && has_ours() { WantedBudget::Closed } else { WantedBudget::NoEntries }
 }
 
+/// Whether the policy has `driftInWindows`, but placeholders replace the drifted nodes. Karpenter would choose their NodePool.
+fn is_closed_for_successor(context: &PoolContext<'_>) -> bool {
+    context.pool.successor().is_some() && context.policy.is_some_and(|policy| policy.settings.drift_in_windows)
+}
+
 /// Returns the state of drift handling that `status` and metrics show.
 fn drift_state(context: &PoolContext<'_>, state: &PoolState, wanted: WantedBudget) -> Drift {
     match wanted {
         _ if state.drift_watch.is_endless => Drift::Endless,
         WantedBudget::Open { .. } => Drift::Open,
+        WantedBudget::Closed if is_closed_for_successor(context) => Drift::ByPlaceholder,
         WantedBudget::Closed => Drift::Closed,
         WantedBudget::NoEntries if context.settings().replace_drifted => Drift::ByPlaceholder,
         WantedBudget::NoEntries => Drift::Off,

@@ -83,6 +83,7 @@ mod placement;
 pub(crate) mod ready;
 mod reap;
 mod recreate;
+mod redirected;
 mod replacement;
 mod rollback;
 mod rolled_out;

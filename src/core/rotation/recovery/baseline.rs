@@ -118,7 +118,7 @@ pub(crate) fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Mov
     let old_node = context.claim(name).and_then(NodeClaim::node);
     let (old_pods, new_pods) = Missing::both(Missing::all(old_node.map(pods_on)), Missing::all(new_nodes.chain([NO_NODE]).map(pods_on)))?;
     let new_pods = new_pods.into_iter().flatten().filter(|pod| pod.metadata.creation_timestamp >= Some(since));
-    let new_pods = new_pods.filter(|pod| template::refusal(pod, context.pool, None).is_none());
+    let new_pods = new_pods.filter(|pod| template::refusal(pod, context.destination.pool, None).is_none());
     let old_pods = old_pods.into_iter().flatten();
     let mut counts = count_ready_pods(context, &old_pods.clone().chain(new_pods).filter_map(Workload::of).collect(), &[], since)?;
     // A StatefulSet creates the next Pod only when the old one is gone.

@@ -94,6 +94,9 @@ fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> No
     }
     let consequence = match recovery.canary.verdict {
         Verdict::Retrying(_) => "Canary nodes are tried one at a time, until one passes or fails. Other nodes wait, and may expire",
+        _ if canary::has_witnesses(&recovery.moved) && context.destination.is_successor => {
+            "No node is replaced until you fix or delete a workload, change the successor's AMI or template, or request a healthy node"
+        }
         _ if canary::has_witnesses(&recovery.moved) => {
             "Only the nodes on which they fail are tried again, once. Others may expire until you fix or delete a workload, change the AMI, \
              or request a healthy node"

@@ -318,7 +318,7 @@ fn attempt_failed(&Observation { context, .. }: &Observation<'_>) -> Found {
 /// had their time. A node that was launched late can't count as failed.
 fn settled_replacement<'a>(context: &PoolContext<'a>, old: &NodeClaim, started: Time) -> Option<(&'a NodeClaim, &'a str)> {
     let node = node_of(placeholder_of(context.view, &old.metadata.name)?)?;
-    let new = context.claim_on(node).filter(|new| new.metadata.creation_timestamp >= Some(started))?;
+    let new = context.destination.claim_on(node).filter(|new| new.metadata.creation_timestamp >= Some(started))?;
     new_nodes::has_had_time_in_attempt(context, node).then_some((new, node))
 }
 
@@ -387,7 +387,7 @@ pub(crate) fn has_witnesses(moved: &Moved) -> bool {
 
 /// Whether a node has drifted since the halt, or the NodePool's template or NodeClass has changed.
 pub(crate) fn may_ami_have_changed(context: &PoolContext<'_>, halt: &Halt) -> bool {
-    let has_node_drifted = context.drifted().any(|claim| claim.drifted_at() > Some(halt.at));
+    let has_node_drifted = context.destination.claims.iter().any(|claim| claim.drifted_at() > Some(halt.at));
     // Nodes that had already drifted don't show a further change.
     has_node_drifted || (halt.template.is_some() && halt.template != new_nodes::template_version(context))
 }

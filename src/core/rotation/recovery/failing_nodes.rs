@@ -19,6 +19,10 @@ const MOST: usize = 10;
 /// Returns the NodeClaims that are due because broken workloads fail on them, each with the time of its halt. One stays due
 /// if the repair of another ends that halt.
 pub(super) fn find(context: &PoolContext<'_>, recovery: &Recovery) -> BTreeMap<String, Time> {
+    // They are the successor's then, and a placeholder would test no other AMI.
+    if context.destination.is_successor {
+        return BTreeMap::new();
+    }
     let nodes = BTreeSet::from_iter(recovery.overdue().flat_map(|absence| absence.failing_nodes.iter().chain(&absence.unready_nodes)));
     let failing = nodes.into_iter().filter_map(|node| context.claim_on(node));
     let due_since = |claim: &NodeClaim| {

@@ -76,7 +76,7 @@ pub(crate) fn has_failed(context: &PoolContext<'_>, daemon_set: &str, node: &str
 
 /// Whether Karpenter initialized this Node at least `span` ago.
 pub(crate) fn is_ready_for(context: &PoolContext<'_>, node: &str, span: TimeDelta) -> bool {
-    let mut claims = context.claim_on(node).into_iter().chain(context.view.claims.values().map(|claim| &**claim));
+    let mut claims = context.destination.claim_on(node).into_iter().chain(context.view.claims.values().map(|claim| &**claim));
     claims.find(|claim| claim.node() == Some(node)).is_some_and(|claim| has_been_ready_for(context, claim, span))
 }
 
@@ -116,10 +116,10 @@ pub(crate) fn daemon_set_halt(context: &PoolContext<'_>, nodes: &NewNodes, daemo
     }
 }
 
-/// Returns a value that changes with the NodePool's template and with its NodeClass, which select the AMI.
+/// Returns a value that changes with the destination's template and with its NodeClass, which select the AMI.
 pub(crate) fn template_version(context: &PoolContext<'_>) -> Option<String> {
-    let hash = context.pool.metadata.annotation(keys::HASH)?;
-    Some(format!("{hash:.32}/{}", context.pool.status.node_class_generation.unwrap_or_default()))
+    let hash = context.destination.pool.metadata.annotation(keys::HASH)?;
+    Some(format!("{hash:.32}/{}", context.destination.pool.status.node_class_generation.unwrap_or_default()))
 }
 
 /// Whether one of these DaemonSets has a Pod on the nodes that wait to be replaced.
@@ -171,8 +171,10 @@ pub(crate) fn later_health(context: &PoolContext<'_>, nodes: &NewNodes) -> Resul
 /// and so are drifted ones, whose AMI may differ from the next node's.
 fn created_since<'a>(context: &PoolContext<'a>, since: Time) -> Vec<&'a NodeClaim> {
     // Karpenter may launch the replacement in a NodePool with a higher weight.
-    let takes_pods =
-        |pool: &str| pool == context.name() || context.view.pools.get(pool).is_some_and(|pool| context.pool.takes_overflow_of(pool));
+    let takes_pods = |pool: &str| {
+        pool == context.destination.name()
+            || context.view.pools.get(pool).is_some_and(|pool| context.destination.pool.takes_overflow_of(pool))
+    };
     let is_new = |claim: &&NodeClaim| claim.metadata.creation_timestamp >= Some(since) && claim.pool().is_some_and(takes_pods);
     let stays = |claim: &&NodeClaim| claim.is("Initialized") && !claim.is_leaving() && claim.drifted_at().is_none();
     let mut new = Vec::from_iter(context.view.claims.values().map(|claim| &**claim).filter(is_new).filter(stays));

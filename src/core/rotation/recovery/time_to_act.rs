@@ -21,7 +21,7 @@ pub(crate) fn end(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time
     if end <= context.now || recovery.canary.verdict.halt().is_some() {
         return None;
     }
-    let is_drifted = |node: &String| context.claim_on(node).is_some_and(|claim| claim.drifted_at().is_some());
+    let is_drifted = |node: &String| context.destination.claim_on(node).is_some_and(|claim| claim.drifted_at().is_some());
     let is_unready = |absence: &&Absence| absence.is_down || !absence.unready_nodes.is_empty();
     let is_pinned = |absence: &Absence| absence.unready_nodes.iter().any(is_drifted);
     newly_broken(context, recovery).filter(is_unready).any(|absence| !is_pinned(absence)).then_some(end)

@@ -9,7 +9,7 @@ use chrono::TimeDelta;
 
 use super::{
     failed_rollouts::{self, FailedRollouts},
-    repairs,
+    repairs, successor,
 };
 use crate::{
     api::{
@@ -18,15 +18,14 @@ use crate::{
         time::{Time, later},
     },
     candidates::{Candidate, Rules, is_opted_out},
-    headroom,
     policy::{
         ReplacementMethod,
-        drift::{is_forbidden, keeps_node},
+        drift::{self, keeps_node},
     },
     rotation::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
-        blockers::{overrides, replacement, rollout_stop},
+        blockers::{overrides, pods, replacement, rollout_stop},
         context::{Config, PoolContext, Schedules},
         deadline::last_chance,
         records::Records,
@@ -129,6 +128,8 @@ pub struct Estimate {
     pub nodes: Vec<NodeEstimate>,
     /// The expected length of one rotation.
     pub rotation: TimeDelta,
+    /// The progress of the NodePool's move to its successor, as sentences.
+    pub moving: Option<String>,
 }
 
 /// The inputs of a decision, from which estimates are computed.
@@ -279,7 +280,10 @@ pub(super) fn of_pool(context: &PoolContext<'_>, assessment: &Assessment, holds:
     for (index, claim) in context.claims.iter().enumerate() {
         let candidate = upcoming.remove(&claim.metadata.name);
         let is_left_to_karpenter = settings.drift_in_windows && claim.drifted_at().is_some();
-        let stops_only_placeholders = |gate: &Blocker| matches!(gate.kind, BlockerKind::StaticPool | BlockerKind::StuckDrains);
+        let stops_only_placeholders = |gate: &Blocker| match gate.kind {
+            BlockerKind::Headroom => pods::may_drift_to_other_pools(context, claim),
+            kind => matches!(kind, BlockerKind::StaticPool | BlockerKind::StuckDrains),
+        };
         let gate = gate.as_ref().filter(|gate| !(is_left_to_karpenter && stops_only_placeholders(gate)));
         let gate = gate.filter(|gate| gate.closes_pool() || !rules.is_asked_for(claim));
         let node = estimate_without_rotation(context, assessment, claim, candidate.as_ref(), holds, gate);
@@ -312,7 +316,7 @@ pub(super) fn of_pool(context: &PoolContext<'_>, assessment: &Assessment, holds:
     name_stop(context, stop_of, &mut nodes);
     name_settling(context, assessment, halt_end, &mut nodes);
     nodes.sort_by_key(NodeEstimate::order);
-    Estimate { nodes, rotation: derivation.t_rot_est }
+    Estimate { moving: successor::describe_progress(context), nodes, rotation: derivation.t_rot_est }
 }
 
 /// Sets the obstacle of each due node that waits for the end of a stop after failed rollouts.
@@ -366,7 +370,7 @@ fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment, halt_end:
     }
     // Passes find this gate only while a window is open. A node whose Pods were not read is no spare one.
     let has_room = || context.taken_slots() > 0 || matches!(replacement::spare_node(context), Ok(Some(_)));
-    let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| !has_room());
+    let is_full = || context.destination.full().filter(|_| !has_room());
     closed.or_else(|| {
         Some(Blocker::new(BlockerKind::Headroom, format!("spec.limits has no headroom for a replacement node ({})", is_full()?)))
     })
@@ -397,7 +401,8 @@ fn estimate_without_rotation(
     let is_stopped = |flight: &InFlight| flight.gate.is_some() || repair.is_some() || (held.is_some() && context.is_anchored(name));
     let is_leaving = flight.is_some_and(|flight| !flight.awaits_jobs && !is_stopped(flight)) || claim.is_leaving();
     let is_drift_free = !context.settings().drift_in_windows || assessment.drift == Drift::NotHeld;
-    let drifts = claim.drifted_at().is_some() && is_drift_free && !is_forbidden(context.pool) && !is_protected && held.is_none();
+    let is_stopped_by_budget = drift::is_stopped(context.pool);
+    let drifts = claim.drifted_at().is_some() && is_drift_free && !is_stopped_by_budget && !is_protected && held.is_none();
     let is_kept = candidate.is_none() && claim.drifted_at().is_some() && keeps_node(context.pool, context.settings(), claim);
     let obstacle = match held {
         _ if is_leaving || drifts => None,

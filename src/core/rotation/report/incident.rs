@@ -11,6 +11,7 @@ use super::{
     estimate::{Basis, Estimate, Fate, NodeEstimate, Obstacle},
     next_start,
     problems::Kind,
+    successor,
 };
 use crate::{
     api::{
@@ -129,10 +130,15 @@ fn find(
     } else {
         String::new()
     };
+    let way_back = if halt.is_some() && context.destination.is_successor { successor::describe_way_back(context) } else { String::new() };
     let state = if halt.is_some() { " is halted" } else { "" };
     Some(Incident {
         phase: if worst.is_overdue() { Phase::Broken } else { Phase::Late },
-        summary: format!("{}{state}: {}. {image}{next_step}{ways_out}{at_risk}", context.name(), describe_failure(context, &failing, halt)),
+        summary: format!(
+            "{}{state}: {}. {image}{next_step}{ways_out}{way_back}{at_risk}",
+            context.name(),
+            describe_failure(context, &failing, halt)
+        ),
         next_start: next,
         serving,
         failed: nodes,

@@ -104,7 +104,7 @@ pub(super) fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> 
 /// Converts a blocker that prevents a placeholder into a cause with a remedy for the user.
 fn repair_of(context: &PoolContext<'_>, blocker: Blocker) -> Repair {
     let remedy = match blocker.kind {
-        BlockerKind::Headroom => headroom::remedy(context.pool, &context.view.all_pools()),
+        BlockerKind::Headroom => headroom::remedy(context.destination.pool, &context.view.all_pools()),
         BlockerKind::InvalidObject => "Fix that object".into(),
         // Its detail ends with the remedy.
         _ => String::new(),

@@ -195,7 +195,8 @@ fn node_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<
 /// Returns the most likely cause of a stall when no certain one was found.
 fn guess_cause(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
     let failures = retry_count(&claim.metadata);
-    let short = Resources::from_raw(&claim.status.allocatable).and_then(|size| headroom(context.pool, &size, context.claims.len()));
+    let short = Resources::from_raw(&claim.status.allocatable)
+        .and_then(|size| headroom(context.destination.pool, &size, context.destination.claims.len()));
     let leaving = context.claims.iter().find(|other| other.metadata.is_deleting());
     if failures > 0 {
         format!("{failures} attempts have failed (see the RotationFailed Events)")

@@ -10,7 +10,7 @@ use crate::{
 
 /// Returns the headroom in `spec.limits` that remains once each marked node has its replacement node.
 pub(crate) fn headroom_after_marks(context: &PoolContext<'_>, marks: &Marks) -> Spare {
-    let mut spare = Spare::of(context.pool, context.claims);
+    let mut spare = context.destination.spare();
     // A pass lists the NodeClaims before it sees an attempt begin, so the list may lack that replacement.
     let was_waiting = |name: &String| context.marks.claims.get(name).is_some_and(|mark| mark.phase == Phase::Marked);
     let has_just_begun = |name: &String, mark: &Mark| matches!(mark.phase, Phase::Launching(_)) && was_waiting(name);
@@ -28,7 +28,7 @@ pub(crate) fn headroom_after_placeholders(context: &PoolContext<'_>) -> Spare {
     };
     let waiting = Vec::from_iter(context.replacing().filter(|claim| !has_host(claim)));
     let first = waiting.iter().filter_map(|claim| claim.metadata.stamp(keys::STARTED_AT).time()).min().unwrap_or(context.now);
-    let new = context.claims.iter().filter(|new| new.is_for_placeholder() && new.metadata.creation_timestamp >= Some(first));
+    let new = context.destination.claims.iter().filter(|new| new.is_for_placeholder() && new.metadata.creation_timestamp >= Some(first));
     let starting = new.filter(|new| !new.is("Initialized") && !new.metadata.is_deleting()).count();
     let mut spare = headroom_after_marks(context, context.marks);
     waiting.into_iter().skip(starting).for_each(|claim| spare.take(claim));

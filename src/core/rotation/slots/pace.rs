@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use crate::{
     api::karpenter::NodeClaim,
-    headroom::Spare,
     pods::{
         budgets::in_namespace_of,
         workload::{Workload, is_serving},
@@ -44,7 +43,7 @@ pub(crate) fn strictest_limit(context: &PoolContext<'_>, slots: usize) -> Result
 /// if none fits, which a gate reports instead.
 fn by_nodepool_limits(context: &PoolContext<'_>, slots: usize) -> Option<PaceLimit> {
     let model = context.claims.iter().find(|claim| claim.is("Initialized"))?;
-    let mut spare = Spare::of(context.pool, context.claims);
+    let mut spare = context.destination.spare();
     let fitting = (0..=slots).take_while(|_| {
         let fits = spare.holds(model);
         spare.take(model);

@@ -25,7 +25,8 @@ pub(crate) fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
     }
     if context.anchors.iter().any(|anchor| context.nodes_for(&anchor.claim).is_empty()) {
         // The Nodes of the rotation may lack noderotation's label.
-        context.view.or_default_if_failed(context.view.nodes_of_pool(context.name()).map(drop))?;
+        let lists = [context.name(), context.destination.name()].map(|pool| context.view.nodes_of_pool(pool).map(drop));
+        Missing::all(lists.map(|list| context.view.or_default_if_failed(list)))?;
     }
     let (marks, transitions) = phase::advance(context)?;
     let mut state = PoolState { marks, transitions, ..from_lists(context) };

@@ -143,7 +143,8 @@ pub(super) fn choose(
     if let Some(wait) = placeholder::shortage::blocker_for(context, &state.shortages, claim)? {
         return Ok(Choice::Skip(wait));
     }
-    if context.has_several() && (!slots.admit_beside_placeholders(claim) || placeholder::must_queue(context, claim)) {
+    let lacks_room = context.has_several() && !slots.admit_beside_placeholders(claim);
+    if lacks_room || (context.shares_launches() && placeholder::must_queue(context, claim)) {
         return Ok(Choice::Queued);
     }
     // Both methods need the Node, so it is read in the same round.
@@ -243,6 +244,6 @@ fn has_failed(claim: &NodeClaim) -> bool {
 /// Returns whether the node is reserved capacity in a NodePool that allows neither on-demand nor spot. With its feature
 /// gate `TerminateFirstDrift`, Karpenter drains such a node without a replacement.
 fn is_bound_to_reservation(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    let allows = |kind: &str| template::Rules::of(context.pool, keys::CAPACITY_TYPE_LABEL).allow(&kind.into());
+    let allows = |kind: &str| template::Rules::of(context.destination.pool, keys::CAPACITY_TYPE_LABEL).allow(&kind.into());
     claim.metadata.label(keys::CAPACITY_TYPE_LABEL) == Some("reserved") && !allows("on-demand") && !allows("spot")
 }

@@ -69,7 +69,7 @@ pub(crate) fn zone_requirement(context: &PoolContext<'_>, claim: &NodeClaim, pod
 /// Whether an attempt can insist on the old instance type: it is the first, a retry is in time, and the NodePool still
 /// allows such nodes. With `minValues` above 1, as for families or sizes, Karpenter may launch no node for a single type.
 pub(super) fn may_require_type(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> Result<bool, Missing> {
-    let requirements = &context.pool.spec.template.spec.requirements;
+    let requirements = &context.destination.pool.spec.template.spec.requirements;
     if requirements.iter().any(|rule| rule.min_values > Some(1)) {
         return Ok(false);
     }

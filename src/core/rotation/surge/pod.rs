@@ -85,10 +85,17 @@ pub fn placeholders_of<'a>(view: &'a View, claim: &str) -> impl Iterator<Item = 
     view.placeholders.iter().filter(move |(_, pod)| claim_of(pod) == Some(claim)).map(|(name, _)| name)
 }
 
-/// Builds the placeholder Pod for a NodeClaim, with this request and node affinity.
-pub fn placeholder(settings: &PlaceholderSettings, pool: &NodePool, claim: &str, request: &Resources, node_affinity: NodeAffinity) -> Pod {
+/// Builds the placeholder Pod for a NodeClaim, with this request and node affinity. It tolerates the taints of `destination`.
+pub fn placeholder(
+    settings: &PlaceholderSettings,
+    destination: &NodePool,
+    old: &NodeClaim,
+    request: &Resources,
+    node_affinity: NodeAffinity,
+) -> Pod {
+    let (claim, pool) = (old.metadata.name.as_str(), old.pool().unwrap_or(&destination.metadata.name));
     let text = |key: &'static str, value: String| (key.into(), value);
-    let labels = [text(keys::SURGE_FOR, surge_for_label(claim)), text(keys::NODEPOOL_LABEL, pool.metadata.name.clone())];
+    let labels = [text(keys::SURGE_FOR, surge_for_label(claim)), text(keys::NODEPOOL_LABEL, pool.to_owned())];
     let annotations = [text(keys::SURGE_FOR, claim.to_owned()), text(keys::DO_NOT_DISRUPT, "true".to_owned())];
     // A sidecar of a service mesh would make it larger, or break its Pod Security level.
     let [istio, linkerd] = [text("sidecar.istio.io/inject", "false".into()), text("linkerd.io/inject", "disabled".into())];
@@ -118,7 +125,7 @@ pub fn placeholder(settings: &PlaceholderSettings, pool: &NodePool, claim: &str,
             ..PodSecurityContext::default()
         })),
         termination_grace_period_seconds: Some(0),
-        tolerations: Some(pool.spec.template.spec.taints.iter().map(toleration).collect()),
+        tolerations: Some(destination.spec.template.spec.taints.iter().map(toleration).collect()),
         ..PodSpec::default()
     };
     Pod { metadata, spec: Some(spec), status: None }

@@ -113,13 +113,14 @@ fn build_surge(
     node: &Node,
     pods: &[Pod],
 ) -> Result<Surge, UnreadableQuantity> {
+    let destination = &context.destination;
     // Without limits, the NodeClaims needn't be read.
-    let claims = if context.pool.spec.limits.is_some() { context.claims } else { &[] };
-    let shortfall: Vec<String> = headroom(context.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
-    let affinity = affinity(context.pool, claim, node, wanted, pods);
-    let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
+    let claims = if destination.pool.spec.limits.is_some() { &destination.claims[..] } else { &[] };
+    let shortfall: Vec<String> = headroom(destination.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
+    let affinity = affinity(destination.pool, claim, node, wanted, pods);
+    let mut pod = placeholder(&context.config.placeholder, destination.pool, claim, &clamp.request, affinity.node_affinity);
     select_os(&mut pod, node);
-    if context.has_several() {
+    if context.shares_launches() {
         keep_apart(&mut pod);
     }
     if reservation == Reservation::WholeNode {
@@ -129,7 +130,7 @@ fn build_surge(
     notices.extend(affinity.dropped.iter().map(|dropped| requirement_dropped(context, claim, dropped)));
     notices.extend(labels::relaxed_event(context, claim, &pod));
     if shortfall.is_empty() {
-        let doubts = doubts(context.pool, &clamp.request, claims)?;
+        let doubts = doubts(destination.pool, &clamp.request, claims)?;
         notices.extend(headroom_doubtful(context, &doubts));
     }
     let shortfall = (!shortfall.is_empty()).then(|| shortfall.join("; "));
@@ -153,7 +154,7 @@ fn headroom_doubtful(context: &PoolContext<'_>, doubts: &[Doubt]) -> Option<Noti
         "{}. Karpenter counts whole instances against the limits, so it may not launch a node. The rotation is attempted anyway, \
          because a smaller instance type may fit or there may be enough room. Raise the limits of NodePool {} by at least one node.",
         doubts.join("; "),
-        context.name()
+        context.destination.name()
     );
     (!doubts.is_empty()).then(|| context.notice(Reason::HeadroomDoubtful, message))
 }

@@ -42,7 +42,7 @@ pub(crate) fn build(
     for (resource, least) in [("cpu", Quantity::millis(1)), ("memory", Quantity::units(1 << 20))] {
         request.0.insert(resource.into(), request.get(resource).max(least));
     }
-    let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &request, only_on(replacement));
+    let mut pod = placeholder(&context.config.placeholder, context.destination.pool, claim, &request, only_on(replacement));
     select_os(&mut pod, old);
     if let Some(affinity) = pod.spec.as_mut().and_then(|spec| spec.affinity.as_mut()) {
         affinity.pod_affinity = attraction(rolled);

@@ -11,7 +11,7 @@ use crate::{
 /// Kubernetes or Karpenter sets.
 pub(crate) fn unlisted_taint<'a>(context: &PoolContext<'_>, nodes: impl IntoIterator<Item = &'a str>) -> Result<Option<Notice>, Missing> {
     const KNOWN: [&str; 4] = ["readiness.k8s.io/", "node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "karpenter.sh/"];
-    let template = &context.pool.spec.template.spec;
+    let template = &context.destination.pool.spec.template.spec;
     let listed = |key: &str| template.taints.iter().chain(&template.startup_taints).any(|taint| taint.key == key);
     for name in nodes {
         let taints = context.view.node(name)?.map(|node| node.spec.taints.as_slice()).unwrap_or_default();
@@ -22,10 +22,10 @@ pub(crate) fn unlisted_taint<'a>(context: &PoolContext<'_>, nodes: impl IntoIter
                  same Pods. If an agent removes this taint, add it to spec.template.spec.startupTaints: {{key: {}, effect: {}}}. {}.",
                 taint.key,
                 taint.effect,
-                context.name(),
+                context.destination.name(),
                 taint.key,
                 taint.effect,
-                template_warning(context.pool, context.settings())
+                template_warning(context.destination.pool, context.settings())
             );
             return Ok(Some(context.notice(Reason::StartupTaintUnlisted, message).on(taint.key.clone())));
         }

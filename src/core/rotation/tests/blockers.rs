@@ -153,7 +153,7 @@ fn without_a_blocker_everything_happens() {
 fn the_gates_that_only_a_repair_opens_need_repair() {
     let needs_repair = |kind: &&BlockerKind| step(Some(**kind), hashed(due())).assessment.gates.iter().any(Blocker::needs_repair);
     let names: Vec<String> = BlockerKind::ALL.iter().filter(needs_repair).map(ToString::to_string).collect();
-    assert_snapshot!(names.join(" "), @"conflict invalid-policy finding pool-not-ready query-failed headroom refused refused pod-stranded");
+    assert_snapshot!(names.join(" "), @"conflict invalid-policy finding pool-not-ready query-failed headroom refused refused pod-stranded successor");
     assert!(only_step(&due().note(keys::FREEZE, "soon")).assessment.gates[0].needs_repair());
 }
 

@@ -103,7 +103,7 @@ fn asks(need: &Need) -> String {
         Need::BudgetsIn(namespace) => format!("budgets in {namespace}"),
         Need::Volume(_, claim) => format!("volume of {claim}"),
         Need::LocalVolumes => "local volumes".into(),
-        Need::ClaimEvents(_) | Need::Query(_) | Need::PodsWith(..) => need.to_string(),
+        Need::ClaimEvents(_) | Need::Query(_) | Need::PodsWith(..) | Need::CsiDrivers(_) => need.to_string(),
         Need::EventsAbout(pod) => format!("events about {pod}"),
         Need::DryRun(dry_run) => format!("dry run: {}", words(&dry_run.0)),
     }

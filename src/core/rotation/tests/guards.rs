@@ -121,8 +121,10 @@ fn a_budget_holds_a_node_by_any_kind_of_selector() {
 #[test]
 fn a_volume_on_the_node_holds_it() {
     let mount = json!({"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}});
-    let with =
-        |term: Value| Fleet { volume: Some(Volume::Bound { name: "disk".into(), terms: vec![typed(&term)] }), ..app(two(), mount.clone()) };
+    let with = |term: Value| Fleet {
+        volume: Some(Volume::Bound { driver: None, name: "disk".into(), terms: vec![typed(&term)] }),
+        ..app(two(), mount.clone())
+    };
     assert_step_contains(
         &with(term(keys::HOSTNAME_LABEL, "In", &["host"])),
         &[B, "Pod shop/app-a: PersistentVolume disk is local to the node"],

@@ -52,7 +52,7 @@ fn rolling_after(opting_in: fn(Fleet, &str) -> Fleet, since: TimeDelta) -> Fleet
 }
 
 #[track_caller]
-fn assert_silent_about(fleet: &Fleet, words: &[&str]) {
+pub(super) fn assert_silent_about(fleet: &Fleet, words: &[&str]) {
     let told = check(fleet);
     assert!(!words.iter().any(|words| told.contains(words)), "{words:?}\n{told}");
 }

@@ -22,7 +22,7 @@ fn zones(allowed: &[&str]) -> Value {
 
 /// The only Pod of `a` has a volume with these terms.
 fn with_volume(fleet: Fleet, terms: &[Value]) -> Fleet {
-    let volume = Volume::Bound { name: "pv-1".into(), terms: typed(&json!(terms)) };
+    let volume = Volume::Bound { driver: None, name: "pv-1".into(), terms: typed(&json!(terms)) };
     let claims = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]);
     Fleet { volume: Some(volume), ..fleet.change(Kind::Pod, "app-a", |pod| pod.spec("volumes", claims)) }
 }

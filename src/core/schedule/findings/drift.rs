@@ -15,7 +15,7 @@ use crate::{
     },
     policy::{
         Settings,
-        drift::{can_replace, is_forbidden, keeps_nodes, remedy},
+        drift::{can_replace, is_forbidden, is_stopped, keeps_nodes, remedy},
     },
     schedule::{
         derive::{Case, Derivation},
@@ -36,7 +36,7 @@ impl PoolCheck<'_> {
 
     /// Returns a warning if `replaceDrifted` is set, but no disruption budget stops Karpenter's own drift replacement.
     pub(super) fn drift_budget_missing(&self) -> Option<String> {
-        if !self.settings.replace_drifted || !can_replace(self.pool, self.settings) || is_forbidden(self.pool) {
+        if !self.settings.replace_drifted || !can_replace(self.pool, self.settings) || is_stopped(self.pool) {
             return None;
         }
         let remedy = remedy(self.pool, self.settings)?;

@@ -16,7 +16,7 @@ use crate::{
 /// Returns the findings that arise from the weights of other NodePools: `FullPoolOverflows` and `CheaperPoolHasRoom`.
 /// `claims` is empty if only the number of `nodes` is known.
 pub fn of_weights(pool: &NodePool, settings: &Settings, pools: &[&NodePool], nodes: usize, claims: &[&NodeClaim]) -> Vec<Finding> {
-    if settings.by != ReplacementMethod::Placeholder || pool.spec.replicas.is_some() {
+    if settings.by != ReplacementMethod::Placeholder || pool.spec.replicas.is_some() || pool.successor().is_some() {
         return Vec::new();
     }
     let found = [(Code::FullPoolOverflows, overflows(pool, pools, nodes, claims)), (Code::CheaperPoolHasRoom, cheaper(pool, pools, nodes))];

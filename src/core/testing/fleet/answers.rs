@@ -95,6 +95,9 @@ impl Fleet {
                     facts.budgets.insert(namespace.clone(), budgets.collect());
                 }
                 Need::LocalVolumes => facts.local_volumes = Some(LocalVolumes::among(&self.volumes, |name| name.starts_with("node-"))),
+                Need::CsiDrivers(node) => {
+                    facts.csi_drivers.insert(node.clone(), self.csi_drivers.get(node).cloned().unwrap_or(Some(Vec::new())));
+                }
                 Need::PodsWith(namespace, labels) => {
                     let pods = Vec::from_iter(self.all(Kind::Pod).map(|(_, pod)| typed::<Pod>(&pod.0)));
                     facts.pods_with.insert((namespace.clone(), labels.clone()), nodes_of_pods_with(&pods, namespace, labels));

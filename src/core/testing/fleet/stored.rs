@@ -29,7 +29,8 @@ impl Fleet {
 
     /// Binds a claim to a volume with this node affinity.
     pub fn with_volume(mut self, claim: &str, terms: &[Value]) -> Self {
-        self.volumes.insert(("shop".into(), claim.into()), Volume::Bound { name: "disk".into(), terms: typed(&json!(terms)) });
+        self.volumes
+            .insert(("shop".into(), claim.into()), Volume::Bound { driver: None, name: "disk".into(), terms: typed(&json!(terms)) });
         self
     }
 

@@ -54,6 +54,7 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
         BlockerKind::Suspended => fleet.setting("suspend", json!(true)),
         BlockerKind::Deleting => fleet.change(Kind::NodePool, "web", |pool| pool.deleting(mins(1))),
         BlockerKind::PoolNotReady => pool(fleet, json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}})),
+        BlockerKind::Successor => fleet.note(keys::SUCCESSOR, "missing"),
         BlockerKind::StaticPool => pool(fleet, json!({"spec": {"replicas": 3}})),
         BlockerKind::StillDraining => fleet.host("x", |claim| claim.state("draining").deleting(mins(1))),
         BlockerKind::StuckDrains => fleet.budget("9").host("x", |claim| claim.state("draining").deleting(hours(2))),
@@ -208,7 +209,7 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
         }
         BlockerKind::LocalVolume => {
             let terms = vec![typed(&term(keys::HOSTNAME_LABEL, "In", &["node-a"]))];
-            Fleet { volume: Some(Volume::Bound { name: "disk".into(), terms }), ..pod(fleet, volume) }
+            Fleet { volume: Some(Volume::Bound { driver: None, name: "disk".into(), terms }), ..pod(fleet, volume) }
         }
         BlockerKind::NoOwner => pod(fleet, json!({"metadata": {"ownerReferences": null, "annotations": {keys::DO_NOT_DISRUPT: "true"}}})),
         BlockerKind::UnusedVolume => fleet.with_volume("unused", &[term(keys::HOSTNAME_LABEL, "In", &["node-a"])]),

@@ -81,5 +81,6 @@ fn sizes(claim: &NodeClaim, node: &Node) -> (Size, Size) {
 /// Whether a label or annotation key holds state of passes, which a forecast starts without. Users' requests are kept,
 /// and so are rejected dry runs, which no forecast can repeat.
 pub(super) fn is_rotation_state(key: &str) -> bool {
-    key.starts_with(keys::PREFIX) && ![keys::FREEZE, keys::ROTATE_REQUESTED, keys::RESTART_REQUESTED, keys::REJECTIONS].contains(&key)
+    key.starts_with(keys::PREFIX)
+        && ![keys::FREEZE, keys::ROTATE_REQUESTED, keys::RESTART_REQUESTED, keys::SUCCESSOR, keys::REJECTIONS].contains(&key)
 }

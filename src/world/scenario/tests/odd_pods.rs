@@ -121,7 +121,7 @@ fn add_workload(objects: &mut Objects, name: &str, rng: &mut Pcg64Mcg) {
         })));
         let local = json!([{"matchExpressions": [{"key": keys::HOSTNAME_LABEL, "operator": "In", "values": [node]}]}]);
         let terms = typed(&pick(rng, json!([local, [], []])));
-        objects.volumes.insert(("shop".into(), pod.clone()), Volume::Bound { name: pod, terms });
+        objects.volumes.insert(("shop".into(), pod.clone()), Volume::Bound { driver: None, name: pod, terms });
     }
 }
 

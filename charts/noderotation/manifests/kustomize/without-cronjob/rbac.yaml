@@ -41,6 +41,10 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get, list]
+  # Check that a node of a NodePool's successor can attach the volumes.
+  - apiGroups: [storage.k8s.io]
+    resources: [csinodes]
+    verbs: [get]
   # Tell the owner of a workload why its Pod is evicted. An admission policy allows no other Event outside `default`.
   # This also covers the Role noderotation-events, which kustomize's `namespace` would move out of `default`.
   - apiGroups: [events.k8s.io]

@@ -46,7 +46,7 @@ pub(super) fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'stati
         let is_late = other.metadata.creation_timestamp.is_some_and(|created| created < latest);
         is_late && other.is("Registered") && !other.is("Initialized") && !other.metadata.is_deleting()
     };
-    let dead = context.claims.iter().filter(is_dead).filter_map(|other| other.node());
+    let dead = context.destination.claims.iter().filter(is_dead).filter_map(|other| other.node());
     let dead = dead.filter(|node| other_rotations::using_node(context, claim, node).is_none());
     let dead = dead.map(|node| context.dispensable(cordon(node)).gone_is_fine());
     std::iter::once(begin(context, claim, from)).chain(claim.node().map(own)).chain(dead).collect()
@@ -97,7 +97,7 @@ pub(super) fn add_attempt(context: &PoolContext<'_>, claim: &NodeClaim, from: &'
 /// node is still starting, because that node may have to be cordoned.
 pub(super) fn launch_wait(context: &PoolContext<'_>, claim: &NodeClaim, started: Time) -> Wait {
     let until = later(started, context.settings().ready_timeout + TimeDelta::seconds(1));
-    let mut starting = context.claims.iter().filter(|other| other.is("Registered") && !other.is("Initialized"));
+    let mut starting = context.destination.claims.iter().filter(|other| other.is("Registered") && !other.is("Initialized"));
     if starting.any(|other| other.metadata.creation_timestamp < Some(started)) {
         return Wait::until(until);
     }

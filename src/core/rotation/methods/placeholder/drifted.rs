@@ -24,7 +24,7 @@ use crate::{
 
 /// Returns the NodeClaim of the replacement if it has drifted, and the old node has time to get another.
 fn find<'a>(context: &PoolContext<'a>, rotation: &Rotation<'_>) -> Result<Option<&'a NodeClaim>, Missing> {
-    let host = rotation.replacement.as_ref().and_then(|node| context.claim_on(node));
+    let host = rotation.replacement.as_ref().and_then(|node| context.destination.claim_on(node));
     let Some(host) = host.filter(|host| host.drifted_at().is_some()) else { return Ok(None) };
     let is_out_of_time = last_moment::must_succeed(context, rotation.claim)?;
     Ok((!is_out_of_time).then_some(host))

@@ -91,7 +91,7 @@ pub(super) fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Resu
 /// Surplus new nodes stay, because Karpenter may also have planned other Pods for them.
 fn adopt_replacement(context: &PoolContext<'_>, rotation: &Rotation<'_>, host: &str, next: &mut Command) -> SurgePath {
     let claim = rotation.claim;
-    let its_claim = context.claim_on(host);
+    let its_claim = context.destination.claim_on(host);
     // Karpenter may not have recorded the Node in its NodeClaim yet; until then the Node's own age counts. Timestamps
     // have whole seconds, so a node created in the same second is new.
     let of_node = || context.view.node(host).ok().flatten().and_then(|node| node.metadata.creation_timestamp);

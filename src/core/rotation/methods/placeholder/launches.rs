@@ -16,7 +16,6 @@ use crate::{
         time::{Time, later},
     },
     effect::{ClaimWrite, Effect},
-    headroom::Spare,
     pods::{
         is_daemonset, is_pass, is_placeholder,
         requests::{daemonset_requests, effective_requests},
@@ -44,7 +43,7 @@ pub(super) enum UselessLaunches {
 
 /// Returns the NodeClaims that were launched for any placeholder after `time`, and that no other rotation uses.
 fn unassigned_claims<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
-    let claims = context.claims.iter().copied();
+    let claims = context.destination.claims.iter().copied();
     let new = claims
         .filter(move |new_claim| new_claim.is_for_placeholder() && ready::came_after(new_claim, time) && !new_claim.metadata.is_deleting());
     new.filter(|new_claim| new_claim.node().is_none_or(|node| other_rotations::using_node(context, claim, node).is_none()))
@@ -53,15 +52,15 @@ fn unassigned_claims<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Tim
 /// Returns the NodeClaims that may have been launched after `time` for this rotation's placeholder, and that no other
 /// rotation uses.
 pub(super) fn launched_after<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
-    let placeholder = placeholder_of(context.view, &claim.metadata.name).filter(|_| context.has_several());
+    let placeholder = placeholder_of(context.view, &claim.metadata.name).filter(|_| context.shares_launches());
     unassigned_claims(context, claim, time).filter(move |new_claim| placeholder.is_none_or(|placeholder| may_fit(new_claim, placeholder)))
 }
 
-/// Returns the time after which a node launched for a placeholder counts as new to this attempt. With several slots it
+/// Returns the time after which a node launched for a placeholder counts as new to this attempt. With several placeholders it
 /// is earlier than the attempt, which may get an older attempt's node or delete those that others left.
 fn new_since(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
     let started = attempt_start(context.now, &claim.metadata);
-    if context.has_several() { later(started, -context.settings().ready_timeout) } else { started }
+    if context.shares_launches() { later(started, -context.settings().ready_timeout) } else { started }
 }
 
 /// Returns whether `new_claim` was launched during the attempt to replace `claim`, and no other rotation uses it.
@@ -77,7 +76,7 @@ pub(super) fn is_possible(context: &PoolContext<'_>, claim: &NodeClaim) -> bool 
 
 /// Returns whether the NodePool's limits have room for a further node like this one.
 pub(super) fn is_within_limits(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    Spare::of(context.pool, context.claims).holds(claim)
+    context.destination.spare().holds(claim)
 }
 
 /// Returns whether a node is still starting, or became initialized so recently that the scheduler may not have seen it.
@@ -122,9 +121,10 @@ fn first_too_small(context: &PoolContext<'_>, new: &[&NodeClaim], placeholder: &
 pub(super) fn unused<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a NodeClaim>, Missing> {
     // Karpenter may have planned the Pods of a disrupted node on them. Pods of drains by placeholder have a replacement
     // node, but may be scheduled on any Ready node.
-    let leaving = || context.claims.iter().filter(|other| other.is_leaving());
+    let of_neighbors = || context.neighbors().iter().flat_map(|pool| context.view.claims_of(pool));
+    let leaving = || context.claims.iter().copied().chain(of_neighbors()).filter(|other| other.is_leaving());
     let has_host = |other: &NodeClaim| context.anchors.iter().any(|its| its.claim == other.metadata.name && its.surge_path.is_some());
-    if context.marks.prelaunched().next().is_some() || !leaving().all(|other| has_host(other)) {
+    if context.marks.prelaunched().next().is_some() || !leaving().all(has_host) {
         return Ok(Vec::new());
     }
     let is_draining = leaving().next().is_some();
@@ -141,7 +141,7 @@ pub(super) fn unused<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result
 
 /// Returns whether a Node that no NodeClaim names yet may belong to this one. It can already run Pods.
 fn may_have_joined(context: &PoolContext<'_>, new_claim: &NodeClaim) -> Result<bool, Missing> {
-    let nodes = context.view.nodes_of_pool(context.name())?.values().map(|node| &node.metadata);
+    let nodes = context.view.nodes_of_pool(context.destination.name())?.values().map(|node| &node.metadata);
     let mut unnamed = nodes.filter(|node| !context.records.nodes.contains_key(&node.name));
     Ok(unnamed.any(|node| node.creation_timestamp >= new_claim.metadata.creation_timestamp))
 }
@@ -182,7 +182,7 @@ fn may_be_awaited(context: &PoolContext<'_>) -> Result<bool, Missing> {
     }
     let namespace = &context.config.placeholder.namespace;
     let is_work = |pod: &&Pod| !is_daemonset(pod) && !is_placeholder(pod, namespace) && !is_pass(pod, namespace);
-    Ok(context.view.pods_on(NO_NODE)?.iter().filter(is_work).any(|pod| template::refusal(pod, context.pool, None).is_none()))
+    Ok(context.view.pods_on(NO_NODE)?.iter().filter(is_work).any(|pod| template::refusal(pod, context.destination.pool, None).is_none()))
 }
 
 /// Returns whether a new node has too little CPU or memory for the placeholder in addition to its DaemonSets.

@@ -1,4 +1,4 @@
-//! Answers questions about the NodePool's other rotations. Karpenter launches nodes for all their placeholders
+//! Answers questions about the other rotations with the same destination. Karpenter launches nodes for all their placeholders
 //! together, and the scheduler gives a new node to any placeholder that fits.
 
 use super::phase::{attempt_start, attempt_timeout};
@@ -14,10 +14,16 @@ use crate::{
 /// Returns the NodeClaim of another rotation that uses this Node, as its old node or as its replacement.
 pub(super) fn using_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) -> Option<&'a str> {
     // An old node is only annotated a few writes after its anchor.
-    let is_old_node = |name: &str| context.claim(name).and_then(NodeClaim::node) == Some(node);
+    let is_old_node = |name: &str| context.view.claims.get(name).and_then(|old| old.node()) == Some(node);
     let is_host = |name: &str| placeholder_of(context.view, name).and_then(node_of) == Some(node);
     let has_it = |name: &&str| context.owner_of(node) == Some(name) || is_old_node(name) || is_host(name);
-    context.anchors.iter().map(|anchor| anchor.claim.as_str()).filter(|name| *name != claim.metadata.name).find(has_it)
+    context
+        .anchors
+        .iter()
+        .map(|anchor| anchor.claim.as_str())
+        .chain(context.rivals())
+        .filter(|name| *name != claim.metadata.name)
+        .find(has_it)
 }
 
 /// Returns the NodeClaims of the other rotations whose placeholders wait for a node, each with its placeholder. One still
@@ -30,7 +36,9 @@ pub(super) fn with_waiting_placeholder<'a>(context: &PoolContext<'a>, claim: &No
     let continues = |other: &&NodeClaim| !context.is_aborted(&other.metadata.name) && !has_timed_out(other);
     let earlier = context.anchored().take_while(is_other).filter(continues);
     let later = context.anchored().skip_while(is_other).skip(1);
-    let placeholders = earlier.chain(later).filter_map(|other| Some((other, placeholder_of(context.view, &other.metadata.name)?)));
+    let rivals = context.rivals().filter_map(|name| context.view.claims.get(name)).map(|rival| &**rival);
+    let placeholders =
+        earlier.chain(later).chain(rivals).filter_map(|other| Some((other, placeholder_of(context.view, &other.metadata.name)?)));
     placeholders.filter(|(_, pod)| node_of(pod).is_none_or(|node| !context.records.nodes.contains_key(node))).collect()
 }
 

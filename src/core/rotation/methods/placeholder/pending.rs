@@ -9,6 +9,7 @@ use super::{
     phase::Rotation,
     placement, ready,
     recreate::{Recreation, recreate_placeholder, whole_node_fits},
+    redirected,
     replacement::{self, Replacement},
     rollback::{RollbackCause, rollback},
     rolled_out, timeout, turns, unscheduled,
@@ -47,6 +48,9 @@ pub(super) fn pending(
     if claim.is("DisruptionReason") {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter).into());
     }
+    if let Some(cancellation) = redirected::cancel_attempt(context, rotation)? {
+        return Ok(cancellation.into());
+    }
     if let Some(cancellation) = drifted::cancel_attempt(context, rotation)? {
         return Ok(cancellation.into());
     }
@@ -54,7 +58,7 @@ pub(super) fn pending(
         return timeout::time_out(context, state, rotation, gate).map(Next::from);
     }
     let name = &claim.metadata.name;
-    let host = rotation.placeholder_state.node().and_then(|node| context.claim_on(node));
+    let host = rotation.placeholder_state.node().and_then(|node| context.destination.claim_on(node));
     let mut next = Command::new(Action::AwaitSurge, "");
     next.wait = attempt::launch_wait(context, claim, rotation.timed_from());
     next.effects = attempt::cordon(context, claim, &[State::None, State::Pending]);
@@ -177,7 +181,7 @@ fn reject_host(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str, ne
 
 /// Whether a further node would differ from this one, which is older than the attempt or has taken other Pods.
 fn would_another_differ(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str) -> Result<bool, Missing> {
-    let Some(host) = context.claim_on(node) else { return Ok(false) };
+    let Some(host) = context.destination.claim_on(node) else { return Ok(false) };
     // With several slots, a node of an earlier rotation still counts as new, although it has taken Pods.
     if !launches::is_new(context, rotation.claim, host) || !ready::came_after(host, rotation.started) {
         return Ok(true);
@@ -188,7 +192,7 @@ fn would_another_differ(context: &PoolContext<'_>, rotation: &Rotation<'_>, node
 
 /// Returns whether this Node is older than the attempt, and its DaemonSets have had time to start.
 fn is_established(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &str) -> bool {
-    context.claim_on(node).is_some_and(|host| !ready::came_after(host, rotation.started))
+    context.destination.claim_on(node).is_some_and(|host| !ready::came_after(host, rotation.started))
         && new_nodes::has_had_time_in_attempt(context, node)
 }
 
@@ -203,11 +207,15 @@ fn reason_to_leave(context: &PoolContext<'_>, rotation: &Rotation<'_>, node: &st
         return Some(format!("the placeholder is running on the rejected node {node}"));
     }
     // A cluster may forbid the label that keeps placeholders off such a node.
-    if let Some(other) = context.owner_of(node).filter(|owner| *owner != claim.metadata.name && context.is_anchored(owner)) {
+    if let Some(other) = context.user_of(node).filter(|user| *user != claim.metadata.name) {
         return Some(format!("the placeholder's node {node} is reserved for the rotation of {other}"));
     }
     // Karpenter evicts no protected Pod, so the placeholder would hold the drain of that node.
-    context.claim_on(node).filter(|host| host.metadata.is_deleting()).map(|_| format!("the placeholder's node {node} is being deleted"))
+    context
+        .destination
+        .claim_on(node)
+        .filter(|host| host.metadata.is_deleting())
+        .map(|_| format!("the placeholder's node {node} is being deleted"))
 }
 
 /// Returns the next command while the placeholder is not scheduled: wait, enlarge it, or roll back. If Karpenter

@@ -70,7 +70,8 @@ impl<'a> Rotation<'a> {
             State::Expired => Phase::Expired,
         };
         let reserved_hosts = Vec::from_iter(context.reserved_nodes(claim));
-        let hosts = reserved_hosts.iter().copied().filter(|node| context.claim_on(node).is_some_and(|host| host.is("Initialized")));
+        let hosts =
+            reserved_hosts.iter().copied().filter(|node| context.destination.claim_on(node).is_some_and(|host| host.is("Initialized")));
         let is_cordoned =
             |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::CORDONED).is_some());
         let (rejected_hosts, adopted): (Vec<_>, Vec<_>) = hosts.partition(is_cordoned);

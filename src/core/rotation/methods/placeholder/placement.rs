@@ -27,7 +27,7 @@ pub(super) fn objection(context: &PoolContext<'_>, rotation: &Rotation<'_>, host
         return Ok(None);
     }
     // With a short lifetime, a node launched for this attempt may be due from its first second.
-    let objection = if !ready::came_after(host, rotation.started) && context.is_due(&host.metadata.name) {
+    let objection = if !ready::came_after(host, rotation.started) && context.is_host_due(host) {
         Some(format!("the placeholder's node {node} is also due for replacement"))
     } else if rotation.asks_for_whole_node() {
         // Drift and preferences are not worth a cordon.
@@ -52,13 +52,17 @@ pub(super) fn has_pods_to_move(context: &PoolContext<'_>, claim: &NodeClaim) -> 
 /// that Karpenter launched for the placeholder is accepted, because Karpenter dropped the preference for lack of
 /// capacity.
 fn objection_of_preferences(context: &PoolContext<'_>, claim: &NodeClaim, host_name: &str) -> Result<Option<String>, Missing> {
-    if !launches::is_possible(context, claim) || context.claim_on(host_name).is_none_or(|host| launches::is_new(context, claim, host)) {
+    if !launches::is_possible(context, claim)
+        || context.destination.claim_on(host_name).is_none_or(|host| launches::is_new(context, claim, host))
+    {
         return Ok(None);
     }
     let Some(old_name) = claim.node() else { return Ok(None) };
     let nodes = Missing::both(context.view.node(old_name), context.view.node(host_name));
     let ((Some(old), Some(host)), pods) = Missing::both(nodes, context.view.pods_on(old_name))? else { return Ok(None) };
-    let Some(label) = affinity::unmet_preference(context.pool, claim, old, &fit::moving(pods, claim, old), host) else { return Ok(None) };
+    let Some(label) = affinity::unmet_preference(context.destination.pool, claim, old, &fit::moving(pods, claim, old), host) else {
+        return Ok(None);
+    };
     let is_out_of_time =
         overrides::has_urgency(context, claim, Urgency::LastMoment)? || overrides::has_urgency(context, claim, Urgency::LastAttempt)?;
     Ok((!is_out_of_time)

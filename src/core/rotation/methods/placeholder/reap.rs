@@ -12,7 +12,11 @@ use crate::{
 pub(super) fn clean_up_and_reap(context: &PoolContext<'_>, rotation: &Rotation<'_>, next: &mut Command) -> Result<(), Missing> {
     let claim = rotation.claim;
     let unused = launches::unused(context, claim)?;
-    let new = context.claims.iter().filter(|new_claim| launches::is_new(context, claim, new_claim) && !new_claim.metadata.is_deleting());
+    let new = context
+        .destination
+        .claims
+        .iter()
+        .filter(|new_claim| launches::is_new(context, claim, new_claim) && !new_claim.metadata.is_deleting());
     let of_unknown_use = new.filter(|new_claim| !unused.contains(new_claim));
 
     // Only the placeholder can show that one of these belongs to the attempt. They come first, in case the pass dies.

@@ -51,7 +51,7 @@ pub(super) fn recreate_placeholder(
         }
     };
     // After a new AMI, the next larger node is due too. With several slots, every placeholder avoids those.
-    if !context.has_several() && launches::is_possible(context, claim) && drifted::older_host(context, rotation)?.is_some() {
+    if !context.shares_launches() && launches::is_possible(context, claim) && drifted::older_host(context, rotation)?.is_some() {
         avoid_marked_nodes(&mut surge.pod);
     }
     if why_useless.is_some() || smaller_placeholder_of(context.view, name).is_some() {

@@ -12,7 +12,7 @@ use crate::{
     pods::fit,
     rotation::{
         blocker::Blocker,
-        blockers::daemon_sets,
+        blockers::{daemon_sets, volumes},
         context::PoolContext,
         surge::{
             pod::{PlaceholderState, placeholder_of},
@@ -53,11 +53,15 @@ fn read_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacemen
         PlaceholderState::Running { node } => context.view.node(&node)?,
         _ => None,
     };
-    let host = match ready::ready(placeholder, host, claim.node().unwrap_or_default(), context.name()) {
+    let host = match ready::ready(placeholder, host, claim.node().unwrap_or_default(), context.destination.name()) {
         Ok(host) => host,
         Err(message) => return Ok(Replacement::Awaited(message)),
     };
     let node = host.metadata.name.clone();
+    // A CSI driver starts after its node, so this is no reason to ask for another.
+    if let Some(why) = volumes::describe_volume_refused_by(context, claim, host)? {
+        return Ok(Replacement::Awaited(format!("the placeholder's node {node} can't run the Pods of the old node yet: {why}")));
+    }
     Ok(match Missing::both(reason_pods_do_not_fit(context, claim, host), daemon_sets::find_hold(context, claim, &node))? {
         (None, None) => Replacement::Ready(node),
         (None, Some(hold)) => Replacement::AwaitingDaemonSets(node, hold),
@@ -80,20 +84,20 @@ pub(super) fn has_usable_reserved_node(context: &PoolContext<'_>, rotation: &Rot
 
 /// Returns why this Node can't take over the old node's Pods; `None` if it can.
 pub(super) fn why_unusable(context: &PoolContext<'_>, claim: &NodeClaim, node: &str) -> Result<Option<String>, Missing> {
-    if !context.claim_on(node).is_some_and(|host| host.is("Initialized") && !host.metadata.is_deleting()) {
+    if !context.destination.claim_on(node).is_some_and(|host| host.is("Initialized") && !host.metadata.is_deleting()) {
         return Ok(Some("its NodeClaim is deleted or not initialized".into()));
     }
     let Some(host) = context.view.node(node)? else { return Ok(Some("it does not exist".into())) };
-    if let Some(why) = ready::unusable(host, context.name()) {
+    if let Some(why) = ready::unusable(host, context.destination.name()) {
         return Ok(Some(format!("it {why}")));
     }
-    reason_pods_do_not_fit(context, claim, host)
+    Ok(volumes::describe_volume_refused_by(context, claim, host)?.or(reason_pods_do_not_fit(context, claim, host)?))
 }
 
 /// Returns a message if this Node is NotReady or under pressure, and not being deleted.
 pub(super) fn why_unhealthy(context: &PoolContext<'_>, node: &str) -> Result<Option<String>, Missing> {
     let Some(host) = context.view.node(node)? else { return Ok(None) };
-    if host.metadata.is_deleting() || context.claim_on(node).is_none_or(|claim| claim.metadata.is_deleting()) {
+    if host.metadata.is_deleting() || context.destination.claim_on(node).is_none_or(|claim| claim.metadata.is_deleting()) {
         return Ok(None);
     }
     if !host.is_ready() {
@@ -129,7 +133,8 @@ fn reason_pods_do_not_fit(context: &PoolContext<'_>, claim: &NodeClaim, host: &N
 /// Whether `host` has the old node's instance type, and runs no workload but those that this attempt has moved there.
 /// No other node would have more Pod slots then, as after `maxPods` was lowered.
 fn is_empty_and_of_old_type(context: &PoolContext<'_>, claim: &NodeClaim, host: &Node, staying: &[&Pod]) -> bool {
-    context.claim_on(&host.metadata.name).is_some_and(|host| launches::is_of_same_type(host, claim)) && are_own(context, claim, staying)
+    context.destination.claim_on(&host.metadata.name).is_some_and(|host| launches::is_of_same_type(host, claim))
+        && are_own(context, claim, staying)
 }
 
 /// Whether each of these Pods is no workload, or was moved by a rollout of this attempt.

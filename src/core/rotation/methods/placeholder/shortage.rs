@@ -51,7 +51,7 @@ pub(crate) fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> 
         let until = context.rules().backoff_until(claim).map(|backoff_ends| backoff_ends.min(pause_ends));
         let shortage = Shortage { claim: claim.metadata.name.clone(), labels, until: until.filter(|until| context.now < *until) };
         let ends_it = |new: &&NodeClaim| new.is("Launched") && new.metadata.creation_timestamp > Some(at) && shortage.affects(new);
-        (!context.claims.iter().any(ends_it)).then_some(shortage)
+        (!context.destination.claims.iter().any(ends_it)).then_some(shortage)
     });
     Ok(Missing::all(present)?.into_iter().flatten().chain(earlier).collect())
 }

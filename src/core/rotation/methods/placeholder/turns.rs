@@ -120,6 +120,6 @@ fn unplaced<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Result<Unpla
 /// Returns a large Pod of `one` whose replacement node the small Pods of `other` could fill.
 fn large_pod_at_risk<'a>(context: &PoolContext<'_>, one: &Unplaced<'a>, other: &Unplaced<'_>) -> Option<&'a Pod> {
     let large = one.large.iter().copied().min_by_key(|pod| pod_name(pod))?;
-    let pool = context.view.pools.get(one.claim.pool()?)?;
+    let pool = context.view.destination(context.view.pools.get(one.claim.pool()?)?);
     other.small.iter().any(|pod| template::refusal(pod, pool, None).is_none()).then_some(large)
 }

@@ -29,7 +29,12 @@ const NO_OFFERING: &str = "the NodePool has no available offering, or is not Rea
 pub(super) fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, next: Command) -> Result<Command, Missing> {
     let pod = &placeholder.metadata.name;
     let started = attempt_start(context.now, &claim.metadata);
-    let new = context.claims.iter().filter(|new_claim| ready::came_after(new_claim, started)).filter_map(|new_claim| new_claim.node());
+    let new = context
+        .destination
+        .claims
+        .iter()
+        .filter(|new_claim| ready::came_after(new_claim, started))
+        .filter_map(|new_claim| new_claim.node());
     if let Some(unlisted) = unlisted_taint(context, new)? {
         // Karpenter's own message is about the next node, which may exceed the limits.
         return Ok(next.waiting_on(unlisted));
@@ -56,11 +61,14 @@ pub(super) fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &P
     // The scheduler's message is long and the least useful, so it comes last.
     let (scheduler, others): (Vec<_>, Vec<_>) = events.iter().partition(|(reporter, _)| *reporter == SCHEDULER);
     let has_failed = others.iter().any(|(_, event)| [FAILED_SCHEDULING, NO_CAPACITY].contains(&event.reason.as_str()));
-    let text = others.iter().chain(&scheduler).map(|(reporter, event)| format!("{reporter}: {}", message_for_pool(context.name(), event)));
+    let text = others
+        .iter()
+        .chain(&scheduler)
+        .map(|(reporter, event)| format!("{reporter}: {}", message_for_pool(context.destination.name(), event)));
     let text = text.collect::<Vec<_>>().join("; ");
     // Karpenter drops Events when it has many, so a new NodeClaim also counts as a reaction.
     let is_silent = placeholder.metadata.creation_timestamp.is_some_and(|created| {
-        context.now - created >= SILENCE && !context.claims.iter().any(|new_claim| ready::came_after(new_claim, created))
+        context.now - created >= SILENCE && !context.destination.claims.iter().any(|new_claim| ready::came_after(new_claim, created))
     });
     let (reason, message) = if has_failed {
         (Reason::SurgeUnschedulable, format!("The placeholder {pod} is not scheduled yet. {text}"))
@@ -137,9 +145,9 @@ pub(super) fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, place
     }
     let shows_shortage = |event: &PodEvent| match event.reason.as_str() {
         NO_CAPACITY => true,
-        NOMINATED => !context.claims.iter().any(|new_claim| new_claim.is("Launched") && nominates_claim(event, new_claim)),
+        NOMINATED => !context.destination.claims.iter().any(|new_claim| new_claim.is("Launched") && nominates_claim(event, new_claim)),
         FAILED_SCHEDULING => {
-            ["offering", "filtered out all"].iter().any(|message| message_for_pool(context.name(), event).contains(message))
+            ["offering", "filtered out all"].iter().any(|message| message_for_pool(context.destination.name(), event).contains(message))
         }
         _ => false,
     };
@@ -150,7 +158,7 @@ pub(super) fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, place
 pub(super) fn karpenters_error(context: &PoolContext<'_>, placeholder: &Pod) -> Result<Option<String>, Missing> {
     let mut events = context.view.events_about(&placeholder.metadata.name)?.iter();
     let error = events.find(|(reporter, event)| *reporter != SCHEDULER && event.reason == FAILED_SCHEDULING);
-    Ok(error.map(|(_, event)| message_for_pool(context.name(), event)))
+    Ok(error.map(|(_, event)| message_for_pool(context.destination.name(), event)))
 }
 
 /// Returns whether a nomination Event names this NodeClaim or its Node.

@@ -3,10 +3,9 @@
 use super::{Held, LastResort};
 use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
-    headroom,
     rotation::{
         blocker_table::{Act, BlockerKind, Urgency},
-        blockers::{Hold, Holds, held_event, remedy, replacement},
+        blockers::{Hold, Holds, held_event, pods, remedy, replacement},
         context::PoolContext,
         notice::Explains,
         report::repairs,
@@ -22,9 +21,12 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         return Ok(None);
     }
     let is_anchored = context.is_anchored(&claim.metadata.name);
-    let holds = Holds::of(context, claim, if is_anchored { Act::Drain } else { Act::Start })?;
+    let mut holds = Holds::of(context, claim, if is_anchored { Act::Drain } else { Act::Start })?;
+    if pods::may_drift_to_other_pools(context, claim) {
+        holds.all.retain(|hold| hold.blocker.kind != BlockerKind::FitsNoNewNode);
+    }
     // A full NodePool is a gate for all its nodes.
-    let is_full = headroom::full(context.pool, context.claims.len()).is_some() && replacement::spare_node(context)?.is_none();
+    let is_full = context.destination.full().is_some() && replacement::spare_node(context)?.is_none();
     let no_placeholder = if is_anchored { None } else { repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full) };
     if let Some(obstacle) = no_placeholder.filter(|_| holds.decisive().is_none_or(|hold| hold.last_resort != LastResort::Never)) {
         return Ok(Some(describe(context, claim, &holds, &Hold::of(context, claim, obstacle)?)));

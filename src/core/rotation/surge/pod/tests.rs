@@ -19,7 +19,7 @@ fn pool() -> NodePool {
 }
 
 fn built(request: &Resources) -> Value {
-    serde_json::to_value(placeholder(&settings(), &pool(), "web-abc", request, NodeAffinity::default())).unwrap()
+    serde_json::to_value(placeholder(&settings(), &pool(), &named("web-abc"), request, NodeAffinity::default())).unwrap()
 }
 
 /// The whole Pod.
@@ -85,7 +85,7 @@ fn long_names_get_different_valid_labels_and_the_annotation_has_the_whole() {
     assert!(labels.iter().all(|label| is_label_value(label)), "{labels:?}");
     assert_ne!(labels[0], labels[1]);
     assert!(["abc-", "-abc", "a b", "", "é"].into_iter().all(|odd| is_label_value(&surge_for_label(odd))));
-    let pod = placeholder(&settings(), &pool(), &first, &Resources::default(), NodeAffinity::default());
+    let pod = placeholder(&settings(), &pool(), &named(&first), &Resources::default(), NodeAffinity::default());
     assert_eq!(claim_of(&pod), Some(first.as_str()));
     assert_eq!(pod.metadata.label(keys::SURGE_FOR).unwrap(), labels[0]);
 }
@@ -164,4 +164,8 @@ fn each_state_of_the_placeholder_is_recognized() {
         let state = state(json!({}), node, status);
         assert_eq!((state.to_string(), state.node()), (format!("the placeholder {words}"), words.contains("n2").then_some("n2")));
     }
+}
+
+fn named(name: &str) -> NodeClaim {
+    NodeClaim { metadata: Meta { name: name.into(), ..Meta::default() }, ..NodeClaim::default() }
 }

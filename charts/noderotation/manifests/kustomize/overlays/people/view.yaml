@@ -32,6 +32,10 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get, list]
+  # Check that a node of a NodePool's successor can attach the volumes.
+  - apiGroups: [storage.k8s.io]
+    resources: [csinodes]
+    verbs: [get]
   # Events about NodePools are in `default`, and kustomize's `namespace` moves every Role out of it.
   - apiGroups: ["", events.k8s.io]
     resources: [events]

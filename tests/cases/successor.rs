@@ -1,0 +1,71 @@
+//! What the commands say about a NodePool's successor, and about one that is retired without any.
+
+use serde_json::{Value, json};
+
+use crate::{
+    large::{NIGHTS, all_due},
+    manual::annotate,
+    program::{POLICY, fed},
+    reading::{POOLS, change, json_of, pool},
+    server::Server,
+    unread::pod,
+};
+
+fn naming(successor: &str) -> Value {
+    let mut old = pool("old");
+    json_patch::merge(
+        &mut old,
+        &json!({"metadata": {"annotations": {"noderotation.io/successor": successor}}, "spec": {"limits": {"cpu": 0}}}),
+    );
+    old
+}
+
+#[test]
+fn check_reports_a_successor_that_can_take_no_pods() {
+    let check = |old: Value, new: Value| fed("check --at 2026-12-01 -", format!("{POLICY}---\n{old}\n---\n{new}"));
+    let mut fixed = pool("new");
+    fixed["spec"]["replicas"] = json!(2);
+    check(naming("new"), pool("new")).exits(0).never_says("SuccessorUnusable").never_says("InsufficientHeadroom");
+    check(naming("new"), fixed).exits(1).prints("SuccessorUnusable").prints("is static");
+    check(naming("old"), pool("new")).exits(1).prints("is the NodePool itself");
+    check(naming("nwe"), pool("new")).exits(0).prints("SuccessorUnusable").prints("judging by these files");
+}
+
+#[test]
+fn each_screen_has_the_progress_and_only_an_empty_nodepool_can_be_deleted() {
+    for (nodes, words) in [(2, "NodePool old is moving to new. Nodes left: 2."), (0, "NodePool old has moved to new, and can be deleted.")]
+    {
+        let server = all_due(Server::healthy(), &["old"], nodes).with([pool("new")]);
+        annotate(&server, &format!("{POOLS}/old"), &[("successor", "new")]);
+        for command in ["status", "plan", "nodes"] {
+            server.run(command).prints(words);
+            server.run(&format!("{command} -o json")).prints(words);
+        }
+        server.run("nodes new").never_says("NodePool old");
+    }
+}
+
+#[test]
+fn a_misspelled_successor_needs_action() {
+    let server = all_due(Server::healthy(), &["old"], 1);
+    annotate(&server, &format!("{POOLS}/old"), &[("successor", "nwe")]);
+    server.run("run").exits(0);
+    server.run("status --exit-code").exits(1).prints(r#"its successor "nwe" doesn't exist"#);
+}
+
+#[test]
+fn a_drifted_node_of_a_retired_nodepool_only_expires_if_no_other_takes_its_pods() {
+    let tainted = json!({"spec": {"template": {"spec": {"taints": [{"key": "retired", "effect": "NoSchedule"}]}}}});
+    let closed = json!({"spec": {"limits": {"cpu": 0}}, "status": {"resources": {"cpu": 8}}});
+    for retired in [tainted, closed] {
+        let fate = |others: Option<Value>| {
+            let server = all_due(Server::healthy(), &["old"], 1).with(others).with([pod("StatefulSet", "db", "ip-old-0")]);
+            let conditions = ["Ready", "Initialized", "Drifted"].map(|kind| json!({"type": kind, "status": "True"}));
+            change(&server, "/apis/karpenter.sh/v1/nodeclaims/old-0", json!({"status": {"conditions": conditions}}));
+            change(&server, NIGHTS, json!({"spec": {"driftInWindows": true}}));
+            change(&server, &format!("{POOLS}/old"), retired.clone());
+            json_of(&server, "nodes old")["nodes"][0]["fate"].take()
+        };
+        assert_eq!([None, Some(pool("new"))].map(fate), ["expires", "replaced"], "{retired}");
+    }
+}

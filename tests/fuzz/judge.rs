@@ -79,7 +79,7 @@ fn pool(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     only(write.body, &["metadata", "spec"])?;
     only(&write.body["spec"], &["disruption"])?;
     only(&write.body["spec"]["disruption"], &["budgets"])?;
-    annotations(write, "NodePool", &[keys::FREEZE])?;
+    annotations(write, "NodePool", &[keys::FREEZE, keys::SUCCESSOR])?;
     let pool = stored(store, write)?;
     let mut after = pool.clone();
     json_patch::merge(&mut after, write.body);
@@ -152,9 +152,10 @@ fn delete_claim(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
         return must(anchors_of(pool).iter().any(|anchor| anchor.claim == name && anchor.is_draining()), "a delete before the mirror");
     }
     let pool = claim["metadata"]["labels"][keys::NODEPOOL_LABEL].as_str().unwrap_or_default();
-    let pool = object(store, "nodepools", pool).ok_or("a delete of a claim of no pool")?;
-    let anchors = anchors_of(pool);
-    let has_several = allows_several(store) || anchors.len() > 1;
+    object(store, "nodepools", pool).ok_or("a delete of a claim of no pool")?;
+    let sources = Vec::from_iter(of_kind(store, "nodepools").filter(|source| gets_nodes_from(source, pool)));
+    let anchors = Vec::from_iter(sources.iter().copied().flat_map(anchors_of));
+    let has_several = allows_several(store) || anchors.len() > 1 || sources.len() > 1;
     let old = anchors.iter().filter_map(|anchor| object(store, "nodeclaims", &anchor.claim));
     let rulings = old.map(|old| reap(store, claim, old, has_several));
     rulings.reduce(Result::or).ok_or("a delete of a claim beside no rotation")?
@@ -225,7 +226,8 @@ fn node(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     let anchored = |node: &Value| {
         anchors(store).any(|(pool, claim)| {
             let own = object(store, "nodeclaims", &claim).is_some_and(|claim| claim["status"]["nodeName"] == *name);
-            let is_of_pool = |object: &Value| object["metadata"]["labels"][keys::NODEPOOL_LABEL] == pool["metadata"]["name"];
+            let is_of_pool =
+                |object: &Value| object["metadata"]["labels"][keys::NODEPOOL_LABEL].as_str().is_some_and(|own| gets_nodes_from(pool, own));
             own || is_of_pool(node) || of_kind(store, "nodeclaims").any(|claim| claim["status"]["nodeName"] == *name && is_of_pool(claim))
         })
     };
@@ -274,6 +276,11 @@ pub fn of_kind<'a>(store: &'a Store, plural: &'a str) -> impl Iterator<Item = &'
 
 fn object<'a>(store: &'a Store, plural: &str, name: &str) -> Option<&'a Value> {
     store.objects.get(&format!("/apis/karpenter.sh/v1/{plural}/{name}"))
+}
+
+/// Whether the NodePool has this name, or names it as its successor.
+fn gets_nodes_from(pool: &Value, name: &str) -> bool {
+    pool["metadata"]["name"] == name || note(pool, keys::SUCCESSOR) == Some(name)
 }
 
 /// Pools, with the NodeClaims that they name as being replaced.

@@ -56,6 +56,8 @@ pub struct Ledger {
     /// The operator's do-not-disrupt and cordon on each Node.
     pub operator: BTreeMap<String, (Option<String>, bool)>,
     nodes: BTreeMap<String, usize>,
+    /// Whether a pool has ever named a successor.
+    has_moves: bool,
     /// The drains that have ever released their slots. The record may lose them.
     released: BTreeSet<String>,
     /// Whether the pass under way met a refusal.
@@ -140,16 +142,21 @@ impl Ledger {
             let still: Vec<String> = leftovers(world).intersection(&self.leftovers).cloned().collect();
             self.demand(still.is_empty(), || format!("(2) a whole pass left over: {}", still.join(", ")));
         }
-        for name in world.view.pools.keys() {
-            let (claims, had) = (world.view.claims_of(name).count(), self.nodes[name]);
-            // Karpenter may replace a claim that it expires, too.
-            let anchored = anchored(world, name);
-            let leaving =
-                world.view.claims_of(name).filter(|claim| claim.metadata.is_deleting() && !anchored.contains(&claim.metadata.name));
-            let leaving = leaving.count();
-            let slots = max_surge(world, had).max(anchored.len());
-            self.demand(!self.calm || claims <= had + slots + leaving, || format!("(3) pool {name} has {claims} claims, and had {had}"));
+        // Once a NodePool has named a successor, only their sum says something.
+        self.has_moves |= world.view.pools.values().any(|pool| pool.successor().is_some());
+        let names = Vec::from_iter(world.view.pools.keys());
+        for group in names.chunks(if self.has_moves { names.len() } else { 1 }) {
+            let claims: usize = group.iter().map(|name| world.view.claims_of(name).count()).sum();
+            let most: usize = group.iter().map(|name| self.most_claims(world, name)).sum();
+            self.demand(!self.calm || claims <= most, || format!("(3) {group:?} have {claims} claims, and may have {most}"));
         }
+    }
+
+    /// Returns the NodeClaims that a pool had at first, with one more for each slot and each that Karpenter replaces.
+    fn most_claims(&self, world: &World, name: &str) -> usize {
+        let (had, anchored) = (self.nodes[name], anchored(world, name));
+        let leaving = world.view.claims_of(name).filter(|claim| claim.metadata.is_deleting() && !anchored.contains(&claim.metadata.name));
+        had + max_surge(world, had).max(anchored.len()) + leaving.count()
     }
 
     /// A write landed.

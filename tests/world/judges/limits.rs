@@ -22,9 +22,9 @@ pub fn no_more_nodes_are_asked_for_than_the_limits_hold(history: &History) -> Ru
         let read = history.read_by(pass);
         for pool in &read.pools {
             let starts: Vec<&Start> = pass.starts.iter().filter(|start| start.pool == pool.name()).collect();
-            let mut asked = new_nodes(pool, &starts);
+            let (mut asked, host) = (new_nodes(pool, &starts), read.destination(pool));
             // A placeholder takes the empty node of an earlier attempt, and asks for no other.
-            if pool.claims().any(|claim| claim.is_for_placeholder() && !is_leaving(claim) && read.pods_on(claim).next().is_none()) {
+            if host.claims().any(|claim| claim.is_for_placeholder() && !is_leaving(claim) && read.pods_on(claim).next().is_none()) {
                 asked.retain(|name, _| !starts.iter().any(|start| start.kind == StartKind::Anchor && start.name == *name));
             }
             // A node can have left between the lists of NodeClaims and NodePools.
@@ -35,10 +35,10 @@ pub fn no_more_nodes_are_asked_for_than_the_limits_hold(history: &History) -> Ru
             for claim in waiting {
                 asked.entry(&claim.metadata.name).or_insert(capacity(claim));
             }
-            let present = pool.claims().filter(|claim| is_charged(pool, claim)).map(capacity);
+            let present = host.claims().filter(|claim| is_charged(host, claim)).map(capacity);
             let nodes: Vec<Size> = present.chain(asked.values().copied()).collect();
-            if !fit_limits(pool, &nodes) {
-                let limits = &pool.object.spec.limits;
+            if !fit_limits(host, &nodes) {
+                let limits = &host.object.spec.limits;
                 return Err(format!("{}: nodes for {:?} make {}, and the limits are {limits:?}", read.now, asked.keys(), nodes.len()));
             }
         }

@@ -10,6 +10,7 @@ use noderotation_core::{
         keys,
         time::{Time, later},
     },
+    pods::template::refusal,
     policy::{AgeThreshold, ReplacementMethod, Settings},
 };
 
@@ -51,7 +52,7 @@ fn pool_goes_on(history: &History, name: &str) -> Ruling {
     for pair in history.moments.windows(2) {
         let [moment, next] = pair else { continue };
         let Some(pool) = moment.cluster.pool(name) else { continue };
-        if known.is_safeguarded(history, moment, pool) || moment.watcher.is_none() || pool.is_hindered {
+        if known.is_safeguarded(history, moment, pool) || moment.watcher.is_none() || moment.cluster.destination(pool).is_hindered {
             wait = Wait { length: TimeDelta::zero(), excused_until: next.cluster.now };
             continue;
         }
@@ -105,7 +106,7 @@ fn is_ill(cluster: &Snapshot, service: &Service) -> bool {
 impl Wait {
     fn go_on(&mut self, history: &History, cluster: &Snapshot, pool: &Pool, at: Time, step: TimeDelta) -> Ruling {
         let Some(settings) = pool.settings().filter(|_| closed_gate(history, pool, at).is_none()) else { return Ok(()) };
-        if lacks_headroom(pool) {
+        if lacks_headroom(cluster.destination(pool)) {
             self.excused_until = at;
             return Ok(());
         }
@@ -158,7 +159,9 @@ fn is_sound(cluster: &Snapshot, pool: &Pool, claim: &NodeClaim) -> bool {
     let is_opted_out = is_protected && node.metadata.annotation(keys::DO_NOT_DISRUPT_OWNED).is_none();
     let has_volume = cluster.local_volumes.values().any(|node| claim.node() == Some(node));
     let can_move = pool.movable.contains(&claim.metadata.name) && !has_volume && !cluster.pods_on(claim).any(Replica::has_local_volume);
-    node.is_ready() && !is_opted_out && can_move
+    let host = &cluster.destination(pool).object;
+    let is_accepted = pool.object.successor().is_none() || cluster.pods_on(claim).all(|pod| refusal(&pod.object, host, None).is_none());
+    node.is_ready() && !is_opted_out && can_move && is_accepted
 }
 
 /// By the documented formula, less the time of one rotation. Drift alone is left to Karpenter.

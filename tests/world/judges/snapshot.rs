@@ -121,6 +121,11 @@ impl Snapshot {
         self.pools.iter().find(|pool| pool.name() == name)
     }
 
+    /// Returns the pool in which this one's replacement nodes launch.
+    pub fn destination<'a>(&'a self, pool: &'a Pool) -> &'a Pool {
+        pool.object.successor().and_then(|name| self.pool(name)).unwrap_or(pool)
+    }
+
     pub fn flights(&self) -> BTreeSet<&str> {
         self.pools.iter().flat_map(Pool::flights).collect()
     }

@@ -109,11 +109,13 @@ fn is_retry(history: &History, counting: &[&Move<'_>], retries: &[&Drain<'_>], d
     breaks.sort_unstable();
     let halted = &history.moments[breaks[1]].cluster;
     let window = start_of_trial(history, drain);
-    let has_template_changed = halted.pool(drain.pool.name()).is_some_and(|then| then.note(keys::HASH) != drain.pool.note(keys::HASH));
-    let has_drifted = drain.pool.claims().any(|claim| claim.drifted_at() > Some(halted.now));
+    let source = drain.cluster.destination(drain.pool);
+    let has_template_changed =
+        halted.pool(drain.pool.name()).is_some_and(|then| halted.destination(then).note(keys::HASH) != source.note(keys::HASH));
+    let has_drifted = source.claims().any(|claim| claim.drifted_at() > Some(halted.now));
     let has_failed = |retry: &Drain<'_>| counting.iter().any(|moved| moved.drain.name() == retry.name());
     let is_taken = |retry: &&Drain<'_>| {
-        let is_same_turn = retry.now() >= window && retry.pool.note(keys::HASH) == drain.pool.note(keys::HASH);
+        let is_same_turn = retry.now() >= window && retry.cluster.destination(retry.pool).note(keys::HASH) == source.note(keys::HASH);
         let is_other_node = retry.pool.name() == drain.pool.name() && retry.name() != drain.name();
         is_same_turn && is_other_node && (has_failed(retry) || now - retry.now() < drain.settings().settle_timeout)
     };

@@ -46,7 +46,8 @@ fn could_start(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> bo
     let next_act = |claim: &NodeClaim| match State::of(&claim.metadata) {
         State::None | State::Failed => Some(Act::Retry),
         State::Pending => Some(Act::Drain),
-        State::Draining | State::Expired => None,
+        State::Draining => (!claim.metadata.is_deleting()).then_some(Act::Drain),
+        State::Expired => None,
     };
     if context.anchored().filter_map(next_act).any(|act| gates.allow(act)) {
         return true;

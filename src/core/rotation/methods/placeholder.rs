@@ -125,7 +125,10 @@ fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -
         Some(claim) if let Some(gate) = state.stopping(Act::KeepRotation).next().filter(|_| is_reversible(claim)) => {
             return ungoverned::end_without_policy(context, name, &gate.detail).map(Next::from);
         }
-        Some(claim) if is_fallback => return Ok(Rotation::parse(context, claim).with_intent(draining::resume_fallback(context, claim)?)),
+        Some(claim) if is_fallback => {
+            let rotation = Rotation::parse(context, claim);
+            return Ok(rotation.with_intent(draining::resume_fallback(context, state, anchor, &rotation)?));
+        }
         _ if is_ungoverned => {
             return ungoverned::end_without_policy(context, name, "no RotationPolicy matches this NodePool anymore").map(Next::from);
         }

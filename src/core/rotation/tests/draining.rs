@@ -17,7 +17,7 @@ fn drains(since: TimeDelta) -> Fleet {
 }
 
 /// A pass set `a` to `draining` that long ago, and did not delete it.
-fn interrupted(since: TimeDelta) -> Fleet {
+pub(super) fn interrupted(since: TimeDelta) -> Fleet {
     let fleet = fleet().with_draining_anchor("a", since).claim("a", |claim| claim.state("draining")).placeholder("a", |pod| pod);
     fleet.host("b", |claim| claim).change(Kind::Node, "node-b", |node| node.frozen("a"))
 }

@@ -58,8 +58,9 @@ fn once_begun_it_is_resumed_whatever_the_state() {
 }
 
 #[test]
-fn windows_and_freezes_do_not_stop_it_and_a_lost_policy_does() {
-    assert_snapshot!(action(&begun(|claim| claim).note(keys::FREEZE, "2027-01-01T00:00:00Z").when(at("2026-12-03T00:00:00Z"))), @"forceful-fallback: deleting NodeClaim a without a replacement node");
+fn an_interrupted_deletion_is_not_repeated_during_a_freeze_after_ready_timeout_or_without_a_policy() {
+    assert_snapshot!(action(&begun(|claim| claim).note(keys::FREEZE, "2027-01-01T00:00:00Z")), @"release: canceling the rotation of NodeClaim a: the NodePool is paused (freeze), until 2027-01-01T00:00:00Z");
+    assert_snapshot!(action(&begun(|claim| claim).when(at("2026-12-02T03:14:00Z"))), @"release: canceling the rotation of NodeClaim a: its deletion was interrupted, and was not repeated within readyTimeout 15m");
     assert_snapshot!(check(&begun(|claim| claim).ungoverned()), @"
     asks nodes of web
     web: release: canceling the rotation of NodeClaim a: no policy enables forcefulFallback, or the node is not close to its expiration

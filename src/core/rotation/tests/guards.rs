@@ -231,7 +231,7 @@ fn each_check_stops_the_deletion_of_the_old_claim() {
     assert_step_contains(&protected(surged(mins(16))), &["RotationFailed", "the old node is held: Pod shop/app-a"]);
 
     let fallback = last_chance(due().surge("forcefulFallback", json!({"enabled": true})));
-    for good in [fallback.clone(), fallback.anchored("a").note(keys::ROTATION_MODE, keys::MODE_FORCEFUL_FALLBACK)] {
+    for good in [fallback.clone(), fallback.with_draining_anchor("a", mins(1)).note(keys::ROTATION_MODE, keys::MODE_FORCEFUL_FALLBACK)] {
         assert!(deletes(&good) && !deletes(&protected(good)));
     }
 }

@@ -1,6 +1,7 @@
 //! The gate `pauseWhile`.
 
 use super::{
+    draining::interrupted,
     marks::{budgets, by_karpenter, starts, waiting},
     *,
 };
@@ -88,4 +89,9 @@ fn the_gate_is_overridden_only_when_the_time_that_is_left_is_just_enough() {
 #[test]
 fn the_gate_holds_a_drain_whose_replacement_is_ready() {
     assert_step_contains(&firing(surged(mins(5))), &["is blocked (paused): pauseWhile finds 2 series"]);
+}
+
+#[test]
+fn the_gate_holds_a_deletion_that_was_interrupted() {
+    assert_step_contains(&firing(interrupted(mins(1))), &["not deleting NodeClaim a yet: pauseWhile finds 2 series"]);
 }

@@ -59,7 +59,7 @@ fn instead_of_deletion(
     let timeout = context.settings().ready_timeout;
     let interrupted_at = anchor.drains_since().or(claim.metadata.stamp(keys::STARTED_AT).time());
     let is_in_time = interrupted_at.is_some_and(|at| (later(context.now, -timeout)..=context.horizon()).contains(&at));
-    Ok(match obstacle_to_deletion(context, state, rotation)? {
+    Ok(match obstacle_to_deletion(context, state, anchor, rotation)? {
         None if is_in_time => None,
         None => {
             let why = format!("its deletion was interrupted, and was not repeated within readyTimeout {}", format_duration(timeout));
@@ -74,15 +74,21 @@ fn instead_of_deletion(
 }
 
 /// Returns what forbids the deletion of a `draining` NodeClaim now, if anything. Either a pass died just before the
-/// deletion, or someone forged the state, and only a usable replacement node proves the former.
-fn obstacle_to_deletion(context: &PoolContext<'_>, state: &PoolState, rotation: &Rotation<'_>) -> Result<Option<String>, Missing> {
+/// deletion, or someone forged the state, and only a usable replacement node proves the former. A forceful fallback
+/// has none, and its node must be about to expire instead.
+fn obstacle_to_deletion(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    anchor: &Anchor,
+    rotation: &Rotation<'_>,
+) -> Result<Option<String>, Missing> {
     if let Some(gate) = pool::first_blocking(context, rotation.claim, state.stopping(Act::Drain))? {
         return Ok(Some(gate.detail.clone()));
     }
     if let Some(hold) = Holds::of(context, rotation.claim, Act::Drain)?.veto() {
         return Ok(Some(hold.blocker.detail.clone()));
     }
-    if !replacement::has_usable_reserved_node(context, rotation)? {
+    if !anchor.is_fallback() && !replacement::has_usable_reserved_node(context, rotation)? {
         return Ok(Some("no other Ready node in the NodePool is annotated as its replacement".into()));
     }
     Ok(None)
@@ -119,18 +125,23 @@ fn watch_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, 
 
 /// Returns the next command of a forceful fallback: monitor its drain, repeat an interrupted deletion, or cancel it if
 /// the deletion is no longer allowed.
-pub(super) fn resume_fallback(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
+pub(super) fn resume_fallback(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    anchor: &Anchor,
+    rotation: &Rotation<'_>,
+) -> Result<Command, Missing> {
+    let claim = rotation.claim;
     let mut next = if claim.metadata.is_deleting() {
         watch_drain(context, claim)?
-    } else if context.may_fall_back(claim) {
-        if let Some(hold) = Holds::of(context, claim, Act::Drain)?.veto() {
-            return Ok(cancel(context, claim, Cancellation::UnsafeDeletion(&hold.blocker.detail)));
-        }
-        let detail = format!("deleting NodeClaim {} without a replacement node", claim.metadata.name);
-        Command { effects: delete_without_replacement(context, claim), ..Command::new(Action::ForcefulFallback, detail) }
-    } else {
+    } else if !context.may_fall_back(claim) {
         let why = "no policy enables forcefulFallback, or the node is not close to its expiration";
         return Ok(cancel(context, claim, Cancellation::UnsafeDeletion(why)));
+    } else if let Some(instead) = instead_of_deletion(context, state, anchor, rotation)? {
+        return Ok(instead);
+    } else {
+        let detail = format!("deleting NodeClaim {} without a replacement node", claim.metadata.name);
+        Command { effects: delete_without_replacement(context, claim), ..Command::new(Action::ForcefulFallback, detail) }
     };
     next.effects.insert(0, mirror_draining(context, &claim.metadata.name));
     Ok(next)

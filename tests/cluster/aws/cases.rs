@@ -116,7 +116,8 @@ async fn a_pod_that_selects_the_gpu_label_of_the_provider_moves_after_a_new_ami(
     let cloud = &Cloud::start().await;
     let story = async {
         let fleet = cloud.fleet("gpu", &["g4dn.xlarge"], ON_DEMAND).await;
-        let workload = fleet.pods(1, "1", 512).pod_spec("nodeSelector", json!({"nvidia.com/gpu.present": "true"}));
+        let workload =
+            fleet.pods(1, "1", 512).pod_spec("nodeSelector", json!({"karpenter.sh/nodepool": "gpu", "nvidia.com/gpu.present": "true"}));
         fleet.deploy(&workload).await;
         fleet.new_image().await;
         assert!(fleet.until(async || fleet.claims().await.iter().all(|claim| has_condition(claim, "Drifted"))).await);

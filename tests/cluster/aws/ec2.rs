@@ -12,8 +12,8 @@ use tokio::{io::AsyncWriteExt, net::TcpListener};
 use crate::{policy::now, wire};
 
 pub const ZONES: [&str; 3] = ["us-west-2a", "us-west-2b", "us-west-2c"];
-const FAMILIES: [&str; 17] =
-    ["t3", "t3a", "t4g", "c5", "c5a", "c6g", "c6i", "c7g", "m5", "m5a", "m6a", "m6g", "m6i", "m7i", "r5", "r6g", "r6i"];
+const FAMILIES: [&str; 18] =
+    ["t3", "t3a", "t4g", "c5", "c5a", "c6g", "c6i", "c7g", "m5", "m5a", "m6a", "m6g", "m6i", "m7i", "r5", "r6g", "r6i", "g4dn"];
 pub const SIZES: [&str; 6] = ["micro", "small", "medium", "large", "xlarge", "2xlarge"];
 const SPOT_SHARE: f64 = 0.35;
 
@@ -72,7 +72,7 @@ impl Ec2 {
                 let Some(request) = wire::read(&mut stream).await else { continue };
                 let form = Form(form_urlencoded::parse(&request.body).into_owned().collect());
                 let (status, body) = match served.lock().unwrap().answer(&form) {
-                    Ok(answer) => (200, json!({"Response": answer})),
+                    Ok(answer) => (200, json!({format!("{}Response", form.get("Action")): answer})),
                     Err(code) => (400, json!({"Response": {"Errors": {"Error": {"Code": code, "Message": form.get("Action")}}}})),
                 };
                 let _gave_up = stream.write_all(format!("HTTP/1.1 {status} -\r\nConnection: close\r\n\r\n{}", xml(&body)).as_bytes()).await;

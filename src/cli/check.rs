@@ -15,6 +15,7 @@ use super::{
 use crate::clock::wall;
 
 mod ci;
+mod deployments;
 mod details;
 mod summary;
 mod validate;
@@ -28,7 +29,7 @@ use validate::{CheckOptions, validate_all};
 /// Each problem is reported with its file, line and field, and an example of a valid value.
 ///
 /// If a directory has a kustomization that does more or less than list its files, the result is for the output of
-/// `kubectl kustomize`, which may fetch remote bases.
+/// `kubectl kustomize`, which may fetch remote bases over HTTPS. Overlays that share a policy are checked one by one.
 ///
 /// NodePools in the files are checked against the policy that selects them. If you have no NodePool manifests, describe
 /// a NodePool with --expire-after and --tgp.
@@ -77,7 +78,8 @@ Examples:
 Exit codes:
   0  the API server would accept every policy, and rotations would start
   1  invalid policy or NodePool, a fatal finding, or maxAge can't be met
-  2  no RotationPolicy, conflicting policies, invalid usage, or unreadable file";
+  2  no RotationPolicy, conflicting policies, invalid usage, an unreadable
+     file, or a kustomization that can't be built";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 enum Format {
@@ -96,12 +98,7 @@ enum Format {
 
 /// Validates the files, prints the result in the requested format, and returns the exit code.
 pub(super) fn run(args: CheckArgs) -> ExitCode {
-    let mut input = match Input::default().read(&[args.files, args.filenames].concat()) {
-        Ok(input) => input,
-        Err(why) => return fail(ExitCode::Usage, &why).report(),
-    };
     let listing = if matches!(args.output, Format::Wide | Format::Json) { Listing::EachFile } else { Listing::Count };
-    input.flaws.extend(unread::notes(&input.skipped, listing));
     let pool = args.expire_after.map(|expire_after| {
         let mut pool = NodePool::default();
         let template = &mut pool.spec.template.spec;
@@ -109,7 +106,14 @@ pub(super) fn run(args: CheckArgs) -> ExitCode {
         pool
     });
     let options = CheckOptions { now: args.at.unwrap_or_else(wall), cadence: args.cadence, nodes: args.nodes, pool };
-    let result = validate_all(input, &options);
+    let validate = |mut input: Input| {
+        input.flaws.extend(unread::notes(&input.skipped, listing));
+        validate_all(input, &options)
+    };
+    let result = match deployments::check_each(&[args.files, args.filenames].concat(), validate) {
+        Ok(result) => result,
+        Err(why) => return fail(ExitCode::Usage, &why).report(),
+    };
     let printed = match args.output {
         Format::Text => print(&summary::text(&result, &options, Screen::stdout(true))),
         Format::Wide => print(&details::text(&result, &options, Screen::stdout(true))),

@@ -35,6 +35,7 @@ pub(crate) mod diagnostic;
 pub(crate) mod envelope;
 mod files;
 mod json;
+mod kubectl;
 pub(crate) mod kustomization;
 mod nodepool;
 pub(crate) mod overlay;

@@ -119,7 +119,7 @@ fn write_all(folder: &Path, files: &[(&str, &str)]) {
 }
 
 #[test]
-fn without_a_build_the_files_are_read_and_the_first_line_names_the_cause() {
+fn a_build_that_fails_is_an_error_with_its_cause() {
     let folder = tempfile::tempdir().unwrap();
     let failing = "#!/bin/sh\necho \"error: can't fetch https://me:s3cret@git.example.com/base?token=s3cret\" >&2; exit 1";
     let all = format!("{POLICY}---\n{}", pool("web"));
@@ -130,14 +130,10 @@ fn without_a_build_the_files_are_read_and_the_first_line_names_the_cause() {
     fs::set_permissions(folder.path().join("bin/kubectl"), fs::Permissions::from_mode(0o755)).unwrap();
     for (path, cause) in [("none", "kubectl is not installed"), ("bin", "kubectl failed (can't fetch …@git.example.com/base)")] {
         for command in COMMANDS {
-            let run = |flags: &str| {
-                let mut program = noderotation(&format!("{command} -f prod {flags}"));
-                ended(program.current_dir(&folder).env("PATH", folder.path().join(path))).exits(0).never_says("s3cret")
-            };
-            let unknown = run("");
-            assert!(first_line(&unknown).contains(&format!("Unknown: prod/Kustomization was not built, because {cause}")), "{unknown}");
-            unknown.never_says("Yes").never_says("Ready to apply");
-            run("-o json").prints("notBuilt");
+            let mut program = noderotation(&format!("{command} -f prod"));
+            let failed = ended(program.current_dir(&folder).env("PATH", folder.path().join(path))).exits(2).never_says("s3cret");
+            assert_eq!(failed.stdout, "");
+            failed.logs(&format!("prod/Kustomization can't be built, because {cause}")).logs("the tool that deploys this directory");
         }
     }
     write_all(folder.path(), &[("prod/Kustomization", "resources: [./all.yaml]\npatches: []")]);

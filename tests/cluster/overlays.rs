@@ -85,7 +85,8 @@ fn a_directory_gets_the_answer_for_its_build() {
     for (repository, code, words) in cases {
         let checked = run(&repository, "noderotation check prod");
         assert!(checked.code == Some(code) && checked.stdout.contains(words), "{words}: {checked:#?}");
-        for command in COMMANDS {
+        // A forecast of a directory also names what the build leaves out.
+        for command in &COMMANDS[..if words.contains("leaves") { 1 } else { COMMANDS.len() }] {
             let built = run(&repository, &format!("kubectl kustomize prod | noderotation {command} -o json -f -"));
             let named = run(&repository, &format!("noderotation {command} -o json -f prod"));
             let without_commands = |ended: &Pass| (answer(ended).0, answer(ended).1.to_string().replace("-f prod", "-f -"));
@@ -117,4 +118,54 @@ fn a_build_without_nodepools_and_policies_is_no_error() {
     let installation = [("prod/namespace.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: a}}".to_owned())];
     let checked = run(&repository("resources: [namespace.yaml]", &installation), "noderotation check prod").succeeded();
     assert!(checked.stdout.starts_with("Ready to apply: 1 policy") && checked.stdout.contains("Apply these separately"), "{checked:#?}");
+}
+
+#[test]
+fn a_forecast_names_the_file_that_the_build_leaves_out() {
+    for (listed, missed) in [("pool.yaml", "RotationPolicy weekly"), ("policies.yaml", "NodePool models")] {
+        let repository = repository(&format!("resources: [{listed}]"), &[]);
+        for command in &COMMANDS[1..] {
+            let said = run(&repository, &format!("noderotation {command} -f prod").replace("--nodes 1", "--nodes 4")).said();
+            assert!(said.contains(&format!("{missed}: `kubectl kustomize prod` leaves it out")), "{command}: {said}");
+        }
+    }
+}
+
+#[test]
+fn a_build_that_fails_ends_each_command_with_its_cause() {
+    let outside = "resources: [pool.yaml, policies.yaml, ../base/pool.yaml]";
+    let chart = "resources: [pool.yaml, policies.yaml]\nhelmCharts: [{name: a}]";
+    for (kustomization, cause) in [("resources: [pol.yaml]", "no such file"), (chart, "--enable-helm"), (outside, "is not in or below")] {
+        let repository = repository(kustomization, &[]);
+        for command in COMMANDS {
+            let failed = run(&repository, &format!("noderotation {command} -f prod"));
+            assert!(failed.code == Some(2) && failed.log.contains(cause), "{command}: {failed:#?}");
+        }
+    }
+}
+
+#[test]
+fn overlays_with_the_policy_of_one_base_are_checked_one_by_one() {
+    let files = [
+        ("overlays/a/kustomization.yaml", "resources: [../../prod]".to_owned()),
+        ("overlays/b/kustomization.yaml", "resources: [../../prod]".to_owned()),
+        ("overlays/c/kustomization.yaml", "resources: [../../prod]\ncomponents: [../../shorter]".to_owned()),
+    ];
+    let repository = repository("resources: [pool.yaml, policies.yaml]", &files);
+    let good = run(&repository, "noderotation check overlays/[ab] prod").succeeded();
+    assert!(good.stdout.contains("weekly in overlays/b: "), "{good:#?}");
+    let bad = run(&repository, "noderotation check overlays/*");
+    let errors = Vec::from_iter(bad.stdout.lines().filter(|line| line.contains(": error: ")));
+    assert!(bad.code == Some(1) && matches!(errors[..], [error] if error.starts_with("overlays/c/")), "{bad:#?}");
+    assert!(run(&repository, "noderotation check overlays/a prod/policies.yaml").stdout.contains("[DuplicateName]"));
+}
+
+#[test]
+fn a_remote_base_can_not_make_git_run_a_program() {
+    let repository = repository("", &[("program", "#!/bin/sh\n: >\"$0.has-run\"".into())]);
+    let prepare = r#"PATH=$PATH:/usr/bin:/bin; chmod +x program; git init --quiet remote
+        echo "resources: ['file://$PWD/remote?ref=--upload-pack=$PWD/program']" >prod/kustomization.yaml"#;
+    let refused = run(&repository, &format!("{prepare}\nnoderotation check prod"));
+    assert!(refused.code == Some(2) && refused.log.contains("transport 'file' not allowed"), "{refused:#?}");
+    assert!(!repository.path().join("program.has-run").exists());
 }

@@ -41,7 +41,7 @@ pub(super) struct CheckOptions {
 }
 
 /// The result of `check`.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct CheckResult {
     /// The problems found, sorted by file and position.
     pub diagnostics: Vec<Diagnostic>,

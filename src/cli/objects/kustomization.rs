@@ -56,6 +56,11 @@ pub(super) fn is_kustomization(object: &FileObject) -> bool {
     }
 }
 
+/// Whether this is a directory with a kustomization.
+pub(crate) fn is_in(folder: &Path) -> bool {
+    Kustomization::of_folder(folder).is_some()
+}
+
 /// Returns the identities of the files that the Kustomizations among these files name as a patch, and none as a resource.
 pub(super) fn patch_files<'a>(files: impl Iterator<Item = &'a Path>) -> BTreeSet<PathBuf> {
     let all = Vec::from_iter(files.filter(|file| FILE_NAMES.iter().any(|name| file.ends_with(name))).map(Kustomization::read));

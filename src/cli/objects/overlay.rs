@@ -2,28 +2,24 @@
 
 use std::{
     collections::BTreeSet,
-    io,
     path::{Path, PathBuf},
-    process::Command,
 };
 
-use noderotation_core::api::safe_text::{list_first, one_line, shell_word, without_secrets};
+use noderotation_core::api::safe_text::{list_first, one_line, shell_word};
 use serde_json::Value;
 
 use super::{
     FileContents, Input, Position,
     diagnostic::{Diagnostic, FileObject, Severity},
-    files,
-    kustomization::{self, Kustomization, Unbuilt},
+    files, kubectl,
+    kustomization::Kustomization,
     paths,
     tree::ParsedValue,
 };
 
 /// The code of the note that says which build was read.
 pub(crate) const BUILT: &str = "KustomizationBuilt";
-const NOT_IN_BUILD: &str = "NotInBuild";
-/// The number of characters that are quoted from the error of a build.
-const QUOTED: usize = 400;
+pub(crate) const NOT_IN_BUILD: &str = "NotInBuild";
 /// The maximum number of objects that a note lists.
 const NAMED: usize = 3;
 
@@ -42,43 +38,33 @@ impl<'a> Overlay<'a> {
         Ok((!kustomization.only_lists(&files)).then_some(Self { folder, kustomization }))
     }
 
-    /// Adds what it builds to `input`. Returns `false` if its files must be read instead: it can't be built, or it is
-    /// about something else, as the kustomization that installs noderotation is.
+    /// Adds what it builds to `input`, and fails if it can't be built. Returns `false` if its files must be read instead,
+    /// because it is about something else, as the kustomization that installs noderotation is.
     pub(super) fn add_to(&self, input: &mut Input) -> Result<bool, String> {
         input.overlays.insert(paths::identity(&self.kustomization.file));
-        let objects = match self.build() {
-            Ok(objects) => objects,
-            Err(why) => {
-                input.add_unbuilt(self.unbuilt(&why));
-                return Ok(false);
-            }
-        };
+        let advice = "Pipe the output of the tool that deploys this directory into this command, with `-f -` (docs/commands.md#overlays)";
+        let objects = self.build().map_err(|why| format!("{} can't be built, because {why}. {advice}", one_line(&self.file())))?;
         let mut built = Input::default();
         objects.iter().for_each(|object| built.add_object(object));
         let is_relevant = files::has_pool_or_policy(&built);
-        // A forecast has no use for the files behind a build.
-        let sources = if input.fleet.is_none() { self.read_sources()? } else { Input::default() };
+        // A forecast only needs the files behind a build to name what that leaves out, so their problems don't count.
+        let is_forecast = input.fleet.is_some();
+        let sources = if is_forecast { self.read_sources().unwrap_or_default() } else { self.read_sources()? };
         if !is_relevant {
-            input.flaws.extend(self.applied_separately(&sources));
+            input.flaws.extend(self.applied_separately(&sources).filter(|_| !is_forecast));
             return Ok(false);
         }
         input.first_file.get_or_insert_with(|| self.file());
         input.builds.push((self.folder.into(), self.command()));
         input.flaws.push(self.diagnostic(Severity::Note, BUILT, &format!("the result is for the output of `{}`", self.command())));
         input.flaws.extend(self.left_out(&sources, &objects));
-        add_with_sources(input, &objects, sources);
+        add_with_sources(input, &objects, if is_forecast { Input::default() } else { sources });
         Ok(true)
     }
 
     /// Returns the objects that kubectl builds, or why there are none.
     fn build(&self) -> Result<Vec<FileObject>, String> {
-        // An absolute path is taken for neither a flag nor a URL.
-        let output = match Command::new("kubectl").arg("kustomize").arg(paths::identity(self.folder)).output() {
-            Ok(output) if output.status.success() => output.stdout,
-            Ok(output) => return Err(format!("kubectl failed ({})", quote_error(&output.stderr))),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err("kubectl is not installed".into()),
-            Err(error) => return Err(format!("kubectl can't be started ({error})")),
-        };
+        let output = kubectl::kustomize(&paths::identity(self.folder))?;
         let mut objects = Vec::new();
         let mut take = |node: ParsedValue| objects.push(FileObject { file: self.file(), node, is_built: true });
         let is_read = FileContents::new(&output[..]).is_ok_and(|text| text.for_each_object(&mut take).is_ok());
@@ -115,12 +101,6 @@ impl<'a> Overlay<'a> {
         Some(self.diagnostic(Severity::Note, NOT_IN_BUILD, &message))
     }
 
-    fn unbuilt(&self, why: &str) -> Unbuilt {
-        let cause = format!("{} was not built, because {why}", self.file());
-        let message = format!("the built objects may differ. Pipe the output of `{}` into this command, with `-f -`", self.command());
-        Unbuilt { cause, warning: self.diagnostic(Severity::Warning, kustomization::NOT_APPLIED, &message) }
-    }
-
     fn command(&self) -> String {
         format!("kubectl kustomize {}", shell_word(&self.folder.to_string_lossy()))
     }
@@ -148,15 +128,6 @@ fn add_with_sources(input: &mut Input, built: &[FileObject], mut sources: Input)
         all.extend(of_files);
     }
     input.skipped.append(&mut sources.skipped);
-}
-
-/// Returns the beginning of kubectl's error. The URL of a remote base may contain a token.
-fn quote_error(stderr: &[u8]) -> String {
-    let text = String::from_utf8_lossy(stderr);
-    // Warnings about deprecated fields come first.
-    let words = text.lines().filter(|line| !line.starts_with("# Warning")).flat_map(str::split_whitespace);
-    let words = Vec::from_iter(words.map(|word| if word.contains(['/', '@']) { without_secrets(word) } else { word.into() }));
-    one_line(words.join(" ").trim_start_matches("error: ")).chars().take(QUOTED).collect()
 }
 
 /// Returns the arguments whose files must be read, after adding the builds of the others to `input`.

@@ -37,22 +37,19 @@ pub(super) enum Depth<'a> {
     First(usize),
     /// The NodeClaim with this name, and the requested ones that it may wait for.
     Only(&'a str),
-    None,
 }
 
 /// Returns each NodePool's forecast of when its nodes are replaced. It first reads the Nodes and Pods that `depth`
 /// selects, to find the nodes that can't be drained (held nodes).
-pub(super) async fn read<'a>(connection: &Connection, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Estimates {
+pub(super) async fn read(connection: &Connection, look: &mut Look, config: &Config, depth: Depth<'_>) -> Estimates {
     let Look { view, decision, .. } = look;
-    let governed = decision.steps.iter().filter(|(_, step)| step.assessment.governed).map(|(pool, _)| pool);
-    let pools: Vec<&String> = governed.filter(|pool| !matches!(depth(pool), Depth::None)).collect();
+    let pools = Vec::from_iter(decision.steps.iter().filter(|(_, step)| step.assessment.governed).map(|(pool, _)| pool));
     let unknown = pools.iter().filter(|pool| view.nodes_of_pool(pool).is_err());
     let lists: BTreeSet<Need> = unknown.map(|pool| Need::NodesOfPool((*pool).clone())).collect();
     connection.unchecked_session().read(view, &lists).await;
 
-    let wanted = |pool: &&String| {
-        selected_claims(view.claims_of(pool), depth(pool)).into_iter().map(|claim| ((*pool).clone(), claim)).collect::<Vec<_>>()
-    };
+    let wanted =
+        |pool: &&String| selected_claims(view.claims_of(pool), depth).into_iter().map(|claim| ((*pool).clone(), claim)).collect::<Vec<_>>();
     let wanted: Vec<(String, String)> = pools.iter().flat_map(wanted).collect();
     let mut holds = known_holds(look.basis(config));
     for group in wanted.chunks(IN_MEMORY) {
@@ -148,7 +145,6 @@ fn selected_claims<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth
         Depth::All => {}
         Depth::First(count) => staying.truncate(count),
         Depth::Only(name) => staying.retain(|claim| claim.metadata.name == name || !is_unrequested(claim)),
-        Depth::None => staying.clear(),
     }
     staying.into_iter().map(|claim| claim.metadata.name.clone()).collect()
 }

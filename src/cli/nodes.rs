@@ -117,7 +117,7 @@ async fn nodes(args: &NodesArgs, connection: &Connection) -> Result<ExitCode, Co
     let config = connection.config(&session).await;
     let mut look = preview::decide(&session, view, &config, |pool| filter.has_pool(Some(pool))).await;
     look.decision.steps.retain(|pool, _| filter.has_pool(Some(pool)));
-    let depth = |_: &str| filter.claim.as_deref().map_or(Depth::All, Depth::Only);
+    let depth = filter.claim.as_deref().map_or(Depth::All, Depth::Only);
     let mut estimates = forecast::read(connection, &mut look, &config, depth).await;
     slow_drains::read_blocking_pods(connection, &mut look, &config, &mut estimates).await;
     let mut nodes = NodeList::new(&look, estimates, &filter, args.max_age);

@@ -104,8 +104,7 @@ async fn print_plan(
     output: OutputArgs,
 ) -> Result<ExitCode, CommandError> {
     let (mut look, lease, config) = connection.look(filter, adjust).await?;
-    let mut estimates =
-        read(connection, &mut look, &config, |_| if filter.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
+    let mut estimates = read(connection, &mut look, &config, if filter.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
     slow_drains::add_known(&look, &config, &mut estimates);
     let mut plan = Plan::new(&look, estimates);
     let is_governed = plan.pools.iter().any(|pool| pool.policy.is_some());

@@ -89,7 +89,7 @@ pub(super) async fn rotate(args: &RotateArgs, connection: &Connection) -> Result
     let schedules = schedules(&view, now);
     let mut look = decide_with_facts(&session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| shown.pool() == Some(pool));
-    let estimates = forecast::read(connection, &mut look, &config, |_| Depth::Only(name)).await;
+    let estimates = forecast::read(connection, &mut look, &config, Depth::Only(name)).await;
     let change = describe_request(&look, &config, &estimates, &shown).map_err(with_nothing_changed)?;
     args.confirmation
         .confirm_and_annotate(connection, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now))))
@@ -173,6 +173,10 @@ fn describe_fate(node: &NodeEstimate, calendar: Calendar) -> String {
     let why =
         if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", describe::explain(node, calendar)) };
     match node.fate {
+        Fate::Expires(_) | Fate::Stays if node.last_resort() == Some(LastResort::OnlyCordoned) => {
+            let otherwise = describe::outlook_with(node, calendar.now, |at| calendar.date_time_with_zone(at));
+            format!("is replaced if its hold ends while it is cordoned, as when an operator moves the Pod. Otherwise it {otherwise}")
+        }
         Fate::Replaced(_) | Fate::LastChance(_) => describe::outlook_with(node, calendar.now, |at| calendar.date_time_with_zone(at)),
         Fate::Leaving | Fate::Drifts => "will be replaced by Karpenter even without this request".into(),
         Fate::Expires(at) => format!("can't be replaced before it expires on {}{why}", calendar.date_time_with_zone(at)),

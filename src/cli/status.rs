@@ -4,11 +4,7 @@ use std::time::Duration;
 
 use clap::{ArgAction, Args};
 use noderotation_core::{
-    api::{events::Reason, keys},
-    rotation::{
-        context::{Config, LookAhead},
-        step::Step,
-    },
+    rotation::context::{Config, LookAhead},
     view::Need,
 };
 
@@ -38,6 +34,7 @@ mod incidents;
 mod model;
 mod next_node;
 mod note;
+mod outlook;
 mod problems;
 mod rotations;
 mod summary;
@@ -47,8 +44,7 @@ use model::Status;
 
 /// The refresh interval of `--watch`.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
-/// How many nodes have their Pods checked in a NodePool that is restarting, drifted, or has a requested node, a held one or
-/// a broken workload. Held nodes are the oldest that remain.
+/// How many nodes of each NodePool have their Pods checked. `plan` checks the same ones.
 const CHECKED: usize = 20;
 
 const CONTEXT: &str = "A kubeconfig context, or a pattern such as '*prod-*'. Can be repeated";
@@ -105,12 +101,7 @@ pub(super) fn run(args: StatusArgs) -> ExitCode {
 /// Reads one cluster, and builds the status of the selected NodePools.
 async fn read_status(filter: &PoolFilterArgs, connection: &Connection) -> Result<Status, CommandError> {
     let (mut look, lease, config) = connection.look(filter, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
-    let has_request = |pool: &str| look.view.claims_of(pool).any(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_some());
-    let has_holds = |step: &Step| step.assessment.not_back > 0 || step.events().any(|event| event.is(Reason::NodeHeld));
-    let needs_check = |(pool, step): &(&String, &Step)| history::has_rollout(&look.view, pool) || has_request(pool) || has_holds(step);
-    let checked = Vec::from_iter(look.decision.steps.iter().filter(needs_check).map(|(pool, _)| pool.clone()));
-    let depth = |pool: &str| if checked.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
-    let mut estimates = forecast::read(connection, &mut look, &config, depth).await;
+    let mut estimates = forecast::read(connection, &mut look, &config, Depth::First(CHECKED)).await;
     slow_drains::read_blocking_pods(connection, &mut look, &config, &mut estimates).await;
     if !config.rollouts {
         // No decision needs the Namespaces here, but `status` reports a label that has no effect.

@@ -216,13 +216,17 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
         // The session queries Prometheus, and workloads are read in batches.
         Need::Query(_) | Need::PodsOf(_) => Box::new(|_| ()),
         Need::EventsAbout(pod) => {
-            let uid = view.placeholders.get(&pod).map(|pod| format!(",regarding.uid={}", pod.metadata.uid)).unwrap_or_default();
-            let list = List::new("Event", events(&api.settings.namespace))
-                .with_field_selector(format!("regarding.kind=Pod,regarding.name={pod}{uid}"));
-            let newest = newest_by_reporter(read_all_items(api, &list, json::from_slice).await?);
+            let newest = newest_by_reporter(events_about(api, &pod, view).await?);
             Box::new(|facts| drop(facts.events.insert(pod, newest)))
         }
     })
+}
+
+/// Returns the Events about a placeholder, without those of an earlier one of the same name.
+async fn events_about(api: &Api, pod: &str, view: &View) -> Result<Vec<Event>, Unread> {
+    let uid = view.placeholders.get(pod).map(|pod| format!(",regarding.uid={}", pod.metadata.uid)).unwrap_or_default();
+    let list = List::new("Event", events(&api.settings.namespace));
+    read_all_items(api, &list.with_field_selector(format!("regarding.kind=Pod,regarding.name={pod}{uid}")), json::from_slice).await
 }
 
 /// Returns the newest message of the Events with this reason about each NodeClaim, by its UID.

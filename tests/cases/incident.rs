@@ -153,10 +153,7 @@ fn a_reason_is_one_short_line_and_belongs_to_one_freeze() {
     let reason = || json_of(&server, "status web")["freezes"][0]["reason"].take();
     server.run("freeze web --for 2h --yes --reason upgrade").exits(0);
     let status = server.run("status web").stdout;
-    assert!(
-        status.lines().nth(1).is_some_and(|line| line.starts_with("web: frozen until ") && line.ends_with("(reason: upgrade).")),
-        "{status}"
-    );
+    assert!(status.lines().any(|line| line.starts_with("web: frozen until ") && line.ends_with("(reason: upgrade).")), "{status}");
 
     let end = server.cluster.get(&web).unwrap()["metadata"]["annotations"]["noderotation.io/freeze"].take();
     annotate(&server, &web, json!({"noderotation.io/freeze-reason": format!("{} a\n{}", end.as_str().unwrap(), "b".repeat(900))}));

@@ -15,6 +15,7 @@ mod argo_cd;
 mod audit;
 mod aws;
 mod basics;
+mod blackouts;
 mod chronicle;
 mod churn;
 mod commands;

@@ -258,3 +258,12 @@ groups:
           summary: "NodePool {{ $labels.nodepool }} needs action: {{ $labels.reason }}"
           description: "To see the problem and its remedy, run: noderotation status {{ $labels.nodepool }}"
           runbook_url: docs/runbook.md#noderotationactionneeded
+      - alert: NoderotationPauseTooLong
+        expr: max_over_time(noderotation_pause_too_long[5m]) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A blackout or freeze will let nodes in NodePool {{ $labels.nodepool }} expire"
+          description: "No rotation starts during it, but Karpenter still expires nodes. To see the first date and the remedy, run: noderotation status {{ $labels.nodepool }}"
+          runbook_url: docs/runbook.md#noderotationpausetoolong

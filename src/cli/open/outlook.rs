@@ -62,7 +62,7 @@ pub(crate) async fn predict(connection: &Connection, session: &Session, mut view
     let schedules = schedules(&view, session.clock().now());
     let mut look = decide_with_facts(session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| window_of(pool).is_some());
-    let estimates = forecast::read(connection, &mut look, &config, |_| Depth::First(CHECKED)).await;
+    let estimates = forecast::read(connection, &mut look, &config, Depth::First(CHECKED)).await;
     Outlook::of(&look, &estimates, windows.iter().map(|(pool, window)| (pool.metadata.name.as_str(), window.end)))
 }
 

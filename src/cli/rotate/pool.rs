@@ -55,7 +55,7 @@ pub(super) async fn restart(args: &RotateArgs, connection: &Connection, name: &s
     view.pools.retain(|pool, _| pool == name);
     let schedules = schedules(&view, now);
     let mut look = decide_with_facts(&session, view, config, &schedules).await;
-    let estimates = forecast::read(connection, &mut look, config, |_| Depth::All).await;
+    let estimates = forecast::read(connection, &mut look, config, Depth::All).await;
     let mut change = describe_restart(&look, &estimates, name).map_err(with_nothing_changed)?;
     change.extend(earlier.map(|earlier| {
         format!("\nThe restart requested on {earlier} has not finished. The nodes that it launched will be replaced again.")

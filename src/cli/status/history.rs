@@ -14,7 +14,6 @@ use noderotation_core::{
         problems::Kind,
     },
     stored::history::{Gap, History, Rollout, RolloutKind, Tally, Window},
-    view::View,
 };
 use serde::Serialize;
 
@@ -54,12 +53,6 @@ pub(crate) struct Progress {
     /// When the last node should be replaced. `None` if it has ended, a node has no replacement time, or a Deployment's rollout fails.
     pub expected_end: Option<Time>,
     pub ended_at: Option<Time>,
-}
-
-/// Returns whether the NodePool's history has an unfinished restart or drift replacement.
-pub(super) fn has_rollout(view: &View, pool: &str) -> bool {
-    let history = view.pools.get(pool).and_then(|pool| History::of(&pool.metadata));
-    history.is_some_and(|history| history.rollouts.iter().any(|rollout| rollout.ended_at.is_none()))
 }
 
 /// Returns the history of each governed NodePool, and the progress of its restarts and drift replacements.

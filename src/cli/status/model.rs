@@ -42,7 +42,7 @@ use super::{
     incidents::Summary,
     next_node,
     note::Note,
-    problems,
+    outlook, problems,
 };
 use crate::{
     cli::{
@@ -75,7 +75,7 @@ pub(crate) struct Status {
     pub outcomes: Vec<PoolTotals>,
     /// NodePool problems that persist until a user acts, the most serious first.
     pub needs_you: Vec<Note>,
-    /// Moved workloads that have no Ready Pod yet, failing rollouts, and drains that will soon be forced. They don't set the exit code.
+    /// Moved workloads that have no Ready Pod yet, failing rollouts, drains that will soon be forced, and later expirations. They don't set the exit code.
     pub warnings: Vec<Note>,
     /// The progress of NodePool restarts and drift replacements.
     pub rollouts: Vec<Progress>,
@@ -220,6 +220,7 @@ impl Status {
         let events = Vec::from_iter(steps.values().flat_map(Step::events).filter_map(|notice| Note::of_event(notice, estimates, now)));
         let mut notes = problems::requests(look, estimates);
         notes.extend(problems::kept_nodes(look, estimates));
+        notes.extend(outlook::blackouts(look));
         notes.extend(estimates.iter().filter_map(|(pool, forecast)| Some(Note::new(pool, Kind::Moving, forecast.moving.clone()?))));
         notes.extend(events.iter().filter(|note| note.reason.is_note() && !note.is_awaited).cloned());
         // Until a pass has ended, its flags are unknown.
@@ -233,12 +234,13 @@ impl Status {
         let freezes = freezes::collect(look, &lease.clone().ok().flatten().unwrap_or_default(), now);
         let rotating = steps.iter().filter(|(_, step)| !step.assessment.in_flight.is_empty());
         let forced_ends = rotating.flat_map(|(pool, _)| basis.forced_ends(pool)).collect();
-        let mut problems = problems::find_all(look, estimates, &freezes);
+        let mut problems = problems::find_all(look, basis, estimates, &freezes);
         problems.extend(problems::forced_in_flight(look, &forced_ends));
         let last_pass = lease.iter().flatten().find_map(|record| record.last.as_ref());
         problems.extend(unlisted_volumes_warning(look, last_pass).map(|message| Note::new("", Kind::VolumesUnlisted, message)));
         notes.extend(problems::unchecked_nodes(look, estimates));
         failed_rollouts::add(look, basis, &mut problems, &mut notes);
+        problems.sort_by_key(|note| note.reason);
         notes.extend(next_node::notes(look, estimates, &problems));
         let (history, rollouts) = history::collect(look, estimates, &forced_ends, &problems);
         let entries = [problems.clone(), notes.clone(), entries_in_progress(&in_flight, &rollouts)].concat();

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use chrono::TimeDelta;
 use noderotation_core::{
     api::{
         safe_text::list_first,
@@ -14,7 +13,7 @@ use noderotation_core::{
         advise_freeze,
         blocker_table::BlockerKind,
         report::{
-            estimate::{Estimate, Fate, NodeEstimate, Obstacle},
+            estimate::{Basis, Estimate, Fate, NodeEstimate, Obstacle},
             problems,
             problems::{Kind, Problem},
         },
@@ -22,7 +21,7 @@ use noderotation_core::{
     },
 };
 
-use super::{CHECKED, freezes::FrozenPool, history::ForcedEnds, note::Note};
+use super::{CHECKED, freezes::FrozenPool, history::ForcedEnds, note::Note, outlook, outlook::SOON};
 use crate::{
     cli::{
         forecast,
@@ -35,11 +34,9 @@ use crate::{
 
 /// The maximum number of NodePools that a sentence lists.
 const NAMED: usize = 5;
-/// An expiration within this time needs action. `plan` shows later ones.
-const SOON: TimeDelta = TimeDelta::days(1);
 
-/// Returns the problems that need action, the most serious first, and then the warnings.
-pub(super) fn find_all(look: &Look, estimates: &Estimates, freezes: &[FrozenPool]) -> Vec<Note> {
+/// Returns the problems that need action, and the warnings.
+pub(super) fn find_all(look: &Look, basis: Basis<'_>, estimates: &Estimates, freezes: &[FrozenPool]) -> Vec<Note> {
     let mut found = long_freezes(look, freezes);
     found.extend(missing_policy_message(look).map(|message| Note::new("", Kind::Ungoverned, message)));
     for (pool, error) in &look.decision.errors {
@@ -51,22 +48,10 @@ pub(super) fn find_all(look: &Look, estimates: &Estimates, freezes: &[FrozenPool
             Problem::Other(kind, message) => Some(Note::new(pool, kind, message)),
         }));
         found.extend(stuck_drains(look, &step.assessment, estimates));
-        if step.assessment.governed {
-            found.extend(expirations(look, &step.assessment, estimates));
-        }
     }
-    found.sort_by_key(|note| note.reason);
+    found.extend(outlook::expirations(look, basis, estimates));
     found.extend(risks(look, estimates));
     found
-}
-
-/// Returns notes on the nodes that expire soon, or at any time under a suspended policy.
-fn expirations(look: &Look, seen: &Assessment, estimates: &Estimates) -> Vec<Note> {
-    let is_suspended = seen.gates.iter().any(|gate| gate.kind == BlockerKind::Suspended);
-    let expires_soon = |node: &&NodeEstimate| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
-    let expiring = estimates.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
-    let sentences = describe::summarize_problems(expiring, forecast::calendar(look));
-    sentences.into_iter().map(|Styled(sentence, _)| Note::new(&seen.pool, Kind::Expiring, sentence)).collect()
 }
 
 /// Returns notes on what needs no action yet, but is not fine either: moved workloads without a Ready Pod, and drains

@@ -88,12 +88,16 @@ problems! {
     NoReadyPod, [Warnings], None, [OfPool(Incident)];
     RolloutFailed, [Warnings], None, [OfPool(FailedRollouts)];
     ForcedSoon, [Warnings], None, [OfNode(NodeHeld)];
+    ExpiringLater, [Warnings], None, [OfPool(Outage), OfPool(FailedRollouts), OfNode(NodeHeld), OfNode(PodFitsNoNewNode),
+        OfNode(NodeNeedsRepair)];
+    BlackoutTooLong, [Warnings], None, [];
 
     AwaitingJobs, [Held], None, [];
     NextCanary, [Notes], None, [OfNode(Outage)];
     Requested, [Notes], None, [Instead(NodeHeld), Instead(Rotation)];
     NextNode, [Notes], None, [OfPool(Outage), OfPool(Unjudged), OfPool(Gate), OfPool(NodeNeedsRepair), OfPool(NoLaunches),
         OfPool(QueryFailed), OfPool(PausedByQuery)];
+    Blackout, [Notes], None, [];
     WindowOpened, [Notes], None, [];
     RestartPending, [Notes], None, [OfPool(Restart)];
     PausedByQuery, [Notes], None, [];

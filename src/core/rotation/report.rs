@@ -12,6 +12,7 @@ pub(super) mod missed_windows;
 pub(super) mod next_start;
 pub(super) mod one_off_window;
 pub(super) mod pace;
+pub(super) mod pauses;
 pub(super) mod preview;
 pub mod problems;
 mod repairs;

@@ -48,6 +48,7 @@ mod new_nodes;
 mod operator_controls;
 mod outages;
 mod pause;
+mod pause_too_long;
 mod pending;
 mod phases;
 mod pod_slots;

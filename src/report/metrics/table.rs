@@ -141,6 +141,11 @@ pub const METRICS: &[Metric] = &[
         "Time at which the next NodeClaim of the NodePool expires, in Unix seconds; 0 if none expires.",
         |pool| unix_seconds(pool.next_deadline),
     ),
+    gauge(
+        "noderotation_pause_too_long",
+        "1 while a node will expire in a blackout that begins within 7 days, or before the end of a freeze of at most a year.",
+        |pool| flag(pool.is_pause_too_long),
+    ),
     gauge("noderotation_oldest_node_age_seconds", "Age of the NodePool's oldest NodeClaim; 0 if there is none.", |pool| {
         seconds(pool.oldest_age)
     }),

@@ -1483,3 +1483,21 @@ tests:
         description: "To see the problem and its remedy, run: noderotation status web"
         runbook_url: docs/runbook.md#noderotationactionneeded
   - {eval_time: 25h7m, alertname: NoderotationActionNeeded, exp_alerts: []}
+- name: a blackout or freeze will let nodes expire
+  interval: 1m
+  input_series:
+  - series: noderotation_pause_too_long{nodepool="web"}
+    values: 0x9 1x30 0x30
+  - series: noderotation_pause_too_long{nodepool="api"}
+    values: 0x70
+  alert_rule_test:
+  - {eval_time: 24m, alertname: NoderotationPauseTooLong, exp_alerts: []}
+  - eval_time: 26m
+    alertname: NoderotationPauseTooLong
+    exp_alerts:
+    - exp_labels: {nodepool: web, severity: warning}
+      exp_annotations:
+        summary: A blackout or freeze will let nodes in NodePool web expire
+        description: "No rotation starts during it, but Karpenter still expires nodes. To see the first date and the remedy, run: noderotation status web"
+        runbook_url: docs/runbook.md#noderotationpausetoolong
+  - {eval_time: 47m, alertname: NoderotationPauseTooLong, exp_alerts: []}

@@ -49,3 +49,15 @@ fn drifted_nodes_that_are_meant_to_stay_are_counted_and_need_no_action() {
     let drifted = due().template(never).old_claim(|claim| claim.spec("expireAfter", json!("Never")).drifted_since(days(5)));
     insta::assert_snapshot!(screens(&after_pass(drifted.with_derived_age().setting("replaceDrifted", json!(true)).budget("0"))));
 }
+
+#[test]
+fn status_warns_of_a_node_that_a_pdb_will_let_expire_before_it_is_due() {
+    let young = due().with_derived_age().old_claim(|claim| claim.age(days(1)).spec("terminationGracePeriod", Value::Null));
+    assert!(screen(&young, "status").starts_with("No action needed."));
+    let (look, _) = look_closely(&young.budgeted(), &config());
+    let status = status::tests::screen(&look, &config(), Format::Table);
+    assert!(
+        status.starts_with("Warning: web: 1 node will expire on Tue 15 Dec 03:00: held: ") && status.contains("Relax the PDB"),
+        "{status}"
+    );
+}

@@ -40,10 +40,10 @@ pub(crate) fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: 
         Cause::Terminating => "Wait until the Pod has terminated".into(),
         _ if pod.start_error(context.now).is_some() => "Fix or delete the Pod".into(),
         Cause::Protected | Cause::ProtectedForAWhile if runs_to_completion(pod) => {
-            format!("Wait until the Pod completes. To allow its eviction during a window, {unprotect}")
+            format!("{}. To allow its eviction during a window, {unprotect}", await_completion(pod))
         }
         Cause::SeveralBudgets | Cause::BudgetUnjudged | Cause::BudgetUsedUp | Cause::BudgetAllowsNothing if runs_to_completion(pod) => {
-            "Wait until the Pod completes".into()
+            await_completion(pod).into()
         }
         Cause::ProtectedForAWhile => {
             format!("Wait until the protection ends. To allow the Pod's eviction during a window, {unprotect}. {DOWNTIME}")
@@ -53,6 +53,14 @@ pub(crate) fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: 
         Cause::LocalVolume => release_from_local_volume(claim, pod),
         cause @ (Cause::SeveralBudgets | Cause::BudgetUnjudged | Cause::BudgetUsedUp) => repair_pdb(cause)?.into(),
     })
+}
+
+/// Returns the advice for a Pod that runs to completion. A sidecar that isn't an init container keeps it running.
+fn await_completion(pod: &Pod) -> &'static str {
+    match pod.spec.as_ref().map(|spec| spec.containers.len()) {
+        Some(2..) => "Wait until the Pod completes. If its work is done and only a sidecar still runs, delete it, and use a native sidecar",
+        _ => "Wait until the Pod completes",
+    }
 }
 
 /// Returns advice on how to unblock a drain that has begun. It is too late for a rollout then.
@@ -136,15 +144,13 @@ fn release_from_ownerless_pod(claim: &NodeClaim) -> String {
 fn release_from_strict_pdb(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> String {
     let otherwise = if claim.spec.grace().is_some() { "ends by force, with downtime" } else { "gets stuck" };
     let by_operator = format!(
-        "If an operator moves the Pod when its eviction is attempted, annotate it with {}: {}. If none does, that drain {otherwise}",
+        "If an operator moves the Pod when its node is cordoned or its eviction is attempted, annotate it with {}: {}. If none does, that \
+         drain {otherwise}",
         keys::MOVE,
         keys::BY_DRAIN
     );
     if has_operator(pod) && claim.spec.grace().is_none() {
-        let node = claim.node().unwrap_or_default();
-        return format!(
-            "If its operator moves the Pod when the node is cordoned, `noderotation rotate {node}` tries that now. {by_operator}"
-        );
+        return format!("{by_operator}. `noderotation rotate {}` only tries the cordon, once", claim.node().unwrap_or_default());
     }
     if has_operator(pod) {
         return by_operator;

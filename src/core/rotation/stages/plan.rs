@@ -17,7 +17,7 @@ use crate::{
         },
         notice::Notice,
         postponement, recovery,
-        report::{assessment, events, history, missed_windows, next_start, one_off_window, preview, restart, stalled_drift},
+        report::{assessment, events, history, missed_windows, next_start, one_off_window, pauses, preview, restart, stalled_drift},
         slots::{
             cluster::{self, DriftBudget},
             count::{self, Method},
@@ -261,9 +261,11 @@ fn wait_for_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planni
 
 /// Moves the census, the findings and the result of the search into the assessment.
 fn complete(assessment: Assessment, context: &mut PoolContext<'_>, state: &mut PoolState, planning: &mut Planning) -> Assessment {
+    let is_pause_too_long = pauses::lets_nodes_expire(context, &assessment);
     // Only the estimate for a broken workload reads the census again.
     let census = if state.recovery.overdue().next().is_some() { context.census.clone() } else { context.census.take() };
     let mut assessment = assessment::with_census(assessment, census.unwrap_or_default(), &planning.skipped);
+    assessment.is_pause_too_long = is_pause_too_long;
     assessment.can_start = planning.start.is_some();
     assessment.gates.extend(planning.gate.take());
     assessment.findings = std::mem::take(&mut state.findings);

@@ -43,6 +43,8 @@ pub struct Assessment {
     pub next_window: Option<Time>,
     /// The end of the freeze; `None` if there is none, or if it can't be read.
     pub freeze_until: Option<Time>,
+    /// Whether a node expires before the end of a freeze, or because of a blackout that begins within a week.
+    pub is_pause_too_long: bool,
     /// The number of NodeClaims whose lifetime is no longer than their lead time.
     pub short_lead: usize,
     /// The earliest expiration time of a NodeClaim that is not being deleted.

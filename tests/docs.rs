@@ -383,22 +383,25 @@ fn the_picture_in_the_readme_is_true() {
     assert!(fs::read_to_string("docs/forecast.svg").unwrap() == picture, "`UPDATE_DOCS=1 cargo test --test docs` writes docs/forecast.svg");
 }
 
+/// The resource of each kustomization in docs/install.md.
+const KUSTOMIZATIONS: [&str; 2] = ["kustomize/overlays/monitoring", "kustomize/base"];
+
 #[test]
 fn the_documented_installations_enable_rollouts() {
     assert_eq!(block("docs/install.md", "# values.yaml")["rollouts"]["enabled"], true);
     let application = &block("docs/guides/argo-cd.md", "kind: ApplicationSet")["spec"]["template"]["spec"];
     assert_eq!(application["sources"][0]["helm"]["valuesObject"]["rollouts"]["enabled"], true);
-    for page in ["README.md", "docs/install.md"] {
-        let components = block(page, "kind: Kustomization")["components"].to_string();
-        assert!(components.contains("noderotation/kustomize/components/rollouts"), "{page}: {components}");
+    for resource in KUSTOMIZATIONS {
+        let components = block("docs/install.md", resource)["components"].to_string();
+        assert!(components.contains("noderotation/kustomize/components/rollouts"), "{resource}: {components}");
     }
 }
 
 /// With the pull policy `IfNotPresent`, a tag that two builds share keeps the old program running.
 #[test]
 fn the_documented_images_are_tagged_with_the_commit() {
-    for page in ["README.md", "docs/install.md"] {
-        assert_eq!(block(page, "kind: Kustomization")["images"][0]["newTag"], "COMMIT", "{page}");
+    for resource in KUSTOMIZATIONS {
+        assert_eq!(block("docs/install.md", resource)["images"][0]["newTag"], "COMMIT", "{resource}");
     }
     assert_eq!(block("docs/install.md", "# values.yaml")["image"]["tag"], "COMMIT");
     let chart = &block("docs/guides/argo-cd.md", "kind: ApplicationSet")["spec"]["template"]["spec"]["sources"][0];

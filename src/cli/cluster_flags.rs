@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 /// The subcommands that use a cluster. Other words after the program's name are prose.
 const OURS: [&str; 11] = ["abort", "close", "freeze", "init", "nodes", "open", "plan", "rotate", "run", "status", "unfreeze"];
-const OF_KUBECTL: [&str; 7] = ["apply", "delete", "describe", "drain", "get", "label", "patch"];
+const OF_KUBECTL: [&str; 8] = ["apply", "delete", "describe", "drain", "get", "label", "patch", "wait"];
 
 static GIVEN: OnceLock<ClusterFlags> = OnceLock::new();
 
@@ -35,7 +35,8 @@ impl ClusterFlags {
         let of_both = [(&["--kubeconfig"][..], &self.kubeconfig), (&["--context"], &self.context)];
         // For kubectl, a namespace is that of the object.
         let of_ours = [of_both[0], of_both[1], (&["--namespace", "-n"], &self.namespace)];
-        insert(&insert(text, "noderotation ", &OURS, &of_ours), "kubectl ", &OF_KUBECTL, &of_both)
+        let text = insert(&insert(text, "noderotation ", &OURS, &of_ours), "kubectl ", &OF_KUBECTL, &of_both);
+        insert(&text, "helm ", &["install"], &[of_both[0], (&["--kube-context"], &self.context)])
     }
 }
 
@@ -73,6 +74,7 @@ mod tests {
         for (text, expected) in [
             ("`noderotation status`", "`noderotation status --context c --namespace n`"),
             ("`kubectl patch a -n shop`, or `kubectl label b`", "`kubectl patch --context c a -n shop`, or `kubectl label --context c b`"),
+            ("helm install noderotation a\nkubectl wait b", "helm install --kube-context c noderotation a\nkubectl wait --context c b"),
             ("noderotation init -n n --context=c", "noderotation init -n n --context=c"),
             ("noderotation opens it: `kubectl kustomize .`", "noderotation opens it: `kubectl kustomize .`"),
         ] {

@@ -29,13 +29,17 @@ use super::{
 };
 use crate::world::{
     fleet::LeftOut,
-    scenario::{Rule, forecast::Forecast},
+    scenario::{Rule, forecast::Forecast, verdict::Trouble},
 };
 
 mod answer;
 mod candidate;
 mod changes;
 mod choice;
+mod components;
+mod installation;
+mod launches;
+mod location;
 mod policies;
 mod preserved_fields;
 mod rollouts;
@@ -46,15 +50,18 @@ mod tradeoffs;
 mod windows;
 
 use answer::{InitJson, InitResult};
+use components::Components;
+use installation::Installation;
+use location::LocationArgs;
 use policies::PolicyInput;
 
-/// Generate RotationPolicies for a cluster
+/// Generate RotationPolicies or a whole installation
 ///
 /// Chooses for each NodePool how its nodes are replaced, and how a new node image (AMI) is restricted to the
 /// maintenance windows. It verifies these settings with forecasts, and lists the changes that your NodePools need.
 ///
-/// It reads the cluster of the current kubeconfig context, or the files given with -f, and changes nothing. Standard
-/// output is ready for `kubectl apply`.
+/// It reads the cluster of the current kubeconfig context, or the files given with -f, and changes nothing there.
+/// With --dir, it writes the installation and prints the commands that apply it. Otherwise standard output has the policies.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct InitArgs {
@@ -73,6 +80,9 @@ pub(super) struct InitArgs {
     /// The seed for the random durations in the forecasts
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
+
+    #[command(flatten)]
+    target: LocationArgs,
 
     /// Also write the report as a self-contained HTML file
     #[arg(long, value_name = "FILE")]
@@ -99,18 +109,25 @@ enum Format {
 
 const EXAMPLES: &str = "\
 Examples:
+  noderotation init --window \"daily 01:00-05:00 Europe/Berlin\" \\
+    --dir prod --image registry.example.com/noderotation:1a2b3c4
   noderotation init --window \"daily 01:00-05:00 Europe/Berlin\" >policies.yaml
   noderotation init --window \"Sat,Sun 01:00-07:00 Asia/Tokyo\" --max-age 21d
   noderotation init --window \"daily 01:00-05:00\" -f nodepools/ --nodes 200
 
 Exit codes:
   0  every node is safe, apart from problems that no policy can solve
-  1  the windows are too short or too rare, or all nodes were left out
-  2  invalid usage, an unreadable file, or a NodePool that `check` rejects
+  1  the windows are too short or too rare, a NodePool can't launch nodes,
+     or all nodes were left out
+  2  invalid usage, an unreadable or existing file, a kustomization that can't
+     be built, or a NodePool that `check` rejects
   3  the cluster is unreachable, or required objects can't be read";
 
 /// Reads the fleet, chooses its policies, prints them with the report, and returns the exit code.
 pub(super) fn run(args: &InitArgs) -> ExitCode {
+    if let Some(Err(why)) = args.target.location().map(|location| location.check()) {
+        return fail(ExitCode::Usage, &why).report();
+    }
     let found = match read_cluster(args) {
         Ok(found) => found,
         Err(code) => return code,
@@ -125,7 +142,7 @@ pub(super) fn run(args: &InitArgs) -> ExitCode {
 fn read_cluster(args: &InitArgs) -> Result<FleetInput, ExitCode> {
     let mut cluster = args.cluster.clone();
     cluster.fleet.from_cluster = cluster.fleet.files.is_empty();
-    super::simulate::cluster::read_fleet(&cluster)
+    super::simulate::cluster::read_fleet(&cluster, args.target.location().is_some())
 }
 
 /// Returns an empty fleet, because this build has no cluster client.
@@ -148,6 +165,7 @@ fn generate(args: &InitArgs, found: FleetInput, progress: candidate::SearchProgr
         return Err(mistake.clone());
     }
     let (existing, unknown_owners) = (found.policies.clone(), found.has_no_managers.clone());
+    let components = args.target.location().map(|_| Components::of(&found));
     let (source, skipped) = (found.source.clone(), found.skipped.clone());
     let policy = PolicyArgs { windows: args.windows.clone(), max_age: args.max_age, ..PolicyArgs::default() };
     let what_if = WhatIfArgs { from: args.from, seed: args.seed, ..WhatIfArgs::default() };
@@ -159,19 +177,28 @@ fn generate(args: &InitArgs, found: FleetInput, progress: candidate::SearchProgr
         return Err(mistake);
     }
     let of_copies = changes::unlabel_copies(&mut fleet.pools);
-    let input = PolicyInput { windows: args.windows.clone(), max_age: args.max_age, existing };
+    let repairs = launches::assume_repairs(&mut fleet.pools, args.max_age.is_some());
+    let launch_times = fleet.pools.iter().filter_map(|spec| Some((spec.pool.metadata.name.clone(), spec.start?))).collect();
+    let input = PolicyInput { windows: args.windows.clone(), max_age: args.max_age, existing, launch_times };
+    components.iter().for_each(|components| components.apply_to(&mut fleet.config));
     let progress = &|forecast: &str| progress(&format!("Forecast {forecast}"));
     // Most candidates have the same run without noderotation.
     let first = search::first_scenario(&fleet, &input)?;
     let (best, of_first) = side_by_side(|| search::find_best(&fleet, &input, progress), || first.play_without_passes());
     let mut best = best?;
     best.changes.splice(..0, of_copies);
-    let better = if best.is_safe() { None } else { windows::find_safe_windows(&fleet, &input, progress) };
+    let better = if repairs.is_empty() && best.lacks_time() { windows::find_safe_windows(&fleet, &input, progress) } else { None };
     progress("without noderotation");
     let baseline = || if best.scenario.has_same_baseline(&first) { of_first } else { best.scenario.play_without_passes() };
     let (rollouts, baseline) = side_by_side(|| rollouts::compare(&best, progress), baseline);
-    let forecast = best.complete_forecast(baseline);
-    let mut answer = InitResult::new(best, Forecast { source, ..forecast }, better, rollouts, &input.existing);
+    let mut forecast = Forecast { source, ..best.complete_forecast(baseline) };
+    for pool in forecast.pools.iter_mut().filter(|pool| repairs.contains_key(&pool.name)) {
+        pool.verdict.trouble = Some(Trouble::NoLaunches);
+    }
+    let components = components.map(|components| components.with_rollouts_for(rollouts.as_ref()));
+    forecast.has_rollouts |= components.as_ref().is_some_and(Components::has_rollouts);
+    let installation = components.zip(args.target.location()).map(|(components, location)| Installation { location, components });
+    let mut answer = InitResult { installation, repairs, ..InitResult::new(best, forecast, better, rollouts, &input.existing) };
     // The JSON output has no assumptions.
     answer.left_out.extend(skipped.into_iter().map(LeftOut::Unread));
     Ok(answer)
@@ -184,17 +211,22 @@ fn eks_lifetime_error(Rule { pool: spec, policy, schedule, derivation, .. }: &Ru
     Some(format!("NodePool {}: {}", spec.pool.metadata.name, over.message))
 }
 
-/// Prints the policies and the report in the requested format, writes the HTML file, and returns the exit code.
+/// Prints the policies and the report in the requested format, writes the files, and returns the exit code.
 fn print_result(args: &InitArgs, answer: &InitResult) -> ExitCode {
-    let command = CommandLine { redirect: Some(steps::POLICY_FILE), ..CommandLine::of_this_process() };
+    let command =
+        CommandLine { redirect: answer.installation.is_none().then_some(location::POLICY_FILE), ..CommandLine::of_this_process() };
     let (manifest, report) = (text::manifest(answer), text::report(answer, &command));
     if let Some(path) = &args.html
         && let Err(why) = std::fs::write(path, html::page(&report, Some(&manifest)))
     {
         return fail(ExitCode::Usage, &format!("writing {}: {why}", path.display())).report();
     }
+    if let Some(Err(why)) = answer.installation.as_ref().filter(|_| answer.is_safe).map(|files| files.write(&manifest, &answer.manifests)) {
+        return fail(ExitCode::Usage, &why).report();
+    }
     let printed = match args.output {
         Format::Json => print(&to_json_or_yaml(&InitJson { answer, answers: report.three_answers() }, false)),
+        Format::Yaml | Format::Wide if answer.installation.is_some() => ExitCode::Done,
         Format::Yaml | Format::Wide => print(&manifest),
     };
     match args.output {

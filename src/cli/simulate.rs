@@ -247,7 +247,7 @@ Examples:
 Exit codes:
   0  the forecast was printed, whatever its verdict
   1  the output, the HTML file or the SVG file can't be written
-  2  invalid usage, or an unreadable file
+  2  invalid usage, an unreadable file, or a kustomization that can't be built
   3  the cluster is unreachable, or required objects can't be read";
 
 /// Parses the value of `--days`, such as `30` or `30d`.
@@ -261,7 +261,7 @@ fn parse_days(text: &str) -> Result<i64, &'static str> {
 /// Reads the fleet, runs the forecast, prints the report, and returns the exit code.
 pub(super) fn run(args: SimulateArgs) -> ExitCode {
     #[cfg(feature = "cluster")]
-    let found = match cluster::read_fleet(&args.cluster.clone().or_named_cluster()) {
+    let found = match cluster::read_fleet(&args.cluster.clone().or_named_cluster(), false) {
         Ok(found) => found,
         Err(code) => return code,
     };

@@ -96,7 +96,7 @@ pub fn remedy(pool: &NodePool, pools: &[&NodePool]) -> String {
 }
 
 /// Whether a limit of 0 lets the NodePool launch no node at all.
-fn is_closed(pool: &NodePool) -> bool {
+pub fn is_closed(pool: &NodePool) -> bool {
     let limits = pool.spec.limits.iter().flatten().filter(|(resource, _)| ["cpu", "memory", NODES].contains(&resource.as_str()));
     limits.filter_map(|(_, limit)| Quantity::parse_value(limit)).any(|limit| !limit.is_positive())
 }

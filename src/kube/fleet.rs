@@ -1,5 +1,6 @@
 //! Reads a cluster for a forecast. noderotation does not have to be installed there.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResourceList;
 use kube::{api::ListParams, core::Request as Resource};
 use noderotation_core::{
     api::{deployment::Deployment, json},
@@ -19,6 +20,17 @@ pub(crate) async fn fleet(session: &Session) -> Result<View, Failure> {
     match api.read(Resource::new(group).list(&ListParams::default())).await {
         Err(error) if error.code() == Some(404) => Ok(view),
         _ => Err(failure),
+    }
+}
+
+/// Returns whether the cluster serves PrometheusRules and ServiceMonitors, or `None` if API discovery fails.
+pub(crate) async fn has_prometheus_operator(session: &Session) -> Option<bool> {
+    match session.api.read(Resource::new("/apis/monitoring.coreos.com/v1").list(&ListParams::default())).await {
+        Ok(body) => {
+            let served = serde_json::from_slice::<APIResourceList>(&body).ok()?.resources;
+            Some(["PrometheusRule", "ServiceMonitor"].iter().all(|kind| served.iter().any(|resource| resource.kind == *kind)))
+        }
+        Err(error) => (error.code() == Some(404)).then_some(false),
     }
 }
 

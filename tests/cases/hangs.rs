@@ -15,6 +15,7 @@ use serde_json::json;
 use crate::{
     laptop::Chain,
     program::{signalled, taking},
+    reading::pool,
     server::{LEASE, Reply, Server},
 };
 
@@ -80,4 +81,17 @@ fn a_signal_while_a_list_is_pending_ends_it_with_143_and_nothing_written() {
     ended.exits(143).logs("list NodePools: interrupted by a signal");
     server.assert_only_the_lease_was_written();
     assert_eq!(server.cluster.get(LEASE).unwrap()["spec"]["holderIdentity"], "", "it is released all the same");
+}
+
+#[test]
+fn a_signal_ends_a_forecast_after_it_has_read_the_cluster() {
+    for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143)] {
+        let (server, folder) = (Server::healthy().with([pool("web")]), tempfile::tempdir().unwrap());
+        let policy = folder.path().join("policy");
+        assert!(std::process::Command::new("mkfifo").arg(&policy).status().unwrap().success());
+        // The command opens this pipe after the read, and then waits for its contents.
+        let pipe = std::cell::OnceCell::new();
+        let is_waiting = || pipe.get_or_init(|| std::fs::File::create(&policy)).is_ok();
+        signalled(server.command(&format!("simulate --from-cluster --policy {}", policy.display())), signal, is_waiting).exits(code);
+    }
 }

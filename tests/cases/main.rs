@@ -17,6 +17,7 @@ mod generated;
 mod hangs;
 mod idle;
 mod incident;
+mod init_dir;
 mod laptop;
 mod large;
 mod linger;

@@ -10,7 +10,7 @@ use control_plane::{Options, Workload};
 use serde_json::{Value, json};
 
 use crate::{
-    delivery::{blocks, kustomizations::over, root},
+    delivery::{installation, kustomizations::over},
     passes::Passes,
 };
 
@@ -19,11 +19,10 @@ async fn start() -> Passes {
     Passes::start(Options::default()).await
 }
 
-/// A folder with the README's kustomization.
+/// A folder with what `init` chooses for most clusters: the base and rollouts.
 pub fn as_in_readme() -> tempfile::TempDir {
-    let kustomization = blocks(&root().join("README.md"), "yaml").into_iter().find(|block| block.contains("kind: Kustomization"));
     let folder = over("base");
-    std::fs::write(folder.path().join("kustomization.yaml"), kustomization.unwrap()).unwrap();
+    std::fs::write(folder.path().join("kustomization.yaml"), installation::kustomization()).unwrap();
     folder
 }
 

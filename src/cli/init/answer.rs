@@ -6,7 +6,10 @@ use noderotation_core::policy::{Policy, drift::keeps_nodes, resolve::governing};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{candidate, candidate::EvaluatedCandidate, changes, changes::PoolChange, rollouts::RolloutComparison, tradeoffs};
+use super::{
+    candidate, candidate::EvaluatedCandidate, changes, changes::PoolChange, installation::Installation, rollouts::RolloutComparison,
+    tradeoffs,
+};
 use crate::{
     cli::exit::ExitCode,
     world::{
@@ -46,6 +49,12 @@ pub(super) struct InitResult {
     /// Why the result may not hold for what is deployed: a kustomization was not built.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_built: Option<String>,
+    /// The installation that `--dir` asks for. Its files are only written if every node is safe.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub installation: Option<Installation>,
+    /// The step for each NodePool that can't launch nodes, by name.
+    #[serde(skip)]
+    pub repairs: BTreeMap<String, String>,
     /// The policies as commented YAML.
     #[serde(skip)]
     pub manifests: Vec<String>,
@@ -128,6 +137,8 @@ impl InitResult {
             better_windows,
             left_out: forecast.left_out.clone(),
             not_built: forecast.not_built.clone(),
+            installation: None,
+            repairs: BTreeMap::new(),
             manifests: best.policies.into_iter().map(|policy| policy.yaml).collect(),
             forecast,
         }

@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use chrono::{NaiveTime, TimeDelta};
 use noderotation_core::{
-    api::time::{Time, later},
+    api::{
+        events::Reason,
+        time::{Time, later},
+    },
     policy::{Policy, read, resolve::governing},
     schedule::{findings::Level, window::Schedule},
 };
@@ -18,7 +21,7 @@ use super::{
     policies::{GeneratedPolicy, PolicyInput},
 };
 use crate::{
-    cli::simulate::threads::side_by_side,
+    cli::simulate::{advice::is_about_blackout, threads::side_by_side},
     world::{
         history::{Event, is_open},
         scenario::{
@@ -67,6 +70,8 @@ pub(super) struct Score {
     pub unsafe_nodes: usize,
     /// Whether a finding stops all rotations, as when the windows are too rare for the lifetime.
     pub has_fatal_finding: bool,
+    /// Whether its limits or a blackout keep nodes from being replaced, so that other windows don't help.
+    pub has_other_cause: bool,
     /// Whether rolling out the new node image takes more than a week and more than two windows.
     pub is_slow: bool,
 }
@@ -75,6 +80,11 @@ impl EvaluatedCandidate {
     /// Returns whether no NodePool has a problem that other settings or windows could solve, such as expiring nodes.
     pub(super) fn is_safe(&self) -> bool {
         self.scores.iter().all(|score| score.verdict.trouble.is_none())
+    }
+
+    /// Whether some NodePools are unsafe, and time may be all that each of them lacks.
+    pub(super) fn lacks_time(&self) -> bool {
+        !self.is_safe() && !self.scores.iter().any(|score| score.verdict.trouble.is_some() && score.has_other_cause)
     }
 
     /// Returns the complete forecast, with this run without noderotation. Its verdicts cover the cases
@@ -150,9 +160,19 @@ pub(super) fn evaluate(
         verdict: joint_verdict(pool, other, &suspended),
         unsafe_nodes: unsafe_node_count(pool) + unsafe_node_count(other),
         has_fatal_finding: pool.findings.iter().any(|finding| finding.code.level() == Level::Fatal),
+        has_other_cause: lacks_headroom(pool) || lacks_headroom(other) || is_blacked_out(pool),
         is_slow,
     });
     Ok(EvaluatedCandidate { policies, changes, scores: scores.collect(), scenario: shown.scenario, played: shown.played })
+}
+
+fn lacks_headroom(pool: &PoolForecast) -> bool {
+    pool.conditions.iter().any(|condition| condition.reason == Reason::InsufficientHeadroom.about().name)
+}
+
+/// Whether a blackout within the forecast leaves the NodePool's nodes too few windows.
+pub(super) fn is_blacked_out(pool: &PoolForecast) -> bool {
+    pool.findings.iter().any(|finding| is_about_blackout(pool, finding))
 }
 
 /// Merges a NodePool's safety verdicts from the forecasts with and without a new node image, and adds an exception if
@@ -172,7 +192,7 @@ fn unsafe_node_count(pool: &PoolForecast) -> usize {
         None => 0,
         Some(Trouble::DriftOutside(nodes) | Trouble::Expired(nodes) | Trouble::TooOld(nodes)) => nodes,
         // A finding puts the whole pool at risk.
-        Some(Trouble::Finding(_)) => pool.nodes.max(1),
+        Some(Trouble::Finding(_) | Trouble::NoLaunches) => pool.nodes.max(1),
     }
 }
 

@@ -32,6 +32,8 @@ pub(super) struct PolicyInput {
     pub max_age: Option<TimeDelta>,
     /// The existing policies, by name.
     pub existing: BTreeMap<String, Policy>,
+    /// How long the nodes of each NodePool took to become Ready, where that is known.
+    pub launch_times: BTreeMap<String, TimeDelta>,
 }
 
 /// A generated policy, with the NodePools that it is for.
@@ -73,7 +75,7 @@ pub(super) fn generate(pools: &[&NodePool], chosen: &[Chosen], input: &PolicyInp
             head_yaml(&name, &names, &selector, input, &kept),
             chances_yaml(chances.filter(|_| choice.method() == ReplacementMethod::Placeholder), &kept),
             drift_yaml(choice.drift).into(),
-            surge_yaml(*choice, &reasons, &kept),
+            surge_yaml(*choice, &reasons, &kept, names.iter().filter_map(|name| input.launch_times.get(name)).max()),
         ]
         .concat();
         GeneratedPolicy { name, pools: names, yaml, replaces: earlier.map(|policy| policy.name.clone()) }
@@ -163,18 +165,26 @@ fn surge_yaml(
     MethodChoice { drift, concurrency: pace }: MethodChoice,
     reasons: &BTreeSet<NoPlaceholderReason>,
     kept: &PreservedFields,
+    launch_time: Option<&TimeDelta>,
 ) -> String {
     let others = kept_lines(&kept.surge, "    ");
     // A static NodePool is never rotated, so it needs no `surge` section.
     if (drift, pace) == (Setting::DriftInWindows, Concurrency::MaxSurge(1)) && others.is_empty() {
         return String::new();
     }
-    let timeout = format_days(kept.ready_timeout.unwrap_or(READY_TIMEOUT));
     let method = match pace {
         Concurrency::MaxSurge(slots) => max_surge_yaml(slots, kept) + &node_requirements_yaml(kept),
         Concurrency::AtOnce(share) => by_karpenter_yaml(share, reasons),
     };
-    format!("  surge:\n    # Karpenter gives an instance 15 minutes to register.\n    readyTimeout: {timeout}\n{method}{others}")
+    format!("  surge:\n{}{method}{others}", ready_timeout_yaml(kept.ready_timeout.unwrap_or(READY_TIMEOUT), launch_time))
+}
+
+/// Renders the `readyTimeout` field. It is higher than `usual` if each launch would exceed that, with the passes around it.
+fn ready_timeout_yaml(usual: TimeDelta, launch_time: Option<&TimeDelta>) -> String {
+    match launch_time.map(TimeDelta::num_minutes).filter(|minutes| minutes + 2 > usual.num_minutes()) {
+        Some(minutes) => format!("    # Your nodes need {minutes} minutes to become Ready.\n    readyTimeout: {}m\n", minutes * 3 / 2 + 2),
+        None => format!("    # Karpenter gives an instance 15 minutes to register.\n    readyTimeout: {}\n", format_days(usual)),
+    }
 }
 
 /// Renders the `maxSurge` field. An existing policy's value is kept if one node at a time is enough.

@@ -7,18 +7,21 @@ use serde_json::Value;
 
 use super::{
     answer::{InitResult, Interference, InterferingPolicy},
+    candidate::is_blacked_out,
     changes::{PoolChange, Purpose},
+    installation::{self, Installation},
+    location::POLICY_FILE,
     windows,
 };
-use crate::cli::simulate::{
-    advice,
-    advice::list_pools,
-    command_line::{CommandLine, shell_words},
-    step::{Detail, NextStep, Priority},
+use crate::{
+    cli::simulate::{
+        advice,
+        advice::list_pools,
+        command_line::{CommandLine, shell_words},
+        step::{Detail, NextStep, Priority},
+    },
+    world::scenario::forecast::PoolForecast,
 };
-
-/// The file name that the printed commands use for the policies.
-pub(super) const POLICY_FILE: &str = "policies.yaml";
 
 /// Returns all next steps. If better windows were found, the only step is to run `init` again with them.
 pub(super) fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<NextStep> {
@@ -31,30 +34,39 @@ pub(super) fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<Next
         return vec![use_other_windows(windows, command)];
     }
     let mut steps = if answer.is_safe { Vec::new() } else { make_safe(answer) };
+    if answer.installation.is_some() && !answer.is_safe {
+        steps.extend(advice::steps(forecast, command).into_iter().filter(|step| step.priority == Priority::Required));
+        steps.push(NextStep::required("Run init again. It has written no files, because the answer is not Yes."));
+        return steps;
+    }
+    steps.extend(answer.installation.iter().flat_map(Installation::open_choices));
     steps.extend(installation(answer));
     steps.extend(match &answer.rollouts {
-        Some(rollouts) => Some(advice::enable_rollouts(forecast, &rollouts.namespaces)),
+        Some(rollouts) => Some(advice::enable_rollouts(forecast, &rollouts.namespaces, rollouts.outages_before - rollouts.outages_after)),
         None => advice::rollouts_for_system_namespaces(forecast),
     });
     steps.extend(pool_change_steps(&answer.offers));
     steps.extend(advice::steps(forecast, command));
+    steps.extend(answer.installation.as_ref().filter(|_| !forecast.needs_no_passes()).map(|_| installation::verify()));
     steps
 }
 
-/// Returns the steps for NodePools that no windows make safe.
+/// Returns the steps for NodePools that no windows make safe. A blackout has its step among those of each forecast.
 fn make_safe(answer: &InitResult) -> Vec<NextStep> {
     let of_limits = [Reason::InsufficientHeadroom, Reason::HeadroomDoubtful].map(|reason| reason.about().name);
-    let unsafe_pools = answer.forecast.pools.iter().filter(|pool| answer.troubles.contains_key(&pool.name));
-    let full = unsafe_pools.filter(|pool| pool.conditions.iter().any(|condition| of_limits.contains(&condition.reason)));
-    let full = Vec::from_iter(full.map(|pool| pool.name.as_str()));
-    let mut steps = Vec::new();
+    let is_explained = |pool: &PoolForecast| answer.repairs.contains_key(&pool.name) || is_blacked_out(pool);
+    let unsafe_pools = answer.forecast.pools.iter().filter(|pool| answer.troubles.contains_key(&pool.name) && !is_explained(pool));
+    let (full, others): (Vec<_>, Vec<_>) =
+        unsafe_pools.partition(|pool| pool.conditions.iter().any(|condition| of_limits.contains(&condition.reason)));
+    let mut steps = Vec::from_iter(answer.repairs.values().map(NextStep::required));
     if !full.is_empty() {
-        let pools = list_pools(&full);
+        let pools = list_pools(&Vec::from_iter(full.iter().map(|pool| pool.name.as_str())));
         steps.push(NextStep::required(format!(
             "Raise spec.limits of {pools} by one node, to make room for a replacement. Then run init again."
         )));
     }
-    if full.len() < answer.troubles.len() || full.is_empty() {
+    // The windows are only searched if no NodePool has another cause.
+    if !others.is_empty() && others.len() == answer.troubles.len() {
         steps.push(NextStep::required(
             "Raise expireAfter or maxAge, or relax the PDBs that slow down the drains. Even a daily 12-hour window is not enough.",
         ));
@@ -72,13 +84,19 @@ fn use_other_windows(windows: &[Value], command: &CommandLine) -> NextStep {
 /// Returns the steps that set up what the forecast assumes: installing, applying the policies and changing NodePools.
 fn installation(answer: &InitResult) -> Vec<NextStep> {
     let is_needed = !(answer.is_safe && answer.forecast.needs_no_passes());
-    let install = if is_needed {
-        "Install noderotation (README.md), and apply the policies that init has printed."
-    } else {
-        "This cluster doesn't need noderotation. It would only add waiting for moved Pods to recover, stopping after a bad node image, \
-         and maxAge. If you install it anyway, apply the policies that init has printed."
+    let (files, commands) = match &answer.installation {
+        Some(installation) => ("the files that init has written", installation.commands().into()),
+        None => ("the policies that init has printed", vec![Detail::Command(format!("kubectl apply -f {POLICY_FILE}"))]),
     };
-    let apply = NextStep::required(install).with([Detail::Command(format!("kubectl apply -f {POLICY_FILE}"))]);
+    let install = match &answer.installation {
+        _ if !is_needed => format!(
+            "This cluster doesn't need noderotation. It would only add waiting for moved Pods to recover, stopping after a bad node \
+             image, and maxAge. If you install it anyway, apply {files}."
+        ),
+        Some(_) => format!("Install noderotation from {files}. Their comments give the reason for each choice."),
+        None => format!("Install noderotation (README.md), and apply {files}."),
+    };
+    let apply = NextStep::required(install).with(commands);
     let steps = [apply].into_iter().chain(answer.rivals.iter().map(resolve_interference)).chain(pool_change_steps(&answer.changes));
     let priority = if is_needed { Priority::Required } else { Priority::Optional };
     steps.map(|step| NextStep { priority, ..step }).collect()
@@ -92,8 +110,8 @@ fn resolve_interference(InterferingPolicy { policy, outcome, pools, is_kept }: &
         Interference::Ties => format!("It would conflict with a new policy on {pools}, and no rotation would start there."),
         Interference::Replaced => {
             return NextStep::required(format!(
-                "Review the existing policy {policy}. The new one changes its windows, selector, maxAge, maxSurge or surge.by, and keeps \
-                 its other fields."
+                "Review the existing policy {policy}. The new one changes its windows, selector, maxAge, maxSurge, surge.by or a \
+                 readyTimeout that is too short, and keeps its other fields."
             ));
         }
     };

@@ -13,12 +13,15 @@ const HOURS: [i64; 3] = [6, 8, 12];
 /// Returns the longer or more frequent windows with the least open time under which the fleet is safe, if any.
 pub(super) fn find_safe_windows(fleet: &Scenario, input: &PolicyInput, progress: SearchProgress<'_>) -> Option<Vec<Value>> {
     let given = whatif::policy_with_windows(input.windows.clone()).ok()?.settings.windows;
-    let mut candidates = alternatives(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(to_json)));
-    candidates.find(|windows| {
+    let is_enough = |windows: &Vec<Value>| {
         let flag_values = Vec::from_iter(windows.iter().map(format_as_flag)).join(" and ");
         let progress = |line: &str| progress(&format!("for {flag_values} {line}"));
         is_any_safe(fleet, &PolicyInput { windows: windows.clone(), ..input.clone() }, &progress).unwrap_or(false)
-    })
+    };
+    let mut candidates = Vec::from_iter(alternatives(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(to_json))));
+    // If the most generous ones don't help, no others do.
+    let most_generous = candidates.pop().filter(is_enough)?;
+    Some(candidates.into_iter().find(is_enough).unwrap_or(most_generous))
 }
 
 /// Formats an entry of `maintenanceWindows` as a value of `--window`.

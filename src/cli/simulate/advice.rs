@@ -69,7 +69,12 @@ pub(crate) fn list_pools(pools: &[&str]) -> String {
 /// warning.
 pub(crate) fn is_step(pool: &PoolForecast, finding: &Finding) -> bool {
     let is_about_capacity = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall, Code::MaxAgeNotKept].contains(&finding.code);
-    pool.verdict.trouble.is_some() && (is_about_capacity || finding.code.level() == Level::Fatal)
+    pool.verdict.trouble.is_some() && (is_about_capacity || is_about_blackout(pool, finding) || finding.code.level() == Level::Fatal)
+}
+
+/// Whether the finding is about a blackout within the forecast that leaves nodes too few windows.
+pub(crate) fn is_about_blackout(pool: &PoolForecast, finding: &Finding) -> bool {
+    finding.code == Code::BlackoutCutsChances && !pool.blackouts.is_empty()
 }
 
 /// Whether a fatal finding blocks all rotations of the NodePool, even in a one-off window.
@@ -103,7 +108,7 @@ impl PoolFix<'_> {
             Self::KeepDriftInWindows(changes) => {
                 NextStep::required(format!("To restrict node image updates in {pools} to the windows, {changes}."))
             }
-            Self::FixFinding(message) => NextStep::required(format!("Fix the settings for {pools}: {message}.")),
+            Self::FixFinding(message) => NextStep::required(format!("Fix the settings for {pools}: {}.", message.trim_end_matches('.'))),
             Self::EndException(Exception::BeforeFirstWindow | Exception::OldAlready) => {
                 let open = |pool: &&str| Detail::Command(shell_words(["noderotation", "open", pool, "--for", "4h"]));
                 NextStep::required(format!("Open a one-off window now, to replace the oldest nodes of {pools} in time."))
@@ -165,19 +170,19 @@ fn daily_windows(forecast: &Forecast) -> Option<NextStep> {
 /// Returns a step to enable rollouts if they would prevent outages and aren't fully set up yet.
 pub(crate) fn rollouts_for_outages(forecast: &Forecast) -> Option<NextStep> {
     let served = forecast.outages.iter().filter(|outages| outages.with.all() > 0 && outages.remedy == Remedy::Rollout);
-    let wanted =
-        BTreeSet::from_iter(served.map(|outages| outages.namespace.clone()).filter(|namespace| may_advise_label(forecast, namespace)));
+    let served = served.filter(|outages| may_advise_label(forecast, &outages.namespace));
+    let wanted = BTreeSet::from_iter(served.clone().map(|outages| outages.namespace.clone()));
     let unlabeled = &wanted - &forecast.rollout_namespaces;
     if unlabeled.is_empty() && (wanted.is_empty() || forecast.has_rollouts) {
         return rollouts_for_system_namespaces(forecast);
     }
-    Some(enable_rollouts(forecast, &unlabeled))
+    Some(enable_rollouts(forecast, &unlabeled, served.map(|outages| outages.with.all()).sum()))
 }
 
 /// Returns a step to enable rollouts if they would prevent outages in system namespaces.
 pub(crate) fn rollouts_for_system_namespaces(forecast: &Forecast) -> Option<NextStep> {
     system_namespace_details(forecast)?;
-    Some(enable_rollouts(forecast, &BTreeSet::new()))
+    Some(enable_rollouts(forecast, &BTreeSet::new(), 0))
 }
 
 /// Whether the report recommends to opt in this namespace. System namespaces are left out: their workloads belong to
@@ -191,13 +196,14 @@ pub(super) fn has_more_outages(forecast: &Forecast) -> bool {
     forecast.sum(|pool| pool.with.outages.all()) > forecast.sum(|pool| pool.without.outages.all())
 }
 
-/// Returns the step that installs the rollouts component if needed, and labels these namespaces.
-pub(crate) fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> NextStep {
+/// Returns the step that installs the rollouts component if needed, and labels these namespaces, which `prevents` so many outages.
+pub(crate) fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>, prevents: usize) -> NextStep {
     let step = NextStep::optional(
         "Move single-replica Deployments by a rollout, without an outage. Each must tolerate an old and a new Pod running at the same \
          time, and each move uses one entry of its revisionHistoryLimit.",
     );
-    let step = if has_more_outages(forecast) { NextStep { priority: Priority::Recommended, ..step } } else { step };
+    let halves_outages = 2 * prevents >= forecast.sum(|pool| pool.with.outages.all());
+    let step = if halves_outages || has_more_outages(forecast) { NextStep { priority: Priority::Recommended, ..step } } else { step };
     let install = "Install noderotation with the component `rollouts` (docs/workloads.md).";
     let install = (!forecast.has_rollouts).then(|| Detail::Text(install.into()));
     let label = (!unlabeled.is_empty()).then(|| label_command(unlabeled));

@@ -19,7 +19,7 @@ use crate::{
         exit::{CommandError, ExitCode, fail},
     },
     cluster::Cluster,
-    kube::{fleet, fleet::fleet},
+    kube::{fleet, fleet::fleet, stop::Stop},
     world::scenario::objects::Objects,
 };
 
@@ -27,7 +27,8 @@ use crate::{
 const AT_ONCE: usize = 8;
 
 /// Connects to the cluster and reads its fleet. Returns an empty fleet unless `--from-cluster` is set.
-pub(crate) fn read_fleet(args: &ClusterArgs) -> Result<FleetInput, ExitCode> {
+/// `for_installation` also looks for the Prometheus operator.
+pub(crate) fn read_fleet(args: &ClusterArgs, for_installation: bool) -> Result<FleetInput, ExitCode> {
     let mut found = FleetInput::default();
     if !args.fleet.from_cluster {
         return Ok(found);
@@ -38,9 +39,27 @@ pub(crate) fn read_fleet(args: &ClusterArgs) -> Result<FleetInput, ExitCode> {
         let loaded = load(connection).await;
         progress::clear();
         found = FleetInput { source: Some(format!("Cluster {}", connection.context_name().unwrap_or("of this Pod"))), ..loaded? };
+        if for_installation {
+            found.has_prometheus_operator = fleet::has_prometheus_operator(&connection.unchecked_session()).await;
+        }
         Ok(ExitCode::Done)
     });
-    if code == ExitCode::Done { Ok(found) } else { Err(code) }
+    if code != ExitCode::Done {
+        return Err(code);
+    }
+    exit_on_signals();
+    Ok(found)
+}
+
+/// Lets SIGINT and SIGTERM end the process during the forecast. Tokio never removes the handlers that the read has installed.
+fn exit_on_signals() {
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_io().build() else { return };
+    let Ok(stop) = runtime.block_on(async { Stop::on_signals() }) else { return };
+    std::thread::spawn(move || {
+        runtime.block_on(stop.wait());
+        progress::clear();
+        std::process::exit(stop.requested().map_or(ExitCode::Failed, ExitCode::from) as i32)
+    });
 }
 
 /// Reads the policies, the CronJob's settings and all objects that a forecast needs. Fails if there is no NodePool.

@@ -39,6 +39,8 @@ pub(crate) struct FleetInput {
     pub refused: Option<String>,
     /// The NodePools that were exported without `managedFields`.
     pub has_no_managers: Vec<String>,
+    /// Whether the cluster has the CRDs of the Prometheus operator; `None` if that is unknown.
+    pub has_prometheus_operator: Option<bool>,
 }
 
 impl FleetInput {
@@ -69,7 +71,9 @@ pub(crate) fn read(paths: &[PathBuf], listing: Listing) -> Result<FleetInput, St
     // The source says that.
     flaws.retain(|flaw| flaw.code != overlay::BUILT);
     let line = |diagnostic: &Diagnostic| format!("{}: {}", diagnostic.location(), diagnostic.sentence());
-    let is_left_out = |flaw: &Diagnostic| [kustomization::NOT_APPLIED, unread::LEFT_OUT].contains(&flaw.code);
+    // A file that the build leaves out may be why there is no NodePool or policy.
+    let is_missed = |flaw: &Diagnostic| flaw.code == overlay::NOT_IN_BUILD && (pools.is_empty() || policies.is_empty());
+    let is_left_out = |flaw: &Diagnostic| [kustomization::NOT_APPLIED, unread::LEFT_OUT].contains(&flaw.code) || is_missed(flaw);
     let (left_out, flaws): (Vec<_>, Vec<_>) = flaws.into_iter().partition(is_left_out);
     let unapplied = Vec::from_iter(left_out.iter().filter(|flaw| flaw.code == kustomization::NOT_APPLIED).map(line));
     // The file of a patch looks like an incomplete or second object.
@@ -102,6 +106,7 @@ pub(crate) fn read(paths: &[PathBuf], listing: Listing) -> Result<FleetInput, St
         left_out: left_out.iter().map(line).collect(),
         skipped: unread::notes(&skipped, listing).iter().map(line).collect(),
         has_no_managers,
+        has_prometheus_operator: None,
     })
 }
 

@@ -16,7 +16,7 @@ pub(crate) struct NextStep {
 pub(crate) enum Priority {
     /// The verdict depends on the step, or it removes an exception.
     Required,
-    /// Without the step, something gets worse than it is today.
+    /// Without the step, something gets worse than it is today, or outages are twice as frequent.
     Recommended,
     Optional,
 }

@@ -433,3 +433,23 @@ fn a_night_with_a_bad_image_is_reported() {
     assert!(!text("--days 2").contains("has not recovered"));
     assert!(told("--bad-image-at 2001-01-01").unwrap_err().contains("must be within the forecast"));
 }
+
+#[test]
+fn the_step_for_a_long_blackout_names_a_lifetime_that_works() {
+    let told =
+        |lifetime| of_yaml(CHRISTMAS, &format!("--nodes 3 --pools 1 --days 30 --from 2026-12-08 --expire-after {lifetime}")).unwrap();
+    let steps = report(&told("336h")).three_answers()[2].clone();
+    assert!(steps.contains("expireAfter: 480h avoids it") && !steps.contains("longer windows"), "{steps}");
+    assert!(told("480h").is_safe());
+}
+
+#[test]
+fn rollouts_are_recommended_if_they_halve_the_outages() {
+    let forecast = small("--days 15");
+    let outages = forecast.sum(|pool| pool.with.outages.all());
+    let as_many_today =
+        forecast.pools.iter().map(|pool| crate::world::scenario::forecast::PoolForecast { without: pool.with, ..pool.clone() }).collect();
+    let forecast = Forecast { pools: as_many_today, ..forecast };
+    let heading = |prevents| advice::enable_rollouts(&forecast, &Default::default(), prevents).heading();
+    assert!(heading(outages.div_ceil(2)).starts_with("(Recommended)") && heading(outages.div_ceil(2) - 1).starts_with("(Optional)"));
+}

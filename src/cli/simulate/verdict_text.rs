@@ -32,6 +32,15 @@ pub(super) fn verdict(forecast: &Forecast) -> Styled {
     }
 }
 
+/// Returns a sentence, with a leading space, on how many fewer outages happen outside the windows. It is empty without that gain.
+fn describe_gain(forecast: &Forecast) -> String {
+    let (today, then) = (forecast.sum(|pool| pool.without.outages.outside), forecast.sum(|pool| pool.with.outages.outside));
+    if forecast.lacks_pods || then >= today {
+        return String::new();
+    }
+    format!(" Outages outside the windows fall from {today} to {then}.")
+}
+
 /// Returns whether all nodes are replaced in time, with the cause or the exceptions.
 fn about_nodes(forecast: &Forecast) -> Styled {
     let is_cause = |pool: &PoolForecast, kind: Exception| {
@@ -55,11 +64,11 @@ fn about_nodes(forecast: &Forecast) -> Styled {
         let left_out = if left_out.is_some() { ", and some objects were left out" } else { "" };
         Styled(format!("No: {trouble}{left_out}."), Tone::Bad)
     } else if !exceptions.is_empty() {
-        Styled(format!("Yes, except for {}.", exceptions.join(", and for ")), Tone::Warning)
+        Styled(format!("Yes, except for {}.{}", exceptions.join(", and for "), describe_gain(forecast)), Tone::Warning)
     } else if forecast.needs_no_passes() {
         Styled("Yes, also without noderotation: no node expires, and your NodePools restrict drift to the windows.".into(), Tone::Good)
     } else {
-        Styled("Yes. With noderotation, no node expires.".into(), Tone::Good)
+        Styled(format!("Yes.{} With noderotation, no node expires.", describe_gain(forecast)), Tone::Good)
     }
 }
 
@@ -95,6 +104,7 @@ fn describe_trouble(trouble: Trouble) -> &'static str {
         Trouble::DriftOutside(_) => "drifted nodes are replaced at any hour",
         Trouble::Expired(_) => "nodes expire",
         Trouble::TooOld(_) => "nodes exceed maxAge",
+        Trouble::NoLaunches => "no replacement node can launch",
         Trouble::Finding(Code::MaxAgeNotKept) => "there are too few windows for maxAge",
         Trouble::Finding(Code::ThroughputBelowArrival | Code::ThroughputBurstShortfall) => "the windows are too short for all nodes",
         Trouble::Finding(_) => "no rotation can start",

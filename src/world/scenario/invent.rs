@@ -6,7 +6,7 @@ use chrono::TimeDelta;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use noderotation_core::{
     api::{
-        karpenter::NodePool,
+        karpenter::{NodePool, Requirement},
         keys,
         labels::selects,
         meta::StringMap,
@@ -219,10 +219,42 @@ fn allowed_sizes(pool: &NodePool) -> Vec<Size> {
     let gpus = (i64::from(has_gpu)..=16).find(|gpus| allows(&["gpu-count"], *gpus)).unwrap_or_default();
     let mut devices = [0; DEVICES.len()];
     devices[limited.unwrap_or_default()] = gpus;
-    let sizes = [4, 2, 8].into_iter().flat_map(|gib| CPUS.map(|cpus| Size { devices, ..Size::instance(cpus, cpus * gib) }));
+    let counts = allowed_cpus(pool);
+    let sizes = [4, 2, 8].into_iter().flat_map(|gib| counts.iter().map(move |cpus| Size { devices, ..Size::instance(*cpus, cpus * gib) }));
     let is_allowed =
         |size: &Size| allows(&["instance-cpu", "sku-cpu"], size.cpu / 1000) && allows(&["instance-memory", "sku-memory"], size.memory);
     sizes.filter(is_allowed).collect()
+}
+
+/// Returns the numbers of CPUs that the NodePool's requirements on the names of instance types and sizes allow.
+fn allowed_cpus(pool: &NodePool) -> Vec<i64> {
+    let mut counts = Vec::from(CPUS);
+    for Requirement { key, operator, values, .. } in pool.spec.template.spec.requirements.iter() {
+        let is_size = key.ends_with("instance-size");
+        let Some(named) = values.iter().map(|name| cpus_in_name(name)).collect::<Option<Vec<i64>>>() else { continue };
+        match operator.as_str() {
+            "In" if is_size || key.ends_with("instance-type") || key.ends_with("sku-name") => {
+                counts.extend(named.iter().filter(|cpus| !CPUS.contains(cpus)));
+                counts.retain(|cpus| named.contains(cpus));
+            }
+            "NotIn" if is_size => counts.retain(|cpus| !named.contains(cpus)),
+            _ => {}
+        }
+    }
+    counts
+}
+
+/// Returns the CPUs that the name of an instance type or size implies, as `m5.2xlarge`, `Standard_D8s_v5` and `n2-standard-8` do.
+fn cpus_in_name(name: &str) -> Option<i64> {
+    let number = |digits: &str| digits.parse::<u16>().ok().filter(|number| *number > 0).map(i64::from);
+    match name.rsplit(['.', '-']).next()? {
+        _ if name.starts_with("Standard_") => number(name.split(|letter: char| !letter.is_ascii_digit()).find(|part| !part.is_empty())?),
+        "nano" | "micro" | "small" | "medium" => Some(if name.starts_with('t') { 2 } else { 1 }),
+        "large" => Some(2),
+        "xlarge" => Some(4),
+        "metal" => Some(96),
+        size => size.strip_suffix("xlarge").map_or_else(|| number(size), |factor| Some(4 * number(factor)?)),
+    }
 }
 
 /// Relabels NodePools whose labels are unknown so that the policies select them in turn, unless every NodePool already

@@ -51,6 +51,8 @@ pub(crate) enum Trouble {
     Finding(Code),
     Expired(usize),
     TooOld(usize),
+    /// Only `init` reports this: it simulates the NodePool as if it were repaired.
+    NoLaunches,
 }
 
 /// A problem that no policy can fix.
@@ -80,6 +82,7 @@ impl fmt::Display for Trouble {
             Self::Finding(code) => write!(formatter, "it has the finding {}", code.name()),
             Self::Expired(nodes) => write!(formatter, "Karpenter expires {nodes} of its nodes"),
             Self::TooOld(nodes) => write!(formatter, "{nodes} of its nodes exceed maxAge"),
+            Self::NoLaunches => formatter.write_str("it can't launch nodes. The figures assume that you fix that"),
         }
     }
 }
@@ -209,7 +212,8 @@ impl VerdictInput<'_> {
                 .map(|(claim, _)| format!("{claim} has expired, and its drain is stuck: `noderotation status` shows why."));
             let example = hanging.or_else(|| self.example_hold().map(|event| event.message.clone())).unwrap_or_else(unmovable);
             let claims = list_first(self.named_held(), NAMED);
-            add(Exception::HeldNodes, &format!("These nodes are held, so they may expire or be forcibly drained: {claims}. {example}"));
+            let end = if self.rule.derivation.expire_after.is_some() { "expire" } else { "keep their node image (AMI) for good," };
+            add(Exception::HeldNodes, &format!("These nodes are held, so they may {end} or be forcibly drained: {claims}. {example}"));
         }
         if let early @ 1.. = self.events(Event::Expired).filter(|entry| self.is_before_first_window_closes(entry)).count() {
             let message =

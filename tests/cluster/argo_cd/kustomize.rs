@@ -1,4 +1,4 @@
-//! The README's kustomization with the settings of `docs/gitops.md`, and the policies in an Application of their own.
+//! The smallest documented kustomization with the settings of `docs/gitops.md`, and the policies in an Application of their own.
 
 use serde_json::json;
 
@@ -32,7 +32,7 @@ async fn the_kustomization_rolls_out_deployments_under_self_heal_and_is_uninstal
 }
 
 async fn install(apps: &Applications<'_>) {
-    apps.write(KUSTOMIZATION, &[snippet("README.md", "kind: Kustomization")]);
+    apps.write(KUSTOMIZATION, &[snippet("docs/install.md", "kustomize/base")]);
     let copy = format!("{APPLICATION}/noderotation");
     apps.run(&format!("mkdir {copy} && cp --recursive '{}'/{{crds,cronjob,kustomize}} {copy}", root().display()));
     apps.commit().await;
@@ -50,7 +50,7 @@ async fn failed_job_degrades_only_without_the_patch(passes: &Passes) {
     passes.apply(&fail_jobs).await;
     apps.until(APPLICATION, "is Degraded", |status| status["health"]["status"] == "Degraded").await;
 
-    let mut kustomization = snippet("README.md", "kind: Kustomization");
+    let mut kustomization = snippet("docs/install.md", "kustomize/base");
     json_patch::merge(&mut kustomization, &snippet("docs/gitops.md", "patches"));
     apps.write(KUSTOMIZATION, &[kustomization]);
     apps.commit().await;

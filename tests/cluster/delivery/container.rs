@@ -19,6 +19,7 @@ use super::{
     alerting::{NO_SUCCESS, quick_rules, scrape},
     blocks,
     commands::{RunBy, of_page},
+    init_dir::{self, Tool},
     installation, root,
     tls_front::TlsFront,
     webhook::Webhook,
@@ -27,7 +28,7 @@ use crate::{
     passes::{LIMIT, NAMESPACE, OUR_PODS, annotation},
     policy::{POLICIES, With, ending, minute_after, policy},
     pools::name,
-    shell::bash,
+    shell::{PROGRAM, bash},
 };
 
 const REGISTRY: &str = "localhost:5000";
@@ -47,7 +48,8 @@ async fn the_readme_installs_passes_that_replace_a_node_and_are_watched() {
     let site = Site { plane: ControlPlane::start(Options::default()).await.unwrap(), folder };
     let _kubelet = site.start_nodes().await;
     let node = site.fill().await;
-    site.install().await;
+    site.follow_the_readme().await;
+    site.install_the_release().await;
     site.upgrade().await;
     let (_dns, gateway) = site.add_pushgateway().await;
     let webhook = Webhook::start().await;
@@ -92,19 +94,34 @@ impl Site {
         self.plane.node_claims_of("web").await.unwrap()[0].data["status"]["nodeName"].as_str().unwrap().into()
     }
 
-    /// Makes this tree the clone `noderotation`, and writes the kustomization of its README. Returns the image.
-    fn check_out(&self, tree: &Path) -> String {
+    /// Makes this tree the clone `noderotation`, and returns its commit.
+    fn link(&self, tree: &Path) -> String {
         self.run(&format!("ln --symbolic --force --no-dereference '{}' noderotation", tree.display()));
-        let commit = self.run("git -C noderotation rev-parse HEAD");
-        let [_policy, kustomization, _budgets] = &blocks(&tree.join("README.md"), "yaml")[..] else { panic!("README.md has other steps") };
-        let kustomization = kustomization.replace("YOUR/REPOSITORY", REGISTRY).replace("COMMIT", commit.trim());
-        std::fs::write(self.folder.join("kustomization.yaml"), &kustomization).unwrap();
-        let kustomization: Value = serde_yaml_ng::from_str(&kustomization).unwrap();
-        ["newName", "newTag"].map(|field| kustomization["images"][0][field].as_str().unwrap()).join(":")
+        self.run("git -C noderotation rev-parse HEAD").trim().into()
     }
 
-    /// Steps 2 and 3, for the released commit. Only the window is another one.
-    async fn install(&self) {
+    /// The same, and writes the kustomization of an installation by hand. Returns the image.
+    fn check_out(&self, tree: &Path) -> String {
+        let commit = self.link(tree);
+        let kustomization = installation::kustomization().replace("YOUR/REPOSITORY", REGISTRY).replace("COMMIT", &commit);
+        std::fs::write(self.folder.join("kustomization.yaml"), &kustomization).unwrap();
+        format!("{REGISTRY}/noderotation:{commit}")
+    }
+
+    /// Steps 2 and 3, for the working tree. Then removes that installation.
+    async fn follow_the_readme(&self) {
+        let commit = self.link(&root());
+        self.run(&format!("mkdir programs && ln --symbolic '{PROGRAM}' programs/noderotation"));
+        let report = bash(&self.plane, &self.folder, &init_dir::command().replace("YOUR/REPOSITORY", REGISTRY)).succeeded().log;
+        for command in init_dir::required_commands(&report, Tool::Kustomize) {
+            println!("$ {command}\n{}", self.run(&command));
+        }
+        self.until_a_pass_has_run(&format!("{REGISTRY}/noderotation:{commit}")).await;
+        self.run("kubectl delete rotationpolicies --all && kubectl delete -k cluster");
+    }
+
+    /// Installs the released commit by hand. Only the window is another one.
+    async fn install_the_release(&self) {
         let image = self.check_out(Path::new(&std::env::var_os("RELEASED_CLONE").unwrap()));
         let recommended: Value = serde_yaml_ng::from_str(&blocks(&root().join("README.md"), "yaml")[0]).unwrap();
         let always = policy("")["spec"]["maintenanceWindows"].clone();

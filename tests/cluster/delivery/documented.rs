@@ -42,7 +42,7 @@ async fn every_documented_command_works() {
     let mut terminal = Terminal::start(&gateway).await;
     let all: BTreeSet<Command> = commands(&root()).into_iter().filter(|command| command.run_by() == Some(RunBy::ControlPlane)).collect();
     let (installing, others): (Vec<Command>, Vec<Command>) = all.into_iter().partition(|command| command.text.contains(" apply "));
-    terminal.install(&Command { text: installation::script(), page: "README.md".into() });
+    terminal.install(&Command { text: installation::script(), page: "docs/install.md".into() });
     for command in &installing {
         terminal.install(command);
     }

@@ -1,14 +1,14 @@
 //! Follows README on real Karpenter, and then each guide on the same pool. Only the hours of the window are others.
 
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 use chrono::TimeDelta;
 use control_plane::{ControlPlane, Options, Pool, has_condition};
 use serde_json::{Value, json};
 
 use super::{
-    blocks,
     commands::{RunBy, of_page},
+    init_dir::{self, FIRST_PASS, Tool},
     readers_folder, root,
 };
 use crate::{
@@ -34,14 +34,12 @@ async fn a_new_ami_waits_for_the_window_and_no_guide_undoes_another() {
     plane.wait_for_claims(POOL, 1, "Initialized").await.unwrap();
 
     let folder = readers_folder();
-    fs::remove_file(folder.path().join("policies.yaml")).unwrap();
-    let kustomization = blocks(&root().join("README.md"), "yaml").into_iter().find(|block| block.contains("kind: Kustomization"));
-    fs::write(folder.path().join("kustomization.yaml"), kustomization.unwrap()).unwrap();
     let opens = minute_after(90);
     let hours = format!("{}-{} UTC", opens.format("%R"), (opens + TimeDelta::hours(4)).format("%R"));
-    for command in of_page(&root(), "README.md", RunBy::ControlPlane) {
-        let command = command.replace("01:00-05:00 Europe/Berlin", &hours).replace("POOL", POOL).replace("NAMESPACE", "default");
-        bash(&plane, folder.path(), &command).succeeded();
+    let report = bash(&plane, folder.path(), &init_dir::command().replace("01:00-05:00 Europe/Berlin", &hours)).succeeded().log;
+    for command in init_dir::required_commands(&report, Tool::Kustomize) {
+        // No container runs here.
+        bash(&plane, folder.path(), &command.replace(FIRST_PASS, &format!("noderotation run && {FIRST_PASS}"))).succeeded();
     }
     let reader = Reader { passes: Passes::on(plane).await, folder };
 

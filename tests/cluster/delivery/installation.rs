@@ -1,4 +1,4 @@
-//! The README's installation works as a script, even if the API server is slow to establish the CRD.
+//! The installation by hand works as a script, even if the API server is slow to establish the CRD.
 
 use control_plane::{ControlPlane, Options};
 
@@ -11,7 +11,12 @@ use crate::{
 
 /// Returns the commands that apply `kustomization.yaml` and `policies.yaml`.
 pub fn script() -> String {
-    blocks(&root().join("README.md"), "sh").into_iter().find(|block| block.contains("kubectl apply")).unwrap()
+    blocks(&root().join("docs/install.md"), "sh").into_iter().find(|block| block.contains("kubectl apply")).unwrap()
+}
+
+/// Returns the kustomization without monitoring.
+pub fn kustomization() -> String {
+    blocks(&root().join("docs/install.md"), "yaml").into_iter().find(|block| block.contains("kustomize/base")).unwrap()
 }
 
 /// Keeps new CRDs without conditions, until the ValidatingAdmissionPolicyBinding `no-status` is deleted.

@@ -48,3 +48,19 @@ fn a_budget_of_zero_for_all_reasons_is_said_not_to_stop_rotations() {
         |budget: Value| report(&init(&pool("web", 2, 5, &with_budgets(json!([budget]))), NIGHTS)).contains("doesn't stop rotations");
     assert_eq!([json!({"nodes": "0"}), json!({"nodes": "0", "reasons": ["Drifted"]})].map(says_so), [true, false]);
 }
+
+#[test]
+fn the_name_of_an_instance_type_or_size_sets_the_size_of_the_assumed_nodes() {
+    let is_full = |key: &str, operator: &str, names: &[&str]| {
+        let template = json!({"spec": {"expireAfter": "168h", "requirements": [{"key": key, "operator": operator, "values": names}]}});
+        let spec = json!({"limits": {"cpu": 8}, "template": template});
+        let pool = json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": "web"}, "spec": spec});
+        report(&init(&[pool], NIGHTS)).contains("allow one node, and no replacement node")
+    };
+    for name in ["m5.2xlarge", "Standard_D8s_v5", "n2-standard-8"] {
+        assert!(is_full("node.kubernetes.io/instance-type", "In", &[name]), "{name}");
+    }
+    assert!(is_full("karpenter.k8s.aws/instance-size", "In", &["2xlarge"]));
+    assert!(is_full("karpenter.k8s.aws/instance-size", "NotIn", &["nano", "micro", "small", "medium", "large", "xlarge"]));
+    assert!(!is_full("karpenter.k8s.aws/instance-size", "In", &["xlarge", "2xlarge"]));
+}

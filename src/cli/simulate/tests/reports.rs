@@ -38,7 +38,7 @@ fn one_protected_pod_is_one_exception_and_the_picture_has_the_figures_of_the_tab
         let sums = ["drains", "forced", "outages"].map(|class| numbers_in(&forecast, panel, class).iter().sum::<usize>());
         assert_eq!(sums, [fate.ended, fate.forced, fate.outages.all()]);
     }
-    insta::assert_snapshot!(report(&forecast).verdict.0, @"Yes, except for held nodes and their forced drains, such as the node of Pod shop/cache-web-0 (web). Drains still cause 1 outage.");
+    insta::assert_snapshot!(report(&forecast).verdict.0, @"Yes, except for held nodes and their forced drains, such as the node of Pod shop/cache-web-0 (web). Outages outside the windows fall from 1 to 0. Drains still cause 1 outage.");
 }
 
 #[test]

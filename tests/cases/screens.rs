@@ -21,7 +21,7 @@ fn now(server: &Server) -> Time {
 fn without_jobs() -> Server {
     let server = evening();
     server.cluster.store(|store| store.objects.retain(|path, _| !path.contains("jobs") && !path.contains("web-1")));
-    server.run("status").prints("No action needed");
+    server.run("status --exit-code").exits(0).prints("Warning: web: 1 node will expire on Fri 8 Jan 06:00: protected by");
     server
 }
 
@@ -135,7 +135,7 @@ fn a_node_that_anybody_deleted_and_whose_drain_hangs_is_reported_with_its_pod() 
     let server = without_jobs();
     let deleted = |ago| json!({"metadata": {"deletionTimestamp": now(&server) - ago}, "spec": {"terminationGracePeriod": null}});
     change(&server, &format!("{CLAIMS}/db-1"), deleted(TimeDelta::minutes(5)));
-    server.run("status").prints("No action needed");
+    server.run("status db").prints("No action needed");
 
     change(&server, &format!("{CLAIMS}/db-1"), deleted(TimeDelta::days(2)));
     let since = now(&server) - TimeDelta::hours(1);

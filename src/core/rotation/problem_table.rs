@@ -88,8 +88,8 @@ problems! {
     NoReadyPod, [Warnings], None, [OfPool(Incident)];
     RolloutFailed, [Warnings], None, [OfPool(FailedRollouts)];
     ForcedSoon, [Warnings], None, [OfNode(NodeHeld)];
-    ExpiringLater, [Warnings], None, [OfPool(Outage), OfPool(FailedRollouts), OfNode(NodeHeld), OfNode(PodFitsNoNewNode),
-        OfNode(NodeNeedsRepair)];
+    ExpiringLater, [Warnings], None, [OfPool(Outage), OfPool(FailedRollouts), OfPool(NodeNeedsRepair), OfNode(NodeHeld),
+        OfNode(PodFitsNoNewNode)];
     BlackoutTooLong, [Warnings], None, [];
 
     AwaitingJobs, [Held], None, [];

@@ -76,7 +76,7 @@ fn each_held_node_has_the_remedy_for_its_pod() {
         ),
         (protected("9h"), "Wait until the protection ends."),
         (protected("true").patch(Kind::Pod, "app-a", owned("batch/v1", "Job")), "Wait until the Pod completes."),
-        (due().budgeted(), "when its eviction is attempted, annotate it with noderotation.io/move: drain."),
+        (due().budgeted(), "cordoned or its eviction is attempted, annotate it with noderotation.io/move: drain."),
         (
             due().opting_in("a").budgeted().change(Kind::Pod, "app-a", |pod| pod.unnote(keys::MOVE)),
             "annotate its Pod template with noderotation.io/move: rollout.",

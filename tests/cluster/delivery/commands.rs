@@ -39,6 +39,8 @@ pub enum RunBy {
     Helm,
     /// `migration.rs`, during a rotation of the other controller.
     Migration,
+    /// `tests/cluster/successor.rs`, with two NodePools.
+    Successor,
     /// `dist.rs`, with the files of a release.
     Dist,
     /// `removal.rs`, during rotations.
@@ -61,6 +63,9 @@ impl Command {
         let begins = |words: &[&str]| words.iter().any(|word| self.text.starts_with(word));
         if self.page == Path::new("docs/guides/migrate.md") {
             return Some(RunBy::Migration);
+        }
+        if self.page == Path::new("docs/guides/move.md") {
+            return Some(RunBy::Successor);
         }
         if begins(&["noderotation/docs/trial.sh "]) {
             return Some(RunBy::Trial);

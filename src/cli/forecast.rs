@@ -26,6 +26,10 @@ const BATCH: usize = 32;
 /// The number of nodes whose Pods are kept in memory at a time.
 const IN_MEMORY: usize = 2000;
 
+/// How many nodes of each NodePool have their Pods checked by `status`, and by `plan` without a NodePool. Both must expect the
+/// same expirations.
+pub(super) const CHECKED: usize = 20;
+
 /// The estimates, by NodePool name.
 pub(super) type Estimates = BTreeMap<String, Estimate>;
 

@@ -28,9 +28,6 @@ mod wide;
 
 use model::Plan;
 
-/// How many nodes of each NodePool have their Pods checked, unless a single NodePool is requested.
-const CHECKED: usize = 20;
-
 /// Show whether any node will expire, and what happens next in each NodePool
 ///
 /// Name a NodePool to see why no rotation is starting and when each node will be replaced. Use -o wide to see how the
@@ -104,7 +101,8 @@ async fn print_plan(
     output: OutputArgs,
 ) -> Result<ExitCode, CommandError> {
     let (mut look, lease, config) = connection.look(filter, adjust).await?;
-    let mut estimates = read(connection, &mut look, &config, if filter.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
+    let mut estimates =
+        read(connection, &mut look, &config, if filter.pool.is_some() { Depth::All } else { Depth::First(super::forecast::CHECKED) }).await;
     slow_drains::add_known(&look, &config, &mut estimates);
     let mut plan = Plan::new(&look, estimates);
     let is_governed = plan.pools.iter().any(|pool| pool.policy.is_some());

@@ -44,8 +44,6 @@ use model::Status;
 
 /// The refresh interval of `--watch`.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
-/// How many nodes of each NodePool have their Pods checked. `plan` checks the same ones.
-const CHECKED: usize = 20;
 
 const CONTEXT: &str = "A kubeconfig context, or a pattern such as '*prod-*'. Can be repeated";
 const EXAMPLES: &str = "\
@@ -101,7 +99,7 @@ pub(super) fn run(args: StatusArgs) -> ExitCode {
 /// Reads one cluster, and builds the status of the selected NodePools.
 async fn read_status(filter: &PoolFilterArgs, connection: &Connection) -> Result<Status, CommandError> {
     let (mut look, lease, config) = connection.look(filter, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
-    let mut estimates = forecast::read(connection, &mut look, &config, Depth::First(CHECKED)).await;
+    let mut estimates = forecast::read(connection, &mut look, &config, Depth::First(forecast::CHECKED)).await;
     slow_drains::read_blocking_pods(connection, &mut look, &config, &mut estimates).await;
     if !config.rollouts {
         // No decision needs the Namespaces here, but `status` reports a label that has no effect.

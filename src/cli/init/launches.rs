@@ -28,7 +28,7 @@ fn repair(pool: &mut NodePool) -> Option<String> {
         steps.push(format!("NodePool {name} has a limit of 0, so no replacement node can launch. {}.", headroom::remedy(pool, &[])));
         pool.spec.limits = None;
     }
-    if let Some(ready) = pool.status.conditions.iter().find(|condition| condition.kind == "Ready" && condition.status != "True") {
+    if let Some(ready) = pool.unready_condition() {
         let why = with_colons(&[&ready.reason, &ready.message]);
         steps.push(format!("NodePool {name} is not Ready ({why}), so no replacement node can launch. Fix it or its NodeClass."));
         pool.status.conditions.clear();

@@ -6,6 +6,8 @@ use clap::Args;
 use noderotation_core::api::safe_text::one_line;
 use serde::Serialize;
 
+use crate::cli::objects::kustomization::FILE_NAMES;
+
 /// The clone of this repository, from the working directory.
 pub(super) const CLONE: &str = "noderotation";
 /// The file name that the printed commands use for the policies, also without `--dir`.
@@ -58,7 +60,7 @@ fn parse_image(text: &str) -> Result<Image, &'static str> {
 }
 
 impl Location {
-    /// Fails if the clone is missing or a file would be overwritten, so that no forecast runs in vain.
+    /// Fails if the clone is missing or a file would be overwritten. `init` checks that before it runs any forecast.
     pub(super) fn check(&self) -> Result<(), String> {
         if !Path::new(CLONE).join("kustomize/base/kustomization.yaml").is_file() {
             return Err(format!(
@@ -66,7 +68,7 @@ impl Location {
             ));
         }
         // kustomize refuses a directory with two of its file names.
-        let mut taken = FILES.iter().chain(&["kustomization.yml", "Kustomization"]).map(|name| self.dir.join(name));
+        let mut taken = FILES.iter().chain(&FILE_NAMES).map(|name| self.dir.join(name));
         match taken.find(|path| path.symlink_metadata().is_ok()) {
             Some(path) => Err(format!("{} already exists: remove it, or name another --dir", one_line(&path.to_string_lossy()))),
             None => Ok(()),

@@ -89,9 +89,10 @@ fn remedy(look: &Look, basis: Basis<'_>, seen: &Assessment, node: &NodeEstimate)
 fn outlasting_blackout(look: &Look, seen: &Assessment) -> Option<Note> {
     let blackout = next_blackout(look, seen).filter(|blackout| look.now < blackout.start)?;
     let life = seen.derivation.and_then(|derivation| Some(derivation.expire_after? - derivation.t_rot))?;
-    schedule_of(look, seen)?.outlasting_gap(look.now, life).filter(|gap| gap.days == blackout.days)?;
     let finding = seen.findings.iter().find(|finding| finding.code == Code::BlackoutCutsChances)?;
-    Some(Note::new(&seen.pool, Kind::BlackoutTooLong, finding.message.clone()))
+    schedule_of(look, seen)?
+        .outlasts(blackout, look.now, life)
+        .then(|| Note::new(&seen.pool, Kind::BlackoutTooLong, finding.message.clone()))
 }
 
 /// Returns a note for each blackout that is the current or next one of some NodePools.

@@ -21,11 +21,11 @@ use noderotation_core::{
     },
 };
 
-use super::{CHECKED, freezes::FrozenPool, history::ForcedEnds, note::Note, outlook, outlook::SOON};
+use super::{freezes::FrozenPool, history::ForcedEnds, note::Note, outlook, outlook::SOON};
 use crate::{
     cli::{
         forecast,
-        forecast::{Estimates, describe},
+        forecast::{CHECKED, Estimates, describe},
         preview,
         screen::{Styled, counted},
     },

@@ -239,6 +239,11 @@ impl NodePool {
         self.metadata.annotation(keys::SUCCESSOR)
     }
 
+    /// Returns its `Ready` condition unless that is true. Karpenter launches no node for it then.
+    pub fn unready_condition(&self) -> Option<&Condition> {
+        self.status.conditions.iter().find(|condition| condition.kind == "Ready" && condition.status != "True")
+    }
+
     /// Returns whether noderotation is a field manager of `spec.disruption.budgets`.
     pub fn shares_budgets(&self) -> bool {
         self.budget_managers.iter().any(|(name, _)| name == keys::PROGRAM)

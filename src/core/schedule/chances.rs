@@ -33,6 +33,11 @@ impl Schedule {
         self.blackouts.ahead(now).find_map(gap)
     }
 
+    /// Whether that period is the one of this blackout.
+    pub fn outlasts(&self, blackout: &Closure, now: Time, life: TimeDelta) -> bool {
+        self.outlasting_gap(now, life).is_some_and(|gap| gap.days == blackout.days)
+    }
+
     /// Counts the windows, outside of blackouts, in which a rotation can still start between `now` and `latest`
     /// (deadline - `t_rot`). If the windows never close, it counts passes.
     ///

@@ -44,9 +44,7 @@ pub(crate) fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolS
     if context.pool.metadata.is_deleting() {
         gates.push(Blocker::new(BlockerKind::Deleting, "the NodePool is being deleted"));
     }
-    if let Some(ready) =
-        context.destination.pool.status.conditions.iter().find(|condition| condition.kind == "Ready" && condition.status != "True")
-    {
+    if let Some(ready) = context.destination.pool.unready_condition() {
         let message = with_colons(&[&ready.reason, &ready.message]);
         let detail = format!("{} is not Ready, so Karpenter can't launch nodes for it ({message})", context.destination.describe());
         gates.push(Blocker {

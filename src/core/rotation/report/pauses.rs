@@ -33,7 +33,7 @@ pub(crate) fn lets_nodes_expire(context: &PoolContext<'_>, assessment: &Assessme
 /// Whether even a node from the last window before the blackout expires in it.
 fn outlasts_new_nodes(context: &PoolContext<'_>, blackout: &Closure) -> bool {
     let life = context.derivation.expire_after.map(|lifetime| lifetime - context.derivation.t_rot);
-    life.and_then(|life| context.schedule.outlasting_gap(context.now, life)).is_some_and(|gap| gap.days == blackout.days)
+    life.is_some_and(|life| context.schedule.outlasts(blackout, context.now, life))
 }
 
 /// Whether a node expires between the start of the blackout and the next window, because no earlier window has time for it.

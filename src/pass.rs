@@ -235,7 +235,7 @@ async fn apply_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, conc
         }
         report.record_errors(&pool, &performed);
         report.evictions.extend_from_slice(&performed.evictions);
-        report.wake_at = soonest(report.wake_at, step.wait.until);
+        report.wake_at = soonest(report.wake_at, step.wait.wake_at());
         let failed = step.error.is_some() || performed.failed();
         let totals = performed.totals().unwrap_or_else(|| step.assessment.totals.clone());
         match recorded {

@@ -233,6 +233,12 @@ impl World {
         std::mem::take(&mut self.changed)
     }
 
+    /// Whether a Pod has changed since a forecast's last pass, or another object since [`World::take_changed`]. Karpenter's
+    /// polls for drift and its retries of evictions usually change neither.
+    pub(super) fn has_news(&self) -> bool {
+        self.changed || self.pods.has_changed()
+    }
+
     /// Returns the time of the next scheduled simulation event, if any.
     pub fn next_due(&self) -> Option<Time> {
         self.agenda.peek().map(|Reverse((time, _, _))| *time)

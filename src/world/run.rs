@@ -1,4 +1,5 @@
-//! Advances simulated time: the models act, and real passes run. A pass is skipped while every NodePool is waiting.
+//! Advances simulated time: the models act, and real passes run. A pass is skipped while every NodePool is waiting, and
+//! in a forecast also during [`idle`] time.
 
 use std::{
     cell::RefCell,
@@ -11,7 +12,7 @@ use noderotation_core::{
     api::time::{Time, later},
     rotation::{
         context::{Config, LookAhead},
-        decide::{Schedules, schedules},
+        decide::{Decision, Schedules, schedules},
         report::estimate::HeldNodes,
         step::{Awaited, Step, Wait},
     },
@@ -25,6 +26,10 @@ use crate::{
     cluster::Cluster,
     pass::{Look, alone, decide_for, decide_with_facts, take_step},
 };
+
+mod idle;
+
+use idle::IdleTime;
 
 /// The configuration and the schedule of the passes in a simulation.
 #[derive(Debug)]
@@ -97,28 +102,33 @@ impl Passes {
         &self,
         world: &RefCell<World>,
         until: Time,
-        wait_after: fn(Step) -> Wait,
-        mut kept: Option<FactCache>,
+        wait_after: fn(&Step) -> Wait,
+        kept: Option<FactCache>,
         mut on_progress: impl FnMut(Time),
     ) {
-        let client = FakeClient(world);
+        let mut decider = Decider { world, config: &self.config, calendar: None, kept };
         let mut waits = BTreeMap::new();
         // These NodePools may have bookkeeping left. It starts no pass, but the next one does it.
         let mut have_written = BTreeSet::new();
-        let mut calendar = None;
-        let mut now = self.next(client.now());
+        let mut idle: Option<IdleTime> = None;
+        let mut now = self.next(world.borrow().now);
         while now <= until {
             world.borrow_mut().advance(now);
+            idle.take_if(|idle| idle.is_outdated(&world.borrow()));
             world.borrow_mut().keep_unfinished(&mut waits);
             if waits.len() < world.borrow().pools.len() {
                 // Without a cache, each pass decides all NodePools. Tests compare both ways.
-                let is_skipped = |pool: &&String| kept.is_some() && !have_written.contains(*pool);
+                let is_skipped = |pool: &&String| decider.kept.is_some() && !have_written.contains(*pool);
                 let waiting = Vec::from_iter(waits.keys().filter(is_skipped).map(String::as_str));
-                // Simulated clusters answer at once.
-                let steps = self.pass(&client, &mut calendar, kept.as_mut(), &waiting).now_or_never().flatten().unwrap_or_default();
-                have_written = steps.iter().filter(|(_, step)| step.writes().next().is_some()).map(|(pool, _)| pool.clone()).collect();
-                waits.extend(steps.into_iter().map(|(pool, step)| (pool, wait_after(step))));
-                on_progress(now);
+                if !idle.as_mut().is_some_and(|idle| idle.includes(now, self.config.cadence, |at| decider.decide_at(at, &waiting))) {
+                    let decision = decider.decide_at(now, &waiting);
+                    carry_out(world, &decision).now_or_never();
+                    let writing = decision.steps.iter().filter(|(_, step)| step.writes().next().is_some());
+                    have_written = writing.map(|(pool, _)| pool.clone()).collect();
+                    waits.extend(decision.steps.iter().map(|(pool, step)| (pool.clone(), wait_after(step))));
+                    idle = IdleTime::after(&decision, &waits, &world.borrow(), until);
+                    on_progress(now);
+                }
             }
             now = self.next(later(now, TimeDelta::seconds(1)));
         }
@@ -135,43 +145,55 @@ impl Passes {
         }
         next
     }
+}
 
-    /// Runs one simulated pass, and returns the step that it took in each NodePool that isn't `waiting`. `calendar` caches the
-    /// window schedules, which are the same for a whole UTC day.
-    async fn pass(
-        &self,
-        client: &FakeClient<'_>,
-        calendar: &mut Option<(NaiveDate, Schedules)>,
-        mut kept: Option<&mut FactCache>,
-        waiting: &[&str],
-    ) -> Option<BTreeMap<String, Step>> {
-        let (mut view, now) = (client.load().await.ok()?, client.now());
-        if let Some(kept) = &mut kept {
-            view.facts = kept.take(&mut client.0.borrow_mut());
+/// Decides the passes of one simulation, and keeps what they have in common.
+struct Decider<'a> {
+    world: &'a RefCell<World>,
+    config: &'a Config,
+    /// The window schedules, which are the same for a whole UTC day.
+    calendar: Option<(NaiveDate, Schedules)>,
+    kept: Option<FactCache>,
+}
+
+impl Decider<'_> {
+    /// Returns what a pass at this time would decide for the cluster as it is now, except for the `waiting` NodePools.
+    fn decide_at(&mut self, at: Time, waiting: &[&str]) -> Decision {
+        let now = std::mem::replace(&mut self.world.borrow_mut().now, at);
+        let mut view = self.world.borrow().view.clone();
+        if let Some(kept) = &mut self.kept {
+            view.facts = kept.take(&mut self.world.borrow_mut());
         }
-        calendar.take_if(|(day, _)| *day != now.date_naive());
-        let (_, schedules) = calendar.get_or_insert_with(|| (now.date_naive(), schedules(&view, now)));
-        let Look { view, decision, .. } = decide_for(client, view, &self.config, schedules, &|_| true, waiting).await;
-        match kept {
-            Some(kept) => kept.keep(view, &decision),
-            // The world would have to copy each object that it changes while the View shares it.
-            None => drop(view),
+        self.calendar.take_if(|(day, _)| *day != at.date_naive());
+        let (_, schedules) = self.calendar.get_or_insert_with(|| (at.date_naive(), schedules(&view, at)));
+        // Simulated clusters answer at once.
+        let look = decide_for(&FakeClient(self.world), view, self.config, schedules, &|_| true, waiting).now_or_never();
+        self.world.borrow_mut().now = now;
+        let Some(Look { view, decision, .. }) = look else { return Decision::default() };
+        if let Some(kept) = &mut self.kept {
+            kept.keep(view, &decision);
         }
-        for planned in &decision.sweep {
-            alone(client, planned).await;
-        }
-        for step in decision.steps.values() {
-            take_step(client, step).await;
-        }
-        client.0.borrow_mut().schedule();
-        Some(decision.steps)
+        decision
     }
+}
+
+/// Performs the writes of a simulated pass, and records its Events.
+async fn carry_out(world: &RefCell<World>, decision: &Decision) {
+    let client = FakeClient(world);
+    for planned in &decision.sweep {
+        alone(&client, planned).await;
+    }
+    for step in decision.steps.values() {
+        take_step(&client, step).await;
+    }
+    world.borrow_mut().schedule();
 }
 
 /// Returns what a NodePool waits for after this step. After bookkeeping writes, any change ends the wait, because more
 /// bookkeeping may follow.
-pub(super) fn wait_after(step: Step) -> Wait {
-    if step.before.is_empty() || step.wait.on == Awaited::Slot { step.wait } else { Wait::until(step.wait.until) }
+pub(super) fn wait_after(step: &Step) -> Wait {
+    let wait = step.wait.clone();
+    if step.before.is_empty() || wait.on == Awaited::Slot { wait } else { Wait { on: Awaited::Pool, ..wait } }
 }
 
 /// Rounds `moment` up to the next multiple of `cadence`, in whole seconds: the time at which the CronJob starts a pass.

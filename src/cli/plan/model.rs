@@ -252,7 +252,7 @@ impl PoolPlan {
                 action: step.action,
                 detail: step.detail.clone(),
                 effects: step.writes().map(PlannedWrite::from_planned).collect(),
-                wake_at: step.wait.until,
+                wake_at: step.wait.wake_at(),
                 error: step.error.clone(),
             },
             moving: ends.moving.clone(),

@@ -113,7 +113,7 @@ pub(super) fn wait(context: &PoolContext<'_>, derivation: &Derivation, claim: &N
         claim: claim.metadata.name.clone(),
         hangs_at: first_second_after(since, hanging_threshold(context).min(derivation.drain_bound)),
     };
-    Wait { until: Some(first_second_after(since, derivation.drain_estimate)), on }
+    Wait { on, ..Wait::until(first_second_after(since, derivation.drain_estimate)) }
 }
 
 /// Returns whether a drain that started at `deleted` has taken about twice as long as expected.

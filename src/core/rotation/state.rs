@@ -252,6 +252,6 @@ impl PoolState {
         let due = self.next_change.filter(|_| self.blockers.gates().next().is_none());
         let until = [opening, closing, self.next_window, due].into_iter().flatten().min();
         let on = if opening.is_some() { Awaited::Nothing } else { Awaited::Pool };
-        Wait { until, on }
+        Wait { on, ..Wait::until(until) }
     }
 }

@@ -46,6 +46,11 @@ impl<T> ById<T> {
         if std::mem::replace(&mut self.is_tracked, true) { self.changed.drain(..).collect() } else { (0..self.next_id()).collect() }
     }
 
+    /// Whether an object may have changed since [`Self::take_changed`].
+    pub fn has_changed(&self) -> bool {
+        !self.is_tracked || !self.changed.is_empty()
+    }
+
     fn note_change(&mut self, id: u32) {
         if self.is_tracked {
             self.changed.push(id);

@@ -21,7 +21,7 @@ impl World {
 
     /// Whether one NodePool's wait continues. `has_changed` says whether the cluster has changed since the last check.
     fn is_still_waiting(&self, wait: &Wait, has_changed: bool) -> bool {
-        let is_in_time = wait.until.is_none_or(|until| self.now < until);
+        let is_in_time = wait.wake_at().is_none_or(|until| self.now < until);
         match &wait.on {
             Awaited::Nothing => is_in_time,
             // NodePools take turns.

@@ -1,7 +1,4 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeMap, sync::Mutex};
 
 use chrono::TimeDelta;
 use noderotation_core::{
@@ -10,13 +7,9 @@ use noderotation_core::{
         pod::Pod,
         shared::Shared,
         time::{Time, later, to_api},
-        zone::Zone,
     },
-    policy::{Blackout, Policy},
-    rotation::{
-        context::Config,
-        step::{Step, Wait},
-    },
+    policy::Policy,
+    rotation::context::Config,
     testing::fleet::{at, config, fleet, typed},
 };
 use serde_json::{Value, json};
@@ -28,14 +21,12 @@ use super::{
     objects::{Fleet, LifetimeOverrides, Objects},
 };
 use crate::world::{
-    fleet::{Given, LeftOut, Model, NodeSpec, Placed, WorkloadSpec},
-    history::{Condition, Entry, Event},
-    models::{World, pool::Pool},
-    run::wait_after,
-    size::Size,
+    fleet::{Given, LeftOut, Model},
+    history::Event,
 };
 
 mod odd_pods;
+mod skipped_passes;
 
 const DAYS: i64 = 14;
 
@@ -344,125 +335,4 @@ fn a_protected_pod_keeps_its_own_node_and_no_other() {
     assert_eq!(forced("26h", &[0]), Vec::<String>::new());
     assert_eq!(forced("48h", &[0]), ["a"]);
     assert_eq!(forced("false", &[0, 1, 2]), Vec::<String>::new());
-}
-
-#[test]
-fn passes_that_are_left_out_would_have_changed_nothing() {
-    let troubles: [fn(&mut Scenario); _] = [
-        |_| {},
-        |scenario| {
-            let (from, to) = (day(4).date_naive(), day(6).date_naive());
-            scenario.policies.get_mut("weekly").unwrap().settings.blackouts =
-                vec![Blackout { timezone: Zone::UTC, from, to, reason: String::new() }];
-        },
-        |scenario| scenario.model = Model { one_in_never_ready: 3, one_in_refused: 3, ..Model::default() },
-        |scenario| scenario.model.no_capacity = vec![(day(1), day(2))],
-        |scenario| scenario.pools[0].workloads[0].max_unavailable = Some(0),
-        |scenario| scenario.pools[0].workloads.iter_mut().for_each(|workload| workload.request = Size::pod(100, 100)),
-        |scenario| scenario.pools[0].nodes.iter_mut().step_by(2).for_each(|node| node.expire_after = Some("400h".into())),
-        |scenario| scenario.pools[0].pool.spec.limits = typed(&json!({"nodes": 30})),
-        |scenario| scenario.model = Model { register: 600..=1800, terminate: 10..=6000, ..Model::default() },
-        |scenario| {
-            scenario.model.one_in_never_ready = 1;
-            (0..).zip(&mut scenario.pools[0].nodes).for_each(|(turn, node)| node.created = day(-13) + TimeDelta::minutes(turn * 25));
-        },
-        |scenario| scenario.policies.get_mut("weekly").unwrap().settings.cooldown_after = TimeDelta::days(4),
-        |scenario| scenario.policies.get_mut("weekly").unwrap().settings.min_rotation_chances = 9,
-    ];
-    let by_karpenter = [0, 2, 4].map(|index| (troubles[index], true));
-    let cases = troubles.map(|trouble| (trouble, false)).into_iter().chain(by_karpenter);
-    for (index, (trouble, is_marked)) in cases.enumerate().step_by(control_plane::one_in(12)) {
-        let mut scenario = Scenario { pools: Numbers { nodes: 30, pools: 1, pods_per_node: 2, ..numbers() }.fleet(day(0)), ..scenario() };
-        trouble(&mut scenario);
-        if is_marked {
-            scenario.policies.get_mut("weekly").unwrap().settings.by_karpenter("25%".parse().unwrap());
-            scenario.pools[0].pool.spec.disruption = json!({"budgets": []});
-        }
-        scenario.until = day(5);
-        let after_each_change = |step: Step| Wait::until(step.wait.until);
-        assert_eq!(history(&scenario, wait_after), history(&scenario, after_each_change), "trouble {index}");
-    }
-}
-
-#[test]
-fn a_forecast_that_skips_passes_has_the_history_of_one_that_runs_every_minute() {
-    fn slots(scenario: &mut Scenario) {
-        scenario.policies.get_mut("weekly").unwrap().settings.max_surge = "3".parse().unwrap();
-    }
-    type Change = fn(&mut Scenario);
-    let cases: [(&str, Change); _] = [
-        ("RotationCompleted", slots),
-        ("RolloutStarted", |scenario| {
-            scenario.config.rollouts = true;
-            let single = WorkloadSpec {
-                name: "single".into(),
-                request: Size::pod(10, 10),
-                moves_by: Some(keys::BY_ROLLOUT),
-                ..WorkloadSpec::default()
-            };
-            let nodes = vec![scenario.pools[0].nodes[0].node.clone()];
-            scenario.pools[0].placed.push(Placed { workload: single, nodes });
-        }),
-        ("NewNodesBad", |scenario| {
-            scenario.model.bad_image = Some(day(0)..day(9));
-            let single = |(index, node): (usize, &NodeSpec)| Placed {
-                workload: WorkloadSpec { name: format!("single-{index}"), request: Size::pod(6000, 10), ..WorkloadSpec::default() },
-                nodes: vec![node.node.clone()],
-            };
-            scenario.pools[0].placed = scenario.pools[0].nodes.iter().enumerate().map(single).collect();
-            scenario.pools[0].workloads.clear();
-        }),
-        ("CapacityShortage", |scenario| {
-            slots(scenario);
-            scenario.model.no_capacity = vec![(day(1), day(1) + TimeDelta::hours(3))];
-        }),
-    ];
-    for (reason, trouble) in cases {
-        let mut scenario = Scenario { pools: Numbers { nodes: 6, pools: 1, pods_per_node: 2, ..numbers() }.fleet(day(0)), ..scenario() };
-        (scenario.from, scenario.until) = (day(1), day(1) + TimeDelta::hours(8));
-        (0..).zip(&mut scenario.pools[0].nodes).for_each(|(turn, node)| node.created = day(-8) + TimeDelta::minutes(turn));
-        trouble(&mut scenario);
-        let every_minute = history(&scenario, |_| Wait::until(Time::MIN_UTC));
-        let has_completed = every_minute.0.iter().any(|entry| entry.event == Event::Completed);
-        assert!(
-            has_completed && (reason == "RotationCompleted" || every_minute.1.contains_key(reason)),
-            "{reason}: {:?}",
-            every_minute.1.keys()
-        );
-        assert_eq!(history(&scenario, wait_after), every_minute, "{reason}");
-    }
-}
-
-#[test]
-fn a_forecast_does_not_skip_the_pass_from_which_a_job_no_longer_holds_its_node() {
-    let mut scenario = Scenario { pools: Numbers { nodes: 1, pools: 1, ..numbers() }.fleet(day(0)), ..scenario() };
-    let after = |minutes| day(1) + TimeDelta::minutes(minutes);
-    (scenario.from, scenario.until) = (after(-6 * 60), after(5 * 60));
-    let pool = &mut scenario.pools[0];
-    let node = &mut pool.nodes[0];
-    // It expires at 03:30, and a drain from 02:30 on kills the Job no earlier than that would.
-    (node.created, node.expire_after, node.grace) = (after(210 - 336 * 60), Some("336h".into()), Some("1h".into()));
-    let job = WorkloadSpec { name: "job".into(), job: Some(48 * 3600), is_protected: true, ..WorkloadSpec::default() };
-    (pool.workloads, pool.placed) = (Vec::new(), vec![Placed { workload: job, nodes: vec![node.node.clone()] }]);
-
-    let every_minute = history(&scenario, |_| Wait::until(Time::MIN_UTC)).0;
-    let started = every_minute.iter().find(|entry| entry.event == Event::Started).map(|entry| entry.at);
-    assert!(started > Some(after(120)), "{every_minute:?}");
-    assert_eq!(history(&scenario, wait_after).0, every_minute);
-}
-
-/// Plays the first pool. New NodeClaims are numbered in order, because their names count all earlier writes.
-fn history(scenario: &Scenario, wait: fn(Step) -> Wait) -> (Vec<Entry>, BTreeMap<&'static str, Condition>) {
-    let model = Arc::new(Model { drain: 600, ..scenario.model.clone() });
-    let pool = Pool::new(scenario.pools[0].clone(), model, 1).under(scenario.rules().remove(0).open);
-    let world = World::new(vec![pool], &scenario.given, &scenario.policies, scenario.from).into();
-    scenario.passes().run(&world, scenario.until, wait, None, |_| {});
-    let mut world = world.into_inner();
-    let mut conditions = world.pools.remove(0).conditions;
-    let launched = Vec::from_iter(world.history.iter().filter(|entry| entry.event == Event::Launched).map(|entry| entry.claim.clone()));
-    let texts = world.history.iter_mut().flat_map(|entry| [&mut entry.claim, &mut entry.detail]);
-    for text in texts.chain(conditions.values_mut().map(|condition| &mut condition.message)) {
-        launched.iter().enumerate().for_each(|(number, name)| *text = text.replace(name, &format!("new-{number}")));
-    }
-    (world.history, conditions)
 }

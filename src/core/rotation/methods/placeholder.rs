@@ -107,7 +107,7 @@ pub(in crate::rotation) use start::{check_by_dry_run, start};
 pub(in crate::rotation) fn next_commands(context: &PoolContext<'_>, state: &PoolState) -> Result<Vec<Next>, Missing> {
     let mut commands = Missing::all(context.anchors.iter().map(|anchor| next_command(context, state, anchor)))?;
     for later in commands.iter_mut().filter(|next| next.command.action.deletes()).skip(1) {
-        let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
+        let waiting = Command { wait: Wait::poll(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
         *later = waiting.waiting("an older rotation starts its drain in this pass".into()).into();
     }
     Ok(commands)

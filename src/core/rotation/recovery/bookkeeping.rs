@@ -33,9 +33,9 @@ pub(crate) fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Opti
     // No object of the NodePool changes when a Pod becomes Ready.
     let holds_nodes = recovery.overdue().next().is_some() && context.window().is_some();
     if !recovery.settling.is_empty() || recovery.canary.run.is_some() || holds_nodes {
-        bookkeeping.wait = Wait::until(context.horizon());
+        bookkeeping.wait = Wait::poll(context.horizon());
     } else if let Some(next) = recovery.next_look {
-        bookkeeping.wait = Wait::until(next.max(context.horizon()));
+        bookkeeping.wait = Wait::until_or_poll(next, context.horizon());
     }
     let mut broken = Vec::from_iter(recovery.overdue());
     // Repaired workloads must not crowd out those that need action.
@@ -143,7 +143,7 @@ pub(crate) fn record_before(
         canary::start(context, &mut counted, &testing)?;
     }
     if counted.canary.run.is_some() {
-        command.wait = std::mem::take(&mut command.wait).and(Wait::until(context.horizon()));
+        command.wait = std::mem::take(&mut command.wait).and(Wait::poll(context.horizon()));
     }
     prepend_write(context, moved, counted, command);
     command.events.extend(unwatched_event(context, &unwatched));

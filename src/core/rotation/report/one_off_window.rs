@@ -27,7 +27,7 @@ pub(crate) fn bookkeeping(context: &PoolContext<'_>) -> Bookkeeping {
             bookkeeping.events.push(context.notice(Reason::WindowOpened, message).on(end));
             bookkeeping.wait = Wait::until(once.end);
         }
-        Some(once) if is_awaited_by_history(context, once) => bookkeeping.wait = Wait::until(context.horizon()),
+        Some(once) if is_awaited_by_history(context, once) => bookkeeping.wait = Wait::poll(context.horizon()),
         Some(_) => bookkeeping.writes.extend(Planned::note(context.pool, keys::OPEN, None).map(Planned::gone_is_fine)),
     }
     bookkeeping

@@ -93,7 +93,7 @@ pub(crate) fn plan(mut context: PoolContext<'_>, mut state: PoolState) -> Result
 
     if guard.closes_budget || planning.is_incomplete() {
         // No object of the NodePool changes when a Pod becomes available, or a pass has less to read.
-        bookkeeping.wait = bookkeeping.wait.and(Wait::until(context.horizon()));
+        bookkeeping.wait = bookkeeping.wait.and(Wait::poll(context.horizon()));
     }
     bookkeeping.wait = bookkeeping.wait.and(wait_for_slot(&context, &state, &planning));
 
@@ -256,7 +256,7 @@ fn wait_for_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planni
     }
     let has_work = !context.candidates().is_empty() && state.blockers.gates().next().is_none();
     let is_free = has_work && surge::free_slots(context, state) > 0;
-    state.wait().and(Wait::until(if is_free { Some(context.horizon()) } else { surge::next_cooldown_end(context) }))
+    state.wait().and(if is_free { Wait::poll(context.horizon()) } else { Wait::until(surge::next_cooldown_end(context)) })
 }
 
 /// Moves the census, the findings and the result of the search into the assessment.

@@ -65,7 +65,7 @@ fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postp
     let stalled = stalled_drift::watch(&context, &state, &mut Missing::default());
     let held = context.records.history_of(context.pool).map_or(0, |stored| history::count_held(&context, stored));
     bookkeeping.events.extend(running.iter().flat_map(|command| command.events.clone()));
-    let wait = Wait::until(context.horizon());
+    let wait = Wait::poll(context.horizon());
     let assessment = assessment::build(&context, &state, &running, marked, budget.state);
     let assessment = Assessment {
         findings: state.findings,

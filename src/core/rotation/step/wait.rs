@@ -3,12 +3,14 @@
 
 use crate::{api::time::Time, candidates::soonest};
 
-/// The condition for the next step to differ. After a step's writes, nothing changes before `until` unless `on`
-/// changes.
+/// The condition for the next step to differ. After a step's writes, nothing changes before [`Wait::wake_at`] unless
+/// `on` changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Wait {
-    /// When the wait ends at the latest; `None` for never.
+    /// The earliest time that a rule has named, such as the end of a timeout.
     pub until: Option<Time>,
+    /// The time of the next pass, if a rule can't name the end of its wait, so that every pass must check.
+    pub poll: Option<Time>,
     pub on: Awaited,
 }
 
@@ -30,11 +32,26 @@ pub enum Awaited {
 
 impl Wait {
     /// The wait of a rule that has nothing to do.
-    pub const NOTHING: Self = Self { until: None, on: Awaited::Nothing };
+    pub const NOTHING: Self = Self { until: None, poll: None, on: Awaited::Nothing };
 
     /// Creates a wait that ends at this time, or with any change in the NodePool.
     pub fn until(until: impl Into<Option<Time>>) -> Self {
-        Self { until: until.into(), on: Awaited::Pool }
+        Self { until: until.into(), ..Self::default() }
+    }
+
+    /// Creates a wait that the pass at this time must check, because a Pod, a PDB or time alone can end it.
+    pub fn poll(next_pass: impl Into<Option<Time>>) -> Self {
+        Self { poll: next_pass.into(), ..Self::default() }
+    }
+
+    /// Creates a wait until `time`, or a poll if that isn't later than the next pass.
+    pub(crate) fn until_or_poll(time: Time, next_pass: Time) -> Self {
+        if time > next_pass { Self::until(time) } else { Self::poll(next_pass) }
+    }
+
+    /// Returns when the wait ends at the latest; `None` for never.
+    pub fn wake_at(&self) -> Option<Time> {
+        soonest(self.until, self.poll)
     }
 
     /// Combines two waits into one that ends as soon as either of them does.
@@ -50,6 +67,6 @@ impl Wait {
             (Awaited::Slot, _) | (_, Awaited::Slot) => Awaited::Slot,
             _ => Awaited::Pool,
         };
-        Self { until: soonest(self.until, other.until), on }
+        Self { until: soonest(self.until, other.until), poll: soonest(self.poll, other.poll), on }
     }
 }

@@ -118,7 +118,7 @@ fn render(decision: &Decision) -> String {
         lines.extend(step.last_writes().map(|planned| format!("  after: {}", effect(planned))));
         lines.extend(step.events().map(|notice| format!("  ! {}", told(notice, &step.detail))));
         lines.extend(step.error.iter().map(|error| format!("  error: {error}")));
-        lines.extend(step.wait.until.iter().map(|wake| format!("  wakes {}", to_annotation(*wake))));
+        lines.extend(step.wait.wake_at().iter().map(|wake| format!("  wakes {}", to_annotation(*wake))));
     }
     lines.extend(decision.errors.iter().map(|(pool, error)| format!("{pool}: error: {error}")));
     lines.join("\n")

@@ -250,6 +250,6 @@ fn a_pass_is_due_each_minute_while_pods_are_awaited_and_else_when_a_watch_can_en
     let settling = fleet().unready("node-x", mins(3)).drained("web", 1, just_gone());
     let canary = fleet().canary(json!({"run": run("old", "daemonSets")})).host("new", |claim| claim.age(secs(30)));
     let watching = fleet().watching("web", "db", 1, mins(5)).running("db", "node-x", |pod| pod.age(mins(6)).ready_for(mins(5)));
-    let wakes = [settling, canary, losing(fleet(), &["one"]), watching].map(|fleet| only_step(&fleet).wait.until.unwrap() - now());
+    let wakes = [settling, canary, losing(fleet(), &["one"]), watching].map(|fleet| only_step(&fleet).wait.wake_at().unwrap() - now());
     assert_eq!(wakes, [mins(1), mins(1), mins(1), mins(5)]);
 }

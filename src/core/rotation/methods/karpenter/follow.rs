@@ -125,7 +125,7 @@ fn wait(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Wait {
     let last_mark = if state.blockers.allow(Act::KeepMark) { latest_mark_time(context) } else { None };
     let is_gone = |name: &String| context.claim(name).is_none() && context.view.why_unreadable("NodeClaim", name).is_none();
     let next_look_for_event = marks.claims.keys().any(is_gone).then(|| context.horizon());
-    state.wait().and(Wait::until(last_mark)).and(Wait::until(next_try)).and(Wait::until(next_look_for_event))
+    state.wait().and(Wait::until(last_mark)).and(Wait::until(next_try)).and(Wait::poll(next_look_for_event))
 }
 
 /// Returns whether Karpenter is launching a replacement or has just started a drain. It often launches one replacement
@@ -158,7 +158,7 @@ fn track_rotation(
     is_busy: bool,
 ) -> Result<(InFlight, Bookkeeping), Missing> {
     let name = &claim.metadata.name;
-    let mut bookkeeping = Bookkeeping { wait: Wait::until(context.horizon()), ..Bookkeeping::default() };
+    let mut bookkeeping = Bookkeeping { wait: Wait::poll(context.horizon()), ..Bookkeeping::default() };
     let mut flight = flight_of(claim, mark);
     flight.waiting_for = match &mark.phase {
         Phase::Draining { attempt, .. } => {

@@ -36,7 +36,7 @@ pub(super) fn abandon_impossible_rollouts(
     staying: &[OptedIn<'_>],
 ) -> Result<Option<Command>, Missing> {
     let claim = rotation.claim;
-    let mut next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
+    let mut next = Command { wait: Wait::poll(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
     let mut rest = record.clone();
     let mut abandoned = abandoned_in_this_attempt(context, rotation).map(|earlier| earlier.deployments).unwrap_or_default();
     let mut reverts = Vec::new();

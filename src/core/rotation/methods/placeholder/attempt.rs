@@ -101,5 +101,5 @@ pub(super) fn launch_wait(context: &PoolContext<'_>, claim: &NodeClaim, started:
     if starting.any(|other| other.metadata.creation_timestamp < Some(started)) {
         return Wait::until(until);
     }
-    Wait { until: Some(until), on: Awaited::Launch { claim: claim.metadata.name.clone() } }
+    Wait { on: Awaited::Launch { claim: claim.metadata.name.clone() }, ..Wait::until(until) }
 }

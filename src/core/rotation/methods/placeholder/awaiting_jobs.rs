@@ -110,7 +110,7 @@ pub(crate) fn next_command(context: &PoolContext<'_>, state: &PoolState, rotatio
     if !has_place(context, claim) {
         return Ok(cancel(context, claim, Cancellation::Displaced));
     }
-    let mut next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
+    let mut next = Command { wait: Wait::poll(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
     next.effects = attempt::cordon(context, claim, &[State::Pending]);
     let Some(Blocker { detail, .. }) = hold else {
         let next = next.waiting("its Jobs no longer hold it, so it gets its placeholder as soon as a rotation can start".into());

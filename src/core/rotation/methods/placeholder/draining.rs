@@ -66,7 +66,7 @@ fn instead_of_deletion(
             Some(cancel(context, claim, Cancellation::UnsafeDeletion(&why)))
         }
         Some(why) if is_in_time && !rotation.reserved_hosts.is_empty() => {
-            let next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
+            let next = Command { wait: Wait::poll(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
             Some(next.waiting(format!("not deleting NodeClaim {} yet: {why}", claim.metadata.name)))
         }
         Some(why) => Some(cancel(context, claim, Cancellation::UnsafeDeletion(&why))),
@@ -108,7 +108,7 @@ fn watch_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, 
     if drain::has_released_slot(context, name) {
         return Ok(Command {
             effects: clean_up_and_release_anchor(context, claim, End::WithoutOutcome),
-            wait: Wait::until(context.horizon()),
+            wait: Wait::poll(context.horizon()),
             ..next
         });
     }
@@ -120,7 +120,8 @@ fn watch_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, 
         Drain::Blocked => context.schedule.open_from(context.horizon()).next().map(|open| open.start),
         Drain::Stuck => Some(context.horizon()),
     };
-    Ok(Command { wait: next.wait.clone().and(Wait::until(next_look)), ..next })
+    let wait = next_look.map_or_default(|time| Wait::until_or_poll(time, context.horizon()));
+    Ok(Command { wait: next.wait.clone().and(wait), ..next })
 }
 
 /// Returns the next command of a forceful fallback: monitor its drain, repeat an interrupted deletion, or cancel it if

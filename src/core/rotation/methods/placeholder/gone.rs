@@ -14,7 +14,7 @@ use crate::{
     rotation::{
         context::PoolContext,
         notice::{Notice, Regarding},
-        step::{Action, Awaited, Command, OnLanded, Wait},
+        step::{Action, Command, OnLanded, Wait},
     },
     stored::anchors::Anchor,
 };
@@ -34,7 +34,7 @@ pub(super) fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
     // A slow drain releases its slot by moving from its anchor to the record of marks, and this one is in both. This
     // pass drops it from that record, which would otherwise count the outcome again.
     if context.marks.claims.contains_key(name) {
-        let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitDrain, "") };
+        let waiting = Command { wait: Wait::poll(context.horizon()), ..Command::new(Action::AwaitDrain, "") };
         return waiting.waiting(format!("NodeClaim {name} no longer exists; the next pass counts the outcome"));
     }
     // A wait for Jobs is no attempt, so it has no outcome.
@@ -55,7 +55,7 @@ fn cooldown_wait(context: &PoolContext<'_>, anchor: &Anchor) -> Wait {
     let length = context.settings().cooldown_after;
     let pauses = End::Gone.counts(anchor) == Ended::Success && !length.is_zero();
     match context.window() {
-        Some(window) if pauses => Wait { until: Some(later(context.now, length).min(window.end)), on: Awaited::Nothing },
+        Some(window) if pauses => Wait { until: Some(later(context.now, length).min(window.end)), ..Wait::NOTHING },
         Some(_) | None => Wait::default(),
     }
 }

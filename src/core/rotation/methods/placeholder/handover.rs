@@ -69,7 +69,7 @@ pub(super) fn with_room(context: &PoolContext<'_>, rotation: &Rotation<'_>, mut 
 /// Makes `next` wait for a hold to end while the node stays cordoned, with a `NodeHeld` Event unless the hold is brief.
 pub(super) fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, hold: &Hold, next: Command) -> Command {
     let (name, why) = (&claim.metadata.name, &hold.blocker.detail);
-    let next = Command { wait: Wait::until(context.horizon()), ..next };
+    let next = Command { wait: Wait::poll(context.horizon()), ..next };
     let timeout = "The attempt is rolled back if this lasts until readyTimeout.";
     if hold.is_brief {
         return next.waiting(format!("its drain begins when this has passed: {why}. {timeout}"));

@@ -70,7 +70,7 @@ pub(super) fn pending(
         let mut next = with_room(context, rotation, next)?;
         let times_out = to_annotation(rotation.times_out_at);
         let state = if gate.is_quiet() {
-            next.wait = Wait::until(context.horizon());
+            next.wait = Wait::poll(context.horizon());
             "is waiting".into()
         } else {
             format!("is blocked ({})", gate.kind)
@@ -136,7 +136,7 @@ fn await_replacement(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Ro
             }
             match urgency {
                 Some(urgency) => (node, Some(overrides::override_event(context, claim, &hold, urgency))),
-                None => return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(hold.detail).into()),
+                None => return Ok(Command { wait: Wait::poll(context.horizon()), ..next }.waiting(hold.detail).into()),
             }
         }
         Replacement::Misfit(why) => {
@@ -150,7 +150,7 @@ fn await_replacement(context: &PoolContext<'_>, verdict: &Verdict, rotation: &Ro
     let (holds, turn) = Missing::both(Holds::of(context, claim, Act::Drain), turns::reason_to_wait(context, rotation))
         .map_err(|missing| missing.and(dry_run::check_deletion(context, claim)))?;
     if let (None, Some(why)) = (holds.veto(), turn) {
-        return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(format!("Node {node} is Ready, and {why}")).into());
+        return Ok(Command { wait: Wait::poll(context.horizon()), ..next }.waiting(format!("Node {node} is Ready, and {why}")).into());
     }
     let mut next = move_pods(context, rotation, &node, context.now, next)?;
     if holds.veto().is_none() {

@@ -29,7 +29,7 @@ pub(super) fn await_rollouts(
     next: Command,
 ) -> Result<Next, Missing> {
     let claim = rotation.claim;
-    let next = Command { wait: Wait::until(context.horizon()), ..next };
+    let next = Command { wait: Wait::poll(context.horizon()), ..next };
     let staying = match record.staying(context, claim) {
         Ok(staying) => staying,
         // The attempt must still reach its rollback.

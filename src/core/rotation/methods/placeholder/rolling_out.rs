@@ -92,7 +92,7 @@ pub(super) fn wait(
     room::reserve(context, rotation, &rest, &mut next)?;
     let intent = if writes.is_empty() { Intent::Nothing } else { Intent::RollOut };
     next.effects.extend(writes);
-    next.wait = Wait::until(context.horizon());
+    next.wait = Wait::poll(context.horizon());
     let workloads = list_first(BTreeSet::from_iter(pods.iter().map(|pod| &pod.workload)), NAMED);
     let until = to_annotation(later(record.since, context.settings().ready_timeout));
     let command = next.waiting(format!("Node {} is Ready. Until {until}, the drain waits for the rollouts of {workloads}", record.node));

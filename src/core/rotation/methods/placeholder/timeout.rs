@@ -133,6 +133,6 @@ fn cancel_once(context: &PoolContext<'_>, rotation: &Rotation<'_>, why: &str) ->
 fn restart_rollouts(context: &PoolContext<'_>, rotation: &Rotation<'_>, record: &Record, why: &str) -> Command {
     let restarted = Record { since: context.now.trunc_subsecs(0), ..record.clone() };
     let effects = vec![excuse(context, rotation), rolling_out::store_record(context, rotation.claim, &restarted)];
-    let next = Command { effects, wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
+    let next = Command { effects, wait: Wait::poll(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
     next.waiting(format!("the rotation of NodeClaim {} gets a new readyTimeout: {why}", rotation.claim.metadata.name))
 }

@@ -208,7 +208,7 @@ fn wait_behind_gates(context: &PoolContext<'_>, state: &PoolState) -> Wait {
     }
     // A node can run out of time without any change in the cluster.
     let may_override = state.window.is_some() && state.blockers.gates().any(|gate| gate.kind.is_safeguard());
-    if may_override { Wait::until(context.horizon()) } else { state.wait() }
+    if may_override { Wait::poll(context.horizon()) } else { state.wait() }
 }
 
 /// A candidate that waits for its turn in the search.

@@ -31,7 +31,7 @@ pub(super) fn explain_idle(
     let may_end_unseen = planning.skipped.iter().any(|skip| ends_unseen(skip) || skip.kind.overridden_by().contains(&Urgency::LastMoment));
     if planning.wants_placeholder || (state.blockers.allow(Act::GoByMarks) && in_flight > 0) {
         let command = Command::new(Action::AwaitKarpenter, format!("NodeClaims that Karpenter is replacing: {in_flight}"));
-        return (Command { wait: state.wait().and(Wait::until(may_end_unseen.then(|| context.horizon()))), ..command }, None);
+        return (Command { wait: state.wait().and(Wait::poll(may_end_unseen.then(|| context.horizon()))), ..command }, None);
     }
     let weight = |blocker: &&Blocker| {
         let shown = blocker.kind.row().shown;
@@ -51,7 +51,7 @@ pub(super) fn explain_idle(
     });
     command.events.extend(budget_event);
     let has_more = context.candidates().len() > select::IN_A_PASS && gate.is_none();
-    command.wait = state.wait().and(Wait::until((has_more || may_end_unseen).then(|| context.horizon())));
+    command.wait = state.wait().and(Wait::poll((has_more || may_end_unseen).then(|| context.horizon())));
     (command, gate)
 }
 

@@ -153,7 +153,8 @@ fn a_reason_is_one_short_line_and_belongs_to_one_freeze() {
     let reason = || json_of(&server, "status web")["freezes"][0]["reason"].take();
     server.run("freeze web --for 2h --yes --reason upgrade").exits(0);
     let status = server.run("status web").stdout;
-    assert!(status.lines().any(|line| line.starts_with("web: frozen until ") && line.ends_with("(reason: upgrade).")), "{status}");
+    let after_summary = status.lines().filter(|line| !line.starts_with("Warning: ")).nth(1);
+    assert!(after_summary.is_some_and(|line| line.starts_with("web: frozen until ") && line.ends_with("(reason: upgrade).")), "{status}");
 
     let end = server.cluster.get(&web).unwrap()["metadata"]["annotations"]["noderotation.io/freeze"].take();
     annotate(&server, &web, json!({"noderotation.io/freeze-reason": format!("{} a\n{}", end.as_str().unwrap(), "b".repeat(900))}));

@@ -61,6 +61,12 @@ fn answer(ended: &Pass) -> (Option<i32>, serde_json::Value) {
         *diagnostics = diagnostics.iter().map(|one| json!([one["code"], one["object"], one["message"]])).collect();
         diagnostics.sort_by_key(ToString::to_string);
     }
+    // Only a forecast of a directory can name what the build leaves out.
+    for list in ["assumed", "leftOut"] {
+        if let Some(notes) = answer.get_mut(list).and_then(|all| all.as_array_mut()) {
+            notes.retain(|note| !note.to_string().contains("`kubectl kustomize prod` leaves"));
+        }
+    }
     (ended.code, answer)
 }
 
@@ -85,8 +91,7 @@ fn a_directory_gets_the_answer_for_its_build() {
     for (repository, code, words) in cases {
         let checked = run(&repository, "noderotation check prod");
         assert!(checked.code == Some(code) && checked.stdout.contains(words), "{words}: {checked:#?}");
-        // A forecast of a directory also names what the build leaves out.
-        for command in &COMMANDS[..if words.contains("leaves") { 1 } else { COMMANDS.len() }] {
+        for command in COMMANDS {
             let built = run(&repository, &format!("kubectl kustomize prod | noderotation {command} -o json -f -"));
             let named = run(&repository, &format!("noderotation {command} -o json -f prod"));
             let without_commands = |ended: &Pass| (answer(ended).0, answer(ended).1.to_string().replace("-f prod", "-f -"));

@@ -1,4 +1,7 @@
 //! Decides what happens to a held node if its hold remains. The rules, Events and estimates all read that.
+//!
+//! A last chance can be a week before the deadline. That justifies a brief outage, but no loss, so some holds let their
+//! nodes expire.
 
 use chrono::TimeDelta;
 

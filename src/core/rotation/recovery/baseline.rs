@@ -114,6 +114,7 @@ pub(crate) fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Mov
     let mut new = context.claims.to_vec();
     new.sort_by_key(|claim| Reverse(claim.metadata.creation_timestamp));
     let new_nodes = new.into_iter().filter_map(NodeClaim::node).take(NEW_NODES);
+    // A failed read leaves workloads unwatched. Blocking on it could let nodes expire.
     let pods_on = |node| context.view.or_default_if_failed(context.view.pods_on(node));
     let old_node = context.claim(name).and_then(NodeClaim::node);
     let (old_pods, new_pods) = Missing::both(Missing::all(old_node.map(pods_on)), Missing::all(new_nodes.chain([NO_NODE]).map(pods_on)))?;

@@ -94,8 +94,15 @@ fn a_directory_gets_the_answer_for_its_build() {
         for command in COMMANDS {
             let built = run(&repository, &format!("kubectl kustomize prod | noderotation {command} -o json -f -"));
             let named = run(&repository, &format!("noderotation {command} -o json -f prod"));
-            let without_commands = |ended: &Pass| (answer(ended).0, answer(ended).1.to_string().replace("-f prod", "-f -"));
-            assert_eq!(without_commands(&named), without_commands(&built), "{words}: {command}");
+            let comparable = |ended: &Pass| {
+                let (code, mut answer) = answer(ended);
+                // The verdict of `init` mentions what the build leaves out.
+                if let Some(verdict) = answer.pointer_mut("/answers/0").filter(|_| words.contains("leaves")) {
+                    verdict.take();
+                }
+                (code, answer.to_string().replace("-f prod", "-f -"))
+            };
+            assert_eq!(comparable(&named), comparable(&built), "{words}: {command}");
         }
     }
 }

@@ -316,7 +316,7 @@ fn container_statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
 }
 
 /// Returns since when the Pod's condition `Ready` has had this status, or `None` if it has another.
-fn last_transition_to(status: &str, pod: &Pod) -> Option<Time> {
+pub(crate) fn last_transition_to(status: &str, pod: &Pod) -> Option<Time> {
     let ready =
         pod.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == "Ready" && condition.status == status)?;
     ready.last_transition_time.as_ref().map(from_api)

@@ -16,8 +16,9 @@ use crate::{
     scenario::{Meddling, Scenario, begin, one_of, pool},
 };
 
-/// `make test` plays these. In each, a node joins during a rollback, and a Pod runs on it or a drain goes to it.
-const SAMPLE: &[u64] = &[26, 35, 77, 203, 228, 243, 471, 538, 883];
+/// `make test` plays these. In 127 and 301, launches end just at `readyTimeout`, again and again. In the others, a node
+/// joins during a rollback, and a Pod runs on it or a drain goes to it.
+const SAMPLE: &[u64] = &[26, 35, 77, 127, 203, 228, 243, 301, 471, 538, 883];
 
 fn night(seed: u64) -> Scenario {
     let rng = &mut Pcg64Mcg::seed_from_u64(seed ^ 0x2EAD);

@@ -14,6 +14,7 @@ use crate::{
     rotation::{
         context::{Config, Recording},
         step::{Action, Drift, Step},
+        surge::pod::placeholder_name,
     },
 };
 
@@ -82,6 +83,18 @@ fn a_drain_that_becomes_possible_at_the_timeout_is_no_failure_but_the_second_in_
     let actions =
         [surged(mins(16)), after(1, mins(16)), has_failed_since, after(1, hours(2))].map(|fleet| step_after(mins(1), &fleet).action);
     assert_eq!(actions, [Action::Release, Action::Release, Action::Release, Action::Rollback]);
+}
+
+#[test]
+fn with_several_slots_the_second_is_only_excused_if_the_replacement_was_in_time() {
+    let excused = json!({"excusedAttempt": 1, "timedFrom": ago(hours(2))});
+    let again = surged(mins(16)).surge("maxSurge", json!(3)).old_claim(|claim| claim.note(keys::FAILED_ATTEMPT, excused.to_string()));
+    let actions = [mins(10), mins(2), secs(90), secs(30)].map(|since| {
+        let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": ago(since)}]);
+        let fleet = again.clone().change(Kind::Pod, &placeholder_name("a"), |pod| pod.status("conditions", ready));
+        step_after(mins(1), &fleet).action
+    });
+    assert_eq!(actions, [Action::Release, Action::Release, Action::Rollback, Action::Rollback]);
 }
 
 fn in_windows(fleet: Fleet) -> Fleet {

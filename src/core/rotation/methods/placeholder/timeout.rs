@@ -13,7 +13,12 @@ use super::{
     rollout_progress::TRIES,
 };
 use crate::{
-    api::{keys, state::next_retry_count, time::format_duration},
+    api::{
+        keys,
+        state::next_retry_count,
+        time::{format_duration, later},
+    },
+    pods::workload::last_transition_to,
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind},
@@ -55,7 +60,7 @@ pub(super) fn time_out(
         return Ok(command);
     }
     // With several slots, other drains can go first again and again.
-    let may_cancel = context.has_several() || !was_excused_before(rotation);
+    let may_cancel = !was_excused_before(rotation) || (context.has_several() && !was_replacement_late(context, rotation));
     if gate.is_none() && may_cancel && context.view.or_default_if_failed(could_drain(context, rotation))? {
         return cancel_once(context, rotation, "its drain could only have begun after readyTimeout");
     }
@@ -103,6 +108,13 @@ fn could_drain(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> Result<boo
     Ok(rollback::is_only_drain_left(context, rotation)?
         && Holds::of(context, claim, Act::Drain)?.veto().is_none()
         && dry_run::check_deletion(context, claim)?.is_none())
+}
+
+/// Whether the placeholder became Ready too late for any pass to begin the drain. Then the launch has used up
+/// `readyTimeout`, and not the wait for other drains.
+fn was_replacement_late(context: &PoolContext<'_>, rotation: &Rotation<'_>) -> bool {
+    let ready_at = rotation.placeholder.and_then(|pod| last_transition_to("True", pod));
+    ready_at.is_some_and(|ready_at| later(ready_at, context.config.cadence) > rotation.times_out_at)
 }
 
 /// Whether another timeout was excused since the NodeClaim's last failure. Without that limit, slow passes would cancel

@@ -163,15 +163,20 @@ pub fn allowed(entries: &[Value], nodes: usize, at: Time) -> usize {
 
 /// Returns the next time after `at` at which a budget for drift may become active or inactive.
 pub fn next_change(entries: &[Value], at: Time) -> Option<Time> {
-    entries.iter().filter_map(Budget::read).filter(|budget| budget.limits_drift).filter_map(|budget| budget.next_change(at)).min()
+    limiting_drift(entries).filter_map(|budget| budget.next_change(at)).min()
+}
+
+fn limiting_drift(entries: &[Value]) -> impl Iterator<Item = Budget> {
+    entries.iter().filter_map(Budget::read).filter(|budget| budget.limits_drift)
 }
 
 /// Splits a time span into intervals within which the same budgets for drift are active.
 pub fn stretches(entries: &[Value], span: Range<Time>) -> Vec<Range<Time>> {
+    let budgets = Vec::from_iter(limiting_drift(entries));
     let mut stretches = Vec::new();
     let mut start = span.start;
     while start < span.end {
-        let end = next_change(entries, start).map_or(span.end, |change| change.min(span.end));
+        let end = budgets.iter().filter_map(|budget| budget.next_change(start)).fold(span.end, Time::min);
         stretches.push(start..end);
         start = end;
     }

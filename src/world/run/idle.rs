@@ -47,8 +47,12 @@ struct Outline {
 }
 
 impl IdleTime {
-    /// Returns the idle time after this decision, or `None` if it writes. `waits` are those of all NodePools after it.
+    /// Returns the idle time after this decision, or `None` if it writes or no NodePool polls. `waits` are those of all
+    /// NodePools after it.
     pub(super) fn after(decision: &Decision, waits: &BTreeMap<String, Wait>, world: &World, until: Time) -> Option<Self> {
+        if waits.values().all(|wait| wait.poll.is_none()) {
+            return None;
+        }
         let outlines = outlines(decision)?;
         let of_steps = decision.steps.values().flat_map(assessed_times).filter(|time| world.now < *time);
         let named = waits.values().filter_map(|wait| wait.until).chain(of_steps).fold(until, Time::min);

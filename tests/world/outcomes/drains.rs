@@ -114,10 +114,11 @@ fn drain<'a>(history: &'a History, begun: usize, pool: &Pool, claim: &NodeClaim)
 /// A command of Karpenter's goes on once it has begun.
 fn by_karpenter(history: &History, deleted: usize, pool: &Pool, claim: &NodeClaim) -> Option<(By, usize)> {
     let name = &claim.metadata.name;
+    let origin = pool.commands.get(name)?;
     let claim_at = |moment: usize| history.moments[moment].cluster.pool(pool.name())?.claim(name);
     let commanded = (0..=deleted).rev().take_while(|moment| claim_at(*moment).and_then(command_begun) == command_begun(claim)).last()?;
     let watcher = history.moments[commanded].watcher;
-    Some(match (pool.commands.get(name)?, watcher) {
+    Some(match (origin, watcher) {
         (Origin::Mark, Some(read)) => (By::Mark, read),
         (Origin::Mark, None) => {
             let mut earlier = history.passes.iter().rev().filter(|pass| pass.read < commanded);

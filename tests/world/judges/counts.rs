@@ -1,12 +1,13 @@
 //! Nothing is counted twice or wrongly, also after passes have stopped and Events are gone. An end that no pass can
 //! know is counted nowhere.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, iter::repeat};
 
 use chrono::TimeDelta;
 use noderotation_core::{
     api::{karpenter::NodeClaim, keys},
     stored::{
+        anchors::Anchor,
         marks::Marks,
         totals::{Outcomes, Totals},
     },
@@ -70,7 +71,8 @@ fn pool_counts_rightly(history: &History, name: &str) -> Ruling {
     let is_inherited = |claim: &str| inherited.iter().any(|other| other == claim);
     let unknown = |claim| End { claim, since: 0, gone: 0, may_be: vec![Outcome::Success, Outcome::Expired], must_be_counted: false };
     let mut ends: Vec<End<'_>> = inherited.iter().map(|claim| unknown(claim)).collect();
-    ends.extend(lives.values().filter_map(|life| end(history, life)).filter(|end| !is_inherited(end.claim)));
+    let anchors = Vec::from_iter(history.of_pool(name).flat_map(|(moment, pool)| repeat(moment).zip(pool.anchors())));
+    ends.extend(lives.values().filter_map(|life| end(history, life, &anchors)).filter(|end| !is_inherited(end.claim)));
 
     let mut failures = 0;
     for (moment, counted) in increments(history, name) {
@@ -129,7 +131,8 @@ fn gone(life: &Life<'_>) -> usize {
     life.last().map_or(0, |last| last.moment + 1)
 }
 
-fn end<'a>(history: &History, life: &Life<'a>) -> Option<End<'a>> {
+/// `anchors` are those of the pool, each with a moment at which it exists.
+fn end<'a>(history: &History, life: &Life<'a>, anchors: &[(usize, Anchor)]) -> Option<End<'a>> {
     let last = life.last()?;
     let claim = last.claim.metadata.name.as_str();
     let gone = gone(life);
@@ -141,17 +144,17 @@ fn end<'a>(history: &History, life: &Life<'a>) -> Option<End<'a>> {
         let may_be = vec![Outcome::Success, Outcome::Expired];
         return was_at_stake.then_some(End { claim, since: gone, gone, may_be, must_be_counted: false });
     };
-    let mut may_be = by_placeholder(history, deleted);
+    let mut may_be = by_placeholder(history, deleted, anchors);
     may_be.extend(by_karpenter(history, life, deleted));
     let must_be_counted = may_be.contains(&Outcome::Success) && is_ours_throughout(history, life, deleted);
     Some(End { claim, since: deleted.moment, gone, may_be, must_be_counted })
 }
 
 /// The anchor tells the end, however late a pass comes.
-fn by_placeholder(history: &History, deleted: &Seen<'_>) -> Vec<Outcome> {
+fn by_placeholder(history: &History, deleted: &Seen<'_>, anchors: &[(usize, Anchor)]) -> Vec<Outcome> {
     let claim = deleted.claim.metadata.name.as_str();
-    let later = history.of_pool(deleted.pool.name()).skip(deleted.moment).map(|(_, pool)| pool);
-    let anchored = Vec::from_iter(later.flat_map(Pool::anchors).filter(|anchor| anchor.claim == claim));
+    let later = anchors.iter().filter(|(moment, _)| *moment >= deleted.moment).map(|(_, anchor)| anchor);
+    let anchored = Vec::from_iter(later.filter(|anchor| anchor.claim == claim));
     let was_to_drain = anchored.iter().any(|anchor| anchor.state.is_some());
     let is_overtaken = !anchored.is_empty() && history.moments[deleted.moment].writer.is_none();
     was_to_drain.then_some(Outcome::Success).into_iter().chain(is_overtaken.then_some(Outcome::Expired)).collect()

@@ -51,6 +51,8 @@ async fn a_pod_that_also_fails_on_an_old_drifted_node_does_not_get_that_node_rot
     let passes = Passes::quick().await;
     let [old, new] = halt(&passes).await;
     passes.kubectl("annotate nodepool web noderotation.io/restart-requested-").await;
+    // Drift counts as a new AMI, so passes would replace the failing nodes themselves.
+    passes.operator("freeze web --for 1h --yes").await.succeeded();
     let old_claim = passes.claims("web").await.iter().find(|claim| claim["status"]["nodeName"] == old).map(name).unwrap();
     passes.kubectl(&format!("annotate --overwrite nodeclaim {old_claim} {}=1", keys::HASH)).await;
     passes.wait_for("the old node has drifted", async || has_condition(&passes.claim(&old_claim).await.unwrap(), "Drifted")).await;
@@ -94,7 +96,7 @@ async fn a_rollout_that_fails_on_a_new_node_warns_about_the_ami_and_offers_no_ev
     assert!(!assert_status_begins_with(&passes, &["Warning: web:", "CrashLoopBackOff"]).contains("expected to finish"));
 
     passes.until("the node is held", async || passes.count("NodeHeld").await > 0).await;
-    let screen = assert_status_begins_with(&passes, &["Action needed: web:", "keeps its old Pod until the node's last attempt"]);
+    let screen = assert_status_begins_with(&passes, &["Action needed: web:", "keeps its old Pod, because"]);
     assert!(screen.split_whitespace().count() <= 120 && screen.contains(&new) && screen.contains("AMI") && !screen.contains("kubectl"));
     assert!(passes.says("status -o wide").await.contains("kubectl label namespace default"));
 }

@@ -8,7 +8,10 @@ use std::collections::BTreeMap;
 use chrono::TimeDelta;
 use control_plane::{Options, Pool, Workload, has_condition};
 use futures::future::join_all;
-use noderotation_core::api::time::{later, to_annotation};
+use noderotation_core::api::{
+    keys,
+    time::{later, to_annotation},
+};
 use serde_json::{Value, json};
 
 use crate::{
@@ -56,20 +59,28 @@ fn pool(name: &str) -> Pool {
         // The API server stores these as numbers.
         "full" => pool.limits(json!({"cpu": 1000, "nodes": 1})),
         "static" => pool.replicas(1),
-        // Both Nodes are alike, so that one can take the Pods of the other.
-        "absorb" => pool.requirement(json!({"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["test-zone-a"]})),
+        // Both Nodes are due, so one only takes the Pods of the other if it is larger.
+        "absorb" => pool.node_spec(
+            "requirements",
+            json!([
+                {"key": keys::INSTANCE_TYPE_LABEL, "operator": "In", "values": ["c-8x-amd64-linux", "c-16x-amd64-linux"]},
+                {"key": keys::CAPACITY_TYPE_LABEL, "operator": "In", "values": ["on-demand"]},
+                {"key": keys::ZONE_LABEL, "operator": "In", "values": ["test-zone-a"]},
+            ]),
+        ),
         _ => pool,
     }
 }
 
 async fn fill(passes: &Passes) {
     let plane = &passes.plane;
-    let one = async |name: &str, pool: Pool| {
+    let one = async |name: &str, pool: Pool, cpu: &str| {
         passes.install(&pool).await;
-        passes.deploy(&Workload::new(name, pool.name()).cpu("5")).await;
+        passes.deploy(&Workload::new(name, pool.name()).cpu(cpu)).await;
     };
-    let mut pools: Vec<_> = POOLS.iter().map(|name| one(name, pool(name))).collect();
-    pools.push(one("other", pool("absorb")));
+    // It goes first, or the smaller Pod could take its Node.
+    one("other", pool("absorb"), "12").await;
+    let pools = POOLS.iter().map(|name| one(name, pool(name), "5"));
     let fixed = pool("static");
     let (_, installed) = tokio::join!(join_all(pools), plane.install(&fixed));
     installed.unwrap();

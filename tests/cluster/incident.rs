@@ -57,7 +57,9 @@ async fn an_emergency_stop_is_understood_and_its_abort_command_works() {
     let stopped = passes.operator("freeze --all --yes --reason incident-4711").await.succeeded().stdout;
     println!("{stopped}");
     passes.good_pass().await;
-    assert_status_begins_with(&passes, &["All NodePools are frozen indefinitely (reason: incident-4711)", "1 rotation is in flight"]);
+    let screen =
+        assert_status_begins_with(&passes, &["All NodePools are frozen indefinitely (reason: incident-4711)", "1 node will expire"]);
+    assert!(screen.contains("1 rotation is in flight"));
     assert_eq!(passes.told_as_json("nodes").await["nodes"][0]["obstacle"], "gate");
 
     let (_, abort) = stopped.lines().find_map(|line| line.split_once("run: noderotation ")).unwrap();
@@ -66,7 +68,7 @@ async fn an_emergency_stop_is_understood_and_its_abort_command_works() {
     assert_eq!(passes.anchor("web").await, None, "the next pass rolls the rotation back");
     assert_eq!(passes.placeholders().await, [""; 0]);
     assert!(passes.claim(&old).await.is_some_and(|claim| !is_deleting(&claim)));
-    assert_status_begins_with(&passes, &["All NodePools are frozen", "No rotation is in flight"]);
+    assert!(assert_status_begins_with(&passes, &["All NodePools are frozen"]).contains("No rotation is in flight"));
 }
 
 /// Runs the command of the runbook's section on a bad AMI that has this verb, as it is printed.
@@ -236,5 +238,5 @@ async fn status_puts_no_workload_on_the_node_of_another_and_says_how_to_stop_the
     let halted = passes.operator("status").await.said();
     println!("{second_is_late}\n{halted}");
     assert!(second_is_late.contains(" 0/1): ") && !second_is_late.contains(" 0/1, "), "two workloads are put on one node");
-    assert!(halted.contains("Rotations resume at") && halted.contains("`noderotation freeze"));
+    assert!(halted.contains("Only the failing nodes are retried, from") && halted.contains("`noderotation freeze"));
 }

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Returns a NodePool of nodes with 4 or 16 CPUs, in which Karpenter replaces no drifted node.
-fn of_two_sizes() -> Pool {
+pub fn of_two_sizes() -> Pool {
     let requirements = json!([
         {"key": keys::INSTANCE_TYPE_LABEL, "operator": "In", "values": ["c-4x-amd64-linux", "c-16x-amd64-linux"]},
         {"key": keys::CAPACITY_TYPE_LABEL, "operator": "In", "values": ["on-demand"]},

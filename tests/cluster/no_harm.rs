@@ -9,6 +9,7 @@ use serde_json::json;
 
 use crate::{
     chronicle::Chronicle,
+    mixed::of_two_sizes,
     passes::Passes,
     placement::{GPU, options},
     policy::{With, by_placeholder},
@@ -160,13 +161,14 @@ async fn a_deploy_during_the_cooldown_is_spread_as_without_noderotation() {
     }
 }
 
-/// The PDB keeps the second Pod on the old node for some seconds, so Karpenter looks for room for it.
+/// The PDB keeps the second Pod on the old node for some seconds, so Karpenter looks for room for it. A due node is only
+/// accepted as the replacement if it is larger.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn no_node_is_launched_if_the_replacement_is_an_empty_due_node() {
     let passes = Passes::start(Options { pod_ready_delay: Duration::from_secs(5), ..Options::default() }).await;
-    passes.install(&pool("web").requirement(json!({"key": keys::ZONE_LABEL, "operator": "In", "values": ["test-zone-a"]}))).await;
-    let web = Workload::new("web", "web").cpu("3").replicas(2).max_unavailable(1);
+    passes.install(&of_two_sizes()).await;
+    let web = Workload::new("web", "web").cpu("1500m").replicas(2).max_unavailable(1);
     for workload in [web, Workload::new("filler", "web").cpu("5").without_budget()] {
         passes.deploy(&workload).await;
         passes.plane.wait_for_pods(&workload).await.unwrap();

@@ -156,9 +156,7 @@ async fn whatever_happens_during_a_rollout_the_old_pod_serves_until_a_new_one_do
     assert_eq!(are_restored, [true, true, true, false]);
     let failed = passes.told_about("never").await;
     assert!(failed.contains(&"RolloutFailed".into()), "{failed:?}");
-    passes
-        .told_once("RotationFailed", "Deployment default/never keeps its old Pod until the node's last attempt, because its new Pod never-")
-        .await;
+    passes.told_once("RotationFailed", "Deployment default/never keeps its old Pod, because its new Pod never-").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

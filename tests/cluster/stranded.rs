@@ -172,7 +172,7 @@ async fn a_job_a_custom_daemonset_and_a_label_that_an_agent_sets_hold_no_node() 
 /// Each NodePool uses marks, which Karpenter refuses for a node with such a Pod.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_node_with_a_pinned_helper_gets_a_placeholder_if_it_is_annotated_requested_or_at_its_last_chance() {
+async fn a_node_with_a_pinned_helper_gets_a_placeholder_if_it_is_annotated_or_requested_but_not_at_its_last_chance() {
     let passes = Passes::quick().await;
     let names = ["annotated", "requested", "last-chance"];
     for name in names {
@@ -190,6 +190,8 @@ async fn a_node_with_a_pinned_helper_gets_a_placeholder_if_it_is_annotated_reque
     passes.request(&passes.only_claim("requested").await).await;
 
     let is_replaced = async |name| passes.outcomes(name).await["success"].is_number();
-    passes.until("all three are replaced", async || join_all(names.map(is_replaced)).await == [true; 3]).await;
-    assert_eq!(passes.told("SafeguardYielded", "A Pod selects its node by name").await.len(), 2);
+    passes.until("only two are replaced", async || join_all(names.map(is_replaced)).await == [true, true, false]).await;
+    passes.until("the third is held", async || !passes.told("NodeHeld", "this one is left to expire").await.is_empty()).await;
+    assert_eq!(passes.anchor("last-chance").await, None);
+    assert_eq!(passes.told("SafeguardYielded", "A Pod selects its node by name").await.len(), 1);
 }

@@ -166,16 +166,15 @@ async fn a_full_node_with_a_pending_daemonset_pod_is_replaced() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_pod_that_visits_the_replacement_of_a_full_node_only_delays_the_drain() {
+async fn a_pod_that_visits_the_replacement_of_a_full_node_costs_another_node_and_no_failure() {
     let passes = Passes::quick().await;
     let old = launch_full_node(&passes).await;
     let chronicle = Chronicle::begin(&passes.plane);
     passes.restart(by_placeholder("web")).await;
 
     until_new_node(&passes, &old, async |_| passes.deploy(&tiny("visitor").cpu("0")).await).await;
-    assert_drain_waits(&passes, &old, "Pod slots").await;
-    passes.keep_running(15).await;
-    passes.kubectl("delete deployment visitor").await;
     passes.until_totals(&[("web", json!({"success": 1}))]).await;
-    assert_eq!(chronicle.history().await.claims("web").len(), 2);
+    passes.kubectl("rollout status deployment web").await;
+    let of_web = passes.plane.pods_by_node(&tiny("web")).await.unwrap();
+    assert_eq!((of_web.len(), chronicle.history().await.claims("web").len()), (1, 3), "{of_web:?}");
 }

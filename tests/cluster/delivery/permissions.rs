@@ -63,8 +63,8 @@ fn rights() -> Vec<Right> {
             }
         }
     }
-    // Passes can do without these: `doomed.rs` and `workloads.rs` try them.
-    rights.retain(|right| !right.resource.starts_with("persistentvolume") && right.group != "apps");
+    // Passes can do without these: `doomed.rs`, `workloads.rs` and `successor.rs` try them.
+    rights.retain(|right| !right.resource.starts_with("persistentvolume") && right.group != "apps" && right.resource != "csinodes");
     rights
 }
 

@@ -331,7 +331,9 @@ impl Place {
     /// Creates the Nodes and their Pods. Returns the NodeClaims that must be replaced.
     async fn fill(&self, plane: &ControlPlane) -> Vec<String> {
         let pool = self.pool.name();
-        plane.install(&self.pool_of(&self.types[self.types.len() - 1..])).await.unwrap();
+        // With a stale cache, Karpenter registers a Node twice. That brings its startup taint back, so it would launch another.
+        let limits = json!({"nodes": if self.beside.is_some() { 2 } else { 1 }});
+        plane.install(&self.pool_of(&self.types[self.types.len() - 1..]).limits(limits)).await.unwrap();
         for workload in &self.moving {
             plane.deploy(workload).await.unwrap();
         }
@@ -346,9 +348,7 @@ impl Place {
             plane.wait_for_claims(pool, 2, "Initialized").await.unwrap();
             plane.apply_objects(&[node]).await.unwrap();
         }
-        if self.types.len() > 1 {
-            plane.install(&self.pool_of(self.types)).await.unwrap();
-        }
+        plane.install(&self.pool_of(self.types)).await.unwrap();
         let claims = plane.node_claims_of(pool).await.unwrap();
         let is_due = |claim: &String| self.is_second_due || Some(claim) == old.metadata.name.as_ref();
         claims.into_iter().filter_map(|claim| claim.metadata.name).filter(is_due).collect()

@@ -158,7 +158,8 @@ fn is_sound(cluster: &Snapshot, pool: &Pool, claim: &NodeClaim) -> bool {
     let is_protected = node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true");
     let is_opted_out = is_protected && node.metadata.annotation(keys::DO_NOT_DISRUPT_OWNED).is_none();
     let has_volume = cluster.local_volumes.values().any(|node| claim.node() == Some(node));
-    let can_move = pool.movable.contains(&claim.metadata.name) && !has_volume && !cluster.pods_on(claim).any(Replica::has_local_volume);
+    let is_tied = |pod: &Replica| pod.has_local_volume() || pod.has_volume_and_hard_spread();
+    let can_move = pool.movable.contains(&claim.metadata.name) && !has_volume && !cluster.pods_on(claim).any(is_tied);
     let host = &cluster.destination(pool).object;
     let is_accepted = pool.object.successor().is_none() || cluster.pods_on(claim).all(|pod| refusal(&pod.object, host, None).is_none());
     node.is_ready() && !is_opted_out && can_move && is_accepted

@@ -156,6 +156,12 @@ impl Replica {
         volume_claims(&self.object).any(is_local)
     }
 
+    /// Whether a hard spread may keep it out of the zone of its volume.
+    pub fn has_volume_and_hard_spread(&self) -> bool {
+        let mut spreads = self.object.spec.iter().flat_map(|spec| spec.topology_spread_constraints.iter().flatten());
+        volume_claims(&self.object).next().is_some() && spreads.any(|spread| spread.when_unsatisfiable == "DoNotSchedule")
+    }
+
     pub fn allows_eviction(&self) -> bool {
         self.object.metadata.annotation(keys::MOVE) == Some(keys::BY_EVICTION)
     }

@@ -35,7 +35,7 @@ fn is_excused(pair: [Trouble; 2]) -> bool {
     // A NodePool with one slot has one place for a wait for Jobs.
     let have_jobs = pair.iter().all(|trouble| matches!(trouble, Hold(Work) | LongJob));
     // Two broken workloads halt the NodePool, and no deadline overrides that.
-    let are_broken = pair.iter().all(|trouble| matches!(trouble, Hold(WorkloadNotBack | LastPods)));
+    let are_broken = pair.iter().all(|trouble| matches!(trouble, Hold(WorkloadNotBack | LastPods | NoRollout)));
     have_jobs || are_broken
 }
 

@@ -67,6 +67,13 @@ pub fn with(troubles: [Option<Trouble>; 2]) -> Scenario {
     for (node, trouble) in troubles.into_iter().enumerate() {
         add(&mut night, node, trouble);
     }
+    // Single Pods become the first workloads.
+    let skipped = night.world().into_inner().workloads.len() - night.pools[0].placed.len();
+    for (_, deed) in &mut night.meddling {
+        if let Meddling::Deploy(index) = deed {
+            *index += skipped;
+        }
+    }
     night.meddling.sort_by_key(|(at, _)| *at);
     night
 }

@@ -127,9 +127,10 @@ impl Runbook {
         for now in (0..).map(minute).take_while(|now| *now < end) {
             night.pool().advance(now);
             self.follow(&mut night.pool());
-            let before = moves(night);
+            let in_use = nodes_with_workloads(&night.pool());
+            let before = moves(night, &in_use);
             night.pass();
-            for (what, replacement) in moves(night).iter().filter(|(what, _)| !before.contains_key(*what)) {
+            for (what, replacement) in moves(night, &in_use).iter().filter(|(what, _)| !before.contains_key(*what)) {
                 let world = night.pool();
                 let host = &world.view.claims[replacement];
                 if now >= self.bad.end && self.is_bad(host) && !looks_healthy(&world, host) {
@@ -155,14 +156,21 @@ fn looks_healthy(world: &World, host: &NodeClaim) -> bool {
     !settled.is_empty() && settled.into_iter().all(is_ready)
 }
 
-/// Returns the drains and rollouts in progress, each with the NodeClaim of its replacement.
-fn moves(night: &Night) -> BTreeMap<String, String> {
+/// Returns the Nodes whose drain would move a Pod.
+fn nodes_with_workloads(world: &World) -> BTreeSet<String> {
+    let pods = world.workloads.iter().flat_map(|workload| &workload.pods).map(|id| &world.pods[id].object);
+    pods.filter_map(|pod| node_of(pod)).map(str::to_owned).collect()
+}
+
+/// Returns the drains and rollouts in progress on these Nodes, each with the NodeClaim of its replacement.
+fn moves(night: &Night, nodes: &BTreeSet<String>) -> BTreeMap<String, String> {
     let describe = |claim: &NodeClaim| {
         let meta = &claim.metadata;
         let kind = if meta.is_deleting() { "drain" } else { meta.annotation(keys::ROLLOUTS).map(|_| "rollout")? };
         Some((format!("the {kind} of {}", meta.name), meta.annotation(keys::SURGE_CLAIM)?.to_owned()))
     };
-    night.pool().view.claims.values().filter_map(|claim| describe(claim)).collect()
+    let is_meant = |claim: &NodeClaim| claim.node().is_some_and(|node| nodes.contains(node));
+    night.pool().view.claims.values().filter(|claim| is_meant(claim)).filter_map(|claim| describe(claim)).collect()
 }
 
 #[test]

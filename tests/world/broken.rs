@@ -57,8 +57,8 @@ fn no_broken_value_blocks_a_pool_for_good() {
     let (huge, node) = ("9".repeat(10_000), format!("node-{FIRST}"));
     let values = ["", "-1", "2999-01-01T00:00:00Z", "{\"success\":\"three\"", &huge];
     let objects = [(Kind::NodePool, "web"), (Kind::NodeClaim, FIRST), (Kind::Node, &node)];
-    // A freeze that can't be read stops the pool on purpose.
-    let ours = keys::ANNOTATIONS.iter().map(|key| key.key).filter(|key| *key != keys::FREEZE);
+    // A freeze that can't be read, or a successor that doesn't exist, stops the pool on purpose.
+    let ours = keys::ANNOTATIONS.iter().map(|key| key.key).filter(|key| ![keys::FREEZE, keys::SUCCESSOR].contains(key));
     let broken = ours.flat_map(|key| objects.map(|object| values.map(|value| (key, object, value)))).flatten();
     let step = one_in(149);
     for (index, (trouble, words)) in STATES.into_iter().enumerate() {

@@ -37,9 +37,13 @@ use crate::{
     scenario::one_of,
 };
 
-/// The flaws that the screens are known to have, with their seeds. During a halt, they announce a requested node for now,
-/// although it waits for a slot until the last canary has ended.
-const KNOWN_FAILURES: &[(Flaw, u64)] = &[(Flaw::NoStart, 47)];
+/// The flaws that the screens are known to have, with their seeds.
+const KNOWN_FAILURES: &[(Flaw, u64)] = &[
+    // During a halt, they announce a requested node for now, although it waits for a slot until the last canary has ended.
+    (Flaw::NoStart, 47),
+    // After failed rollouts, they say that nothing starts, although a failing node in its last window is retried.
+    (Flaw::UnannouncedStart, 68),
+];
 /// The minute at which the window closes. Passes go on after the last look while a promise before then is open.
 const CLOSES: i64 = 540;
 /// Screens round to minutes, and a start takes the next pass.

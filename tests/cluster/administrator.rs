@@ -48,6 +48,13 @@ impl Passes {
         }
     }
 
+    /// Removes the rule for this resource from the shipped ClusterRole.
+    pub async fn revoke(&self, resource: &str) {
+        let mut role = self.read("/apis/rbac.authorization.k8s.io/v1/clusterroles/noderotation").await;
+        role["rules"].as_array_mut().unwrap().retain(|rule| rule["resources"][0] != resource);
+        self.plane.run_kubectl(&["replace", "-f", "-"], &role.to_string()).await.unwrap();
+    }
+
     /// Deletes the Lease, if there is one.
     pub async fn delete_lease(&self) {
         // The last request of a killed pass may still be on the way. A real Lease would last longer than that.

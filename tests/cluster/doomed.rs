@@ -143,9 +143,7 @@ async fn no_launches(passes: &Passes) {
 
 /// With the role of an earlier release, the first Pod loses its node, and the pool stops.
 async fn without_the_right_to_read_volumes(passes: &Passes) {
-    let mut role = passes.read("/apis/rbac.authorization.k8s.io/v1/clusterroles/noderotation").await;
-    role["rules"].as_array_mut().unwrap().retain(|rule| rule["resources"][0] != "persistentvolumeclaims");
-    passes.plane.run_kubectl(&["replace", "-f", "-"], &role.to_string()).await.unwrap();
+    passes.revoke("persistentvolumeclaims").await;
     passes.apply(&[hasty("local").with("surge.readyTimeout", "3m").with("surge.settleTimeout", "0s")]).await;
     passes.until_totals(&[("local", json!({"success": 1}))]).await;
     let log = passes.pass().await.log;

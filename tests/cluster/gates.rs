@@ -8,17 +8,14 @@ use std::collections::BTreeMap;
 use chrono::TimeDelta;
 use control_plane::{Options, Pool, Workload, has_condition};
 use futures::future::join_all;
-use noderotation_core::api::{
-    keys,
-    time::{later, to_annotation},
-};
+use noderotation_core::api::time::{later, to_annotation};
 use serde_json::{Value, json};
 
 use crate::{
     metrics::sample,
     passes::{OUR_PODS, Passes, annotation, assert_has},
     policy::{With, ending, now, policy},
-    pools::name,
+    pools::{name, of_types},
     shell::{Finish, Pass},
 };
 
@@ -60,14 +57,7 @@ fn pool(name: &str) -> Pool {
         "full" => pool.limits(json!({"cpu": 1000, "nodes": 1})),
         "static" => pool.replicas(1),
         // Both Nodes are due, so one only takes the Pods of the other if it is larger.
-        "absorb" => pool.node_spec(
-            "requirements",
-            json!([
-                {"key": keys::INSTANCE_TYPE_LABEL, "operator": "In", "values": ["c-8x-amd64-linux", "c-16x-amd64-linux"]},
-                {"key": keys::CAPACITY_TYPE_LABEL, "operator": "In", "values": ["on-demand"]},
-                {"key": keys::ZONE_LABEL, "operator": "In", "values": ["test-zone-a"]},
-            ]),
-        ),
+        "absorb" => of_types(pool, &["c-8x-amd64-linux", "c-16x-amd64-linux"]),
         _ => pool,
     }
 }

@@ -12,19 +12,14 @@ use crate::{
     installed::deploy_stateful,
     passes::Passes,
     policy::{With, by_placeholder, ending, minute_after},
-    pools::{name, pool},
+    pools::{name, of_types, pool},
     recovery::spoil_new_pods_if,
     unusual_nodes::patch_status,
 };
 
 /// Returns a NodePool of nodes with 4 or 16 CPUs, in which Karpenter replaces no drifted node.
 pub fn of_two_sizes() -> Pool {
-    let requirements = json!([
-        {"key": keys::INSTANCE_TYPE_LABEL, "operator": "In", "values": ["c-4x-amd64-linux", "c-16x-amd64-linux"]},
-        {"key": keys::CAPACITY_TYPE_LABEL, "operator": "In", "values": ["on-demand"]},
-        {"key": keys::ZONE_LABEL, "operator": "In", "values": ["test-zone-a"]},
-    ]);
-    pool("web").node_spec("requirements", requirements).budget("0")
+    of_types(pool("web"), &["c-4x-amd64-linux", "c-16x-amd64-linux"]).budget("0")
 }
 
 fn single(name: &str, cpu: &str) -> Workload {

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use control_plane::{ControlPlane, DELAY_ANNOTATION, Pool, Workload};
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use crate::{
@@ -14,6 +15,16 @@ use crate::{
 /// A pool that the policy of the same name selects.
 pub fn pool(name: &str) -> Pool {
     Pool::new(name).label("rotate", name).expire_after("720h").termination_grace_period("10m")
+}
+
+/// Limits a pool to on-demand nodes of these instance types, in one zone.
+pub fn of_types(pool: Pool, types: &[&str]) -> Pool {
+    let requirements = json!([
+        {"key": keys::INSTANCE_TYPE_LABEL, "operator": "In", "values": types},
+        {"key": keys::CAPACITY_TYPE_LABEL, "operator": "In", "values": ["on-demand"]},
+        {"key": keys::ZONE_LABEL, "operator": "In", "values": ["test-zone-a"]},
+    ]);
+    pool.node_spec("requirements", requirements)
 }
 
 /// Creates part-filled Nodes, and then sets limits. They have room for a placeholder of 5 cpus, but not for a new

@@ -119,14 +119,12 @@ async fn nothing_is_drained_for_a_successor_that_can_not_launch_or_lacks_the_zon
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn without_the_right_to_read_csinodes_a_database_keeps_its_node() {
+async fn without_permission_to_read_csinodes_a_database_keeps_its_node() {
     let passes = Passes::quick().await;
     install(&passes, &in_zones("old", &ZONES[..1]), "shop").await;
     launch_database(&passes, "db", "shop").await;
     install(&passes, &in_zones("new", &ZONES), "shop").await;
-    let mut role = passes.read("/apis/rbac.authorization.k8s.io/v1/clusterroles/noderotation").await;
-    role["rules"].as_array_mut().unwrap().retain(|rule| rule["resources"][0] != "csinodes");
-    passes.plane.run_kubectl(&["replace", "-f", "-"], &role.to_string()).await.unwrap();
+    passes.revoke("csinodes").await;
     passes.apply(&["old", "new"].map(by_placeholder)).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
 

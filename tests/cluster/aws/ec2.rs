@@ -26,7 +26,7 @@ pub struct Ec2 {
     pub short: BTreeSet<[String; 3]>,
     /// The instance type and the zone of each reservation. It holds one instance.
     pub reservations: BTreeMap<String, [String; 2]>,
-    /// The reservation of each launch template that has one.
+    /// The reservation of each launch template that has one, by the template's ID.
     targets: BTreeMap<String, String>,
 }
 
@@ -120,8 +120,9 @@ impl Ec2 {
             })),
             "CreateLaunchTemplate" => {
                 let name = form.get("LaunchTemplateName");
-                self.targets.extend(form.ids("cr-").map(|id| (name.to_owned(), id.clone())));
-                json!({"launchTemplate": {"launchTemplateName": name, "launchTemplateId": "lt-1"}})
+                let template = format!("lt-{name}");
+                self.targets.extend(form.ids("cr-").map(|id| (template.clone(), id.clone())));
+                json!({"launchTemplate": {"launchTemplateName": name, "launchTemplateId": template}})
             }
             // The provider creates a template only if it is missing, and remembers it afterwards.
             "DescribeLaunchTemplates" if !form.get("LaunchTemplateName.1").is_empty() => return Err("InvalidLaunchTemplateName.NotFoundException"),
@@ -145,13 +146,12 @@ impl Ec2 {
         let mut errors = Vec::new();
         for (offer, kind) in offers {
             let field = |name: &str| form.get(&format!("{offer}.{name}"));
-            let template =
-                form.get(&format!("{}.LaunchTemplateSpecification.LaunchTemplateName", offer.split(".Overrides").next().unwrap()));
+            let template = form.get(&format!("{}.LaunchTemplateSpecification.LaunchTemplateId", offer.split(".Overrides").next().unwrap()));
             let reservation = self.targets.get(template).cloned();
             let zone = field("AvailabilityZone");
             let overrides =
                 json!({"instanceType": kind, "subnetId": field("SubnetId"), "availabilityZone": zone, "imageId": field("ImageId")});
-            let echo = json!({"launchTemplateSpecification": {"launchTemplateName": template}, "overrides": overrides});
+            let echo = json!({"launchTemplateSpecification": {"launchTemplateId": template}, "overrides": overrides});
             let is_short = self.short.contains(&[kind.split('.').next().unwrap(), zone, capacity].map(String::from));
             while launched.len() < wanted && reservation.as_ref().map_or(!is_short, |id| self.is_free(id)) {
                 let id = self.launch(form, &overrides, capacity, reservation.as_deref());

@@ -88,8 +88,7 @@ impl Runbook {
     }
 
     fn request_nodes_with_failing_pods(&self, world: &mut World) {
-        let pods = world.workloads.iter().flat_map(|workload| &workload.pods).map(|id| &world.pods[id].object);
-        let failing = BTreeSet::from_iter(pods.filter(|pod| !is_ready(pod)).filter_map(|pod| node_of(pod)));
+        let failing = BTreeSet::from_iter(workload_pods(world).filter(|pod| !is_ready(pod)).filter_map(node_of));
         let bad = world.view.claims.values().filter(|claim| self.is_bad(claim) && claim.node().is_some_and(|node| failing.contains(node)));
         let unrequested = bad.filter(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_none());
         let now = to_annotation(world.now);
@@ -148,18 +147,20 @@ impl Runbook {
     }
 }
 
+fn workload_pods(world: &World) -> impl Iterator<Item = &Pod> {
+    world.workloads.iter().flat_map(|workload| &workload.pods).map(|id| &*world.pods[id].object)
+}
+
 /// Whether a node has had workloads for ten minutes, and none fails. No pass can tell its AMI from the one before an update.
 fn looks_healthy(world: &World, host: &NodeClaim) -> bool {
-    let pods = world.workloads.iter().flat_map(|workload| &workload.pods).map(|id| &world.pods[id].object);
     let is_settled = |pod: &&Pod| pod.metadata.creation_timestamp <= Some(later(world.now, -TimeDelta::minutes(10)));
-    let settled = Vec::from_iter(pods.map(|pod| &**pod).filter(|pod| node_of(pod) == host.node()).filter(is_settled));
+    let settled = Vec::from_iter(workload_pods(world).filter(|pod| node_of(pod) == host.node()).filter(is_settled));
     !settled.is_empty() && settled.into_iter().all(is_ready)
 }
 
 /// Returns the Nodes whose drain would move a Pod.
 fn nodes_with_workloads(world: &World) -> BTreeSet<String> {
-    let pods = world.workloads.iter().flat_map(|workload| &workload.pods).map(|id| &world.pods[id].object);
-    pods.filter_map(|pod| node_of(pod)).map(str::to_owned).collect()
+    workload_pods(world).filter_map(node_of).map(str::to_owned).collect()
 }
 
 /// Returns the drains and rollouts in progress on these Nodes, each with the NodeClaim of its replacement.

@@ -35,8 +35,10 @@ fn is_excused(pair: [Trouble; 2]) -> bool {
     // A NodePool with one slot has one place for a wait for Jobs.
     let have_jobs = pair.iter().all(|trouble| matches!(trouble, Hold(Work) | LongJob));
     // Two broken workloads halt the NodePool, and no deadline overrides that.
-    let are_broken = pair.iter().all(|trouble| matches!(trouble, Hold(WorkloadNotBack | LastPods | NoRollout)));
-    have_jobs || are_broken
+    let are_broken = pair.iter().all(|trouble| matches!(trouble, Hold(WorkloadNotBack | LastPods)));
+    // A stuck rollout can be the second broken workload.
+    let is_stuck_beside_broken = pair.contains(&Hold(NoRollout)) && pair.contains(&Hold(WorkloadNotBack));
+    have_jobs || are_broken || is_stuck_beside_broken
 }
 
 #[test]

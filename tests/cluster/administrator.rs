@@ -50,8 +50,13 @@ impl Passes {
 
     /// Removes the rule for this resource from the shipped ClusterRole.
     pub async fn revoke(&self, resource: &str) {
+        self.edit_cluster_role(|rules| rules.retain(|rule| rule["resources"][0] != resource)).await;
+    }
+
+    /// Changes the rules of the shipped ClusterRole.
+    pub async fn edit_cluster_role(&self, edit: impl FnOnce(&mut Vec<Value>)) {
         let mut role = self.read("/apis/rbac.authorization.k8s.io/v1/clusterroles/noderotation").await;
-        role["rules"].as_array_mut().unwrap().retain(|rule| rule["resources"][0] != resource);
+        edit(role["rules"].as_array_mut().unwrap());
         self.plane.run_kubectl(&["replace", "-f", "-"], &role.to_string()).await.unwrap();
     }
 

@@ -70,10 +70,7 @@ async fn two_healthy_replicas_are_never_drained_together() {
 #[ignore = "make verify"]
 async fn two_healthy_replicas_are_never_drained_together_with_a_pass_a_minute_that_may_not_read_replica_sets() {
     let passes = start().await;
-    let mut role = passes.plane.read("/apis/rbac.authorization.k8s.io/v1/clusterroles/noderotation").await.unwrap();
-    role["rules"].as_array_mut().unwrap().retain(|rule| rule["apiGroups"] != json!(["apps"]));
-    let patch = json!({"rules": role["rules"]});
-    passes.kubectl(&format!("patch clusterrole noderotation --type=merge --patch={patch}")).await;
+    passes.edit_cluster_role(|rules| rules.retain(|rule| rule["apiGroups"] != json!(["apps"]))).await;
     launch_pair(&passes).await;
     let chronicle = Chronicle::begin(&passes.plane);
     join_all(["east", "west"].map(|pool| passes.restart(by_placeholder(pool)))).await;

@@ -96,10 +96,8 @@ async fn what_would_not_come_back_holds_its_node_until_its_owner_gives_it_up() {
 async fn without_the_permission_to_list_volumes_nodes_are_still_replaced_and_the_screens_warn() {
     let passes = Passes::quick().await;
     launch_volume(&passes, "db", json!({})).await;
-    let mut role = passes.read("/apis/rbac.authorization.k8s.io/v1/clusterroles/noderotation").await;
-    let rules = role["rules"].as_array_mut().unwrap();
-    rules.iter_mut().find(|rule| rule["resources"] == json!(["persistentvolumes"])).unwrap()["verbs"] = json!(["get"]);
-    passes.kubectl(&format!("patch clusterrole noderotation --type=merge --patch={}", json!({"rules": rules}))).await;
+    let is_for_volumes = |rule: &&mut Value| rule["resources"] == json!(["persistentvolumes"]);
+    passes.edit_cluster_role(|rules| rules.iter_mut().find(is_for_volumes).unwrap()["verbs"] = json!(["get"])).await;
     open_last_window(&passes, "db").await;
 
     passes.until_totals(&[("db", json!({"success": 1}))]).await;

@@ -19,6 +19,12 @@ use crate::{
     stranded::{assert_says, assert_screens_say, hostname, in_zones, term},
 };
 
+/// Only a pass in the last `--cadence` of a drain counts it as forced, and passes are further apart than their usual
+/// one. With this one, any pass during the drain does.
+async fn start_for_forced_drains() -> Passes {
+    Passes::quick().await.with(&[&format!("--cadence={GRACE}s")])
+}
+
 /// Launches the only node of an expiring NodePool, and returns its label `kubernetes.io/hostname`.
 async fn launch_host(passes: &Passes, pool: &str) -> String {
     passes.launch(&expiring(pool), &Workload::new(&format!("{pool}-first"), pool).without_budget()).await;
@@ -47,7 +53,7 @@ async fn launch_protected(passes: &Passes, pool: &str, patch: Value) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_would_not_come_back_holds_its_node_until_its_owner_gives_it_up() {
-    let passes = Passes::quick().await;
+    let passes = start_for_forced_drains().await;
     let pinned = async {
         let selector = json!({keys::HOSTNAME_LABEL: launch_host(&passes, "pinned").await});
         deploy_stateful(&passes, &Workload::new("pinned", "pinned").without_budget().pod_spec("nodeSelector", selector)).await;
@@ -111,7 +117,7 @@ async fn without_the_permission_to_list_volumes_nodes_are_still_replaced_and_the
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_job_beside_a_protected_service_finishes_at_the_last_chance_and_the_node_then_goes() {
-    let passes = Passes::quick().await;
+    let passes = start_for_forced_drains().await;
     passes.install(&expiring("batch")).await;
     let mut long_job = job("batch", 1);
     json_patch::merge(&mut long_job["spec"], &json!({"completions": 1, "template": {"spec": {"terminationGracePeriodSeconds": 1}}}));

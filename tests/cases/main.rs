@@ -50,3 +50,4 @@ mod unread;
 mod unreplaceable;
 mod webhook;
 mod weekends;
+mod weights;

@@ -46,6 +46,13 @@ fn each_screen_has_the_progress_and_only_an_empty_nodepool_can_be_deleted() {
 }
 
 #[test]
+fn the_forecast_of_a_restart_knows_the_successor() {
+    let server = all_due(Server::healthy(), &["old"], 2).with([pool("new")]);
+    annotate(&server, &format!("{POOLS}/old"), &[("successor", "new")]);
+    server.run("rotate --pool old --yes").exits(0).never_says("doesn't exist");
+}
+
+#[test]
 fn a_misspelled_successor_needs_action() {
     let server = all_due(Server::healthy(), &["old"], 1);
     annotate(&server, &format!("{POOLS}/old"), &[("successor", "nwe")]);

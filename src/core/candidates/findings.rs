@@ -1,5 +1,7 @@
 //! Collects all findings about a policy and a NodePool, for passes, `check` and `simulate`.
 
+use std::collections::BTreeMap;
+
 use super::{Census, Rules};
 use crate::{
     api::karpenter::{NodeClaim, NodePool},
@@ -25,8 +27,15 @@ pub enum Population<'a> {
 
 impl Rules<'_> {
     /// Returns all findings (configuration errors, warnings and notes) about this policy and NodePool. `derivation` is
-    /// computed from the NodePool's template, and `pools` are all NodePools.
-    pub fn findings(&self, policy: &Policy, derivation: &Derivation, population: Population<'_>, pools: &[&NodePool]) -> Vec<Finding> {
+    /// computed from the NodePool's template, and `pools` and `policies` are all that exist.
+    pub fn findings(
+        &self,
+        policy: &Policy,
+        derivation: &Derivation,
+        population: Population<'_>,
+        pools: &[&NodePool],
+        policies: &BTreeMap<String, Policy>,
+    ) -> Vec<Finding> {
         let Self { pool, settings, schedule, now, cadence, .. } = *self;
         let (nodes, staying) = match population {
             Population::Count(nodes) => (nodes, nodes),
@@ -40,14 +49,14 @@ impl Rules<'_> {
         let mut found = findings::findings(policy, schedule, pool, nodes, derivation);
         match population {
             Population::Count(_) => {
-                found.extend(findings::of_weights(pool, settings, pools, nodes, &[]));
+                found.extend(findings::of_weights(pool, settings, pools, policies, nodes, &[]));
                 found.extend(findings::blackout_cuts_lives(pool, schedule, settings, now, cadence, derivation));
             }
             Population::Claims { claims, census, .. } => {
                 findings::add_slow_launches(&mut found, settings, claims);
                 found.extend(findings::all_opted_out(pool, settings, census.due, &census.opted_out));
                 found.extend(findings::dearer_capacity_kept(pool, settings, claims));
-                found.extend(findings::of_weights(pool, settings, pools, nodes, claims));
+                found.extend(findings::of_weights(pool, settings, pools, policies, nodes, claims));
                 found.extend(self.blackouts(derivation, claims));
             }
         }

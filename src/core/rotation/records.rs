@@ -9,7 +9,13 @@ use std::{
 };
 
 use crate::{
-    api::{karpenter::NodePool, keys, meta::Meta, time::Time},
+    api::{
+        karpenter::{NodeClaim, NodePool},
+        keys,
+        meta::Meta,
+        shared::Shared,
+        time::Time,
+    },
     pods::workload::Workload,
     rotation::records::flights::Index,
     stored::{
@@ -39,6 +45,8 @@ pub struct Records {
     pub(super) rejections: BTreeMap<String, Rejections>,
     /// The history of each NodePool that has one. It is large, so each part is only parsed when a rule asks for it.
     histories: BTreeMap<String, ParsedHistory>,
+    /// The NodeClaims of each NodePool. They are only indexed if a NodePool needs those of another.
+    claims: OnceLock<BTreeMap<String, Vec<Shared<NodeClaim>>>>,
 }
 
 #[derive(Default)]
@@ -91,13 +99,25 @@ pub fn read(view: &View) -> Records {
     let rejections = rejecting.map(|(name, pool)| (name.clone(), Rejections::read(&pool.metadata))).collect();
     let recording = view.pools.iter().filter(|(_, pool)| pool.metadata.annotation(keys::HISTORY).is_some());
     let histories = recording.map(|(name, _)| (name.clone(), ParsedHistory::default())).collect();
-    Records { pools, baselines, earlier, nodes, rejections, histories }
+    Records { pools, baselines, earlier, nodes, rejections, histories, claims: OnceLock::new() }
 }
 
 impl Records {
     /// Returns the names of the NodeClaims that are being rotated with a placeholder, in all NodePools.
     pub fn anchored(&self) -> impl Iterator<Item = &str> {
         self.pools.values().flat_map(|stored| &stored.anchors).map(|anchor| anchor.claim.as_str())
+    }
+
+    /// Returns the NodeClaims of a NodePool, sorted by name. Unlike the View, it doesn't search all NodeClaims each time.
+    pub(super) fn claims_of(&self, view: &View, pool: &str) -> Vec<&NodeClaim> {
+        let index = self.claims.get_or_init(|| {
+            let mut index: BTreeMap<String, Vec<_>> = BTreeMap::new();
+            for claim in view.claims.values() {
+                index.entry(claim.pool().unwrap_or_default().into()).or_default().push(claim.clone());
+            }
+            index
+        });
+        index.get(pool).into_iter().flatten().map(|claim| &**claim).collect()
     }
 
     /// Returns the stored history of this NodePool; `None` if it is absent or invalid.

@@ -148,7 +148,7 @@ fn is_at_limits(context: &PoolContext<'_>, state: &PoolState) -> bool {
 /// NodePool's status omits a node as soon as its drain starts (Karpenter's `pkg/controllers/state/cluster.go`), so new
 /// taints could make Karpenter launch beyond the limits.
 fn fits_beside_drains(context: &PoolContext<'_>, candidate: &Candidate) -> bool {
-    let spare = context.destination.spare();
+    let spare = context.destination.spare_in(&[context.destination.pool]);
     context.claim(&candidate.claim).is_some_and(|claim| spare.holds(claim))
 }
 

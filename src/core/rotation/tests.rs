@@ -71,4 +71,5 @@ mod unknown_resources;
 mod unread;
 mod waivers;
 mod watch;
+mod weights;
 mod workloads;

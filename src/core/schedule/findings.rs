@@ -25,7 +25,7 @@ pub use drift::{drift_not_held, weekly};
 pub use karpenter::add_slow_launches;
 pub use max_age::{max_age_kept_for, max_age_not_kept};
 pub use surge::{Chances, MAX_SURGES};
-pub use weight::of_weights;
+pub use weight::{can_replace_in, of_weights};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
@@ -93,8 +93,8 @@ findings! {
     StaticNodePool, Warn, static_pool, "spec.replicas is set. Karpenter doesn't launch nodes for Pods in a static NodePool, so no rotation starts.";
     AllOptedOut, Warn, checked_elsewhere, "Every due node has a karpenter.sh/do-not-disrupt annotation that noderotation didn't set, so none is replaced.";
     DearerCapacityKept, Warn, checked_elsewhere, "The NodePool allows spot, but the default of matchNodeRequirements replaces on-demand nodes with more expensive on-demand nodes.";
-    CheaperPoolHasRoom, Warn, checked_elsewhere, "A NodePool with a higher weight and spot or reserved capacity has room, but placeholders keep launching on-demand nodes in this one.";
-    FullPoolOverflows, Warn, checked_elsewhere, "The NodePool is at its spec.limits and Pods overflow to a NodePool with a lower weight, so no replacement node can launch.";
+    CheaperPoolHasRoom, Warn, checked_elsewhere, "A NodePool with a higher weight and spot or reserved capacity has room, but replacement nodes can't launch there, so they stay on-demand.";
+    FullPoolOverflows, Warn, checked_elsewhere, "The NodePool is at its spec.limits and Pods overflow to a NodePool with a lower weight, in which its replacement nodes can't launch.";
     BlackoutCutsChances, Warn, checked_elsewhere, "A blackout leaves nodes fewer than minRotationChances windows before they expire.";
     MaxAgeNotKept, Warn, checked_elsewhere, "The windows are too rare or too short to keep every node younger than maxAge.";
     PaceLimited, Warn, checked_elsewhere, "A PDB, a workload, spec.limits or --max-in-flight limits how many nodes are replaced at a time, so raising maxSurge or atOnce wouldn't help. Commands report this, but passes create no Event.";

@@ -1,6 +1,6 @@
 //! Models Karpenter's provisioning: which Pods get a new node, in which NodePool, of which size, and with which labels.
 
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use noderotation_core::{
     api::{karpenter::Requirement, keys},
@@ -12,7 +12,7 @@ use super::{
     ScheduledEvent, World,
     host::Host,
     pods::{Owner, Phase, Pod},
-    shape::{Shape, label_requirement, preferred, required},
+    shape::{Shape, best_preference, label_requirement, preferred, required},
 };
 use crate::world::{fleet::NodeSpec, history::Event, size::Size};
 
@@ -147,7 +147,7 @@ impl World {
     fn new_node_for(&self, id: u32, pod: &Pod, planned: &mut Vec<PlannedNode>) -> Option<PlannedNode> {
         let sum = pod.template.request;
         let mut highest_weight = None;
-        for &pool in &pod.template.pools {
+        for pool in self.pools_to_try(pod) {
             let Some(shape) = self.shape_for(pod, pool).filter(|shape| self.is_offered(pool, shape, sum)) else { continue };
             planned.push(PlannedNode { pool, shape, sum, pods: vec![id] });
             let is_taken = pod.template.pools.len() == 1 || self.instances_for(planned).last().is_some_and(Option::is_some);
@@ -158,6 +158,16 @@ impl World {
             highest_weight = highest_weight.or(new);
         }
         highest_weight
+    }
+
+    /// Returns a Pod's NodePools by weight. For a placeholder its preferences come first, because Karpenter tries each in all
+    /// NodePools before it drops it (`Relax` in its `scheduling/preferences.go`).
+    fn pools_to_try(&self, pod: &Pod) -> Vec<usize> {
+        let mut pools = pod.template.pools.clone();
+        if pod.is_placeholder() {
+            pools.sort_by_key(|pool| Reverse(best_preference(&pod.object, &self.pools[*pool].spec.pool)));
+        }
+        pools
     }
 
     /// Chooses the labels of a new node for a Pod in the NodePool at `index`, staying close to its last node. Returns

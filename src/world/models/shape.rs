@@ -1,6 +1,6 @@
 //! Describes what a replacement node inherits from the old node: its labels, DaemonSet Pods and instance type.
 
-use k8s_openapi::api::core::v1::NodeSelectorRequirement;
+use k8s_openapi::api::core::v1::{NodeSelectorRequirement, PreferredSchedulingTerm};
 use noderotation_core::{
     api::{
         karpenter::{NodePool, RawResources},
@@ -123,12 +123,26 @@ pub(super) fn required(pod: &Pod) -> impl Iterator<Item = LabelRequirement<'_>> 
     selected.chain(required_terms(pod).first().into_iter().flat_map(|term| term.match_expressions.iter().flatten()).map(label_requirement))
 }
 
+/// Returns a Pod's preferred node affinity terms.
+fn preferred_terms(pod: &Pod) -> impl Iterator<Item = &PreferredSchedulingTerm> {
+    let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.node_affinity.as_ref());
+    affinity.into_iter().flat_map(|affinity| affinity.preferred_during_scheduling_ignored_during_execution.iter().flatten())
+}
+
+/// Returns the highest weight of a Pod's preferred terms that this NodePool's template can meet.
+pub(super) fn best_preference(pod: &Pod, pool: &NodePool) -> Option<i32> {
+    let can_meet = |wanted: LabelRequirement<'_>| match wanted.key {
+        keys::NODEPOOL_LABEL => wanted.admits(Some(&pool.metadata.name)),
+        key => wanted.values.iter().any(|value| Rules::of(pool, key).allow(value)),
+    };
+    let met = preferred_terms(pod).filter(|term| term.preference.match_expressions.iter().flatten().map(label_requirement).all(can_meet));
+    met.map(|term| term.weight).max()
+}
+
 /// Returns the requirements of a Pod's highest-weight preferred node affinity term, which Karpenter tries first
 /// (Karpenter's `pkg/scheduling/requirements.go`).
 pub(super) fn preferred(pod: &Pod) -> impl Iterator<Item = LabelRequirement<'_>> {
-    let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.node_affinity.as_ref());
-    let terms = affinity.into_iter().flat_map(|affinity| affinity.preferred_during_scheduling_ignored_during_execution.iter().flatten());
-    terms
+    preferred_terms(pod)
         .max_by_key(|term| term.weight)
         .into_iter()
         .flat_map(|term| term.preference.match_expressions.iter().flatten())

@@ -256,7 +256,7 @@ impl PoolForecast {
         let findings = |policy: &Policy| {
             let rules = Rules::new(&pool.pool, &policy.settings, schedule, scenario.config.cadence, scenario.from);
             let pools = Vec::from_iter(scenario.pools.iter().map(|spec| &*spec.pool));
-            rules.findings(policy, derivation, Population::Count(nodes), &pools)
+            rules.findings(policy, derivation, Population::Count(nodes), &pools, &scenario.policies)
         };
         let mut findings = policy.map(findings).unwrap_or_default();
         let with_fate = fate(&with);

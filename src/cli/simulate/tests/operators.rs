@@ -103,16 +103,17 @@ fn under(objects: &[Vec<Value>], flags: &str) -> Forecast {
 }
 
 #[test]
-fn a_heavier_pool_that_is_always_full_needs_karpenter() {
+fn a_pool_that_is_always_full_is_replaced_through_an_overflow_with_its_nodeclass() {
     let mut prepaid = pool("prepaid", &life(), []);
     prepaid[0]["spec"]["weight"] = json!(100);
     prepaid[0]["spec"]["limits"] = json!({"cpu": 24});
-    let pools = [prepaid, pool("rest", &life(), [])];
-    let by_placeholder = under(&pools, "");
-    assert!(by_placeholder.pools[0].with.expired > 0);
-    assert!(remark(&by_placeholder, "FullPoolOverflows").unwrap().contains("Set surge.by to Karpenter"));
-    let by_karpenter = under(&pools, "--at-once 1");
-    assert_eq!((expired(&by_karpenter), remark(&by_karpenter, "FullPoolOverflows")), (0, None));
+    let mut pools = [prepaid, pool("rest", &life(), [])];
+    let sharing = under(&pools, "");
+    assert_eq!((expired(&sharing), remark(&sharing, "FullPoolOverflows")), (0, None));
+    pools[1][0]["spec"]["template"]["spec"]["nodeClassRef"] = json!({"group": "example.com", "kind": "NodeClass", "name": "other"});
+    let apart = under(&pools, "");
+    assert!(apart.pools[0].with.expired > 0);
+    assert!(remark(&apart, "FullPoolOverflows").unwrap().contains("the same NodeClass"));
 }
 
 #[test]
@@ -126,7 +127,7 @@ fn the_pods_of_a_dedicated_pool_do_not_overflow() {
 }
 
 #[test]
-fn a_fallback_pool_stays_on_demand_by_placeholder_and_returns_to_spot_by_karpenter() {
+fn a_fallback_pool_returns_to_spot_unless_the_policy_requires_the_capacity_type() {
     let kind = "karpenter.sh/capacity-type";
     let mut spot = allowing(pool("spot", &life(), []), kind, &["spot"]);
     spot[0]["spec"]["weight"] = json!(10);
@@ -134,9 +135,16 @@ fn a_fallback_pool_stays_on_demand_by_placeholder_and_returns_to_spot_by_karpent
     let first_launch = |forecast: &Forecast| {
         forecast.timeline.iter().find(|entry| entry.event == crate::world::history::Event::Launched).unwrap().pool.clone()
     };
-    let (by_placeholder, by_karpenter) = (under(&pools, ""), under(&pools, "--at-once 1"));
-    assert_eq!([&by_placeholder, &by_karpenter].map(first_launch), ["fallback", "spot"]);
-    assert_eq!([&by_placeholder, &by_karpenter].map(|forecast| remark(forecast, "CheaperPoolHasRoom").is_some()), [true, false]);
+    let requiring = |labels: &[&str]| {
+        let windows = [super::whatif::parse_window("daily 01:00-05:00 UTC").unwrap()];
+        let spec = json!({"nodePoolSelector": {}, "maintenanceWindows": windows, "surge": {"matchNodeRequirements": {"required": labels}}});
+        let policy =
+            json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "nights"}, "spec": spec});
+        under(&[pools.concat(), vec![policy]], "")
+    };
+    let (kept, free) = (requiring(&[kind]), requiring(&[]));
+    assert_eq!([&kept, &free].map(first_launch), ["fallback", "spot"]);
+    assert_eq!([&kept, &free].map(|forecast| remark(forecast, "CheaperPoolHasRoom").is_some()), [true, false]);
 }
 
 #[test]

@@ -30,3 +30,15 @@ fn only_an_empty_node_of_ours_that_fits_the_placeholder_makes_up_for_headroom() 
         }
     }
 }
+
+#[test]
+fn with_forceful_fallback_the_node_of_a_full_nodepool_is_expected_at_its_last_chance() {
+    let full = due().old_claim(|claim| claim.status("capacity", json!({"cpu": "4"}))).limits(json!({"cpu": "4"}), json!({"cpu": "4"}));
+    let selector = json!({keys::NODEPOOL_LABEL: "web"});
+    let beside_sibling = full.clone().pool("other", |pool| pool.spec("weight", json!(10)));
+    for fleet in [full, beside_sibling.change(Kind::Pod, "app-a", |pod| pod.spec("nodeSelector", selector))] {
+        let falling_back = screen(&fleet.clone().surge("forcefulFallback", json!({"enabled": true})), "nodes");
+        assert!(falling_back.contains("Wed 9 Dec at the latest"), "{falling_back}");
+        assert!(screen(&fleet, "nodes").contains("expires Thu 10 Dec"));
+    }
+}

@@ -72,6 +72,7 @@ mod drifted;
 mod ending;
 mod evictions;
 mod failed;
+mod fallback;
 pub mod flight;
 mod gone;
 mod handover;

@@ -1,5 +1,6 @@
 //! Lets a halted NodePool test its AMI with the workloads that are broken anyway: a later window replaces the nodes on which
-//! they fail. That repairs a fault that has passed, and costs nothing if it lasts.
+//! they fail. That repairs a fault that has passed, and costs nothing if it lasts. A sibling does the same for the nodes that it
+//! has launched for the halted NodePool.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use crate::{
         time::{Time, later},
     },
     rotation::{context::PoolContext, state::Recovery},
-    stored::canary::Verdict,
+    stored::{canary::Verdict, moved::Moved},
 };
 
 /// The maximum number of failing nodes that are due at a time.
@@ -23,21 +24,30 @@ pub(super) fn find(context: &PoolContext<'_>, recovery: &Recovery) -> BTreeMap<S
     if context.destination.is_successor {
         return BTreeMap::new();
     }
-    let nodes = BTreeSet::from_iter(recovery.overdue().flat_map(|absence| absence.failing_nodes.iter().chain(&absence.unready_nodes)));
+    let broken = recovery.overdue().chain(recovery.absent_in_siblings.iter().filter(|absence| absence.is_overdue()));
+    let nodes = BTreeSet::from_iter(broken.flat_map(|absence| absence.failing_nodes.iter().chain(&absence.unready_nodes)));
     let failing = nodes.into_iter().filter_map(|node| context.claim_on(node));
     let due_since = |claim: &NodeClaim| {
         let known = recovery.canary.failing.get(&claim.metadata.name).copied().filter(|since| *since <= context.horizon());
-        known.or_else(|| halt_that_blames(recovery, claim))
+        let own = || halt_that_blames(&recovery.canary.verdict, &recovery.moved, claim);
+        known.or_else(own).or_else(|| earlier_halt_of_sibling(context, claim))
     };
     failing.filter_map(|claim| Some((claim.metadata.name.clone(), due_since(claim)?))).take(MOST).collect()
 }
 
 /// Returns the time of the halt, if this node was launched for the drains that caused it. An older node would take its healthy
 /// Pods into a fault that isn't the AMI's. A later one is a retry itself.
-fn halt_that_blames(recovery: &Recovery, claim: &NodeClaim) -> Option<Time> {
-    let halt = recovery.canary.verdict.halt().filter(|_| canary::has_witnesses(&recovery.moved))?;
-    let first_drain = canary::evidence(&recovery.moved).map(|watch| watch.since).min()?;
+fn halt_that_blames(verdict: &Verdict, moved: &Moved, claim: &NodeClaim) -> Option<Time> {
+    let halt = verdict.halt().filter(|_| canary::has_witnesses(moved))?;
+    let first_drain = canary::evidence(moved).map(|watch| watch.since).min()?;
     (later(first_drain, -VALID_FOR)..halt.at).contains(&claim.metadata.creation_timestamp?).then_some(halt.at)
+}
+
+/// Returns the time of a sibling's halt that blames this node, once that is from an earlier window or six hours old. No gate of
+/// this NodePool would delay the retry until then.
+fn earlier_halt_of_sibling(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
+    let records = context.destination.siblings().map(|pool| &context.records.pools[&pool.metadata.name].moved);
+    records.filter_map(|moved| halt_that_blames(&moved.canary.verdict, moved, claim)).find(|at| *at < canary::valid_since(context))
 }
 
 /// Whether this node is replaced despite a halt, because that is from an earlier window or six hours old.

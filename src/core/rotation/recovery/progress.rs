@@ -54,6 +54,7 @@ pub(crate) fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[T
     watches.into_iter().for_each(|(verdicts, watch)| update_watch(context, &watch, verdicts, &mut recovery));
     drains.into_iter().for_each(|(verdicts, entry, drained)| update_drain(context, entry, drained, verdicts, &mut recovery));
     context.absent_here.get_or_init(|| recovery.absent.clone());
+    recovery.absent_in_siblings = context.view.or_default_if_failed(broken_by_siblings(context))?;
     keep_slots(context, &mut recovery)?;
     forget_old_counts(context, &mut recovery);
     recovery.unwatched.extend(recovery.moved.make_room());
@@ -104,6 +105,14 @@ pub(crate) fn absent_in_all_pools(context: &PoolContext<'_>, is_wanted: impl Fn(
     }
     let here = context.absent_here.get().into_iter().flatten().filter(|absence| is_wanted(&absence.workload));
     Ok(here.cloned().chain(Missing::all(verdicts)?.into_iter().filter_map(|verdict| verdict.absence)).collect())
+}
+
+/// Returns the workloads that are broken after a drain in a sibling of this NodePool.
+fn broken_by_siblings(context: &PoolContext<'_>) -> Result<Vec<Absence>, Missing> {
+    let watches = context.destination.siblings().flat_map(|pool| &context.records.pools[&pool.metadata.name].moved.watches);
+    let verdicts =
+        watches.filter(|watch| watch.is_broken()).flat_map(|watch| watch.workloads.iter().map(|moved| verdict::of(context, watch, moved)));
+    Ok(Missing::all(verdicts)?.into_iter().filter_map(|verdict| verdict.absence).collect())
 }
 
 /// Returns the record of moved workloads with Ready Pod counts for the replacements that Karpenter has just begun.

@@ -53,7 +53,7 @@ pub(crate) fn build(context: &PoolContext<'_>, state: &PoolState, running: &[Com
         retry_from: retry_from(context, &state.recovery),
         broken_nodes: state
             .recovery
-            .overdue()
+            .absent_here_or_in_siblings()
             .flat_map(|absence| &absence.unready_nodes)
             .filter(|node| state.recovery.is_broken(node))
             .cloned()

@@ -275,6 +275,8 @@ pub(super) fn of_pool(context: &PoolContext<'_>, assessment: &Assessment, holds:
     let stop = rollout_stop::blocker(context);
     let stop_of = |claim: &NodeClaim| stop.as_ref().filter(|stop| overrides::reason_for(context, claim, stop.kind) == Ok(None));
 
+    let falls_back = gate.as_ref().is_some_and(|gate| gate.kind == BlockerKind::Headroom) && context.falls_back_when_full();
+
     let mut queue = Vec::new();
     let mut nodes = Vec::new();
     for (index, claim) in context.claims.iter().enumerate() {
@@ -287,7 +289,7 @@ pub(super) fn of_pool(context: &PoolContext<'_>, assessment: &Assessment, holds:
         let gate = gate.as_ref().filter(|gate| !(is_left_to_karpenter && stops_only_placeholders(gate)));
         let gate = gate.filter(|gate| gate.closes_pool() || !rules.is_asked_for(claim));
         let node = estimate_without_rotation(context, assessment, claim, candidate.as_ref(), holds, gate);
-        queue.extend(candidate.filter(|_| gate.is_none_or(is_overridden_before_expiration)).and_then(|candidate| {
+        queue.extend(candidate.filter(|_| falls_back || gate.is_none_or(is_overridden_before_expiration)).and_then(|candidate| {
             let slot_is_free = if is_left_to_karpenter { context.now } else { slot_is_free? };
             let from = earliest_start(context, claim, &node)?.max(slot_is_free);
             let from = if candidate.due == Due::Asked { from } else { halt_end.into_iter().fold(from, Time::max) };
@@ -369,7 +371,7 @@ fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment, halt_end:
         return closed;
     }
     // Passes find this gate only while a window is open. A node whose Pods were not read is no spare one.
-    let has_room = || context.taken_slots() > 0 || matches!(replacement::spare_node(context), Ok(Some(_)));
+    let has_room = || context.taken_slots() > 0 || replacement::has_spare_node(context) == Ok(true);
     let is_full = || context.destination.full().filter(|_| !has_room());
     closed.or_else(|| {
         Some(Blocker::new(BlockerKind::Headroom, format!("spec.limits has no headroom for a replacement node ({})", is_full()?)))
@@ -448,7 +450,9 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &NodeEstim
         None => return Some(from),
         Some(Obstacle::Held(held)) => held,
         Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::StuckDrains => return Some(from),
-        Some(Obstacle::Gate(gate)) if is_overridden_before_expiration(gate) => return Some(from.max(last_chance(context, claim)?)),
+        Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::Headroom || is_overridden_before_expiration(gate) => {
+            return Some(from.max(last_chance(context, claim)?));
+        }
         Some(_) => return None,
     };
     let is_left_to_karpenter = due == Due::Drift && context.settings().drift_in_windows;

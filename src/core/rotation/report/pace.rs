@@ -39,7 +39,7 @@ pub(crate) fn correct_findings(
     limited.settings.at_once = limited.settings.max_surge;
     let derivation = context.derivation.limited_to(nodes, &limited.settings, context.schedule);
     let rules = Rules::new(context.pool, &limited.settings, context.schedule, context.config.cadence, context.now);
-    let corrected = rules.findings(&limited, &derivation, population, &context.view.all_pools());
+    let corrected = rules.findings(&limited, &derivation, population, &context.view.all_pools(), &context.view.policies);
     findings.retain(|finding| !OF_PACE.contains(&finding.code));
     findings.extend(corrected.into_iter().filter(|finding| OF_PACE.contains(&finding.code)));
     let pace = if nodes == 1 { "one node is".into() } else { format!("about {nodes} nodes are") };

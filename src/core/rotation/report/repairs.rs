@@ -10,7 +10,6 @@ use crate::{
         safe_text::{NAMED, list_first},
         state::{State, retry_count},
     },
-    headroom,
     policy::ReplacementMethod,
     rotation::{
         blocker::Blocker,
@@ -72,11 +71,14 @@ fn repeated_failures(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Rep
     Some(Repair { why: format!("{failures} attempts in a row have failed: {cause}"), remedy: remedy.into(), blocker: None })
 }
 
-/// Returns why no placeholder can be created for a due node. Passes only find this while a window is open.
+/// Returns why no placeholder can be created for a due node. Passes only find this while a window is open. In a full NodePool
+/// with a sibling, any node can lack headroom, because its Pods may not be able to use the sibling's room.
 pub(super) fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     // Headroom that other rotations use becomes free again by itself.
     let is_pool_busy = context.taken_slots() > 0 || context.claims.iter().any(|claim| claim.is_leaving());
-    if context.settings().by == ReplacementMethod::Karpenter || is_pool_busy || !context.is_due(&claim.metadata.name) {
+    let (destination, is_due) = (&context.destination, context.is_due(&claim.metadata.name));
+    let needs_sibling = || destination.siblings().next().is_some() && destination.full_in(destination.pool).is_some();
+    if context.settings().by == ReplacementMethod::Karpenter || is_pool_busy || !(is_due || needs_sibling()) {
         return Ok(None);
     }
     // Pods that are over a limit are reported as holds.
@@ -84,7 +86,7 @@ pub(super) fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim)
     let blocker = context.view.or_default_if_failed(replacement::plan_surge(context, claim).map(Result::err))?;
     // Karpenter removes a NodeClaim without a Node by itself.
     let has_node = claim.node().is_some_and(|node| matches!(context.view.node(node), Ok(Some(_))));
-    Ok(blocker.filter(|_| has_node && !is_over_limit))
+    Ok(blocker.filter(|blocker| has_node && !is_over_limit && (is_due || blocker.kind == BlockerKind::Headroom)))
 }
 
 /// Returns the Events about all nodes of the NodePool that need a user's action. Nodes with the same remedy share one
@@ -92,7 +94,7 @@ pub(super) fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim)
 pub(super) fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
     let next = context.candidates().iter().take(BATCH_SIZE).filter_map(|candidate| context.claim(&candidate.claim));
     let obstacles = Missing::all(next.map(|claim| Ok(placeholder_obstacle(context, claim)?.map(|blocker| (claim, blocker)))))?;
-    let obstacles = obstacles.into_iter().flatten().map(|(claim, blocker)| (claim, repair_of(context, blocker)));
+    let obstacles = obstacles.into_iter().flatten().map(|(claim, blocker)| (claim, repair_of(context, claim, blocker)));
     let mut by_remedy: BTreeMap<String, Vec<(&str, Repair)>> = BTreeMap::new();
     for (claim, repair) in obstacles.chain(all_stored(context)) {
         by_remedy.entry(repair.remedy.clone()).or_default().push((&claim.metadata.name, repair));
@@ -102,9 +104,9 @@ pub(super) fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> 
 }
 
 /// Converts a blocker that prevents a placeholder into a cause with a remedy for the user.
-fn repair_of(context: &PoolContext<'_>, blocker: Blocker) -> Repair {
+fn repair_of(context: &PoolContext<'_>, claim: &NodeClaim, blocker: Blocker) -> Repair {
     let remedy = match blocker.kind {
-        BlockerKind::Headroom => headroom::remedy(context.destination.pool, &context.view.all_pools()),
+        BlockerKind::Headroom => replacement::headroom_remedy(context, claim),
         BlockerKind::InvalidObject => "Fix that object".into(),
         // Its detail ends with the remedy.
         _ => String::new(),

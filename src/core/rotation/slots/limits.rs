@@ -4,7 +4,10 @@ use crate::{
     api::{karpenter::NodeClaim, keys},
     headroom::Spare,
     pods::node_of,
-    rotation::{context::PoolContext, surge::pod::placeholder_of},
+    rotation::{
+        context::PoolContext,
+        surge::{pod::placeholder_of, size::pools_for},
+    },
     stored::marks::{Mark, Marks, Phase},
 };
 
@@ -29,8 +32,20 @@ pub(crate) fn headroom_after_placeholders(context: &PoolContext<'_>) -> Spare {
     let waiting = Vec::from_iter(context.replacing().filter(|claim| !has_host(claim)));
     let first = waiting.iter().filter_map(|claim| claim.metadata.stamp(keys::STARTED_AT).time()).min().unwrap_or(context.now);
     let new = context.destination.claims.iter().filter(|new| new.is_for_placeholder() && new.metadata.creation_timestamp >= Some(first));
-    let starting = new.filter(|new| !new.is("Initialized") && !new.metadata.is_deleting()).count();
+    let mut starting = Vec::from_iter(new.filter(|new| !new.is("Initialized") && !new.metadata.is_deleting()));
     let mut spare = headroom_after_marks(context, context.marks);
-    waiting.into_iter().skip(starting).for_each(|claim| spare.take(claim));
+    for claim in waiting {
+        let pools = pools_for(context, claim);
+        match starting.iter().position(|new| pools.iter().any(|pool| new.pool() == Some(&pool.metadata.name))) {
+            Some(index) => drop(starting.remove(index)),
+            None => spare.take_in(&pools, claim),
+        }
+    }
     spare
+}
+
+/// Whether `spare` has room for this node's replacement, in a NodePool that its placeholder can use.
+pub(crate) fn has_room(context: &PoolContext<'_>, spare: &Spare, claim: &NodeClaim) -> bool {
+    // Most nodes need no sibling, which saves building their placeholder.
+    spare.holds_in(&[context.destination.pool], claim) || spare.holds_in(&pools_for(context, claim), claim)
 }

@@ -13,6 +13,7 @@ use crate::{
         context::PoolContext,
         recovery::workload_status::majority_of,
         step::{Share, Shares},
+        surge::size::pools_for,
     },
     view::Missing,
 };
@@ -43,7 +44,7 @@ pub(crate) fn strictest_limit(context: &PoolContext<'_>, slots: usize) -> Result
 /// if none fits, which a gate reports instead.
 fn by_nodepool_limits(context: &PoolContext<'_>, slots: usize) -> Option<PaceLimit> {
     let model = context.claims.iter().find(|claim| claim.is("Initialized"))?;
-    let mut spare = context.destination.spare();
+    let mut spare = context.destination.spare_in(&pools_for(context, model));
     let fitting = (0..=slots).take_while(|_| {
         let fits = spare.holds(model);
         spare.take(model);

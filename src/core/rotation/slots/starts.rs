@@ -20,6 +20,7 @@ use crate::{
         recovery::baseline,
         state::PoolState,
         step::Shares,
+        surge::size::pools_for,
     },
     view::Missing,
 };
@@ -87,15 +88,16 @@ impl<'a> Slots<'a> {
 
     /// Whether the rotations by placeholder in flight leave a slot and headroom for this node.
     pub(crate) fn admit_beside_placeholders(&self, claim: &NodeClaim) -> bool {
-        let has_room = |spare: &Spare| spare.holds(claim) || self.context.may_fall_back(claim);
+        let has_room = |spare: &Spare| limits::has_room(self.context, spare, claim) || self.context.may_fall_back(claim);
         self.beside_placeholders.as_ref().is_none_or(|spare| self.placeholders > 0 && has_room(spare))
     }
 
     /// Whether `spec.limits` has room for two more nodes like this one.
     pub(crate) fn has_headroom_for_two(&self, claim: &NodeClaim) -> bool {
         let mut spare = self.beside_placeholders.as_ref().unwrap_or(&self.spare).clone();
-        spare.take(claim);
-        spare.holds(claim)
+        let pools = pools_for(self.context, claim);
+        spare.take_in(&pools, claim);
+        spare.holds_in(&pools, claim)
     }
 
     /// Whether a new mark would have to wait, because other nodes are drifted or exhaust the NodePool disruption

@@ -22,18 +22,18 @@ fn retired(fleet: Fleet) -> Fleet {
     fleet.template(json!({"taints": [{"key": "retired", "effect": "NoSchedule"}]})).limits(json!({"cpu": "0"}), json!({"cpu": "4"}))
 }
 
-fn in_pool(fleet: Fleet, claim: &str, pool: &str) -> Fleet {
+pub fn in_pool(fleet: Fleet, claim: &str, pool: &str) -> Fleet {
     let label = |object: Object| object.label(keys::NODEPOOL_LABEL, pool);
     fleet.change(Kind::NodeClaim, claim, label).change(Kind::Node, &format!("node-{claim}"), label)
 }
 
-fn asking(fleet: Fleet, pool: &str) -> Fleet {
-    fleet.patch(Kind::Pod, PLACEHOLDER, json!({"spec": {"affinity": requiring(&[term(keys::NODEPOOL_LABEL, "In", &[pool])])}}))
+pub fn asking(fleet: Fleet, pools: &[&str]) -> Fleet {
+    fleet.patch(Kind::Pod, PLACEHOLDER, json!({"spec": {"affinity": requiring(&[term(keys::NODEPOOL_LABEL, "In", pools)])}}))
 }
 
 /// The placeholder runs on a new node of the successor.
 fn arrived() -> Fleet {
-    asking(in_pool(moving(surged(mins(5))), "b", "new"), "new")
+    asking(in_pool(moving(surged(mins(5))), "b", "new"), &["new"])
 }
 
 #[test]
@@ -131,13 +131,13 @@ fn the_drain_waits_until_the_new_node_has_the_labels_and_the_driver_of_each_volu
 
 #[test]
 fn an_attempt_is_canceled_without_a_failure_if_the_annotation_changes() {
-    let named = asking(moving(surged(mins(5))), "web");
+    let named = asking(moving(surged(mins(5))), &["web"]);
     let removed = arrived().change(Kind::NodePool, "web", |pool| pool.unnote(keys::SUCCESSOR));
     for fleet in [named, removed] {
         assert_step_contains(&fleet, &["web: release", "successor of its NodePool has changed", "reap claim b"]);
         assert_silent_about(&fleet, &[DRAINS, "RotationFailed"]);
     }
-    assert_step_contains(&asking(surged(mins(5)), "web"), &[DRAINS]);
+    assert_step_contains(&asking(surged(mins(5)), &["web"]), &[DRAINS]);
 }
 
 #[test]

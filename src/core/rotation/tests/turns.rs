@@ -1,6 +1,6 @@
 //! Drains of two NodePools whose Pods differ in size. Each node has 4 cpu.
 
-use super::*;
+use super::{weights::selecting, *};
 use crate::rotation::surge::pod::placeholder_name;
 
 const LARGE: &str = "3";
@@ -61,6 +61,14 @@ fn two_nodes_with_pods_of_both_sizes_do_not_wait_for_each_other() {
 fn nodes_with_pods_of_one_size_drain_together() {
     assert_eq!(draining(&both_ready(SMALL, SMALL)), "api, web");
     assert_eq!(draining(&both_ready(LARGE, LARGE)), "api, web");
+}
+
+#[test]
+fn small_pods_wait_for_a_large_one_whose_replacement_may_be_in_their_nodepool() {
+    let apart = selecting(both_ready(SMALL, LARGE), "app-a", "web");
+    let sharing = apart.clone().change(Kind::NodePool, "web", |pool| pool.spec("weight", json!(10)));
+    let large_stays = selecting(sharing.clone(), "app-api", "api");
+    assert_eq!([apart, sharing, large_stays].map(|fleet| draining(&fleet)), ["api, web", "api", "api, web"]);
 }
 
 #[test]

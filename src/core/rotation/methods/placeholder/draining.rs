@@ -5,6 +5,7 @@
 use super::{
     ending::{Cancellation, cancel, clean_up_and_release_anchor, delete_claim, required_write},
     evictions::Surge,
+    fallback,
     phase::Rotation,
     replacement,
 };
@@ -135,7 +136,7 @@ pub(super) fn resume_fallback(
     let claim = rotation.claim;
     let mut next = if claim.metadata.is_deleting() {
         watch_drain(context, claim)?
-    } else if !context.may_fall_back(claim) {
+    } else if fallback::reason(context, claim)?.is_none() {
         let why = "no policy enables forcefulFallback, or the node is not close to its expiration";
         return Ok(cancel(context, claim, Cancellation::UnsafeDeletion(why)));
     } else if let Some(instead) = instead_of_deletion(context, state, anchor, rotation)? {

@@ -48,7 +48,7 @@ use super::evictions::{self, Surge};
 use chrono::TimeDelta;
 
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, keys, state::State},
+    api::{events::Reason, karpenter::NodeClaim, state::State},
     effect::{ClaimWrite, Effect, End, NodeWrite, Owner, PoolWrite},
     rotation::{
         blocker::Blocker,
@@ -81,8 +81,8 @@ pub(super) enum Cancellation<'a> {
     OwnerDeploying,
     /// This NodeClaim, the replacement, has drifted. The caller reverts the rollouts, and deletes it if it is empty.
     ReplacementDrifted(&'a str),
-    /// The NodePool's successor has changed. The caller reverts the rollouts, and deletes the new node if it is empty.
-    Redirected,
+    /// The destination has changed in this way. The caller reverts the rollouts, and deletes the new node if it is empty.
+    Redirected(&'a str),
     /// A deletion that was interrupted must not be resumed, for this reason.
     UnsafeDeletion(&'a str),
     /// The node was cordoned in the hope that this hold would end, and it has not.
@@ -104,7 +104,7 @@ impl Cancellation<'_> {
         match self {
             Self::StillHeld(_) | Self::JobsStillRunning(_) | Self::HeldWithoutRollout(_) | Self::WriteRejected => true,
             Self::Aborted | Self::GateClosed(_) | Self::DisruptedByKarpenter | Self::Displaced => false,
-            Self::TimedOutWithoutFault(_) | Self::Redirected => false,
+            Self::TimedOutWithoutFault(_) | Self::Redirected(_) => false,
             Self::WaitingForWorkload(_) | Self::OwnerDeploying | Self::ReplacementDrifted(_) | Self::UnsafeDeletion(_) => false,
         }
     }
@@ -118,8 +118,7 @@ impl Cancellation<'_> {
             Self::WaitingForWorkload(hold) => format!("its replacement node is Ready, but {}", hold.detail),
             Self::OwnerDeploying => "its replacement node is Ready, but a Deployment on the old node is in the middle of a deploy".into(),
             Self::ReplacementDrifted(name) => format!("its replacement, NodeClaim {name}, has drifted"),
-            Self::Redirected => format!("the annotation {} of its NodePool has changed", keys::SUCCESSOR),
-            Self::UnsafeDeletion(why) | Self::TimedOutWithoutFault(why) => why.into(),
+            Self::Redirected(why) | Self::UnsafeDeletion(why) | Self::TimedOutWithoutFault(why) => why.into(),
             Self::StillHeld(hold) => format!("its node is still held: {}", hold.detail),
             Self::JobsStillRunning(why) => format!("it was cordoned until its Jobs had finished, but {why}"),
             Self::Displaced => "it was cordoned until its Jobs had finished, but more urgent nodes wait for theirs".into(),

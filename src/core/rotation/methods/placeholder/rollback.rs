@@ -89,8 +89,8 @@ pub(super) fn rollback(context: &PoolContext<'_>, rotation: &Rotation<'_>, cause
     }
     next.effects.extend(rolling_out::revert_rollouts(context, claim)?);
     next.effects.extend(store_cause(context, rotation, &why));
-    let has_new_node =
-        context.destination.claims.iter().any(|new_claim| ready::came_after(new_claim, started) && new_claim.node().is_some());
+    let mut claims = unscheduled.into_iter().flat_map(|pod| context.destination.claims_for(pod, claim));
+    let has_new_node = claims.any(|new_claim| ready::came_after(new_claim, started) && new_claim.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);
     if !is_noted && !has_new_node && unscheduled.is_some() && cause != RollbackCause::Operator {

@@ -1,13 +1,12 @@
 //! Starts the rotation of one candidate: checks the limits, does a dry run, writes the anchor, and starts the first
 //! attempt. A node that has waited for its Jobs keeps its anchor.
 
-use super::{attempt, awaiting_jobs, draining, failed, shortage};
+use super::{attempt, awaiting_jobs, draining, failed, fallback, shortage};
 use crate::{
     api::{
         events::Reason,
         karpenter::{Node, NodeClaim},
         state::State,
-        time::format_duration,
     },
     candidates::Candidate,
     effect::PoolWrite,
@@ -27,13 +26,16 @@ use crate::{
 ///
 /// | The node | What starts |
 /// |---|---|
-/// | has no time for a replacement, and `forcefulFallback` is on | Its drain |
+/// | has no time or no room for a replacement, and `forcefulFallback` is on | Its drain |
 /// | can be drained | An attempt, with a placeholder |
 /// | is held, and was chosen because it is urgent or keeps getting Jobs | Only a cordon |
 pub(crate) fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Next, Blocker>, Missing> {
     let holds = Holds::of(context, claim, Act::Drain)?;
-    if holds.veto().is_none() && !claim.awaits_jobs() && context.may_fall_back(claim) {
-        return Ok(Ok(start_fallback(context, candidate, claim)));
+    if holds.veto().is_none()
+        && !claim.awaits_jobs()
+        && let Some(reason) = fallback::reason(context, claim)?
+    {
+        return Ok(Ok(start_fallback(context, candidate, claim, &reason)));
     }
     // A node that can't get a replacement is not cordoned either.
     let surge = match replacement::plan_surge(context, claim)? {
@@ -62,10 +64,8 @@ pub(crate) fn check_by_dry_run(context: &PoolContext<'_>, claim: &NodeClaim, mut
 
 /// Returns the command that starts a forceful fallback: it records and counts it on the NodePool, and then deletes the
 /// NodeClaim without a replacement node.
-fn start_fallback(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Next {
-    let node = candidate.describe(context.now);
-    let bound = format_duration(context.rules().derivation(claim).t_rot);
-    let why = format!("{node}: less time is left than a rotation can take ({bound}), and forcefulFallback is enabled");
+fn start_fallback(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, reason: &str) -> Next {
+    let why = format!("{}: {reason}, and forcefulFallback is enabled", candidate.describe(context.now));
     let mut command = Command::new(Action::ForcefulFallback, format!("deleting {why}"));
     command.effects.push(write_anchor(context, claim, true, format!("Deleted without a replacement node: {why}")));
     command.effects.extend(draining::delete_without_replacement(context, claim));

@@ -16,7 +16,7 @@ use crate::{
         start_time, template, will_be_recreated,
         workload::Workload,
     },
-    rotation::{context::PoolContext, surge::pod::placeholder_of},
+    rotation::{context::PoolContext, destination::accepts, surge::pod::placeholder_of},
     view::Missing,
 };
 
@@ -120,6 +120,8 @@ fn unplaced<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Result<Unpla
 /// Returns a large Pod of `one` whose replacement node the small Pods of `other` could fill.
 fn large_pod_at_risk<'a>(context: &PoolContext<'_>, one: &Unplaced<'a>, other: &Unplaced<'_>) -> Option<&'a Pod> {
     let large = one.large.iter().copied().min_by_key(|pod| pod_name(pod))?;
-    let pool = context.view.destination(context.view.pools.get(one.claim.pool()?)?);
-    other.small.iter().any(|pod| template::refusal(pod, pool, None).is_none()).then_some(large)
+    let own = context.view.pools.get(one.claim.pool()?)?;
+    let mut pools = context.view.destinations(own);
+    pools.retain(|pool| pool.metadata.name == context.view.destination(own).metadata.name || accepts(pool, &one.large, one.claim));
+    other.small.iter().any(|pod| pools.iter().any(|pool| template::refusal(pod, pool, None).is_none())).then_some(large)
 }

@@ -29,12 +29,8 @@ const NO_OFFERING: &str = "the NodePool has no available offering, or is not Rea
 pub(super) fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, next: Command) -> Result<Command, Missing> {
     let pod = &placeholder.metadata.name;
     let started = attempt_start(context.now, &claim.metadata);
-    let new = context
-        .destination
-        .claims
-        .iter()
-        .filter(|new_claim| ready::came_after(new_claim, started))
-        .filter_map(|new_claim| new_claim.node());
+    let claims = context.destination.claims_for(placeholder, claim);
+    let new = claims.iter().filter(|new_claim| ready::came_after(new_claim, started)).filter_map(|new_claim| new_claim.node());
     if let Some(unlisted) = unlisted_taint(context, new)? {
         // Karpenter's own message is about the next node, which may exceed the limits.
         return Ok(next.waiting_on(unlisted));
@@ -61,15 +57,13 @@ pub(super) fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &P
     // The scheduler's message is long and the least useful, so it comes last.
     let (scheduler, others): (Vec<_>, Vec<_>) = events.iter().partition(|(reporter, _)| *reporter == SCHEDULER);
     let has_failed = others.iter().any(|(_, event)| [FAILED_SCHEDULING, NO_CAPACITY].contains(&event.reason.as_str()));
-    let text = others
-        .iter()
-        .chain(&scheduler)
-        .map(|(reporter, event)| format!("{reporter}: {}", message_for_pool(context.destination.name(), event)));
+    let text = others.iter().chain(&scheduler).map(|(reporter, event)| format!("{reporter}: {}", message_for(context, placeholder, event)));
     let text = text.collect::<Vec<_>>().join("; ");
     // Karpenter drops Events when it has many, so a new NodeClaim also counts as a reaction.
-    let is_silent = placeholder.metadata.creation_timestamp.is_some_and(|created| {
-        context.now - created >= SILENCE && !context.destination.claims.iter().any(|new_claim| ready::came_after(new_claim, created))
-    });
+    let is_silent = placeholder
+        .metadata
+        .creation_timestamp
+        .is_some_and(|created| context.now - created >= SILENCE && !claims.iter().any(|new_claim| ready::came_after(new_claim, created)));
     let (reason, message) = if has_failed {
         (Reason::SurgeUnschedulable, format!("The placeholder {pod} is not scheduled yet. {text}"))
     } else if is_silent {
@@ -147,7 +141,7 @@ pub(super) fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, place
         NO_CAPACITY => true,
         NOMINATED => !context.destination.claims.iter().any(|new_claim| new_claim.is("Launched") && nominates_claim(event, new_claim)),
         FAILED_SCHEDULING => {
-            ["offering", "filtered out all"].iter().any(|message| message_for_pool(context.destination.name(), event).contains(message))
+            ["offering", "filtered out all"].iter().any(|message| message_for(context, placeholder, event).contains(message))
         }
         _ => false,
     };
@@ -158,7 +152,7 @@ pub(super) fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, place
 pub(super) fn karpenters_error(context: &PoolContext<'_>, placeholder: &Pod) -> Result<Option<String>, Missing> {
     let mut events = context.view.events_about(&placeholder.metadata.name)?.iter();
     let error = events.find(|(reporter, event)| *reporter != SCHEDULER && event.reason == FAILED_SCHEDULING);
-    Ok(error.map(|(_, event)| message_for_pool(context.destination.name(), event)))
+    Ok(error.map(|(_, event)| message_for(context, placeholder, event)))
 }
 
 /// Returns whether a nomination Event names this NodeClaim or its Node.
@@ -171,23 +165,24 @@ pub(super) fn nominates_claim(event: &PodEvent, new_claim: &NodeClaim) -> bool {
     event.message.split([' ', ',']).any(names_it)
 }
 
-/// Returns an Event's message. If Karpenter lists why each NodePool can't run the Pod, only the reasons of `pool` are
-/// kept.
-fn message_for_pool(pool: &str, event: &PodEvent) -> String {
+/// Returns an Event's message. If Karpenter lists why each NodePool can't run the Pod, only the reasons of those that the
+/// placeholder names are kept.
+fn message_for(context: &PoolContext<'_>, placeholder: &Pod, event: &PodEvent) -> String {
+    let pools = affinity::named_pools(placeholder).unwrap_or(std::slice::from_ref(&context.destination.pool.metadata.name));
     let Some(reasons) = event.message.strip_prefix("Failed to schedule pod, ") else { return event.message.clone() };
     let parts: Vec<&str> = reasons.split("; ").collect();
     // One NodePool may have several mismatches. All but the first begin with their key or label.
     let by_pool = parts.chunk_by(|_, next| next.starts_with("key ") || next.starts_with("label "));
-    let own: Vec<String> = by_pool.map(|parts| parts.join("; ")).filter(|reason| !is_of_other_pool(pool, reason)).collect();
+    let own: Vec<String> = by_pool.map(|parts| parts.join("; ")).filter(|reason| !is_of_other_pool(pools, reason)).collect();
     if own.is_empty() { NO_OFFERING.into() } else { own.join("; ") }
 }
 
-/// Returns whether a part of Karpenter's scheduling error is about a different NodePool.
-fn is_of_other_pool(pool: &str, reason: &str) -> bool {
+/// Returns whether a part of Karpenter's scheduling error is about none of these NodePools.
+fn is_of_other_pool(pools: &[String], reason: &str) -> bool {
     let named = ["NodePool=", "nodepool \"", "nodepool: \""].iter().find_map(|before| reason.split_once(before));
     let named = named.and_then(|(_, rest)| rest.split([')', '"', ',']).next());
-    // The placeholder tolerates the taints of its own NodePool.
-    named.is_some_and(|name| name != pool)
+    // The placeholder tolerates the taints of the NodePools that it names.
+    named.is_some_and(|name| !pools.iter().any(|pool| pool == name))
         || reason.contains(&format!("key {},", keys::NODEPOOL_LABEL))
         || reason.contains("did not tolerate")
 }

@@ -26,10 +26,14 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         holds.all.retain(|hold| hold.blocker.kind != BlockerKind::FitsNoNewNode);
     }
     // A full NodePool is a gate for all its nodes.
-    let is_full = context.destination.full().is_some() && replacement::spare_node(context)?.is_none();
+    let is_full = context.destination.full().is_some() && !replacement::has_spare_node(context)?;
     let no_placeholder = if is_anchored { None } else { repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full) };
     if let Some(obstacle) = no_placeholder.filter(|_| holds.decisive().is_none_or(|hold| hold.last_resort != LastResort::Never)) {
-        return Ok(Some(describe(context, claim, &holds, &Hold::of(context, claim, obstacle)?)));
+        let mut hold = Hold::of(context, claim, obstacle)?;
+        if hold.blocker.kind == BlockerKind::Headroom && context.falls_back_when_full() && claim.deadline().is_some() {
+            hold.last_resort = holds.decisive().map_or(LastResort::Drained, |other| other.last_resort.max(LastResort::Drained));
+        }
+        return Ok(Some(describe(context, claim, &holds, &hold)));
     }
     let is_lasting = |hold: &&Hold| !hold.is_brief && held_event::root_cause(context, claim, &holds, hold) != Explains::Repaired;
     // A brief hold must not hide what an overridden one costs.

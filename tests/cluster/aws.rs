@@ -133,7 +133,8 @@ impl Cloud {
             let text = |value: &Value| value.as_str().unwrap().to_owned();
             let created: Time = text(&pod["metadata"]["creationTimestamp"]).parse().unwrap();
             let wait = (self.joined.borrow()[&text(&pod["spec"]["nodeName"])] - created).num_seconds().max(0);
-            let pool = text(&pod["spec"]["nodeSelector"]["karpenter.sh/nodepool"]);
+            // A workload that selects no pool has the name of its first one.
+            let pool = text(pod.pointer("/spec/nodeSelector/karpenter.sh~1nodepool").unwrap_or(&pod["metadata"]["labels"]["app"]));
             self.waits.borrow_mut().insert(text(&pod["metadata"]["uid"]), (pool, created, wait));
         }
     }

@@ -80,5 +80,6 @@ mod trouble;
 mod twins;
 mod unreplaceable;
 mod unusual_nodes;
+mod weights;
 mod wire;
 mod workloads;

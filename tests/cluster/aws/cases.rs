@@ -4,20 +4,20 @@ use std::time::Duration;
 
 use control_plane::has_condition;
 use futures::{FutureExt, future::join_all};
-use noderotation_core::api::keys::ZONE_LABEL;
+use noderotation_core::api::keys::{CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL};
 use serde_json::json;
 use tokio::time::sleep;
 
 use super::{
     Cloud, daemonset,
     ec2::ZONES,
-    fleet::{Fleet, Rotation, impatient, label},
+    fleet::{Fleet, Rotation, impatient, is_in, label},
     mib,
 };
 use crate::{
     delivery::{blocks, root},
     policy::{With, by_placeholder},
-    pools::name,
+    pools::{name, pool},
 };
 
 const ON_DEMAND: &[&str] = &["on-demand"];
@@ -126,6 +126,29 @@ async fn a_pod_that_selects_the_gpu_label_of_the_provider_moves_after_a_new_ami(
     };
     let rotation = cloud.play(story).await;
     assert!(rotation.is_smooth(), "{rotation}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_node_of_a_fallback_is_replaced_although_the_spot_launch_fails() {
+    let cloud = &Cloud::start().await;
+    let story = async {
+        let fleet = cloud.fleet("fallback", &["c5.large"], ON_DEMAND).await;
+        let workload = fleet.pods(2, "500m", 256).pod_spec("nodeSelector", json!({}));
+        fleet.deploy(&workload).await;
+        shortage(&fleet, "c5", &ZONES, "spot");
+        let class = json!({"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "fallback"});
+        let requirements = json!([is_in(INSTANCE_TYPE_LABEL, &["c5.large"]), is_in(CAPACITY_TYPE_LABEL, &["spot"])]);
+        let spot = pool("spot").label("rotate", "fallback").spec("weight", json!(50)).node_spec("nodeClassRef", class);
+        cloud.passes.apply(&[spot.node_spec("requirements", requirements).objects().remove(1)]).await;
+        cloud.passes.kubectl("wait nodepool spot --for=condition=Ready --timeout=2m").await;
+        let policy = by_placeholder("fallback").with("surge.matchNodeRequirements.required", json!(["kubernetes.io/arch"]));
+        fleet.rotate(policy, &workload, 1).await
+    };
+    let rotation = cloud.play(story).await;
+    assert!(rotation.is_smooth() && rotation.after[0].contains("on-demand"), "{rotation}");
+    let failures = cloud.passes.items("/api/v1/events?fieldSelector=reason=InsufficientCapacityError").await;
+    assert!(failures.iter().any(|event| event["involvedObject"]["name"].as_str().unwrap().starts_with("spot-")), "{failures:?}");
 }
 
 fn unless(is_right: bool, rotation: &Rotation) -> Mistakes {

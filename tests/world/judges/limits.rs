@@ -4,7 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use noderotation::world::size::Size;
-use noderotation_core::api::{karpenter::NodeClaim, time::Time};
+use noderotation_core::{
+    api::{karpenter::NodeClaim, time::Time},
+    headroom::shares_pods,
+};
 
 use super::{
     Ruling,
@@ -35,9 +38,13 @@ pub fn no_more_nodes_are_asked_for_than_the_limits_hold(history: &History) -> Ru
             for claim in waiting {
                 asked.entry(&claim.metadata.name).or_insert(capacity(claim));
             }
-            let present = host.claims().filter(|claim| is_charged(host, claim)).map(capacity);
-            let nodes: Vec<Size> = present.chain(asked.values().copied()).collect();
-            if !fit_limits(host, &nodes) {
+            let nodes_of = |host: &Pool| {
+                let present = host.claims().filter(|claim| is_charged(host, claim)).map(capacity);
+                Vec::from_iter(present.chain(asked.values().copied()))
+            };
+            let mut siblings = read.pools.iter().filter(|other| shares_pods(&pool.object, &other.object));
+            let nodes = nodes_of(host);
+            if !fit_limits(host, &nodes) && !siblings.any(|sibling| fit_limits(sibling, &nodes_of(sibling))) {
                 let limits = &host.object.spec.limits;
                 return Err(format!("{}: nodes for {:?} make {}, and the limits are {limits:?}", read.now, asked.keys(), nodes.len()));
             }

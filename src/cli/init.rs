@@ -37,6 +37,7 @@ mod candidate;
 mod changes;
 mod choice;
 mod components;
+mod input;
 mod installation;
 mod launches;
 mod location;
@@ -44,21 +45,24 @@ mod policies;
 mod preserved_fields;
 mod rollouts;
 mod search;
+mod selectors;
 mod steps;
 mod text;
 mod tradeoffs;
+mod unserved;
 mod windows;
 
 use answer::{InitJson, InitResult};
 use components::Components;
+use input::PolicyInput;
 use installation::Installation;
 use location::LocationArgs;
-use policies::PolicyInput;
 
 /// Generate RotationPolicies or a whole installation
 ///
-/// Chooses for each NodePool how its nodes are replaced, and how a new node image (AMI) is restricted to the
-/// maintenance windows. It verifies these settings with forecasts, and lists the changes that your NodePools need.
+/// Chooses settings that replace nodes, and roll out a new node image (AMI), only in the maintenance windows. It
+/// verifies them with forecasts, and lists the changes that your NodePools need. A NodePool that is static, at its
+/// limits or too short-lived for the windows is left to Karpenter.
 ///
 /// It reads the cluster of the current kubeconfig context, or the files given with -f, and changes nothing there.
 /// With --dir, it writes the installation and prints the commands that apply it. Otherwise standard output has the policies.
@@ -118,7 +122,7 @@ Examples:
 Exit codes:
   0  every node is safe, apart from problems that no policy can solve
   1  the windows are too short or too rare, a NodePool can't launch nodes,
-     or all nodes were left out
+     no NodePool can be rotated, or all nodes were left out
   2  invalid usage, an unreadable or existing file, a kustomization that can't
      be built, or a NodePool that `check` rejects
   3  the cluster is unreachable, or required objects can't be read";
@@ -164,22 +168,20 @@ fn generate(args: &InitArgs, found: FleetInput, progress: candidate::SearchProgr
     if let Some(mistake) = &found.refused {
         return Err(mistake.clone());
     }
-    let (existing, unknown_owners) = (found.policies.clone(), found.has_no_managers.clone());
+    let existing = found.policies.clone();
     let components = args.target.location().map(|_| Components::of(&found));
     let (source, skipped) = (found.source.clone(), found.skipped.clone());
     let policy = PolicyArgs { windows: args.windows.clone(), max_age: args.max_age, ..PolicyArgs::default() };
     let what_if = WhatIfArgs { from: args.from, seed: args.seed, ..WhatIfArgs::default() };
     let mut fleet = scenario_builder::build(&ScenarioArgs { cluster: &args.cluster, policy: &policy, what_if: &what_if }, found)?;
-    for spec in fleet.pools.iter_mut().filter(|spec| unknown_owners.contains(&spec.pool.metadata.name)) {
-        changes::assume_owner(&mut spec.pool);
-    }
     if let Some(mistake) = fleet.rules().iter().filter(|_| !args.cluster.fleet.files.is_empty()).find_map(eks_lifetime_error) {
         return Err(mistake);
     }
     let of_copies = changes::unlabel_copies(&mut fleet.pools);
     let repairs = launches::assume_repairs(&mut fleet.pools, args.max_age.is_some());
     let launch_times = fleet.pools.iter().filter_map(|spec| Some((spec.pool.metadata.name.clone(), spec.start?))).collect();
-    let input = PolicyInput { windows: args.windows.clone(), max_age: args.max_age, existing, launch_times };
+    let repaired = repairs.keys().cloned().collect();
+    let input = PolicyInput { windows: args.windows.clone(), max_age: args.max_age, existing, launch_times, repaired };
     components.iter().for_each(|components| components.apply_to(&mut fleet.config));
     let progress = &|forecast: &str| progress(&format!("Forecast {forecast}"));
     // Most candidates have the same run without noderotation.
@@ -198,7 +200,8 @@ fn generate(args: &InitArgs, found: FleetInput, progress: candidate::SearchProgr
     let components = components.map(|components| components.with_rollouts_for(rollouts.as_ref()));
     forecast.has_rollouts |= components.as_ref().is_some_and(Components::has_rollouts);
     let installation = components.zip(args.target.location()).map(|(components, location)| Installation { location, components });
-    let mut answer = InitResult { installation, repairs, ..InitResult::new(best, forecast, better, rollouts, &input.existing) };
+    let mut answer = InitResult { installation, ..InitResult::new(best, forecast, better, rollouts, &input.existing) };
+    answer.repairs.extend(repairs);
     // The JSON output has no assumptions.
     answer.left_out.extend(skipped.into_iter().map(LeftOut::Unread));
     Ok(answer)

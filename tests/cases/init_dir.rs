@@ -58,6 +58,18 @@ fn a_protected_service_gets_the_drains_component_and_a_protected_job_does_not() 
 }
 
 #[test]
+fn a_short_lived_nodepool_keeps_the_files_from_being_written_only_if_it_is_the_only_one() {
+    let (folder, mut ci) = (workplace(), pool("ci"));
+    ci["spec"]["template"]["spec"]["expireAfter"] = "24h".into();
+    init(&folder, &ci, "--dir alone").exits(1).logs("It has written no files");
+    let both = json!({"apiVersion": "v1", "kind": "List", "items": [pool("web"), ci]});
+    init(&folder, &both, "--dir both").exits(0).logs("Yes, except for the nodes that are left to Karpenter (ci)");
+    let policy = read(&folder, "both/policies.yaml");
+    assert_eq!(policy["spec"]["nodePoolSelector"]["matchExpressions"][0]["operator"], "NotIn");
+    assert_eq!(read(&folder, "both/values.yaml")["policies"]["by-placeholder"], policy["spec"]);
+}
+
+#[test]
 fn nothing_is_written_over_a_file_without_the_clone_or_if_the_answer_is_no() {
     let folder = workplace();
     fs::write(folder.path().join("values.yaml"), "mine").unwrap();

@@ -256,7 +256,7 @@ fn init_selects_by_no_label_that_has_a_variable_in_another_nodepool() {
     };
     let pools = [pool("web", "${team}", "spec: {template"), pool("fixed", "data", "spec: {replicas: 2, template")];
     let repository = Repository::empty().with("pools.yaml", pools.join("---\n"));
-    let policies = repository.run(&INIT.replace("--nodes 1", "--nodes 2")).exits(0).prints("matchLabels").stdout;
+    let policies = repository.run(&INIT.replace("--nodes 1", "--nodes 2")).exits(0).prints(r#"key: "rotation-policy""#).stdout;
     repository.with("policies.yaml", policies).run(CHECK).never_says("has a variable");
 }
 

@@ -17,8 +17,12 @@ use super::{
     changes,
     changes::PoolChange,
     choice::Chosen,
+    input::PolicyInput,
     policies,
-    policies::{GeneratedPolicy, PolicyInput},
+    policies::GeneratedPolicy,
+    selectors::NO_POLICY,
+    unserved,
+    unserved::{Cause, Service},
 };
 use crate::{
     cli::simulate::{advice::is_about_blackout, threads::side_by_side},
@@ -58,6 +62,8 @@ pub(super) struct EvaluatedCandidate {
     pub scenario: Scenario,
     /// The simulation of `scenario` with noderotation. The search doesn't need the baseline.
     pub played: Vec<Played>,
+    /// How each NodePool is treated.
+    pub services: Vec<Service>,
     /// One score for each NodePool.
     pub scores: Vec<Score>,
 }
@@ -70,7 +76,9 @@ pub(super) struct Score {
     pub unsafe_nodes: usize,
     /// Whether a finding stops all rotations, as when the windows are too rare for the lifetime.
     pub has_fatal_finding: bool,
-    /// Whether its limits or a blackout keep nodes from being replaced, so that other windows don't help.
+    /// Whether its limits keep nodes from being replaced.
+    pub lacks_room: bool,
+    /// Whether that, a blackout or `spec.replicas` does, so that other windows don't help.
     pub has_other_cause: bool,
     /// Whether rolling out the new node image takes more than a week and more than two windows.
     pub is_slow: bool,
@@ -93,7 +101,12 @@ impl EvaluatedCandidate {
         let mut forecast = self.scenario.forecast(self.played.clone(), baseline);
         // Other settings for drift are not compared.
         forecast.drift.clear();
-        forecast.pools.iter_mut().zip(&self.scores).for_each(|(pool, score)| pool.verdict = score.verdict.clone());
+        for ((pool, score), service) in forecast.pools.iter_mut().zip(&self.scores).zip(&self.services) {
+            pool.verdict = score.verdict.clone();
+            pool.needs_no_passes |= service.is_left_to_karpenter();
+            // The changes and offers of `init` have the remedy for a static NodePool.
+            pool.drift_remedy.take_if(|_| service.cause() == Some(Cause::Static));
+        }
         forecast
     }
 }
@@ -106,10 +119,15 @@ struct SimulatedScenario {
 }
 
 impl SimulatedScenario {
-    /// Simulates the scenario with noderotation, and summarizes it as a forecast.
-    fn play(scenario: Scenario, progress: SearchProgress<'_>) -> Self {
+    /// Simulates the scenario with noderotation, and summarizes it as a forecast. `services` has one entry for each NodePool.
+    fn play(scenario: Scenario, services: &[Service], progress: SearchProgress<'_>) -> Self {
         let played = play_with_progress(&scenario, progress);
-        Self { forecast: scenario.one_sided_forecast(played.clone()), scenario, played }
+        let mut forecast = scenario.one_sided_forecast(played.clone());
+        let rules = scenario.rules();
+        for ((pool, rule), service) in forecast.pools.iter_mut().zip(&rules).zip(services) {
+            pool.verdict = unserved::verdict(std::mem::take(&mut pool.verdict), *service, rule, &rules);
+        }
+        Self { forecast, scenario, played }
     }
 }
 
@@ -145,8 +163,9 @@ pub(super) fn evaluate(
     let Candidate { policies, changes, suspended, scenario, image_at } = prepare(fleet, chosen, input)?;
     // A new image replaces all nodes, which hides whether they would otherwise expire.
     let calm = Scenario { seed: scenario.seed.wrapping_add(1), model: fleet.model.clone(), ..scenario.clone() };
+    let services = Vec::from_iter(chosen.iter().map(|chosen| chosen.service));
     let (with_image, without_image) =
-        side_by_side(|| SimulatedScenario::play(scenario, progress), || SimulatedScenario::play(calm, &|_| ()));
+        side_by_side(|| SimulatedScenario::play(scenario, &services, progress), || SimulatedScenario::play(calm, &services, &|_| ()));
 
     let replaces_drifted =
         |pool: &PoolForecast| pool.policy.as_ref().is_some_and(|policy| with_image.scenario.policies[policy].settings.replace_drifted);
@@ -155,15 +174,19 @@ pub(super) fn evaluate(
     let slow = Vec::from_iter(slow);
     let is_unsafe_only_without = with_image.forecast.is_safe() && !without_image.forecast.is_safe();
     let (shown, other) = if is_unsafe_only_without { (without_image, with_image) } else { (with_image, without_image) };
-    let pools = shown.forecast.pools.iter().zip(&other.forecast.pools).zip(slow);
-    let scores = pools.map(|((pool, other), is_slow)| Score {
-        verdict: joint_verdict(pool, other, &suspended),
-        unsafe_nodes: unsafe_node_count(pool) + unsafe_node_count(other),
-        has_fatal_finding: pool.findings.iter().any(|finding| finding.code.level() == Level::Fatal),
-        has_other_cause: lacks_headroom(pool) || lacks_headroom(other) || is_blacked_out(pool),
-        is_slow,
+    let pools = shown.forecast.pools.iter().zip(&other.forecast.pools).zip(slow).zip(&services);
+    let scores = pools.map(|(((pool, other), is_slow), service)| {
+        let lacks_room = lacks_headroom(pool) || lacks_headroom(other) || service.cause() == Some(Cause::Full);
+        Score {
+            verdict: joint_verdict(pool, other, &suspended),
+            unsafe_nodes: unsafe_node_count(pool) + unsafe_node_count(other),
+            has_fatal_finding: pool.findings.iter().any(|finding| finding.code.level() == Level::Fatal),
+            lacks_room,
+            has_other_cause: lacks_room || is_blacked_out(pool) || service.cause() == Some(Cause::Static),
+            is_slow,
+        }
     });
-    Ok(EvaluatedCandidate { policies, changes, scores: scores.collect(), scenario: shown.scenario, played: shown.played })
+    Ok(EvaluatedCandidate { policies, changes, scores: scores.collect(), services, scenario: shown.scenario, played: shown.played })
 }
 
 fn lacks_headroom(pool: &PoolForecast) -> bool {
@@ -192,7 +215,7 @@ fn unsafe_node_count(pool: &PoolForecast) -> usize {
         None => 0,
         Some(Trouble::DriftOutside(nodes) | Trouble::Expired(nodes) | Trouble::TooOld(nodes)) => nodes,
         // A finding puts the whole pool at risk.
-        Some(Trouble::Finding(_) | Trouble::NoLaunches) => pool.nodes.max(1),
+        Some(Trouble::Finding(_) | Trouble::NoLaunches | Trouble::NoRoom) => pool.nodes.max(1),
     }
 }
 
@@ -220,16 +243,15 @@ pub(super) fn parse_policy(written: &GeneratedPolicy) -> Result<(String, Policy)
 /// changes.
 fn apply_pool_changes(scenario: &mut Scenario, policies: &[GeneratedPolicy]) -> Vec<PoolChange> {
     let mut all = Vec::new();
-    for written in policies {
-        let policy = &scenario.policies[&written.name];
-        let schedule = Schedule::from_settings(&policy.settings, scenario.from);
-        for spec in scenario.pools.iter_mut().filter(|spec| written.pools.contains(&spec.pool.metadata.name)) {
-            spec.unchanged = Some(spec.pool.clone());
-            if governing(&scenario.policies, &spec.pool.metadata.labels) != [policy] {
-                all.push(changes::add_policy_label(&mut spec.pool, &written.name));
-            }
-            let nodes = spec.size();
-            all.extend(changes::adjust_budgets(&mut spec.pool, nodes, &policy.settings, &schedule));
+    for spec in &mut scenario.pools {
+        spec.unchanged = Some(spec.pool.clone());
+        let written = policies.iter().find(|written| written.pools.contains(&spec.pool.metadata.name));
+        let policy = written.map(|written| &scenario.policies[&written.name]);
+        if governing(&scenario.policies, &spec.pool.metadata.labels) != policy.as_slice() {
+            all.push(changes::add_policy_label(&mut spec.pool, written.map_or(NO_POLICY, |written| &written.name)));
+        }
+        if let Some(Policy { settings, .. }) = policy {
+            all.extend(changes::adjust_budgets(&mut spec.pool, settings, &Schedule::from_settings(settings, scenario.from), scenario.from));
         }
     }
     all

@@ -6,12 +6,11 @@ use std::collections::BTreeMap;
 use chrono::TimeDelta;
 use noderotation_core::{
     api::{budget::Nodes, karpenter::NodePool, time::format_duration},
-    policy::{AgeThreshold, Blackout, Policy, ReplacementMethod, Settings, resolve::governing},
+    policy::{AgeThreshold, Blackout, Policy, Settings, resolve::governing},
 };
 use serde_json::json;
 
 /// The non-default fields of an existing policy.
-#[derive(Default)]
 pub(super) struct PreservedFields {
     pub max_age: Option<TimeDelta>,
     pub chances: Option<i64>,
@@ -34,13 +33,13 @@ pub(super) fn replaced_policy<'a>(existing: &'a BTreeMap<String, Policy>, name: 
 }
 
 impl PreservedFields {
-    /// Collects the non-default fields of `settings` that are valid for `method`, the new policy's replacement method.
-    pub(super) fn from_settings(settings: &Settings, method: ReplacementMethod) -> Self {
+    /// Collects the non-default fields of `settings`.
+    pub(super) fn from_settings(settings: &Settings) -> Self {
         // All fields are listed, so that a new one doesn't compile until it is handled here.
         #[rustfmt::skip]
         let Settings {
-            windows: _, drift_in_windows: _, replace_drifted: _,
-            age_threshold, max_age, min_rotation_chances, blackouts, suspend, pause_while, by, at_once, max_surge, ready_timeout,
+            windows: _, replace_drifted: _, drift_in_windows: _, by: _, at_once: _,
+            age_threshold, max_age, min_rotation_chances, blackouts, suspend, pause_while, max_surge, ready_timeout,
             cooldown_after, settle_timeout, failure_pause, retry_backoff, provisioning_estimate, drain_estimate, drain_timeout,
             required, preferred, requires_default, forceful_fallback, whole_node_reservation,
         } = settings;
@@ -53,22 +52,18 @@ impl PreservedFields {
             pause_while.as_ref().map(|query| format!("pauseWhile: {}", json!(query))),
             (!blackouts.is_empty()).then(|| "blackouts:".into()),
         ];
-        // `surge.by: Karpenter` doesn't allow the placeholder's fields.
-        let stays_by_placeholder = *by == ReplacementMethod::Placeholder && method == ReplacementMethod::Placeholder;
-        let cooldown = if stays_by_placeholder { *cooldown_after } else { default.cooldown_after };
         let surge = [
-            (stays_by_placeholder && *at_once != default.at_once).then(|| format!("atOnce: {at_once}")),
-            changed("cooldownAfter", &cooldown, default.cooldown_after),
+            changed("cooldownAfter", cooldown_after, default.cooldown_after),
             changed("settleTimeout", settle_timeout, default.settle_timeout),
-            changed("failurePause", failure_pause, Settings::default_failure_pause(cooldown)),
+            changed("failurePause", failure_pause, Settings::default_failure_pause(*cooldown_after)),
             changed("retryBackoff", retry_backoff, default.retry_backoff),
             provisioning_estimate.map(|estimate| span("provisioningEstimate", estimate)),
             drain_estimate.map(|estimate| span("drainEstimate", estimate)),
             changed("drainTimeout", drain_timeout, default.drain_timeout),
-            (stays_by_placeholder && *whole_node_reservation).then(|| "wholeNodeReservation: true".into()),
+            whole_node_reservation.then(|| "wholeNodeReservation: true".into()),
             forceful_fallback.then(|| "forcefulFallback: {enabled: true}".into()),
         ];
-        let has_labels = stays_by_placeholder && !(*requires_default && preferred.is_empty());
+        let has_labels = !(*requires_default && preferred.is_empty());
         Self {
             max_age: *max_age,
             chances: Some(*min_rotation_chances).filter(|chances| *chances != default.min_rotation_chances),

@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 
 use super::{
     candidate::{EvaluatedCandidate, Score, SearchProgress, evaluate, prepare},
-    choice::{self, Chosen, Concurrency},
-    policies::PolicyInput,
+    choice::{self, Chosen},
+    input::PolicyInput,
+    unserved,
 };
 use crate::{
     cli::simulate::whatif,
@@ -46,7 +47,7 @@ struct CandidateCache<'a> {
 /// Raises each NodePool's concurrency until that no longer helps, and returns the best policies with their forecast.
 pub(super) fn find_best(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchProgress<'_>) -> Result<EvaluatedCandidate, String> {
     let mut cache = CandidateCache { fleet, input: policy_input, progress, evaluated: Vec::new() };
-    let mut searches = initial_searches(fleet, policy_input)?;
+    let mut searches = begin_searches(&mut cache)?;
     loop {
         let scores = cache.scores(searches.iter().map(|search| search.current).collect())?;
         try_fastest(&mut searches, &scores, &mut cache)?;
@@ -63,7 +64,7 @@ pub(super) fn find_best(fleet: &Scenario, policy_input: &PolicyInput, progress: 
 
 /// Returns the scenario of the candidate with which the search begins.
 pub(super) fn first_scenario(fleet: &Scenario, policy_input: &PolicyInput) -> Result<Scenario, String> {
-    let chosen = Vec::from_iter(initial_searches(fleet, policy_input)?.iter().map(|search| search.current));
+    let chosen = Vec::from_iter(initial_searches(fleet, policy_input, &[])?.iter().map(|search| search.current));
     Ok(prepare(fleet, &chosen, policy_input)?.scenario)
 }
 
@@ -71,7 +72,7 @@ pub(super) fn first_scenario(fleet: &Scenario, policy_input: &PolicyInput) -> Re
 /// It evaluates at most two candidates.
 pub(super) fn is_any_safe(fleet: &Scenario, policy_input: &PolicyInput, progress: SearchProgress<'_>) -> Result<bool, String> {
     let mut cache = CandidateCache { fleet, input: policy_input, progress, evaluated: Vec::new() };
-    let mut searches = initial_searches(fleet, policy_input)?;
+    let mut searches = begin_searches(&mut cache)?;
     let scores = cache.scores(searches.iter().map(|search| search.current).collect())?;
     if searches.iter().zip(&scores).any(|(search, score)| score.unsafe_nodes > 0 && search.untried_fastest(score).is_none()) {
         return Ok(false);
@@ -80,19 +81,27 @@ pub(super) fn is_any_safe(fleet: &Scenario, policy_input: &PolicyInput, progress
     Ok(cache.evaluated.iter().any(|(_, candidate)| candidate.is_safe()))
 }
 
+/// Returns the search state of each NodePool after a first forecast. Only that shows whether the Pods of a full NodePool can
+/// use the room of another one.
+fn begin_searches(cache: &mut CandidateCache<'_>) -> Result<Vec<PoolSearch>, String> {
+    let scores = cache.scores(initial_searches(cache.fleet, cache.input, &[])?.iter().map(|search| search.current).collect())?;
+    let confined = cache.fleet.pools.iter().zip(scores).filter(|(_, score)| score.verdict.trouble.is_some() && score.lacks_room);
+    initial_searches(cache.fleet, cache.input, &Vec::from_iter(confined.map(|(spec, _)| spec.pool.metadata.name.clone())))
+}
+
 /// Returns the initial search state of each NodePool, starting at the setting that the findings recommend.
-fn initial_searches(fleet: &Scenario, input: &PolicyInput) -> Result<Vec<PoolSearch>, String> {
+fn initial_searches(fleet: &Scenario, input: &PolicyInput, confined: &[String]) -> Result<Vec<PoolSearch>, String> {
     let mut plain = whatif::policy_with_windows(input.windows.clone())?;
     plain.settings.max_age = input.max_age;
     let fleet = Scenario { policies: [(plain.name.clone(), plain)].into(), ..fleet.clone() };
-    let pools = Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool));
-    let search = |rule: &Rule<'_>| {
-        let mut faster = VecDeque::from(choice::settings_to_try(rule, &pools));
+    let rules = fleet.rules();
+    let search = |(rule, service): (&Rule<'_>, _)| {
+        let mut faster = VecDeque::from(choice::settings_to_try(rule, service, input));
         let now = faster.pop_front()?;
         let budget = choice::general_budget(&rule.pool.pool, rule.pool.size());
         Some(PoolSearch { current: now, faster, budget, best: (Grade::Unsafe, now), unsafe_at_fastest: None })
     };
-    Ok(fleet.rules().iter().filter_map(search).collect())
+    Ok(rules.iter().zip(unserved::decide(&rules, input, confined)).filter_map(search).collect())
 }
 
 /// Forecasts each unsafe NodePool once with its highest concurrency, and records in `searches` how many nodes remain
@@ -128,7 +137,7 @@ impl PoolSearch {
         }
         let is_wanted = |faster: &mut Chosen| match grade {
             Grade::Unsafe => self.unsafe_at_fastest.is_some_and(|lost| lost < score.unsafe_nodes),
-            Grade::Slow => matches!(faster.choice.concurrency, Concurrency::MaxSurge(slots) if slots as usize <= self.budget),
+            Grade::Slow => faster.choice.is_some_and(|choice| choice.max_surge as usize <= self.budget),
             Grade::Good => false,
         };
         self.faster.pop_front_if(is_wanted).inspect(|faster| self.current = *faster).is_some()

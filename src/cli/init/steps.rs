@@ -20,7 +20,7 @@ use crate::{
         command_line::{CommandLine, shell_words},
         step::{Detail, NextStep, Priority},
     },
-    world::scenario::forecast::PoolForecast,
+    world::scenario::{forecast::PoolForecast, verdict::Trouble},
 };
 
 /// Returns all next steps. If better windows were found, the only step is to run `init` again with them.
@@ -34,9 +34,13 @@ pub(super) fn next_steps(answer: &InitResult, command: &CommandLine) -> Vec<Next
         return vec![use_other_windows(windows, command)];
     }
     let mut steps = if answer.is_safe { Vec::new() } else { make_safe(answer) };
-    if answer.installation.is_some() && !answer.is_safe {
+    if answer.serves_none || (answer.installation.is_some() && !answer.is_safe) {
         steps.extend(advice::steps(forecast, command).into_iter().filter(|step| step.priority == Priority::Required));
-        steps.push(NextStep::required("Run init again. It has written no files, because the answer is not Yes."));
+        let no_files = "Run init again. It has written no files, because the answer is not Yes.";
+        steps.extend(answer.installation.as_ref().map(|_| NextStep::required(no_files)));
+        // The other offers assume the required changes.
+        let needs_no_policy = |offer: &&PoolChange| [Purpose::ScheduleDrift, Purpose::RaiseLimits].contains(&offer.purpose);
+        steps.extend(pool_change_steps(answer.offers.iter().filter(needs_no_policy)));
         return steps;
     }
     steps.extend(answer.installation.iter().flat_map(Installation::open_choices));
@@ -56,13 +60,15 @@ fn make_safe(answer: &InitResult) -> Vec<NextStep> {
     let of_limits = [Reason::InsufficientHeadroom, Reason::HeadroomDoubtful].map(|reason| reason.about().name);
     let is_explained = |pool: &PoolForecast| answer.repairs.contains_key(&pool.name) || is_blacked_out(pool);
     let unsafe_pools = answer.forecast.pools.iter().filter(|pool| answer.troubles.contains_key(&pool.name) && !is_explained(pool));
-    let (full, others): (Vec<_>, Vec<_>) =
-        unsafe_pools.partition(|pool| pool.conditions.iter().any(|condition| of_limits.contains(&condition.reason)));
+    let (full, others): (Vec<_>, Vec<_>) = unsafe_pools.partition(|pool| {
+        pool.verdict.trouble == Some(Trouble::NoRoom) || pool.conditions.iter().any(|condition| of_limits.contains(&condition.reason))
+    });
     let mut steps = Vec::from_iter(answer.repairs.values().map(NextStep::required));
     if !full.is_empty() {
         let pools = list_pools(&Vec::from_iter(full.iter().map(|pool| pool.name.as_str())));
         steps.push(NextStep::required(format!(
-            "Raise spec.limits of {pools} by one node, to make room for a replacement. Then run init again."
+            "Raise spec.limits of {pools} by one node, to make room for a replacement. Or enable surge.forcefulFallback in its policy, \
+             if its Pods can wait for each new node. Then run init again."
         )));
     }
     // The windows are only searched if no NodePool has another cause.
@@ -70,6 +76,13 @@ fn make_safe(answer: &InitResult) -> Vec<NextStep> {
         steps.push(NextStep::required(
             "Raise expireAfter or maxAge, or relax the PDBs that slow down the drains. Even a daily 12-hour window is not enough.",
         ));
+    }
+    if !answer.excludable.is_empty() {
+        let pools = list_pools(&Vec::from_iter(answer.excludable.iter().map(String::as_str)));
+        steps.push(NextStep::optional(format!(
+            "To leave {pools} to Karpenter instead, exclude it in the nodePoolSelector of your existing policies, remove its drift \
+             budget, and run init again. Without that budget, Karpenter replaces its drifted nodes at once."
+        )));
     }
     steps
 }
@@ -81,7 +94,8 @@ fn use_other_windows(windows: &[Value], command: &CommandLine) -> NextStep {
         .with([Detail::Command(command.with_flag("--window", &flag_values))])
 }
 
-/// Returns the steps that set up what the forecast assumes: installing, applying the policies and changing NodePools.
+/// Returns the steps that set up what the forecast assumes: labeling NodePools, installing, applying the policies and
+/// changing disruption budgets.
 fn installation(answer: &InitResult) -> Vec<NextStep> {
     let is_needed = !(answer.is_safe && answer.forecast.needs_no_passes());
     let (files, commands) = match &answer.installation {
@@ -97,7 +111,10 @@ fn installation(answer: &InitResult) -> Vec<NextStep> {
         None => format!("Install noderotation (README.md), and apply {files}."),
     };
     let apply = NextStep::required(install).with(commands);
-    let steps = [apply].into_iter().chain(answer.rivals.iter().map(resolve_interference)).chain(pool_change_steps(&answer.changes));
+    // Without its label, a policy would select the wrong NodePools, or tie with another.
+    let (labels, budgets): (Vec<_>, Vec<_>) = answer.changes.iter().partition(|change| change.purpose == Purpose::Labels);
+    let rivals = answer.rivals.iter().map(resolve_interference);
+    let steps = pool_change_steps(labels).into_iter().chain([apply]).chain(rivals).chain(pool_change_steps(budgets));
     let priority = if is_needed { Priority::Required } else { Priority::Optional };
     steps.map(|step| NextStep { priority, ..step }).collect()
 }
@@ -108,10 +125,11 @@ fn resolve_interference(InterferingPolicy { policy, outcome, pools, is_kept }: &
     let effect = match outcome {
         Interference::Wins => format!("It would take precedence on {pools}, so the forecast doesn't apply there while it exists."),
         Interference::Ties => format!("It would conflict with a new policy on {pools}, and no rotation would start there."),
+        Interference::Unused => format!("The new policies take its place on {pools}."),
         Interference::Replaced => {
             return NextStep::required(format!(
-                "Review the existing policy {policy}. The new one changes its windows, selector, maxAge, maxSurge, surge.by or a \
-                 readyTimeout that is too short, and keeps its other fields."
+                "Review the existing policy {policy}. The new one changes its windows, selector, maxAge, maxSurge, handling of \
+                 drift or a readyTimeout that is too short. It drops deprecated fields, and keeps the others."
             ));
         }
     };
@@ -122,9 +140,9 @@ fn resolve_interference(InterferingPolicy { policy, outcome, pools, is_kept }: &
 }
 
 /// Returns the steps for these NodePool changes. NodePools that need the same command share a step.
-fn pool_change_steps(changes: &[PoolChange]) -> Vec<NextStep> {
+fn pool_change_steps<'a>(changes: impl IntoIterator<Item = &'a PoolChange>) -> Vec<NextStep> {
     let mut alike: BTreeMap<(Purpose, &str, String), Vec<&PoolChange>> = BTreeMap::new();
-    changes.iter().for_each(|change| alike.entry((change.purpose, &change.cost, patch_flags(change))).or_default().push(change));
+    changes.into_iter().for_each(|change| alike.entry((change.purpose, &change.cost, patch_flags(change))).or_default().push(change));
     alike.values().map(|changes| change_step(changes)).collect()
 }
 
@@ -137,10 +155,10 @@ fn change_step(changes: &[&PoolChange]) -> NextStep {
         Purpose::BlockDrift => {
             NextStep::required(format!("Stop Karpenter from replacing the drifted nodes of {pools} outside the windows."))
         }
-        Purpose::HandOverBudgets if change.loosens => NextStep::required(format!(
-            "Let noderotation manage the disruption budgets of {pools}. This loosens a budget, so it is your choice."
-        )),
-        Purpose::HandOverBudgets => NextStep::required(format!("Let noderotation manage the disruption budgets of {pools}.")),
+        Purpose::ReplaceOldBudgets => {
+            NextStep::required(format!("Remove the entries that an earlier noderotation left in the disruption budgets of {pools}."))
+        }
+        Purpose::ScheduleDrift => NextStep::optional(format!("Restrict new node images (AMIs) in {pools} to the windows.")),
         Purpose::ScheduleConsolidation => NextStep::optional(format!("Restrict consolidation in {pools} to the windows.")),
         Purpose::RaiseLimits => NextStep::optional(format!("Raise the limits of {pools}, which leave no room for a replacement node.")),
         Purpose::ReplaceKeptNodes => NextStep::optional(format!("Replace the drifted nodes of {pools} in the windows.")),
@@ -150,9 +168,11 @@ fn change_step(changes: &[&PoolChange]) -> NextStep {
     let manifest = |(lines, pools): (&&str, &Vec<&str>)| {
         [Detail::Text(format!("In the manifest of {}:", pools.join(", "))), Detail::Manifest((*lines).into())]
     };
-    let when = match change.patch_afterwards {
-        Some(_) => "Applying that removes your entries, so run this immediately afterwards. Without a manifest, run only this:",
-        None => "Or, without a manifest:",
+    // The manifest alone would leave the entries, or conflict with noderotation as their field manager.
+    let when = if change.purpose == Purpose::ReplaceOldBudgets {
+        "Before you apply that, or without a manifest:"
+    } else {
+        "Or, without a manifest:"
     };
     let command = format!("kubectl patch nodepool {} {}", shell_words(names), patch_flags(change));
     NextStep { text: format!("{} {}", step.text, change.cost), ..step }
@@ -165,6 +185,5 @@ fn patch_flags(change: &PoolChange) -> String {
     let (kind, patch) = change.addition.as_ref().map_or(("merge", &change.patch), |addition| ("json", addition));
     let flags = format!("--type={kind} -p {}", shell_words([patch.to_string().as_str()]));
     // Flux removes the fields whose field manager is kubectl. The user's own settings must stay under the control of Git.
-    let is_ours = change.purpose == Purpose::Labels || change.patch_afterwards.is_some();
-    if is_ours { format!("{flags} --field-manager={}", keys::PROGRAM) } else { flags }
+    if change.purpose == Purpose::Labels { format!("{flags} --field-manager={}", keys::PROGRAM) } else { flags }
 }

@@ -4,23 +4,24 @@ use noderotation_core::{
         keys,
         time::{later, parse_annotation, to_annotation},
     },
-    policy::read,
+    policy::{read, resolve::governing},
 };
 use serde_json::{Value, json};
 
 use super::*;
 use crate::{
     cli::simulate::tests::{PIPE, SCREEN},
-    world::scenario::verdict::Exception as Kind,
+    world::{history::Event, scenario::verdict::Exception as Kind},
 };
 
-mod fallback;
 mod jobs;
 mod losses;
 mod search;
 mod seeded;
 mod steps;
 mod successor;
+mod unserved;
+mod upgrade;
 
 const NIGHTS: &str = "daily 01:00-05:00 Europe/Berlin";
 
@@ -84,21 +85,39 @@ fn pool(name: &str, nodes: i32, oldest: i64, patch: &Value) -> Vec<Value> {
     (0..nodes).map(claim).chain([pool.clone()]).collect()
 }
 
+fn existing_policy(name: &str, mut spec: Value) -> Value {
+    spec["maintenanceWindows"] = json!([whatif::parse_window(NIGHTS).unwrap()]);
+    json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": name}, "spec": spec})
+}
+
+/// The fleet after the operator has changed its NodePools and applied the policies of the answer.
+fn changed(mut fleet: Vec<Value>, answer: &InitResult) -> Vec<Value> {
+    for change in &answer.changes {
+        json_patch::merge(nodepool(&mut fleet, &change.pool), &change.patch);
+    }
+    fleet.retain(|object| answer.policies.iter().all(|policy| policy["metadata"] != object["metadata"]));
+    fleet.into_iter().chain(answer.policies.clone()).collect()
+}
+
+fn nodepool<'a>(fleet: &'a mut [Value], name: &str) -> &'a mut Value {
+    fleet.iter_mut().find(|object| object["kind"] == "NodePool" && object["metadata"]["name"] == name).unwrap()
+}
+
 fn built_in() -> Value {
     json!({"metadata": {"labels": {"app.kubernetes.io/managed-by": "eks"}}, "spec": {"template": {"spec": {"terminationGracePeriod": "24h"}}}})
 }
 
 #[test]
 fn each_pool_gets_its_way_and_the_changes_for_it() {
-    let owned = json!({"spec": {"disruption": {"budgets": [{"nodes": "20%"}]}}});
+    let owned = json!({"metadata": {"labels": {"team": "shop"}}, "spec": {"disruption": {"budgets": [{"nodes": "20%"}]}}});
     let full = json!({"spec": {"limits": {"nodes": 2}, "disruption": {"budgets": [{"nodes": "1"}]}}});
-    let rival = json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "old"},
-        "spec": {"nodePoolSelector": {}, "maintenanceWindows": [whatif::parse_window(NIGHTS).unwrap()]}});
+    let rival = existing_policy("old", json!({"nodePoolSelector": {"matchLabels": {"team": "shop"}}}));
     let fleet = [
         pool("web", 3, 9, &json!({})),
         pool("api", 2, 9, &owned),
         pool("prepaid", 2, 9, &full),
         pool("system", 2, 9, &built_in()),
+        pool("ci", 1, 0, &json!({"spec": {"template": {"spec": {"expireAfter": "24h"}}}})),
         pool("fixed", 2, 9, &json!({"metadata": {"labels": {"team": "db"}}, "spec": {"replicas": 2}})),
         vec![rival],
     ];
@@ -135,7 +154,7 @@ fn a_built_in_pool_can_replace_all_nodes_of_one_image_in_time() {
         let answer = init(&pool("system", 30, 9, &built_in()), window);
         let spec = &answer.policies[0]["spec"];
         assert!(answer.is_safe && spec.pointer(field).and_then(Value::as_i64) > Some(default), "{window}: {spec}");
-        assert_eq!([&spec["surge"]["by"], &spec["replaceDrifted"], &spec["driftInWindows"]], [&Value::Null; 3]);
+        assert_eq!(spec["replaceDrifted"], Value::Null);
     }
 }
 
@@ -163,25 +182,9 @@ fn the_new_image_comes_at_noon_just_before_most_nodes_are_due() {
 }
 
 #[test]
-fn budgets_of_the_user_stay_and_one_that_must_yield_is_a_choice() {
-    let full = |budgets| json!({"spec": {"limits": {"nodes": 2}, "disruption": {"budgets": budgets}}});
-    let by_night = json!({"nodes": "0", "schedule": "0 22 * * *", "duration": "8h"});
-    let fleet = [
-        pool("plain", 2, 9, &with_budgets(json!([office_hours()]))),
-        pool("full", 2, 9, &full(json!([{"nodes": "20%"}, office_hours()]))),
-        pool("strict", 2, 9, &full(json!([by_night]))),
-    ];
-    let answer = init(&fleet.concat(), NIGHTS);
-    let budgets = |pool: &str| {
-        let change = answer.changes.iter().find(|change| change.pool == pool && change.patch["spec"].is_object()).unwrap();
-        (change.loosens, change.patch["spec"]["disruption"]["budgets"].clone())
-    };
-    let ours = noderotation_core::api::budget::for_drift(noderotation_core::api::budget::Nodes::Count(0));
-    assert_eq!(budgets("plain"), (false, json!([{"nodes": "0", "reasons": ["Drifted"]}, office_hours()])));
-    assert_eq!(budgets("full"), (false, json!([{"nodes": "20%"}, office_hours(), ours])));
-    let but_for_drift = json!({"nodes": "0", "schedule": "0 22 * * *", "duration": "8h", "reasons": ["Empty", "Underutilized"]});
-    assert_eq!(budgets("strict"), (true, json!([but_for_drift, {"nodes": "10%"}, ours])));
-    assert!(answer.is_safe && report(&answer).contains("budgets of strict. This loosens a budget, so it is your choice."));
+fn budgets_of_the_user_stay() {
+    let answer = init(&pool("web", 2, 9, &with_budgets(json!([office_hours()]))), NIGHTS);
+    assert_eq!(answer.changes[0].patch, with_budgets(json!([{"nodes": "0", "reasons": ["Drifted"]}, office_hours()])));
 }
 
 #[test]
@@ -192,7 +195,7 @@ fn a_second_init_keeps_every_field_that_it_does_not_choose() {
         "maxAge": "12d", "ageThreshold": "7d", "minRotationChances": 3, "suspend": true, "pauseWhile": "ALERTS{severity=\"page\"} # x",
         "blackouts": [{"timezone": "Asia/Tokyo", "from": "2027-06-19", "to": "2027-06-20", "reason": "sale: \"summer\""}],
         "surge": {
-            "readyTimeout": "25m", "cooldownAfter": "0s", "settleTimeout": "5m", "failurePause": "1h", "retryBackoff": "45m", "atOnce": 2, "maxSurge": 2,
+            "readyTimeout": "25m", "cooldownAfter": "0s", "settleTimeout": "5m", "failurePause": "1h", "retryBackoff": "45m", "maxSurge": 2,
             "provisioningEstimate": "3m", "drainEstimate": "4m", "drainTimeout": "2h", "wholeNodeReservation": true,
             "matchNodeRequirements": {"required": ["1"], "preferred": []}, "forcefulFallback": {"enabled": true},
         },
@@ -243,13 +246,6 @@ fn a_nodepool_that_schedules_its_own_consolidation_is_offered_no_second_schedule
     let own = json!({"nodes": "0", "schedule": "0 8 * * *", "duration": "20h"});
     let answer = init(&pool("web", 2, 9, &with_budgets(json!([own]))), NIGHTS);
     assert!(answer.forecast.pools[0].consolidates && answer.offers.is_empty(), "{:?}", answer.offers);
-}
-
-#[test]
-fn nothing_advises_to_exclude_a_static_nodepool_from_the_policy_that_was_written_for_it() {
-    let answer = init(&pool("fixed", 2, 9, &json!({"spec": {"replicas": 2}})), NIGHTS);
-    let report = wide(&text::report(&answer, &CommandLine::default()), PIPE);
-    assert!(report.contains("StaticNodePool") && !report.contains("exclude"), "{report}");
 }
 
 #[test]
@@ -351,22 +347,4 @@ fn kube_system_is_left_out_of_rollouts_with_the_reason_the_cost_and_its_own_comm
         assert!(output.contains("kubectl label namespace kube-system noderotation.io/move=rollout --field-manager=noderotation\n"));
         assert_eq!(output.matches("kubectl label").count(), commands, "{output}");
     }
-}
-
-#[test]
-fn the_empty_node_of_a_canceled_attempt_leaves_room_for_placeholders() {
-    let answer_with_pods_on = |nodes: &[&str]| {
-        let mut objects = pool("web", 3, 9, &json!({"spec": {"limits": {"cpu": "24"}, "disruption": {"consolidateAfter": "Never"}}}));
-        objects[0]["spec"]["requirements"] = json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}]);
-        objects.extend(nodes.iter().map(|node| {
-            let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "shop", "uid": "shop", "controller": true});
-            let metadata = json!({"name": format!("shop-{node}"), "namespace": "shop", "ownerReferences": [owner]});
-            let spec = json!({"nodeName": node, "containers": [{"name": "c", "resources": {"requests": {"cpu": "5"}}}]});
-            json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": {"phase": "Running"}})
-        }));
-        init(&objects, NIGHTS)
-    };
-    let (spare, full) = (answer_with_pods_on(&["web-1", "web-2"]), answer_with_pods_on(&["web-0", "web-1", "web-2"]));
-    assert_eq!([&spare, &full].map(|answer| text::manifest(answer).contains("by: Karpenter")), [false, true]);
-    assert!(spare.forecast.pools[0].with.expired == 0 && !report(&spare).contains("limits"), "{}", report(&spare));
 }

@@ -4,7 +4,7 @@ use chrono::{Weekday, WeekdaySet};
 use noderotation_core::policy::{Window, farthest_day, open_days};
 use serde_json::{Value, json};
 
-use super::{candidate::SearchProgress, policies::PolicyInput, search::is_any_safe};
+use super::{candidate::SearchProgress, input::PolicyInput, search::is_any_safe};
 use crate::{cli::simulate::whatif, world::scenario::Scenario};
 
 /// The window lengths to try, in hours.

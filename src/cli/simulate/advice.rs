@@ -44,7 +44,7 @@ pub(crate) fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<NextStep>
     for pool in &forecast.pools {
         actions_for(pool).into_iter().for_each(|action| actions.entry(action).or_default().push(&pool.name));
     }
-    let for_pools = actions.into_iter().map(|(action, pools)| action.step(&pools));
+    let for_pools = actions.into_iter().map(|(action, pools)| action.step(&pools, forecast));
     let for_cluster = [begin_earlier(forecast, command), daily_windows(forecast)];
     for_cluster.into_iter().flatten().chain(for_pools).chain(decide_on_losses(forecast)).chain(prevent_other_outages(forecast)).collect()
 }
@@ -84,7 +84,7 @@ pub(crate) fn starts_nothing(pool: &PoolForecast) -> bool {
 
 /// Returns the changes that would fix the NodePool's missing policy, drift handling, findings and exceptions.
 fn actions_for(pool: &PoolForecast) -> BTreeSet<PoolFix<'_>> {
-    if pool.policy.is_none() {
+    if pool.policy.is_none() && !pool.verdict.exceptions.contains_key(&Exception::LeftToKarpenter) {
         return [PoolFix::SelectByOnePolicy].into();
     }
     let is_built_in = pool.verdict.exceptions.contains_key(&Exception::BuiltInDrift);
@@ -101,7 +101,7 @@ fn actions_for(pool: &PoolForecast) -> BTreeSet<PoolFix<'_>> {
 
 impl PoolFix<'_> {
     /// Returns the step that tells the user to make this change to the named NodePools.
-    fn step(&self, names: &[&str]) -> NextStep {
+    fn step(&self, names: &[&str], forecast: &Forecast) -> NextStep {
         let pools = list_pools(names);
         match self {
             Self::SelectByOnePolicy => NextStep::required(format!("Make sure that exactly one RotationPolicy selects {pools}.")),
@@ -127,15 +127,29 @@ impl PoolFix<'_> {
                 NextStep::required(format!("Remove suspend from the policy of {pools}. The forecast assumes that you do."))
             }
             Self::EndException(Exception::StaticPool) => NextStep::optional(format!(
-                "Move the Pods of {pools} to a NodePool without spec.replicas. The nodes of a static NodePool still expire: its policy \
-                 only restricts drift to the windows."
+                "Move the Pods of {pools} to a NodePool without spec.replicas. No node of a static NodePool is rotated."
             )),
+            Self::EndException(Exception::LeftToKarpenter) => NextStep::optional(format!(
+                "To have {pools} rotated too, remove the cause and run init again. Until then, Karpenter replaces those nodes as it does today."
+            ))
+            .with(causes_of_leaving(forecast)),
             Self::EndException(Exception::BuiltInDrift) => NextStep::optional(format!(
                 "Move the Pods of {pools} to a NodePool of your own (docs/guides/new-image.md). EKS owns the disruption budgets of its \
                  built-in NodePools."
             )),
         }
     }
+}
+
+/// Says why each NodePool is left to Karpenter, and what brings it in. NodePools with the same cause share a line.
+fn causes_of_leaving(forecast: &Forecast) -> Vec<Detail> {
+    let mut alike: BTreeMap<&String, Vec<&str>> = BTreeMap::new();
+    for pool in &forecast.pools {
+        if let Some(message) = pool.verdict.exceptions.get(&Exception::LeftToKarpenter) {
+            alike.entry(message).or_default().push(&pool.name);
+        }
+    }
+    alike.into_iter().map(|(message, pools)| Detail::Text(format!("{}: {message}", list_pools(&pools)))).collect()
 }
 
 /// Returns a step to start the forecast earlier, if NodeClaims in an old dump were left out because they have expired.

@@ -80,8 +80,10 @@ pub(super) fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, cal
 fn late_moves_note(forecast: &Forecast) -> Option<String> {
     let moving = Vec::from_iter(forecast.pools.iter().filter(|pool| pool.with.moved.outside > 0));
     let has_drifted = |pool: &PoolForecast| forecast.timeline.iter().any(|entry| entry.pool == pool.name && entry.event == Event::Drifted);
-    let has_built_in_drift = |pool: &PoolForecast| pool.verdict.exceptions.contains_key(&Exception::BuiltInDrift) && has_drifted(pool);
-    if moving.is_empty() || moving.iter().any(|pool| pool.with.expired > 0 || pool.verdict.trouble.is_some() || has_built_in_drift(pool)) {
+    let of_karpenter = [Exception::BuiltInDrift, Exception::StaticPool, Exception::LeftToKarpenter];
+    let has_own_drift =
+        |pool: &PoolForecast| of_karpenter.iter().any(|kind| pool.verdict.exceptions.contains_key(kind)) && has_drifted(pool);
+    if moving.is_empty() || moving.iter().any(|pool| pool.with.expired > 0 || pool.verdict.trouble.is_some() || has_own_drift(pool)) {
         return None;
     }
     let under_way = if moving.iter().any(|pool| pool.has_leaving_nodes) { "are in progress now or " } else { "" };

@@ -104,7 +104,7 @@ fn describe_trouble(trouble: Trouble) -> &'static str {
         Trouble::DriftOutside(_) => "drifted nodes are replaced at any hour",
         Trouble::Expired(_) => "nodes expire",
         Trouble::TooOld(_) => "nodes exceed maxAge",
-        Trouble::NoLaunches => "no replacement node can launch",
+        Trouble::NoLaunches | Trouble::NoRoom => "no replacement node can launch",
         Trouble::Finding(Code::MaxAgeNotKept) => "there are too few windows for maxAge",
         Trouble::Finding(Code::ThroughputBelowArrival | Code::ThroughputBurstShortfall) => "the windows are too short for all nodes",
         Trouble::Finding(_) => "no rotation can start",
@@ -122,6 +122,7 @@ fn describe_exception(kind: Exception) -> &'static str {
         Exception::StaticPool => "the nodes of a static NodePool",
         Exception::BuiltInDrift => "new AMIs, which EKS rolls out at any hour, up to once a week",
         Exception::Suspended => "the time in which the policy stays suspended",
+        Exception::LeftToKarpenter => "the nodes that are left to Karpenter",
     }
 }
 

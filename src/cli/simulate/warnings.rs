@@ -72,6 +72,8 @@ fn main_warnings(pool: &PoolForecast, calendar: Calendar) -> Vec<Warning<'_>> {
 fn missing_policy(pool: &PoolForecast) -> Option<String> {
     match (&pool.policy, &pool.conflict[..]) {
         (Some(_), _) => None,
+        // The verdict and a step say that.
+        (None, []) if pool.verdict.exceptions.contains_key(&Exception::LeftToKarpenter) => None,
         (None, []) => Some("no policy selects this NodePool, so it is not rotated.".into()),
         (None, tied) => Some(format!(
             "the policies {} match equally well, so nothing is rotated. Add a constraint to the nodePoolSelector of one of them.",

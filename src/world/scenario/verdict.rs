@@ -53,6 +53,8 @@ pub(crate) enum Trouble {
     TooOld(usize),
     /// Only `init` reports this: it simulates the NodePool as if it were repaired.
     NoLaunches,
+    /// Only `init` reports this: the NodePool is at its limits, although no node expires in the forecast.
+    NoRoom,
 }
 
 /// A problem that no policy can fix.
@@ -68,6 +70,8 @@ pub(crate) enum Exception {
     BuiltInDrift,
     /// The policy has `suspend`. Only `init` reports this: it keeps the field, but simulates the policy without it.
     Suspended,
+    /// Only `init` reports this: placeholders can't serve the NodePool, so no generated policy selects it.
+    LeftToKarpenter,
 }
 
 impl fmt::Display for Trouble {
@@ -75,6 +79,7 @@ impl fmt::Display for Trouble {
         match self {
             Self::DriftOutside(nodes) => write!(formatter, "{nodes} of its nodes are replaced for drift outside the windows"),
             Self::Finding(Code::MaxAgeNotKept) => formatter.write_str("its windows can't keep nodes younger than maxAge"),
+            Self::Finding(Code::StaticNodePool) => formatter.write_str("it is static, so none of its nodes is rotated"),
             Self::Finding(code) if code.level() == Level::Fatal => formatter.write_str("a fatal finding blocks all of its rotations"),
             Self::Finding(Code::ThroughputBelowArrival | Code::ThroughputBurstShortfall) => {
                 formatter.write_str("its windows are too short to replace all nodes")
@@ -83,6 +88,7 @@ impl fmt::Display for Trouble {
             Self::Expired(nodes) => write!(formatter, "Karpenter expires {nodes} of its nodes"),
             Self::TooOld(nodes) => write!(formatter, "{nodes} of its nodes exceed maxAge"),
             Self::NoLaunches => formatter.write_str("it can't launch nodes. The figures assume that you fix that"),
+            Self::NoRoom => formatter.write_str("its spec.limits leaves no room for a replacement node"),
         }
     }
 }
@@ -198,7 +204,7 @@ impl VerdictInput<'_> {
             );
         }
         if pool.spec.replicas.is_some() && !self.rule.policy.is_some_and(|policy| keeps_nodes(pool, &policy.settings)) {
-            let message = "It is a static NodePool, so Karpenter launches no replacement node in advance, and its nodes expire. Only AMI updates wait for the windows.";
+            let message = "It is a static NodePool, so Karpenter launches no replacement node in advance, and its nodes expire.";
             add(Exception::StaticPool, message);
             return found;
         }

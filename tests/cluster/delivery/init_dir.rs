@@ -1,9 +1,10 @@
 //! Follows README's installation by pasting: `init --dir`, and then each required step that it prints.
 
-use std::{os::unix::fs::symlink, time::Duration};
+use std::{os::unix::fs::symlink, path::Path, time::Duration};
 
 use control_plane::{ControlPlane, Options, Pool, Workload};
-use serde_json::json;
+use futures::future::join_all;
+use serde_json::{Value, json};
 
 use super::{
     commands::{RunBy, of_page},
@@ -14,7 +15,8 @@ use super::{
 use crate::{
     deploy_tools::installed,
     installed::unmanaged_node,
-    passes::NAMESPACE,
+    passes::{NAMESPACE, Passes},
+    pools::name,
     shell::{Finish, bash},
 };
 
@@ -43,6 +45,23 @@ pub fn required_commands(report: &str, tool: Tool) -> Vec<String> {
     commands.filter(|command| !is_of_other_tool(command)).map(str::to_owned).collect()
 }
 
+/// Runs README's command and each required step that it prints, and returns its report.
+async fn follow_init(plane: &ControlPlane, folder: &Path, tool: Tool) -> String {
+    let type_in = |command: &str| bash(plane, folder, &format!("export HOME=$PWD; {command}")).succeeded();
+    let report = type_in(&command()).log;
+    println!("{report}");
+    for command in required_commands(&report, tool) {
+        if command.starts_with(FIRST_PASS) {
+            // No container runs here, so the program runs as the Pod says. Its push has no server.
+            type_in(&format!("kubectl create job first --from=cronjob/noderotation --namespace {NAMESPACE}"));
+            as_in_pod(plane, &started(plane, "first").await).await.env_remove("NODEROTATION_PUSHGATEWAY").finish().await.succeeded();
+        }
+        println!("$ {command}\n{}", type_in(&command).stdout);
+    }
+    assert!(type_in("noderotation status").stdout.starts_with("No action needed."));
+    report
+}
+
 /// With `has_extras`, the cluster has a tainted system node, Prometheus's CRDs and a single replica.
 async fn install(tool: Tool, has_extras: bool) {
     let plane = ControlPlane::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.unwrap();
@@ -59,18 +78,7 @@ async fn install(tool: Tool, has_extras: bool) {
         plane.wait_for_pods(&single).await.unwrap();
         monitoring_crds(&plane).await;
     }
-    let type_in = |command: &str| bash(&plane, folder.path(), &format!("export HOME=$PWD; {command}")).succeeded();
-    let report = type_in(&command()).log;
-    println!("{report}");
-    for command in required_commands(&report, tool) {
-        if command.starts_with(FIRST_PASS) {
-            // No container runs here, so the program runs as the Pod says. Its push has no server.
-            type_in(&format!("kubectl create job first --from=cronjob/noderotation --namespace {NAMESPACE}"));
-            as_in_pod(&plane, &started(&plane, "first").await).await.env_remove("NODEROTATION_PUSHGATEWAY").finish().await.succeeded();
-        }
-        println!("$ {command}\n{}", type_in(&command).stdout);
-    }
-    assert!(type_in("noderotation status").stdout.starts_with("No action needed."));
+    follow_init(&plane, folder.path(), tool).await;
     let cronjob = list(&plane, &["cronjobs", "--namespace", NAMESPACE]).await[0]["spec"].to_string();
     assert!(cronjob.contains("YOUR/REPOSITORY/noderotation:") && !cronjob.contains("NODEROTATION_DRAINS"), "{cronjob}");
     for sign in ["CriticalAddonsOnly", "NODEROTATION_ROLLOUTS", "noderotation-pushgateway"] {
@@ -102,4 +110,42 @@ async fn helm_installs_what_a_cluster_with_system_nodes_and_prometheus_needs() {
 #[ignore = "make verify"]
 async fn helm_installs_only_the_base_on_a_plain_cluster() {
     install(Tool::Helm, false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_healthy_nodepool_is_rotated_beside_a_short_lived_a_full_and_a_static_one() {
+    const OTHERS: [&str; 3] = ["ci", "fixed", "full"];
+    let plane = ControlPlane::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.unwrap();
+    let pool = |name, life| Pool::new(name).expire_after(life).termination_grace_period("10m");
+    for pool in [pool("web", "720h"), pool("ci", "24h"), pool("full", "720h").limits(json!({"cpu": "8"}))] {
+        plane.part_fill(&pool, Workload::new(pool.name(), pool.name()), 1).await.unwrap();
+    }
+    plane.install(&pool("fixed", "720h").replicas(1)).await.unwrap();
+    plane.wait_for_claims("fixed", 1, "Initialized").await.unwrap();
+    let spec_and_notes = |pool: &Value| [pool["spec"].clone(), pool["metadata"]["annotations"].clone()];
+    let others_of = |pools: Vec<Value>| Vec::from_iter(pools.iter().filter(|pool| name(pool) != "web").map(spec_and_notes));
+    let before = others_of(list(&plane, &["nodepools"]).await);
+
+    let folder = readers_folder();
+    let report = follow_init(&plane, folder.path(), Tool::Kustomize).await;
+    assert!(report.lines().next().unwrap().contains("Yes, except for the nodes that are left to Karpenter (ci, fixed, full)"), "{report}");
+    bash(&plane, folder.path(), "kubectl get nodepools -o yaml >pools.yaml && noderotation check pools.yaml cluster/policies.yaml")
+        .succeeded();
+    let passes = Passes::on(plane).await;
+    let (old, untouched) = (passes.only_claim("web").await, join_all(OTHERS.map(|pool| passes.only_claim(pool))).await);
+    passes.operator("open web --for 1h --yes").await.succeeded();
+    passes.request("--all").await;
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    assert_ne!(passes.only_claim("web").await, old);
+    assert_eq!(join_all(OTHERS.map(|pool| passes.only_claim(pool))).await, untouched);
+    assert_eq!(others_of(list(&passes.plane, &["nodepools"]).await), before);
+
+    // They have no drift budget, so Karpenter applies a new template at once.
+    let patch = json!({"spec": {"template": {"metadata": {"labels": {"image": "new"}}}}});
+    passes.kubectl(&format!("patch nodepool {} --type=merge --patch={patch}", OTHERS.join(" "))).await;
+    for claim in &untouched {
+        passes.until("Karpenter has replaced the drifted node", async || passes.claim(claim).await.is_none()).await;
+    }
+    let status = passes.operator("status").await.succeeded().stdout;
+    assert!(status.starts_with("No action needed."), "{status}");
 }

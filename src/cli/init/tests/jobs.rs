@@ -1,7 +1,6 @@
 //! The forecast for CI nodes, which always run a protected Job.
 
 use super::*;
-use crate::world::history::Event;
 
 fn runner(node: i32) -> Value {
     let started = "2026-11-30T23:42:00Z";

@@ -1,7 +1,6 @@
 //! The answer for nodes that are left to expire, or are meant to stay.
 
 use super::*;
-use crate::world::history::Event;
 
 fn pod(node: i32, patch: &Value) -> Value {
     let owner =
@@ -53,7 +52,7 @@ fn no_budget_is_loosened_for_nodes_that_are_meant_to_stay_and_the_drift_budget_i
     };
     let fleet = [kept("plain", json!({})), kept("full", json!({"limits": {"nodes": 3}})), kept("static", json!({"replicas": 3}))];
     let answer = init(&fleet.concat(), NIGHTS);
-    assert!(answer.is_safe && answer.changes.is_empty(), "{}", report(&answer));
+    assert!(answer.is_safe && answer.changes.iter().all(|change| change.purpose == changes::Purpose::Labels), "{}", report(&answer));
     assert!(answer.forecast.new_ami_at.is_some() && answer.forecast.timeline.iter().all(|entry| entry.event != Event::Gone));
     let offered = answer.offers.iter().filter(|offer| offer.purpose == changes::Purpose::ReplaceKeptNodes);
     let offered = Vec::from_iter(offered.map(|offer| (offer.pool.as_str(), &offer.patch["spec"]["disruption"]["budgets"])));

@@ -7,10 +7,7 @@ use rand_pcg::Pcg64Mcg;
 use super::*;
 use crate::{
     cli::Cli,
-    world::{
-        history::{Event, is_open},
-        scenario::budgets::is_about,
-    },
+    world::{history::is_open, scenario::budgets::is_about},
 };
 
 /// Too rare for nodes that live 14 days.
@@ -41,19 +38,7 @@ fn seeded_fleet(rng: &mut Pcg64Mcg) -> Vec<Value> {
     fleet
 }
 
-/// The fleet after the operator has followed the answer.
-fn changed(mut fleet: Vec<Value>, answer: &InitResult) -> Vec<Value> {
-    for change in &answer.changes {
-        json_patch::merge(nodepool(&mut fleet, &change.pool), &change.patch);
-    }
-    fleet.into_iter().chain(answer.policies.clone()).collect()
-}
-
-fn nodepool<'a>(fleet: &'a mut [Value], name: &str) -> &'a mut Value {
-    fleet.iter_mut().find(|object| object["kind"] == "NodePool" && object["metadata"]["name"] == name).unwrap()
-}
-
-/// The nodes of 100 that Karpenter may disrupt, for each reason and each hour of a week. Our entries only ever lower that.
+/// The nodes of 100 that Karpenter may disrupt, for each reason and each hour of a week.
 fn allowed(pool: &Value) -> Vec<usize> {
     let entries = budget::of_others(&serde_json::from_value(pool.clone()).unwrap());
     let monday = parse_annotation("2026-12-07T00:00:00Z").unwrap();
@@ -79,23 +64,26 @@ fn assert_one_verdict(answer: &InitResult, seed: u64) {
     assert!(FINDINGS.iter().all(|(_, code, ..)| !json["answers"][2].to_string().contains(code)), "seed {seed}: {report}");
 }
 
-fn assert_nothing_is_loosened_unsaid(fleet: &[Value], answer: &InitResult, seed: u64) {
+fn assert_nothing_is_loosened(fleet: &[Value], answer: &InitResult, seed: u64) {
     let mut fleet = fleet.to_vec();
     for change in answer.changes.iter().chain(&answer.offers) {
         let pool = nodepool(&mut fleet, &change.pool);
         let before = allowed(pool);
         json_patch::merge(pool, &change.patch);
         let is_looser = allowed(pool).iter().zip(before).any(|(after, before)| *after > before);
-        assert!(change.loosens || !is_looser, "seed {seed}: {change:?}");
+        assert!(!is_looser, "seed {seed}: {change:?}");
     }
 }
 
-/// The advice for static and built-in pools: their Pods move to an ordinary NodePool.
+/// The advice for static, full and built-in pools: their Pods move to an ordinary NodePool.
 fn assert_ordinary_pools_end_the_exceptions(fleet: &[Value], answer: &InitResult, window: &str, seed: u64) {
-    let is_of_its_kind = |kind| [Kind::StaticPool, Kind::BuiltInDrift].contains(&kind);
+    let is_of_its_kind = |kind| [Kind::LeftToKarpenter, Kind::BuiltInDrift].contains(&kind);
     let mut after = fleet.to_vec();
     for exception in answer.exceptions.iter().filter(|exception| is_of_its_kind(exception.kind)) {
-        json_patch::merge(nodepool(&mut after, &exception.pool), &json!({"metadata": {"labels": null}, "spec": {"replicas": null}}));
+        json_patch::merge(
+            nodepool(&mut after, &exception.pool),
+            &json!({"metadata": {"labels": null}, "spec": {"replicas": null, "limits": null}}),
+        );
     }
     assert!(after == fleet || !init(&after, window).exceptions.iter().any(|exception| is_of_its_kind(exception.kind)), "seed {seed}");
 }
@@ -117,7 +105,11 @@ fn the_answer_for_seeded_fleets_has_one_verdict_loosens_nothing_and_holds_with_a
         let mut answer = init(&fleet, &window);
         println!("seed {seed}: {} objects, safe: {}", fleet.len(), answer.is_safe);
         assert_one_verdict(&answer, seed);
-        assert_nothing_is_loosened_unsaid(&fleet, &answer, seed);
+        assert_nothing_is_loosened(&fleet, &answer, seed);
+        if answer.serves_none {
+            assert!(!answer.is_safe, "seed {seed}");
+            continue;
+        }
         if !answer.is_safe {
             assert_eq!(window, SATURDAYS, "seed {seed}: {}", report(&answer));
             unsafe_at_first += 1;
@@ -154,11 +146,15 @@ fn assert_it_holds(changed: &[Value], answer: &InitResult, seed: u64) {
     let forecast = crate::cli::simulate::tests::told(&flags).unwrap();
     for pool in &forecast.pools {
         let is_named = |kind| answer.exceptions.iter().any(|exception| exception.pool == pool.name && exception.kind == kind);
+        if is_named(Kind::LeftToKarpenter) {
+            assert!(pool.policy.is_none() && pool.conflict.is_empty(), "seed {seed}, {}: a policy selects it", pool.name);
+            continue;
+        }
         let expired = pool.with.expired - if is_named(Kind::BeforeFirstWindow) { pool.with.expired_before_first_window } else { 0 };
         let drifted = forecast.timeline.iter().filter(|entry| entry.pool == pool.name && entry.event == Event::Drifted);
         let is_stray = |at| !is_open(&pool.windows, at) && !is_open(&pool.windows, at - TimeDelta::minutes(15));
         let strays = drifted.filter(|entry| is_stray(entry.at)).count();
-        assert!(expired == 0 || is_named(Kind::StaticPool) || is_named(Kind::HeldNodes), "seed {seed}, {}: {expired} expire", pool.name);
+        assert!(expired == 0 || is_named(Kind::HeldNodes), "seed {seed}, {}: {expired} expire", pool.name);
         assert!(pool.with.forced == 0 || expired > 0 || is_named(Kind::ForcedDrains), "seed {seed}, {}: drains are forced", pool.name);
         assert!(strays == 0 || is_named(Kind::BuiltInDrift), "seed {seed}, {}: {strays} drift outside", pool.name);
     }

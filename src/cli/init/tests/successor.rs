@@ -1,7 +1,6 @@
 //! The answer for a NodePool that moves to a successor.
 
 use super::*;
-use crate::world::history::Event;
 
 #[test]
 fn the_forecast_plays_the_move_and_leaves_the_limit_of_zero_alone() {

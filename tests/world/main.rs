@@ -53,3 +53,4 @@ mod surge;
 mod together;
 mod trouble;
 mod ways;
+mod weights;

@@ -153,7 +153,7 @@ fn delete_claim(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     }
     let pool = claim["metadata"]["labels"][keys::NODEPOOL_LABEL].as_str().unwrap_or_default();
     object(store, "nodepools", pool).ok_or("a delete of a claim of no pool")?;
-    let sources = Vec::from_iter(of_kind(store, "nodepools").filter(|source| gets_nodes_from(source, pool)));
+    let sources = Vec::from_iter(of_kind(store, "nodepools").filter(|source| gets_nodes_from(store, source, pool)));
     let anchors = Vec::from_iter(sources.iter().copied().flat_map(anchors_of));
     let has_several = allows_several(store) || anchors.len() > 1 || sources.len() > 1;
     let old = anchors.iter().filter_map(|anchor| object(store, "nodeclaims", &anchor.claim));
@@ -226,8 +226,9 @@ fn node(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     let anchored = |node: &Value| {
         anchors(store).any(|(pool, claim)| {
             let own = object(store, "nodeclaims", &claim).is_some_and(|claim| claim["status"]["nodeName"] == *name);
-            let is_of_pool =
-                |object: &Value| object["metadata"]["labels"][keys::NODEPOOL_LABEL].as_str().is_some_and(|own| gets_nodes_from(pool, own));
+            let is_of_pool = |object: &Value| {
+                object["metadata"]["labels"][keys::NODEPOOL_LABEL].as_str().is_some_and(|own| gets_nodes_from(store, pool, own))
+            };
             own || is_of_pool(node) || of_kind(store, "nodeclaims").any(|claim| claim["status"]["nodeName"] == *name && is_of_pool(claim))
         })
     };
@@ -278,9 +279,13 @@ fn object<'a>(store: &'a Store, plural: &str, name: &str) -> Option<&'a Value> {
     store.objects.get(&format!("/apis/karpenter.sh/v1/{plural}/{name}"))
 }
 
-/// Whether the NodePool has this name, or names it as its successor.
-fn gets_nodes_from(pool: &Value, name: &str) -> bool {
-    pool["metadata"]["name"] == name || note(pool, keys::SUCCESSOR) == Some(name)
+/// Whether the NodePool has this name, names it as its successor, or has its NodeClass and another weight.
+fn gets_nodes_from(store: &Store, pool: &Value, name: &str) -> bool {
+    let class = |pool: &Value| pool["spec"]["template"]["spec"]["nodeClassRef"]["name"].as_str().unwrap_or_default().to_owned();
+    let is_sibling = |other: &Value| other["spec"]["weight"] != pool["spec"]["weight"] && class(other) == class(pool);
+    pool["metadata"]["name"] == name
+        || note(pool, keys::SUCCESSOR) == Some(name)
+        || object(store, "nodepools", name).is_some_and(is_sibling)
 }
 
 /// Pools, with the NodeClaims that they name as being replaced.
@@ -297,7 +302,8 @@ fn anchors_of(pool: &Value) -> Vec<Anchor> {
 }
 
 fn allows_several(store: &Store) -> bool {
-    of_kind(store, "rotationpolicies").any(|policy| !policy["spec"]["surge"]["maxSurge"].is_null())
+    let mut surges = of_kind(store, "rotationpolicies").map(|policy| &policy["spec"]["surge"]);
+    surges.any(|surge| !surge["maxSurge"].is_null() || surge["by"] == "Karpenter")
 }
 
 /// Whether the record of a pool names this NodeClaim as one that Karpenter replaces.
